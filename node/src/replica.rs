@@ -274,7 +274,7 @@ impl StateMachine for RoutingStateMachine {
         let history = history::encode_outcome(&outcome);
         let history = history.map(|(k, v)| (k, Some(v))).collect();
         self.pending.extend(outcome.effects);
-        crate::metrics::observe_apply(began.elapsed());
+        crate::metrics::observe_apply(stamped.command.name(), began.elapsed());
         ApplyOutput {
             reply: command::encode_reply(&outcome.result),
             history,

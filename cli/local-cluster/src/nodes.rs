@@ -62,6 +62,8 @@ pub struct NodePlacement {
     pub name: String,
     /// Its region.
     pub region: String,
+    /// Flags for this node alone.
+    pub arguments: Vec<String>,
 }
 
 impl NodePlacement {
@@ -70,6 +72,7 @@ impl NodePlacement {
         Self {
             name: name.into(),
             region: region.into(),
+            arguments: Vec::new(),
         }
     }
 }
@@ -117,7 +120,7 @@ impl LocalCluster {
         let mut nodes = Vec::new();
         for (i, placement) in placements.iter().enumerate() {
             let id = i as u64 + 1;
-            let mut own = arguments.to_vec();
+            let mut own = [arguments, &placement.arguments].concat();
             for (flag, value) in [
                 ("--node-id", id.to_string()),
                 ("--region", placement.region.clone()),

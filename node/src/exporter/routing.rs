@@ -334,7 +334,7 @@ fn register_totals(meter: &Meter, driver: &Arc<Driver>) {
     let about = (
         "meridian.outbox.emails",
         "{email}",
-        "Emails that are due and not delivered yet. Equal on all replicas.",
+        "Emails that are due and not delivered yet. Do not sum across nodes.",
     );
     register_gauge(meter, driver, about, |d, emit| {
         let (now, state) = (d.now(), d.state());

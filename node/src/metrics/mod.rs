@@ -181,9 +181,10 @@ pub fn observe_leader_transfer(reason: &'static str) {
 }
 
 /// Records the time to apply a committed command.
-pub fn observe_apply(took: Duration) {
+pub fn observe_apply(command: &'static str, took: Duration) {
     if let Some(m) = &*INSTRUMENTS.read() {
-        m.applied.record(seconds(took), &[]);
+        m.applied
+            .record(seconds(took), &[KeyValue::new("command", command)]);
     }
 }
 

@@ -1,10 +1,12 @@
 //! Measures messages beside a steady flow of routed chats.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
+use meridian_local_cluster::{Distance, NodePlacement, free_ports};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
@@ -24,11 +26,13 @@ const CHAT_RATE: u32 = 278;
 /// Routed writes per chat: start, accept and end.
 const WRITES_PER_CHAT: f64 = 3.0;
 /// Offered messages per second. A million chats per hour need the last rate.
-const MESSAGE_RATES: [u32; 4] = [0, 500, 2_000, 7_000];
+const MESSAGE_RATES: [u32; 5] = [0, 500, 1_000, 2_000, 7_000];
 /// Conversations that carry the messages.
-const CONVERSATIONS: usize = 128;
+const CONVERSATIONS: usize = 256;
 /// Capacity of each agent. It leaves room for new chats beside the conversations.
-const CAPACITY: u32 = 8;
+const CAPACITY: u32 = 12;
+/// Lets each person send at the benchmark's rates.
+const RATE_LIMIT: &str = "--messages-per-second=1000";
 /// A message of typical length.
 const TEXT: &str = "My order 48213 has not arrived yet. Could you please check?";
 
@@ -143,11 +147,60 @@ impl BenchClient for MessageClient {
 struct MixedLoad {
     chats: OperationStats,
     messages: OperationStats,
+    /// Mean time to apply the command that queues and offers a chat.
+    decision_us: f64,
 }
 
-/// Starts a cluster that lets each person send at the benchmark's rates.
-async fn start_cluster(bench: &BenchContext) -> anyhow::Result<BenchCluster> {
-    BenchCluster::start_local(bench, 3, &["--messages-per-second=1000".to_owned()]).await
+impl MixedLoad {
+    /// Returns the processor time of all nodes, in µs per second.
+    fn busy_us_per_second(&self) -> f64 {
+        self.chats.busy_us() * self.chats.per_second()
+    }
+
+    /// Returns an upper bound for a message's processor time, relative to a routed write of `base`.
+    /// It charges the time of the chats to the messages too.
+    fn bound_message_cost(&self, base: &Self) -> f64 {
+        let message_us = self.busy_us_per_second() / self.messages.per_second();
+        message_us / (base.chats.busy_us() / WRITES_PER_CHAT)
+    }
+}
+
+/// Starts a cluster for mixed loads. Returns it with each node's address for metrics.
+async fn start_observed_cluster(
+    bench: &BenchContext,
+) -> anyhow::Result<(BenchCluster, Vec<SocketAddr>)> {
+    let addresses = free_ports(3)?;
+    let place = |(address, n)| NodePlacement {
+        arguments: vec![format!("--metrics-listen={address}")],
+        ..NodePlacement::new(format!("node{n}"), "here")
+    };
+    let placements: Vec<_> = addresses.iter().zip(1..).map(place).collect();
+    let cluster =
+        BenchCluster::start(bench, &placements, Distance::None, &[RATE_LIMIT.to_owned()]).await?;
+    Ok((cluster, addresses))
+}
+
+/// Returns the seconds that all nodes have spent on routing new chats, and the number of decisions.
+async fn read_decision_totals(nodes: &[SocketAddr]) -> anyhow::Result<[f64; 2]> {
+    let client = reqwest::Client::builder().no_proxy().build()?;
+    let mut totals = [0.0; 2];
+    for node in nodes {
+        let page = client
+            .get(format!("http://{node}/metrics"))
+            .send()
+            .await?
+            .text()
+            .await?;
+        for (total, part) in totals.iter_mut().zip(["sum", "count"]) {
+            let name = format!("meridian_apply_duration_seconds_{part}");
+            let line = page
+                .lines()
+                .find(|line| line.starts_with(&name) && line.contains("\"start_chat\""));
+            let value = line.and_then(|line| line.rsplit(' ').next());
+            *total += value.context(name)?.parse::<f64>()?;
+        }
+    }
+    Ok(totals)
 }
 
 async fn open_conversations(cluster: &BenchCluster) -> anyhow::Result<Vec<MessageClient>> {
@@ -161,7 +214,7 @@ async fn open_conversations(cluster: &BenchCluster) -> anyhow::Result<Vec<Messag
 
 /// Sends only messages, as fast as a new cluster delivers them.
 async fn saturate_with_messages(bench: &BenchContext) -> anyhow::Result<OperationStats> {
-    let cluster = start_cluster(bench).await?;
+    let cluster = BenchCluster::start_local(bench, 3, &[RATE_LIMIT.to_owned()]).await?;
     let mut agents = chats::start_agents(&cluster, CAPACITY, &ChatEndNotifier::new(0).0).await?;
     let talkers = open_conversations(&cluster).await?;
     let stats =
@@ -193,15 +246,16 @@ async fn compare_costs(bench: &BenchContext) -> anyhow::Result<(Table, GoalResul
         table.row([messages.per_second(), messages.busy_us(), writes, write_us].map(figure));
         ratios.push(messages.busy_us() / write_us);
     }
-    let label = "CPU time per message relative to a routed write";
+    let label = "each load alone: CPU time per message relative to a routed write";
     Ok((table, GoalResult::ratio_at_most(label, &ratios, 0.5)))
 }
 
 /// Runs chats and `rate` messages per second on a new cluster.
 async fn run_mixed_load(bench: &BenchContext, rate: u32) -> anyhow::Result<MixedLoad> {
-    let cluster = start_cluster(bench).await?;
+    let (cluster, metrics) = start_observed_cluster(bench).await?;
     let mut agents = chats::start_agents(&cluster, CAPACITY, &ChatEndNotifier::new(0).0).await?;
     let talkers = open_conversations(&cluster).await?;
+    let before = read_decision_totals(&metrics).await?;
     let visitors = pace_clients(chats::connect_visitors(&cluster).await?, CHAT_RATE);
     let (warm_up, window) = (bench.warm_up() / 2, bench.window() / 2);
     let messages = async {
@@ -210,14 +264,22 @@ async fn run_mixed_load(bench: &BenchContext, rate: u32) -> anyhow::Result<Mixed
             _ => closed_loop(pace_clients(talkers, rate), warm_up, window).await,
         }
     };
-    let both = futures::future::try_join(closed_loop(visitors, warm_up, window), messages);
+    let servers = cluster.pids();
+    let chats = closed_loop_with_cpu(&servers, visitors, warm_up, window);
+    let both = futures::future::try_join(chats, messages);
     let (chats, messages) = tokio::select! {
         both = both => both?,
         Some(exited) = agents.join_next() => bail!("an agent exited early: {exited:?}"),
     };
+    let after = read_decision_totals(&metrics).await?;
+    let decision_us = (after[0] - before[0]) / (after[1] - before[1]) * 1e6;
     agents.shutdown().await;
     cluster.stop().await;
-    Ok(MixedLoad { chats, messages })
+    Ok(MixedLoad {
+        chats,
+        messages,
+        decision_us,
+    })
 }
 
 /// Measures each message rate.
@@ -240,8 +302,10 @@ pub async fn measure_messages(bench: &BenchContext) -> anyhow::Result<Section> {
             "p50 ms",
             "p99 ms",
             "chats/s",
-            "routing p50 ms",
+            "StartChat p50 ms",
             "p99 ms",
+            "decision us",
+            "cores used",
         ],
     );
     let mut reaches = vec![cost_goal];
@@ -261,6 +325,8 @@ pub async fn measure_messages(bench: &BenchContext) -> anyhow::Result<Section> {
             each(&|load, _| load.chats.per_second()),
             each(&|load, _| load.chats.percentile_ms(50.0)),
             each(&|load, _| load.chats.percentile_ms(99.0)),
+            each(&|load, _| load.decision_us),
+            each(&|load, _| load.busy_us_per_second() / 1e6),
         ];
         table.row(cells.map(|values| figure(median(&values))));
         let shares = each(&|load, base| {
@@ -272,10 +338,22 @@ pub async fn measure_messages(bench: &BenchContext) -> anyhow::Result<Section> {
         if !steady.reached() {
             reaches.push(steady);
         } else if rate > 0 {
+            let decision = each(&|load, base| load.decision_us / base.decision_us);
+            let label =
+                format!("{rate} messages/s offered: routing decision relative to no messages");
+            reaches.push(GoalResult::ratio_at_most(&label, &decision, 1.5));
             let delay =
                 each(&|load, base| load.chats.percentile_ms(50.0) / base.chats.percentile_ms(50.0));
-            let label = format!("{rate} messages/s offered: routing p50 relative to no messages");
+            let label = format!("{rate} messages/s offered: StartChat p50 relative to no messages");
             reaches.push(GoalResult::ratio_at_most(&label, &delay, 1.5));
+            if MESSAGE_RATES.last() == Some(&rate) {
+                let label = "beside the chats: CPU time per message relative to a routed write";
+                reaches.push(GoalResult::ratio_at_most(
+                    label,
+                    &each(&MixedLoad::bound_message_cost),
+                    0.5,
+                ));
+            }
         }
     }
     Ok(Section {
@@ -283,9 +361,11 @@ pub async fn measure_messages(bench: &BenchContext) -> anyhow::Result<Section> {
         how: format!(
             "Three local nodes start, offer, accept and end {CHAT_RATE} chats per second. \
              {CONVERSATIONS} visitors send one message per call, which a stream on another node \
-             delivers. Each client has its own connection and one call in flight. Routing time is \
-             the latency of StartChat, which also makes the offer. CPU time is the sum over all \
-             nodes."
+             delivers. Each client has its own connection and one call in flight. A decision is \
+             the mean time to apply StartChat, which also makes the offer. The latency of \
+             StartChat includes the wait for a processor. CPU time is the sum over all nodes. \
+             Beside the chats, messages are charged all CPU time at the highest rate. They are \
+             compared with the writes at rate 0, whose batches are smaller."
         ),
         tables: vec![table, costs],
         reaches,
