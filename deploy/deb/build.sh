@@ -45,7 +45,7 @@ sed -i -E 's#\[([^]]+)\]\((CONTRIBUTING\.md|(internals|proto|node|cli|tests)(/[^
     exit 1
   }
 done)
-put 644 "$doc" node/pages/vendor/*-license.txt
+put 644 "$doc" node/pages/vendor/*-license.txt node/language/data/LICENSE-* cli/traffic/world/LICENSES/*
 install -m 644 deploy/deb/copyright "$root/$doc/copyright"
 gzip -9n <CHANGELOG.md >"$root/$doc/changelog.gz"
 completion() { # SHELL FILE
