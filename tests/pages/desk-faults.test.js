@@ -67,7 +67,10 @@ describe("the desk under faults", () => {
     await visitor.waitForThread(["Hello", "two", "one"]);
     await desk.waitForThread(["Hello", "two", "one"]);
 
-    await office.cluster.call("AccessService/DeleteApiKey", { requestId: "lost", apiKeyId: "laptop" });
+    await office.cluster.call("AccessService/DeleteApiKey", {
+      requestId: "lost",
+      apiKeyId: "laptop",
+    });
     await desk.waitForText("Your sign-in has expired");
     assert.equal(await desk.page.getByRole("log").count(), 0);
   });
