@@ -14,12 +14,12 @@ use meridian_node::settings::web::PageFiles;
 use meridian_node::telemetry::Telemetry;
 use rustix::process::{Resource, Rlimit};
 use sd_notify::NotifyState;
-use tikv_jemallocator::Jemalloc;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Calls make many small allocations, for which jemalloc uses less CPU than the system allocator.
+#[cfg(feature = "jemalloc")]
 #[global_allocator]
-static ALLOCATOR: Jemalloc = Jemalloc;
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// Time that blocking tasks get to finish after the node has stopped.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);

@@ -23,6 +23,7 @@ mod files;
 mod flusher;
 mod identity;
 pub mod keys;
+#[cfg(any(test, feature = "simulated-disk"))]
 mod memory;
 pub mod record;
 #[cfg(feature = "rocks")]
@@ -41,6 +42,7 @@ pub use error::{EngineError, StorageError};
 pub use files::FileSyncer;
 pub use flusher::{OnSynced, set_sync_observer};
 pub use identity::RESTORE_MARKER;
+#[cfg(any(test, feature = "simulated-disk"))]
 pub use memory::MemoryStorage;
 #[cfg(feature = "rocks")]
 pub use rocks::RocksStorage;
