@@ -2,11 +2,14 @@
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
-use crate::commands::{
-    Context, agents, apply, audit, backup, certs, chats, cluster, completion, config, context,
-    doctor, drill, emergency_close, hours, keys, load, man, queues, sun, support, top, trial,
-    visitors, wait,
-};
+use crate::commands::Context;
+use crate::commands::chats_and_agents::{agents, chats, emergency_close, queues, top};
+use crate::commands::cluster::{self, backup, wait};
+use crate::commands::command_line::{completion, context, man};
+use crate::commands::configuration::{apply, config, hours, sun};
+use crate::commands::security::{audit, certs, keys, visitors};
+use crate::commands::testing::{demo, drill, load, trial};
+use crate::commands::troubleshooting::{doctor, support};
 use crate::error::CliError;
 use crate::help;
 use crate::output::Output;
@@ -99,7 +102,7 @@ pub enum CliCommand {
     /// Run an example team, its web pages and a website locally
     Try(trial::TryCommand),
     /// Simulate a day of chats and a region outage on a local cluster
-    Demo(crate::demo::DemoCommand),
+    Demo(demo::DemoCommand),
     /// Run a load test against a test cluster and report latencies
     Load(load::LoadCommand),
     /// Manage contexts: saved endpoints and credentials
@@ -147,7 +150,7 @@ pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
             CliCommand::Options => output.print_text(&help::render_options_page()),
             CliCommand::Context(command) => context::run(&output, global, command),
             // The demo starts its own cluster.
-            CliCommand::Demo(command) => crate::demo::run(&output, command).await,
+            CliCommand::Demo(command) => demo::run(&output, command).await,
             CliCommand::Try(command) => trial::run(&output, &command).await,
             CliCommand::Hours(command) => hours::run(&output, command),
             CliCommand::Certs(command) => certs::run(&output, command),

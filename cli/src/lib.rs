@@ -7,7 +7,6 @@ pub mod commands;
 pub mod completers;
 pub mod config_file;
 pub mod credentials;
-pub mod demo;
 pub mod error;
 mod help;
 pub mod node_binary;

@@ -1,46 +1,17 @@
-//! One module per command. Commands take their arguments and a [`Context`], and use no global
-//! state.
+//! One folder per group of the help, with one module per command. Commands take their arguments
+//! and a [`Context`], and use no global state.
 
-pub mod agents;
-pub mod apply;
-pub mod audit;
-pub mod backup;
-pub mod certs;
-mod chat_actions;
-pub mod chats;
+pub mod chats_and_agents;
 pub mod cluster;
-pub mod completion;
-pub mod config;
-pub mod context;
-pub mod doctor;
-pub mod drill;
-pub mod emergency_close;
-pub mod hours;
-pub mod keys;
-pub mod load;
-pub mod man;
-pub mod queues;
-pub mod sun;
-pub mod support;
-pub mod top;
-mod transcript;
-pub mod trial;
-pub mod visitors;
-pub mod wait;
-mod what_if;
+pub mod command_line;
+pub mod configuration;
+pub mod security;
+pub mod testing;
+pub mod troubleshooting;
 
-mod agent_repl;
-mod agent_session;
-mod agent_work;
-mod chat_watch;
 mod confirm;
-mod nodes;
 mod pagination;
-mod ready;
-mod restore;
-mod set_time;
 mod stdin;
-mod talk;
 mod watch;
 
 use tokio::signal::unix::{SignalKind, signal};

@@ -1,0 +1,154 @@
+//! The stream of an agent's session, shared by `agents work` and `chats talk`.
+
+use std::pin::Pin;
+use std::time::Duration;
+
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
+use meridian_proto::livechat::v1::server_message::Event;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Response, Streaming};
+
+use crate::client::{ClusterClient, NodeResponse};
+use crate::commands::watch::{self, StreamItem};
+use crate::commands::{Context, new_request_id};
+use crate::error::CliError;
+
+/// Timeout for the reply to a sign-off.
+const SIGN_OFF_TIMEOUT: Duration = Duration::from_secs(2);
+
+type SessionStreams = NodeResponse<(
+    mpsc::Sender<api::AgentMessage>,
+    Streaming<api::ServerMessage>,
+)>;
+type PendingStreams<'a> = Pin<Box<dyn Future<Output = Result<SessionStreams, CliError>> + 'a>>;
+
+/// A session that resumes on any node if its stream breaks. It yields to a newer session.
+pub(super) struct AgentSessionStream<'a> {
+    context: &'a Context,
+    hello: api::Hello,
+    streams: SessionStreams,
+    reopening: Option<PendingStreams<'a>>,
+    fenced: bool,
+}
+
+impl<'a> AgentSessionStream<'a> {
+    /// Opens a new session. It replaces the agent's previous one and inherits its chats.
+    pub async fn sign_on(
+        context: &'a Context,
+        agent: &str,
+        grace_ms: u32,
+    ) -> Result<Self, CliError> {
+        let hello = api::Hello {
+            agent_id: agent.to_owned(),
+            resume_epoch: 0,
+            grace_ms,
+        };
+        let streams = open_session(&context.cluster, &hello).await?;
+        Ok(Self {
+            context,
+            hello,
+            streams,
+            reopening: None,
+            fenced: false,
+        })
+    }
+
+    /// Returns the next event. Fails after [`Event::Fenced`]. Cancel safe.
+    pub async fn next_event(&mut self) -> Result<Event, CliError> {
+        while !self.fenced {
+            if let Some(reopening) = &mut self.reopening {
+                let reopened = reopening.await;
+                self.reopening = None;
+                self.streams = reopened?;
+            }
+            let NodeResponse {
+                value: (_, events),
+                endpoint,
+                ..
+            } = &mut self.streams;
+            match watch::read_stream_item(events, endpoint).await? {
+                StreamItem::Message(api::ServerMessage { event: None }) => {}
+                StreamItem::Message(api::ServerMessage { event: Some(event) }) => {
+                    if let Event::Welcome(welcome) = &event {
+                        self.hello.resume_epoch = welcome.epoch;
+                    }
+                    self.fenced = matches!(event, Event::Fenced(_));
+                    return Ok(event);
+                }
+                StreamItem::Ended(why) => {
+                    let (context, hello, endpoint) =
+                        (self.context, self.hello.clone(), endpoint.clone());
+                    self.reopening = Some(Box::pin(async move {
+                        let cluster = context.cluster.with_last(&endpoint);
+                        let open = async || open_session(&cluster, &hello).await;
+                        watch::reopen(context, (&endpoint, &why), open).await
+                    }));
+                }
+            }
+        }
+        Err(CliError::Failed(
+            "another session of this agent took over".to_owned(),
+        ))
+    }
+
+    /// True unless the session is waiting for a new stream.
+    pub fn is_connected(&self) -> bool {
+        self.reopening.is_none()
+    }
+
+    /// Sends an action and returns its request id, or `None` if the stream is broken.
+    pub async fn send_action(&mut self, action: Action) -> Option<String> {
+        let message = wrap_action(action);
+        let id = message.request_id.clone();
+        let sent = self.is_connected() && self.streams.value.0.send(message).await.is_ok();
+        sent.then_some(id)
+    }
+
+    /// Signs off, and prints a note if the node does not confirm it.
+    pub async fn sign_off(mut self) {
+        let answered = async {
+            let id = self.send_action(Action::SignOff(api::SignOff {})).await?;
+            // A node may also just close the stream.
+            while let Ok(Some(received)) = self.streams.value.1.message().await {
+                if matches!(received.event, Some(Event::Reply(reply)) if reply.request_id == id) {
+                    break;
+                }
+            }
+            Some(())
+        };
+        if tokio::time::timeout(SIGN_OFF_TIMEOUT, answered).await != Ok(Some(())) {
+            let note = "the sign-off was not confirmed; the session ends after its grace period";
+            self.context.output.print_note(note);
+        }
+    }
+}
+
+/// Gives an action a new request id.
+pub(super) fn wrap_action(action: Action) -> api::AgentMessage {
+    api::AgentMessage {
+        request_id: new_request_id(),
+        action: Some(action),
+    }
+}
+
+async fn open_session(
+    cluster: &ClusterClient,
+    hello: &api::Hello,
+) -> Result<SessionStreams, CliError> {
+    let cluster = cluster.with_frequent_pings();
+    let open = cluster.open_stream(hello.clone(), async |channel, request| {
+        let (send, receive) = mpsc::channel(64);
+        // Keep the request's metadata, which carries the token.
+        let request = request.map(|hello| {
+            // The channel is new, so it has room.
+            let _ = send.try_send(wrap_action(Action::Hello(hello)));
+            ReceiverStream::new(receive)
+        });
+        let stream = AgentServiceClient::new(channel).work(request).await?;
+        Ok(Response::new((send, stream.into_inner())))
+    });
+    open.await
+}

@@ -1,0 +1,204 @@
+//! `meridian agents`.
+
+use clap::{Args, Subcommand, ValueEnum};
+use meridian_proto::livechat::v1 as api;
+use tonic::Streaming;
+
+use super::{agent_work, what_if};
+use crate::args::{ConsistencyArgs, WatchArgs};
+use crate::client::{NodeResponse, supervisor_client};
+use crate::commands::{Context, pagination, watch};
+use crate::completers;
+use crate::error::CliError;
+use crate::output::Tabular as _;
+use crate::view::{AgentStateView, presence_word};
+
+const AFTER_HELP: &str = "\
+Agents are part of the configuration:
+  meridian config show agent ID      # print one, to edit for `meridian apply`
+  meridian config delete agent ID    # delete one";
+
+/// Arguments of `meridian agents`.
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true, after_help = AFTER_HELP)]
+pub struct AgentsCommand {
+    #[command(flatten)]
+    list: ListAgentsArgs,
+    #[command(subcommand)]
+    verb: Option<AgentsSubcommand>,
+}
+
+#[derive(Debug, Subcommand)]
+enum AgentsSubcommand {
+    /// List agents (default)
+    List(ListAgentsArgs),
+    /// Show one agent
+    Show(ShowAgentArgs),
+    /// Show the chats an agent would be offered after signing on now
+    WhatIf(what_if::WhatIfArgs),
+    /// Show how evenly chats were distributed among agents
+    Fairness(what_if::FairnessArgs),
+    /// Sign on as an agent and handle chats, for manual testing
+    ///
+    /// Prints each offer. Without --auto, it reads commands from standard input; type `help` to
+    /// list them. Ctrl-C or SIGTERM signs off. To write to a visitor, use `meridian chats talk`.
+    Work(agent_work::AgentWorkArgs),
+}
+
+#[derive(Debug, Args)]
+struct ListAgentsArgs {
+    /// Only agents of this region
+    #[arg(long, value_name = "ID", add = completers::region_ids())]
+    region: Option<String>,
+    /// Only agents with this presence
+    #[arg(long, value_enum)]
+    presence: Option<PresenceArg>,
+    #[command(flatten)]
+    watch: WatchArgs,
+    #[command(flatten)]
+    read: ConsistencyArgs,
+}
+
+#[derive(Debug, Args)]
+struct ShowAgentArgs {
+    /// Agent id
+    #[arg(add = completers::agent_ids())]
+    agent_id: String,
+    #[command(flatten)]
+    watch: WatchArgs,
+    #[command(flatten)]
+    read: ConsistencyArgs,
+}
+
+/// An agent's presence, as a command-line value.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+#[value(rename_all = "snake_case")]
+pub enum PresenceArg {
+    /// Not signed on
+    Offline,
+    /// Takes chats while on shift
+    Available,
+    /// On a break; open chats stay
+    Break,
+    /// Finishes open chats, takes no new ones
+    Draining,
+    /// Ignored several offers in a row
+    NotResponding,
+    /// Disconnected, but still within the grace period
+    Lost,
+}
+
+impl PresenceArg {
+    /// Returns the API's enum value.
+    pub fn to_proto(self) -> i32 {
+        let presence = match self {
+            PresenceArg::Offline => api::Presence::Offline,
+            PresenceArg::Available => api::Presence::Available,
+            PresenceArg::Break => api::Presence::Break,
+            PresenceArg::Draining => api::Presence::Draining,
+            PresenceArg::NotResponding => api::Presence::NotResponding,
+            PresenceArg::Lost => api::Presence::Lost,
+        };
+        presence as i32
+    }
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// Fails if the cluster is unreachable or rejects the request.
+pub async fn run(context: &Context, command: AgentsCommand) -> Result<(), CliError> {
+    let list = match command.verb {
+        Some(AgentsSubcommand::List(list)) => list,
+        Some(AgentsSubcommand::Show(show)) => return show_agent(context, show).await,
+        Some(AgentsSubcommand::WhatIf(args)) => return what_if::show_what_if(context, args).await,
+        Some(AgentsSubcommand::Fairness(args)) => {
+            return what_if::show_fairness(context, args).await;
+        }
+        Some(AgentsSubcommand::Work(args)) => return agent_work::run(context, args).await,
+        None => command.list,
+    };
+    let region_id = list.region.unwrap_or_default();
+    let presence = list.presence.map_or(0, PresenceArg::to_proto);
+    if list.watch.watch {
+        let wanted = list.presence.map(|p| presence_word(p.to_proto()));
+        let keep = |agent: &AgentStateView| wanted.as_ref().is_none_or(|w| agent.presence() == w);
+        return watch::stream_table(
+            context,
+            async || watch_agents(context, &region_id).await,
+            keep,
+        )
+        .await;
+    }
+    let request = api::ListAgentsRequest {
+        consistency: list.read.consistency(),
+        region_id,
+        presence,
+        ..Default::default()
+    };
+    let rows = fetch_agents(context, request).await?;
+    let rows: Vec<_> = rows.into_iter().map(AgentStateView::from).collect();
+    context.output.print_list(&rows)
+}
+
+async fn show_agent(context: &Context, show: ShowAgentArgs) -> Result<(), CliError> {
+    let agent = fetch_agent(context, &show.agent_id, show.read).await?;
+    if show.watch.watch {
+        let keep = |agent: &AgentStateView| agent.id() == show.agent_id;
+        let open = async || watch_agents(context, &agent.region_id).await;
+        return watch::stream_table(context, open, keep).await;
+    }
+    context.output.print_object(&AgentStateView::from(agent))
+}
+
+/// Fetches one agent.
+pub(crate) async fn fetch_agent(
+    context: &Context,
+    agent_id: &str,
+    read: ConsistencyArgs,
+) -> Result<api::AgentState, CliError> {
+    let request = api::GetAgentRequest {
+        consistency: read.consistency(),
+        agent_id: agent_id.to_owned(),
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        supervisor_client(channel).get_agent(request).await
+    });
+    Ok(call.await?.value.agent.unwrap_or_default())
+}
+
+/// Fetches all pages of the agents that match `request`.
+pub(crate) async fn fetch_agents(
+    context: &Context,
+    request: api::ListAgentsRequest,
+) -> Result<Vec<api::AgentState>, CliError> {
+    let agents = pagination::fetch_all_pages(async |page_token| {
+        let request = api::ListAgentsRequest {
+            page_size: pagination::PAGE_SIZE,
+            page_token,
+            ..request.clone()
+        };
+        let call = context.cluster.call(request, async |channel, request| {
+            supervisor_client(channel).list_agents(request).await
+        });
+        let page = call.await?.value;
+        Ok((page.agents, page.next_page_token))
+    });
+    agents.await
+}
+
+/// Streams the current agents, then their changes. An empty `region_id` selects all regions.
+pub(crate) async fn watch_agents(
+    context: &Context,
+    region_id: &str,
+) -> Result<NodeResponse<Streaming<api::AgentState>>, CliError> {
+    let request = api::WatchAgentsRequest {
+        region_id: region_id.to_owned(),
+    };
+    let open = context
+        .cluster
+        .open_stream(request, async |channel, request| {
+            supervisor_client(channel).watch_agents(request).await
+        });
+    open.await
+}

@@ -1,0 +1,254 @@
+//! Visitor and supervisor actions on chats, other than starting, leaving and rating.
+
+use clap::{Args, ValueEnum};
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
+use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
+
+use super::chats::{self, StartChatArgs};
+use crate::args::ActorArgs;
+use crate::commands::{Context, new_request_id};
+use crate::completers;
+use crate::error::CliError;
+use crate::output::DisplayClock;
+use crate::view::{AvailabilityView, parse_timestamp_ms};
+
+/// Arguments of `meridian chats message`.
+#[derive(Debug, Args)]
+pub struct LeaveMessageArgs {
+    /// Chat id; the chat must not be with an agent
+    #[arg(add = completers::chat_ids())]
+    chat_id: String,
+    /// Message text
+    #[arg(long, default_value = "")]
+    text: String,
+    /// Contact for the reply, such as an e-mail address or a phone number
+    #[arg(long)]
+    contact: String,
+    /// Callback time, such as 2026-12-01T09:00:00Z; defaults to as soon as possible
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp_ms)]
+    call_back_at: Option<i64>,
+}
+
+/// A supervision mode.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub enum SuperviseMode {
+    /// Read the chat, hidden from the visitor
+    Monitor,
+    /// Read the chat and advise its agents, hidden from the visitor
+    Whisper,
+    /// Join the chat visibly
+    Barge,
+    /// Stop supervising
+    Off,
+}
+
+/// Arguments of `meridian chats supervise`.
+#[derive(Debug, Args)]
+pub struct SuperviseArgs {
+    /// Chat id
+    #[arg(add = completers::chat_ids())]
+    chat_id: String,
+    /// Supervision mode
+    #[arg(value_enum)]
+    mode: SuperviseMode,
+    #[command(flatten)]
+    actor: ActorArgs,
+}
+
+/// Arguments of `meridian chats move`.
+#[derive(Debug, Args)]
+pub struct MoveChatArgs {
+    /// Chat id
+    #[arg(add = completers::chat_ids())]
+    chat_id: String,
+    #[command(flatten)]
+    to: DestinationArgs,
+    #[command(flatten)]
+    actor: ActorArgs,
+    /// Note for the next agent
+    #[arg(long, default_value = "")]
+    note: String,
+}
+
+/// The destination of a transfer or an assist request.
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+pub struct DestinationArgs {
+    /// Route to this queue
+    #[arg(long, value_name = "ID", add = completers::queue_ids())]
+    queue: Option<String>,
+    /// Offer to this agent first
+    #[arg(long, value_name = "ID", add = completers::agent_ids())]
+    agent: Option<String>,
+    /// Also require this skill, as NAME:LEVEL; repeatable
+    #[arg(long = "skill", value_name = "SKILL", value_parser = chats::parse_skill)]
+    skills: Vec<api::SkillLevel>,
+    /// Offer only to agents of this region for the first minute
+    #[arg(long, value_name = "ID", add = completers::region_ids())]
+    region: Option<String>,
+}
+
+impl DestinationArgs {
+    /// Converts the options to the API message.
+    pub(super) fn into_proto(self) -> api::Destination {
+        use api::destination::To;
+        let to = if let Some(queue) = self.queue {
+            To::QueueId(queue)
+        } else if let Some(agent) = self.agent {
+            To::AgentId(agent)
+        } else if let Some(region_id) = self.region {
+            To::Region(api::ToRegion {
+                region_id,
+                hold_ms: 0,
+            })
+        } else {
+            To::Skills(api::SkillSet {
+                skills: self.skills,
+            })
+        };
+        api::Destination { to: Some(to) }
+    }
+}
+
+/// Arguments of `meridian chats close-tracked`.
+#[derive(Debug, Args)]
+pub struct CloseTrackedArgs {
+    /// Chat id
+    #[arg(add = completers::chat_ids())]
+    chat_id: String,
+    #[command(flatten)]
+    actor: ActorArgs,
+    /// Outcome to record
+    #[arg(long, default_value = "")]
+    outcome: String,
+}
+
+/// Arguments of `meridian chats estimate-wait`.
+#[derive(Debug, Args)]
+pub struct EstimateWaitArgs {
+    #[command(flatten)]
+    chat: StartChatArgs,
+    /// Visitor's IANA time zone, used to show the next opening time
+    #[arg(long, value_name = "ZONE", default_value = "")]
+    zone: String,
+}
+
+/// Shows the estimated wait for a new chat.
+pub(super) async fn estimate_wait(
+    context: &Context,
+    args: EstimateWaitArgs,
+) -> Result<(), CliError> {
+    let request = api::EstimateWaitRequest {
+        chat: Some(args.chat.to_request()),
+        zone: args.zone,
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        VisitorServiceClient::new(channel)
+            .estimate_wait(request)
+            .await
+    });
+    let estimate = call.await?.value;
+    for ignored in &estimate.ignored {
+        let api::IgnoredPreference {
+            field,
+            value,
+            reason,
+        } = ignored;
+        context
+            .output
+            .print_note(&format!("ignored {field} '{value}': {reason}"));
+    }
+    let estimate = AvailabilityView::from(estimate);
+    context.output.print_document(&estimate, || {
+        estimate.describe_availability(&DisplayClock::system())
+    })
+}
+
+/// Leaves a message.
+pub(super) async fn leave_message(
+    context: &Context,
+    message: LeaveMessageArgs,
+) -> Result<(), CliError> {
+    let request = api::LeaveMessageRequest {
+        request_id: new_request_id(),
+        chat_id: message.chat_id,
+        text: message.text,
+        contact: message.contact,
+        call_back_at_ms: message.call_back_at.unwrap_or(0),
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        VisitorServiceClient::new(channel)
+            .leave_message(request)
+            .await
+    });
+    let chat_id = call.await?.value.chat.unwrap_or_default().chat_id;
+    chats::show_changed(context, &chat_id).await
+}
+
+/// Starts, changes or stops the supervision of a chat.
+pub(super) async fn supervise_chat(context: &Context, args: SuperviseArgs) -> Result<(), CliError> {
+    let chat = set_supervision(context, &args.chat_id, &args.actor.name, args.mode).await?;
+    chats::print_chat(context, chat)
+}
+
+/// Sets a supervisor's mode in a chat, and returns the chat.
+pub(super) async fn set_supervision(
+    context: &Context,
+    chat_id: &str,
+    name: &str,
+    mode: SuperviseMode,
+) -> Result<Option<api::Chat>, CliError> {
+    let mode = match mode {
+        SuperviseMode::Monitor => api::WatchMode::Monitor,
+        SuperviseMode::Whisper => api::WatchMode::Whisper,
+        SuperviseMode::Barge => api::WatchMode::Barge,
+        SuperviseMode::Off => api::WatchMode::Unspecified,
+    };
+    let request = api::SuperviseChatRequest {
+        request_id: new_request_id(),
+        supervisor_id: name.to_owned(),
+        chat_id: chat_id.to_owned(),
+        mode: mode.into(),
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        let mut client = SupervisorServiceClient::new(channel);
+        client.supervise_chat(request).await
+    });
+    Ok(call.await?.value.chat)
+}
+
+/// Transfers a chat as a supervisor.
+pub(super) async fn move_chat(context: &Context, args: MoveChatArgs) -> Result<(), CliError> {
+    let request = api::MoveChatRequest {
+        request_id: new_request_id(),
+        supervisor_id: args.actor.name,
+        chat_id: args.chat_id,
+        to: Some(args.to.into_proto()),
+        note: args.note,
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        SupervisorServiceClient::new(channel)
+            .move_chat(request)
+            .await
+    });
+    chats::print_chat(context, call.await?.value.chat)
+}
+
+/// Closes a chat that continued on another channel.
+pub(super) async fn close_tracked(
+    context: &Context,
+    args: CloseTrackedArgs,
+) -> Result<(), CliError> {
+    let request = api::CloseTrackedRequest {
+        request_id: new_request_id(),
+        supervisor_id: args.actor.name,
+        chat_id: args.chat_id,
+        outcome: args.outcome,
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        let mut client = SupervisorServiceClient::new(channel);
+        client.close_tracked(request).await
+    });
+    chats::print_chat(context, call.await?.value.chat)
+}

@@ -1,0 +1,101 @@
+//! `meridian chats watch`: prints a chat's changes and its conversation.
+
+use meridian_client::{ChatParticipant, ConversationFollower, FollowOptions};
+use meridian_proto::livechat::v1 as api;
+use tokio::sync::Notify;
+use tonic::Code;
+
+use crate::client::supervisor_client;
+use crate::commands::{Context, watch};
+use crate::error::CliError;
+use crate::output::{DisplayClock, Tabular as _};
+use crate::view::{ChatView, ConversationEntryView};
+
+/// Prints changes and entries until the chat closes. The closed state is the last line.
+pub(crate) async fn watch_chat(context: &Context, chat_id: String) -> Result<(), CliError> {
+    let output = &context.output;
+    let print_state = |chat: api::Chat| {
+        let view = ChatView::from(chat);
+        output.print_event(&view, || match output.quiet {
+            true => view.id(),
+            false => view.event_line(&DisplayClock::system()),
+        })
+    };
+    let (found, mut last) = (Notify::new(), api::Chat::default());
+    let states = for_each_change(context, chat_id.clone(), |chat| {
+        found.notify_one();
+        // A message changes only these fields, and has its own line.
+        (last.log_index, last.response_times) = (chat.log_index, chat.response_times);
+        let closed = chat.phase() == api::ChatPhase::Closed;
+        if std::mem::replace(&mut last, chat.clone()) != chat && !closed {
+            print_state(chat)?;
+        }
+        Ok(closed)
+    });
+    let entries = async {
+        found.notified().await;
+        print_entries(context, &chat_id).await
+    };
+    watch::until_interrupted(async { tokio::try_join!(states, entries) }).await?;
+    print_state(last)
+}
+
+/// Prints the conversation, if the caller may read it.
+async fn print_entries(context: &Context, chat_id: &str) -> Result<(), CliError> {
+    let output = &context.output;
+    if output.only_ids() {
+        return Ok(());
+    }
+    let supervisor = Some(api::StaffMember::default());
+    let reader = ChatParticipant::new(context.cluster.node_rotation(), chat_id, supervisor);
+    let mut follower = ConversationFollower::new(reader, FollowOptions::default());
+    let status = loop {
+        match follower.next_update().await {
+            Ok(Some(update)) => {
+                for entry in ConversationEntryView::merge_lists(&update) {
+                    output.print_event(&entry, || {
+                        entry.event_line(&DisplayClock::system(), output.paint)
+                    })?;
+                }
+            }
+            Ok(None) => return Ok(()),
+            Err(status) => break status,
+        }
+    };
+    // Auditors may read no messages, and an assist has none of its own.
+    if status.code() != Code::Unimplemented {
+        output.print_note(&format!("messages are not shown: {}", status.message()));
+    }
+    Ok(())
+}
+
+/// Passes the chat and each later change to `on_change`, until it returns true.
+pub(crate) async fn for_each_change(
+    context: &Context,
+    chat_id: String,
+    mut on_change: impl FnMut(api::Chat) -> Result<bool, CliError>,
+) -> Result<(), CliError> {
+    let request = api::GetChatRequest {
+        chat_id,
+        ..Default::default()
+    };
+    let open = async || {
+        let call = context
+            .cluster
+            .open_stream(request.clone(), async |channel, request| {
+                supervisor_client(channel).watch_chat(request).await
+            });
+        call.await
+    };
+    let mut last: Option<api::Chat> = None;
+    let skip_stale = |chat: api::Chat| {
+        // A reopened stream repeats the last state, or an older one if the replica lags.
+        let old = |last: &api::Chat| chat.log_index < last.log_index || chat == *last;
+        if last.as_ref().is_some_and(old) {
+            return Ok(false);
+        }
+        last = Some(chat.clone());
+        on_change(chat)
+    };
+    watch::for_each_message(context, open, skip_stale).await
+}

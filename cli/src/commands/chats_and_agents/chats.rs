@@ -1,0 +1,440 @@
+//! `meridian chats`.
+
+use clap::{Args, Subcommand, ValueEnum};
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::explain_chat_request::AsOf;
+use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
+
+use super::chat_watch::watch_chat;
+use super::{chat_actions, talk, transcript};
+use crate::args::{ConsistencyArgs, WatchArgs};
+use crate::client::supervisor_client;
+use crate::commands::{Context, new_request_id, pagination, watch};
+use crate::completers;
+use crate::error::CliError;
+use crate::output::DisplayClock;
+use crate::view::{ChatView, ExplanationView, parse_timestamp_ms};
+
+/// Subcommands of `meridian chats`.
+#[derive(Debug, Subcommand)]
+pub enum ChatsCommand {
+    /// List chats by id
+    List(ListChatsArgs),
+    /// Show one chat
+    Show(ShowChatArgs),
+    /// Show a chat's timeline and routing decisions, now or at a past time
+    Explain(ExplainChatArgs),
+    /// Show the changes and messages of a chat until it is closed
+    Watch {
+        /// Chat id
+        #[arg(add = completers::chat_ids())]
+        chat_id: String,
+    },
+    /// Show a chat's messages, notes and response times, or share the visitor's transcript
+    Transcript(transcript::TranscriptArgs),
+    /// Start a chat as a visitor
+    Start(StartChatArgs),
+    /// Talk in a chat as its visitor, agent or supervisor
+    ///
+    /// Prints the conversation and sends each line of input. Type /help to list the commands.
+    /// Without --agent or --supervise, you are the visitor.
+    Talk(talk::TalkArgs),
+    /// Estimate the wait for a new chat, without starting one
+    EstimateWait(chat_actions::EstimateWaitArgs),
+    /// Leave a message or request a callback as a visitor
+    Message(chat_actions::LeaveMessageArgs),
+    /// Monitor, whisper in or join a chat as a supervisor
+    Supervise(chat_actions::SuperviseArgs),
+    /// Transfer a chat as a supervisor
+    Move(chat_actions::MoveChatArgs),
+    /// Close a chat that continued by e-mail or phone
+    CloseTracked(chat_actions::CloseTrackedArgs),
+    /// Leave a chat as its visitor
+    Leave {
+        /// Chat id
+        #[arg(add = completers::chat_ids())]
+        chat_id: String,
+    },
+    /// Rate a closed chat as its visitor
+    Rate {
+        /// Chat id
+        #[arg(add = completers::chat_ids())]
+        chat_id: String,
+        /// Rating, from 1 (bad) to 5 (good)
+        #[arg(long, value_parser = clap::value_parser!(u32).range(1..=5))]
+        stars: u32,
+        /// Visitor's comment
+        #[arg(long, default_value = "")]
+        comment: String,
+    },
+}
+
+/// Arguments of `meridian chats list`.
+#[derive(Debug, Args)]
+pub struct ListChatsArgs {
+    /// Only chats of this queue
+    #[arg(long, value_name = "ID", add = completers::queue_ids())]
+    queue: Option<String>,
+    /// Only chats offered to or owned by this agent
+    #[arg(long, value_name = "ID", add = completers::agent_ids())]
+    agent: Option<String>,
+    /// Only chats in this phase
+    #[arg(long, value_enum)]
+    phase: Option<PhaseArg>,
+    #[command(flatten)]
+    watch: WatchArgs,
+    #[command(flatten)]
+    read: ConsistencyArgs,
+}
+
+/// Arguments for reading one chat.
+#[derive(Debug, Args)]
+pub struct ReadChatArgs {
+    /// Chat id
+    #[arg(add = completers::chat_ids())]
+    chat_id: String,
+    #[command(flatten)]
+    read: ConsistencyArgs,
+}
+
+/// Arguments of `meridian chats show`.
+#[derive(Debug, Args)]
+pub struct ShowChatArgs {
+    #[command(flatten)]
+    one: ReadChatArgs,
+    #[command(flatten)]
+    watch: WatchArgs,
+}
+
+/// Arguments of `meridian chats explain`.
+#[derive(Debug, Args)]
+pub struct ExplainChatArgs {
+    #[command(flatten)]
+    one: ReadChatArgs,
+    /// Explain as of this time, with all candidate agents; for example 2026-11-25T14:30Z
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp_ms, conflicts_with = "at_index")]
+    at: Option<i64>,
+    /// Explain as of just after this log index, as listed in the timeline
+    #[arg(long, value_name = "INDEX")]
+    at_index: Option<u64>,
+}
+
+/// Arguments of `meridian chats start`.
+#[derive(Debug, Args)]
+pub struct StartChatArgs {
+    /// Queue to join
+    #[arg(long, value_name = "ID", add = completers::queue_ids())]
+    queue: String,
+    /// Visitor's languages, preferred first (pt-BR,es) or weighted ('es;q=0.8'); repeatable
+    #[arg(
+        long = "language",
+        value_name = "TAG",
+        required = true,
+        value_delimiter = ','
+    )]
+    languages: Vec<String>,
+    /// Region of the visitor
+    #[arg(long, value_name = "ID", default_value = "", add = completers::region_ids())]
+    region: String,
+    /// Visitor id, stable across visits
+    #[arg(long, value_name = "ID", default_value = "")]
+    visitor: String,
+    /// Requested skill, as NAME:LEVEL with a level of 1 to 10; repeatable
+    #[arg(long = "skill", value_name = "SKILL", value_parser = parse_skill)]
+    skills: Vec<api::SkillLevel>,
+    /// Priority, from 0 (lowest) to 9 (urgent)
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=9))]
+    priority: u32,
+    /// Units of agent capacity that the chat uses; 0 uses the workspace's loads
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=100))]
+    weight: u32,
+    /// Mark the visitor as a VIP; the queue's settings define the effect
+    #[arg(long)]
+    vip: bool,
+    /// Channel, such as sms; defaults to chat
+    #[arg(long, value_name = "ID", default_value = "")]
+    channel: String,
+    /// Kind of chat, such as sales
+    #[arg(long, value_name = "ID", default_value = "")]
+    kind: String,
+    /// Owning agent, who gets the first offer
+    #[arg(long, value_name = "ID", default_value = "", add = completers::agent_ids())]
+    owner: String,
+    /// Abandon the chat if it is not watched for this long; 5s to 10m, or 0s for never
+    #[arg(long, value_name = "DURATION", value_parser = parse_lease, default_value = "0s")]
+    lease: u32,
+    /// First message
+    #[arg(long, default_value = "")]
+    topic: String,
+    /// Idempotency key: a retry with the same id returns the same response
+    #[arg(long, value_name = "ID")]
+    request_id: Option<String>,
+    /// Watch the chat after starting it
+    #[arg(long)]
+    watch: bool,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+#[value(rename_all = "snake_case")]
+enum PhaseArg {
+    Waiting,
+    Offered,
+    Active,
+    WrapUp,
+    Deferred,
+    Tracked,
+    Closed,
+}
+
+impl PhaseArg {
+    fn to_proto(self) -> i32 {
+        let phase = match self {
+            PhaseArg::Waiting => api::ChatPhase::Waiting,
+            PhaseArg::Offered => api::ChatPhase::Offered,
+            PhaseArg::Active => api::ChatPhase::Active,
+            PhaseArg::WrapUp => api::ChatPhase::WrapUp,
+            PhaseArg::Tracked => api::ChatPhase::Tracked,
+            PhaseArg::Deferred => api::ChatPhase::Deferred,
+            PhaseArg::Closed => api::ChatPhase::Closed,
+        };
+        phase as i32
+    }
+}
+
+pub(super) fn parse_skill(text: &str) -> Result<api::SkillLevel, String> {
+    let parts = text.rsplit_once(':').filter(|(skill, _)| !skill.is_empty());
+    let level = parts.and_then(|(skill, level)| Some((skill, level.parse::<u32>().ok()?)));
+    match level {
+        Some((skill, level @ 1..=10)) => Ok(api::SkillLevel {
+            skill: skill.to_owned(),
+            level,
+        }),
+        _ => Err("write it like billing:7, with a level of 1 to 10".to_owned()),
+    }
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// Fails if the cluster is unreachable or rejects the request.
+pub async fn run(context: &Context, command: ChatsCommand) -> Result<(), CliError> {
+    match command {
+        ChatsCommand::List(list) if list.watch.watch => {
+            watch::poll_list(context, async || fetch_chats(context, &list).await).await
+        }
+        ChatsCommand::List(list) => context
+            .output
+            .print_list(&fetch_chats(context, &list).await?),
+        ChatsCommand::Show(show) if show.watch.watch => watch_chat(context, show.one.chat_id).await,
+        ChatsCommand::Show(show) => show_chat(context, show.one).await,
+        ChatsCommand::Explain(args) => explain_chat(context, args).await,
+        ChatsCommand::Watch { chat_id } => watch_chat(context, chat_id).await,
+        ChatsCommand::Transcript(args) => transcript::export_transcript(context, args).await,
+        ChatsCommand::Start(start_args) => start_chat(context, start_args).await,
+        ChatsCommand::Talk(args) => talk::run(context, args).await,
+        ChatsCommand::Leave { chat_id } => leave_chat(context, chat_id).await,
+        ChatsCommand::EstimateWait(args) => chat_actions::estimate_wait(context, args).await,
+        ChatsCommand::Message(message) => chat_actions::leave_message(context, message).await,
+        ChatsCommand::Supervise(args) => chat_actions::supervise_chat(context, args).await,
+        ChatsCommand::Move(args) => chat_actions::move_chat(context, args).await,
+        ChatsCommand::CloseTracked(args) => chat_actions::close_tracked(context, args).await,
+        ChatsCommand::Rate {
+            chat_id,
+            stars,
+            comment,
+        } => rate_chat(context, chat_id, stars, comment).await,
+    }
+}
+
+async fn fetch_chats(context: &Context, list: &ListChatsArgs) -> Result<Vec<ChatView>, CliError> {
+    let rows = pagination::fetch_all_pages(async |page_token| {
+        let request = api::ListChatsRequest {
+            consistency: list.read.consistency(),
+            page_size: pagination::PAGE_SIZE,
+            page_token,
+            phase: list.phase.map_or(0, PhaseArg::to_proto),
+            queue_id: list.queue.clone().unwrap_or_default(),
+            agent_id: list.agent.clone().unwrap_or_default(),
+        };
+        let call = context.cluster.call(request, async |channel, request| {
+            supervisor_client(channel).list_chats(request).await
+        });
+        let page = call.await?.value;
+        Ok((page.chats, page.next_page_token))
+    });
+    Ok(rows.await?.into_iter().map(ChatView::from).collect())
+}
+
+pub(super) fn print_chat(context: &Context, chat: Option<api::Chat>) -> Result<(), CliError> {
+    let chat = chat.unwrap_or_default();
+    if context.output.only_ids() {
+        return context.output.print_text(&chat.chat_id);
+    }
+    let view = ChatView::from(chat);
+    context.output.print_document(&view, || {
+        view.render_details(&DisplayClock::system(), context.output.paint)
+    })
+}
+
+/// Fetches and prints a chat after a visitor's request, whose own response has only visitor fields.
+pub(super) async fn show_changed(context: &Context, chat_id: &str) -> Result<(), CliError> {
+    if context.output.only_ids() {
+        return context.output.print_text(chat_id);
+    }
+    let request = api::GetChatRequest {
+        consistency: api::Consistency::Linearizable.into(),
+        chat_id: chat_id.to_owned(),
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        supervisor_client(channel).get_chat(request).await
+    });
+    print_chat(context, call.await?.value.chat)
+}
+
+async fn show_chat(context: &Context, one: ReadChatArgs) -> Result<(), CliError> {
+    let consistency = one.read.consistency();
+    let request = api::GetChatRequest {
+        consistency,
+        chat_id: one.chat_id,
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        supervisor_client(channel).get_chat(request).await
+    });
+    print_chat(context, call.await?.value.chat)
+}
+
+async fn explain_chat(context: &Context, args: ExplainChatArgs) -> Result<(), CliError> {
+    let at = args.at.map(AsOf::AtMs);
+    let request = api::ExplainChatRequest {
+        consistency: args.one.read.consistency(),
+        chat_id: args.one.chat_id,
+        as_of: at.or(args.at_index.map(AsOf::AtIndex)),
+    };
+    let historical = request.as_of.is_some();
+    let call = context.cluster.call(request, async |channel, request| {
+        supervisor_client(channel).explain_chat(request).await
+    });
+    let explanation = ExplanationView::new(call.await?.value, historical);
+    context.output.print_document(&explanation, || {
+        explanation.render_timeline(&DisplayClock::system(), context.output.paint)
+    })
+}
+
+impl StartChatArgs {
+    /// Builds the API request.
+    pub(super) fn to_request(&self) -> api::StartChatRequest {
+        // If any language has a weight, send them all in `Accept-Language` syntax.
+        let weighted = self.languages.iter().any(|l| l.contains(';'));
+        let (languages, accept_language) = if weighted {
+            (Vec::new(), self.languages.join(", "))
+        } else {
+            (self.languages.clone(), String::new())
+        };
+        api::StartChatRequest {
+            request_id: self.request_id.clone().unwrap_or_else(new_request_id),
+            queue_id: self.queue.clone(),
+            languages,
+            accept_language,
+            region_id: self.region.clone(),
+            visitor_id: self.visitor.clone(),
+            skills: self.skills.clone(),
+            priority: self.priority,
+            weight: self.weight,
+            topic: self.topic.clone(),
+            vip: self.vip,
+            channel: self.channel.clone(),
+            kind: self.kind.clone(),
+            owner_agent_id: self.owner.clone(),
+            lease_ms: self.lease,
+            ..Default::default()
+        }
+    }
+}
+
+async fn start_chat(context: &Context, start: StartChatArgs) -> Result<(), CliError> {
+    let request = start.to_request();
+    let call = context.cluster.call(request, async |channel, request| {
+        VisitorServiceClient::new(channel).start_chat(request).await
+    });
+    let started = call.await?.value;
+    for ignored in &started.ignored {
+        context.output.print_note(&format!(
+            "started without {} '{}': {}",
+            ignored.field, ignored.value, ignored.reason
+        ));
+    }
+    let chat_id = started.chat.unwrap_or_default().chat_id;
+    if start.watch {
+        return watch_chat(context, chat_id).await;
+    }
+    show_changed(context, &chat_id).await?;
+    context
+        .output
+        .print_note(&format!("talk in it: meridian chats talk {chat_id}"));
+    print_next_steps(context, &chat_id);
+    Ok(())
+}
+
+/// Parses a duration into 32-bit milliseconds.
+fn parse_lease(text: &str) -> Result<u32, String> {
+    let millis = crate::time::parse_millis(text).map_err(|e| e.to_string())?;
+    u32::try_from(millis).map_err(|_| format!("{text} is too long; give 5s to 10m"))
+}
+
+fn print_next_steps(context: &Context, chat_id: &str) {
+    context.output.print_note(&format!(
+        "watch it: meridian chats watch {chat_id}\nexplain it: meridian chats explain {chat_id}"
+    ));
+}
+
+async fn leave_chat(context: &Context, chat_id: String) -> Result<(), CliError> {
+    let request = api::LeaveChatRequest {
+        request_id: new_request_id(),
+        chat_id,
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        VisitorServiceClient::new(channel).leave_chat(request).await
+    });
+    let chat_id = call.await?.value.chat.unwrap_or_default().chat_id;
+    show_changed(context, &chat_id).await?;
+    print_next_steps(context, &chat_id);
+    Ok(())
+}
+
+async fn rate_chat(
+    context: &Context,
+    chat_id: String,
+    stars: u32,
+    comment: String,
+) -> Result<(), CliError> {
+    let request = api::RateChatRequest {
+        request_id: new_request_id(),
+        chat_id: chat_id.clone(),
+        stars,
+        comment,
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        VisitorServiceClient::new(channel).rate_chat(request).await
+    });
+    call.await?;
+    let rated = serde_json::json!({ "chat_id": chat_id, "stars": stars });
+    context.output.print_document(&rated, || chat_id.clone())?;
+    print_next_steps(context, &chat_id);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_skills() {
+        assert_eq!(parse_skill("billing:7").unwrap().level, 7);
+        for bad in ["billing", ":7", "billing:0", "billing:11", "billing:x"] {
+            assert_eq!(
+                parse_skill(bad).unwrap_err(),
+                "write it like billing:7, with a level of 1 to 10"
+            );
+        }
+    }
+}

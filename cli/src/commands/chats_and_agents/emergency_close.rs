@@ -1,0 +1,212 @@
+//! `meridian emergency`: emergency closes, which override opening hours.
+
+use clap::{Args, Subcommand};
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::livechat::v1::set_emergency_close_request::Target;
+use serde::Serialize;
+
+use crate::args::{ActorArgs, ConsistencyArgs, WatchArgs};
+use crate::commands::{Context, new_request_id, watch};
+use crate::completers;
+use crate::error::CliError;
+use crate::output::{DisplayClock, TableCell, Tabular};
+use crate::time::{parse_millis, rfc3339};
+
+/// The end of the year 9999, which means "until reopened".
+const INDEFINITE_MS: i64 = 253_402_300_799_999;
+
+/// Subcommands of `meridian emergency`.
+#[derive(Debug, Subcommand)]
+pub enum EmergencyCloseCommand {
+    /// List active emergency closes
+    List(ListClosesArgs),
+    /// Close a queue or a region now, overriding its opening hours
+    Close(CloseArgs),
+    /// End the emergency close of a queue or a region
+    Reopen(ReopenArgs),
+}
+
+/// Arguments of `meridian emergency list`.
+#[derive(Debug, Args)]
+pub struct ListClosesArgs {
+    #[command(flatten)]
+    watch: WatchArgs,
+    #[command(flatten)]
+    read: ConsistencyArgs,
+}
+
+/// Arguments of `meridian emergency close`.
+#[derive(Debug, Args)]
+pub struct CloseArgs {
+    #[command(flatten)]
+    what: CloseTargetArgs,
+    /// Duration, such as 2h; by default the close lasts until you reopen
+    #[arg(long = "for", value_name = "DURATION", value_parser = parse_millis)]
+    lasts: Option<u64>,
+    /// Reason for closing
+    #[arg(long, default_value = "")]
+    reason: String,
+    #[command(flatten)]
+    actor: ActorArgs,
+}
+
+/// Arguments of `meridian emergency reopen`.
+#[derive(Debug, Args)]
+pub struct ReopenArgs {
+    #[command(flatten)]
+    what: CloseTargetArgs,
+    #[command(flatten)]
+    actor: ActorArgs,
+}
+
+/// The queue or region to close or reopen.
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+pub struct CloseTargetArgs {
+    /// Queue id
+    #[arg(long, value_name = "ID", add = completers::queue_ids())]
+    queue: Option<String>,
+    /// Region id
+    #[arg(long, value_name = "ID", add = completers::region_ids())]
+    region: Option<String>,
+}
+
+impl CloseTargetArgs {
+    fn into_proto(self) -> Target {
+        match (self.queue, self.region) {
+            (Some(queue), _) => Target::QueueId(queue),
+            (None, region) => Target::RegionId(region.unwrap_or_default()),
+        }
+    }
+}
+
+/// One emergency close in the output.
+#[derive(Debug, Serialize)]
+struct EmergencyCloseRow {
+    kind: &'static str,
+    id: String,
+    until: Option<String>,
+    reason: String,
+    by: String,
+    #[serde(skip)]
+    until_ms: i64,
+}
+
+impl From<api::EmergencyClose> for EmergencyCloseRow {
+    fn from(c: api::EmergencyClose) -> Self {
+        use api::emergency_close::Target;
+        let (kind, id) = match c.target {
+            Some(Target::QueueId(id)) => ("queue", id),
+            Some(Target::RegionId(id)) => ("region", id),
+            None => ("", String::new()),
+        };
+        let until_ms = Some(c.until_ms).filter(|until| *until < INDEFINITE_MS);
+        Self {
+            kind,
+            id,
+            until: until_ms.and_then(rfc3339),
+            reason: c.reason,
+            by: c.by,
+            until_ms: until_ms.unwrap_or(0),
+        }
+    }
+}
+
+impl Tabular for EmergencyCloseRow {
+    const HEADER: &'static [&'static str] = &["kind", "id", "opens", "reason", "by"];
+
+    fn id(&self) -> String {
+        // A queue and a region may have the same id.
+        format!("{}/{}", self.kind, self.id)
+    }
+
+    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
+        vec![
+            TableCell::from(self.kind),
+            TableCell::from(&self.id),
+            match self.until_ms {
+                0 => TableCell::from("by hand"),
+                until => TableCell::from(clock.format_relative(until)),
+            },
+            TableCell::from(&self.reason),
+            TableCell::from(&self.by),
+        ]
+    }
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// Fails if the cluster is unreachable or rejects the request.
+pub async fn run(context: &Context, command: EmergencyCloseCommand) -> Result<(), CliError> {
+    let closed = match command {
+        EmergencyCloseCommand::List(ListClosesArgs { watch, read }) => {
+            if watch.watch {
+                return watch::poll_list(context, async || fetch_closes(context, read).await).await;
+            }
+            return context
+                .output
+                .print_list(&fetch_closes(context, read).await?);
+        }
+        EmergencyCloseCommand::Close(close) => {
+            let now = DisplayClock::system().now_ms;
+            let until = close.lasts.map(|ms| now.saturating_add_unsigned(ms));
+            let request = api::SetEmergencyCloseRequest {
+                request_id: new_request_id(),
+                actor: close.actor.name,
+                target: Some(close.what.into_proto()),
+                until_ms: until.unwrap_or(0),
+                open: false,
+                reason: close.reason,
+            };
+            send_close_request(context, request).await?
+        }
+        EmergencyCloseCommand::Reopen(open) => {
+            let request = api::SetEmergencyCloseRequest {
+                request_id: new_request_id(),
+                actor: open.actor.name,
+                target: Some(open.what.into_proto()),
+                open: true,
+                ..Default::default()
+            };
+            send_close_request(context, request).await?
+        }
+    };
+    if closed.is_empty() {
+        context.output.print_note("no emergency close is active");
+    }
+    context.output.print_list(&closed)
+}
+
+fn to_rows(closed: Vec<api::EmergencyClose>) -> Vec<EmergencyCloseRow> {
+    closed.into_iter().map(EmergencyCloseRow::from).collect()
+}
+
+async fn fetch_closes(
+    context: &Context,
+    read: ConsistencyArgs,
+) -> Result<Vec<EmergencyCloseRow>, CliError> {
+    let request = api::ListEmergencyClosesRequest {
+        consistency: read.consistency(),
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        AdminServiceClient::new(channel)
+            .list_emergency_closes(request)
+            .await
+    });
+    Ok(to_rows(call.await?.value.emergency_closes))
+}
+
+/// Closes or reopens, and returns the emergency closes that are then active.
+async fn send_close_request(
+    context: &Context,
+    request: api::SetEmergencyCloseRequest,
+) -> Result<Vec<EmergencyCloseRow>, CliError> {
+    let call = context.cluster.call(request, async |channel, request| {
+        AdminServiceClient::new(channel)
+            .set_emergency_close(request)
+            .await
+    });
+    Ok(to_rows(call.await?.value.emergency_closes))
+}

@@ -1,0 +1,15 @@
+//! Commands under "Chats and agents" in the help.
+
+mod agent_repl;
+mod agent_session;
+mod agent_work;
+pub mod agents;
+mod chat_actions;
+pub(super) mod chat_watch;
+pub mod chats;
+pub mod emergency_close;
+pub mod queues;
+mod talk;
+pub mod top;
+mod transcript;
+mod what_if;

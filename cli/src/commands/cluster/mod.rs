@@ -1,0 +1,582 @@
+//! `meridian cluster`, and the other commands under "Cluster" in the help.
+
+pub mod backup;
+pub(super) mod nodes;
+mod ready;
+mod restore;
+mod set_time;
+pub mod wait;
+
+use clap::{Args, Subcommand};
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_tls::address::parse_address;
+use serde::Serialize;
+use tonic::transport::Channel;
+
+use self::nodes::{DrainArgs, InviteArgs};
+use self::restore::RecoverArgs;
+use self::set_time::SetTimeArgs;
+use crate::args::{ActorArgs, WatchArgs};
+use crate::commands::{Context, confirm, new_request_id, watch};
+use crate::completers;
+use crate::error::CliError;
+use crate::time::parse_millis;
+use crate::view::{
+    ClusterMemberView, ClusterStatusView, EndpointStatusResult, LeadershipView, LogFilterView,
+};
+
+/// Subcommands of `meridian cluster`.
+#[derive(Debug, Subcommand)]
+pub enum ClusterCommand {
+    /// Show the status of every endpoint; exits with 1 if the cluster is unhealthy
+    Status(WatchArgs),
+    /// Check that every endpoint accepts clients; exits with 1 if one does not
+    ///
+    /// Needs no client certificate or API key, so it can serve as a health check.
+    Ready,
+    /// List, add, promote and delete members
+    Members(MembersCommand),
+    /// Form a new cluster and wait for a leader
+    Init {
+        /// Initial member as ID=REGION@HOST:PORT, with its peer address; repeat for each member
+        #[arg(long = "member", value_name = "MEMBER", required = true, value_parser = parse_member)]
+        members: Vec<NewMember>,
+    },
+    /// Invite a node to join the cluster, or to replace a member
+    ///
+    /// Prints the token to pass to the node as --join-token. An existing learner can be invited
+    /// too.
+    ///
+    /// The node becomes a voter once it has caught up and can communicate with all voters. A second
+    /// or fourth voter waits for one more. A node also waits if its vote would make one region
+    /// indispensable. `meridian cluster status` shows why a node is waiting.
+    Invite(InviteArgs),
+    /// Drain a node or a region for maintenance, and wait until it can be stopped
+    ///
+    /// A drained node accepts no new clients and gives up leadership. Agents and visitors move to
+    /// other nodes once they are idle. The drain continues if you interrupt this command. It lasts
+    /// until --undo, even across restarts.
+    Drain(DrainArgs),
+    /// Show the leader, transfer leadership, or pin it to a region
+    ///
+    /// Without options, shows the leader, the origin of writes, and the estimated write latency
+    /// under each voter.
+    ///
+    /// Leadership follows the sun. It moves to another region once writes would be clearly faster
+    /// there for 30 seconds. It moves at most once a minute.
+    Leader(LeaderCommand),
+    /// Write a snapshot on the first endpoint that responds
+    Snapshot,
+    /// Create a new cluster from a surviving node after permanently losing the majority
+    ///
+    /// If a majority of the voters can still return, start them instead: that loses no data.
+    ///
+    /// Works offline. It reads the data directory of a stopped node without changing it. Every
+    /// entry in that node's log is applied, even if it was never committed. Entries that only the
+    /// lost nodes had are gone.
+    ///
+    /// Never start the old cluster's nodes again. Old and new nodes reject each other.
+    Recover(RecoverArgs),
+    /// Correct the cluster's time, forwards or backwards
+    ///
+    /// `meridian doctor` reports a wrong time. Arrival times and deadlines shift with the
+    /// correction, so waits keep their length. Schedules, callbacks and expiry dates do not shift.
+    SetTime(SetTimeArgs),
+    /// Show or temporarily change the log level
+    ///
+    /// Applies to every endpoint. To change one node, pass only that node with --endpoint.
+    LogLevel(LogLevelCommand),
+}
+
+/// Arguments of `meridian cluster log-level`.
+#[derive(Debug, Args)]
+pub struct LogLevelCommand {
+    /// Level (error, warn, info, debug, trace, off) or TARGET=LEVEL, such as openraft=debug;
+    /// comma-separated
+    filter: Option<String>,
+    /// Time until the level reverts, at most 24h
+    #[arg(long = "for", value_name = "DURATION", default_value = "15m", value_parser = parse_millis, requires = "filter")]
+    lasts: u64,
+    /// Revert to the level that the nodes started with
+    #[arg(long, conflicts_with = "filter")]
+    reset: bool,
+}
+
+/// Arguments of `meridian cluster members`.
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true)]
+pub struct MembersCommand {
+    #[command(flatten)]
+    watch: WatchArgs,
+    #[command(subcommand)]
+    verb: Option<MembersSubcommand>,
+}
+
+#[derive(Debug, Subcommand)]
+enum MembersSubcommand {
+    /// List members (default)
+    List(WatchArgs),
+    /// Add a non-voting member, or update a member's address; a voter keeps its vote
+    AddLearner {
+        /// Node as ID=REGION@HOST:PORT, with its peer address
+        #[arg(value_parser = parse_member)]
+        member: NewMember,
+    },
+    /// Promote a learner to voter once it has caught up
+    Promote {
+        /// Node id
+        #[arg(add = completers::node_ids())]
+        node_id: u64,
+    },
+    /// Delete a voter or a learner; drain it first if it has clients
+    Delete {
+        /// Node id
+        #[arg(add = completers::node_ids())]
+        node_id: u64,
+        /// Skip the confirmation prompt
+        #[arg(long)]
+        yes: bool,
+    },
+}
+
+/// Arguments of `meridian cluster leader`.
+#[derive(Debug, Args)]
+pub struct LeaderCommand {
+    /// Transfer leadership to this voter; it may move again unless pinned
+    #[arg(long, value_name = "ID", conflicts_with_all = ["pin", "unpin", "watch"], add = completers::node_ids())]
+    move_to: Option<u64>,
+    /// Keep leadership in this region whenever a voter there has caught up; survives restarts
+    #[arg(long, value_name = "REGION", conflicts_with_all = ["unpin", "watch"], add = completers::node_region_ids())]
+    pin: Option<String>,
+    /// Let leadership follow the sun again
+    #[arg(long, conflicts_with = "watch")]
+    unpin: bool,
+    #[command(flatten)]
+    watch: WatchArgs,
+    #[command(flatten)]
+    actor: ActorArgs,
+}
+
+/// A member to add.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NewMember {
+    node_id: u64,
+    region_id: String,
+    peer_address: String,
+}
+
+fn parse_member(text: &str) -> Result<NewMember, String> {
+    let rule = "write it like 1=eu-west@10.0.0.1:7100";
+    let parts = text
+        .split_once('=')
+        .and_then(|(id, rest)| Some((id, rest.split_once('@')?)));
+    let Some((id, (region, address))) = parts else {
+        return Err(rule.to_owned());
+    };
+    let node_id = id.parse().ok().filter(|id| *id > 0).ok_or_else(|| {
+        format!("'{id}' is not a node id; give a whole number above 0, and {rule}")
+    })?;
+    if region.is_empty() {
+        return Err(rule.to_owned());
+    }
+    let peer_address =
+        parse_address(address).map_err(|problem| format!("'{address}' {problem}"))?;
+    Ok(NewMember {
+        node_id,
+        region_id: region.to_owned(),
+        peer_address,
+    })
+}
+
+impl NewMember {
+    fn into_proto(self, voter: bool) -> api::Member {
+        api::Member {
+            node_id: self.node_id,
+            region_id: self.region_id,
+            peer_address: self.peer_address,
+            voter,
+            ..Default::default()
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct LeaderTransferOutput {
+    leader_id: u64,
+    gap_ms: u32,
+}
+
+#[derive(Serialize)]
+struct SnapshotOutput {
+    endpoint: String,
+    log_index: u64,
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// Fails if the cluster is unreachable, rejects the request, or is unhealthy.
+pub async fn run(context: &Context, command: ClusterCommand) -> Result<(), CliError> {
+    match command {
+        ClusterCommand::Status(WatchArgs { watch: true }) => {
+            let output = &context.output;
+            let page = |status: &ClusterStatusView| {
+                let problems = status.problems().iter();
+                let problems = problems.map(|p| format!("{}\n", output.paint.error(p)));
+                status.render_status(output) + &problems.collect::<String>()
+            };
+            watch::poll_document(context, async || collect_status(context).await, page).await
+        }
+        ClusterCommand::Status(_) => show_status(context).await,
+        ClusterCommand::Ready => ready::run(context).await,
+        ClusterCommand::Members(MembersCommand { watch, verb }) => {
+            run_members(context, verb.unwrap_or(MembersSubcommand::List(watch))).await
+        }
+        ClusterCommand::Init { members } => init_cluster(context, members).await,
+        ClusterCommand::Invite(command) => nodes::invite_node(context, command).await,
+        ClusterCommand::Drain(command) => nodes::drain_nodes(context, command).await,
+        ClusterCommand::Leader(command) => run_leader(context, command).await,
+        ClusterCommand::Snapshot => trigger_snapshot(context).await,
+        ClusterCommand::Recover(command) => {
+            restore::recover_cluster(&context.output, command).await
+        }
+        ClusterCommand::SetTime(command) => set_time::run(context, command).await,
+        ClusterCommand::LogLevel(command) => run_log_level(context, command).await,
+    }
+}
+
+fn admin_client(channel: Channel) -> AdminServiceClient<Channel> {
+    AdminServiceClient::new(channel)
+}
+
+/// Fetches the cluster status from the first node that responds.
+pub(super) async fn fetch_status(
+    cluster: &crate::client::ClusterClient,
+) -> Result<crate::client::NodeResponse<api::ClusterStatusResponse>, CliError> {
+    let request = api::ClusterStatusRequest {};
+    let call = cluster.call(request, async |channel, request| {
+        admin_client(channel).cluster_status(request).await
+    });
+    call.await
+}
+
+/// Fetches the cluster status from all endpoints concurrently.
+pub(super) async fn fetch_all_statuses(
+    cluster: &crate::client::ClusterClient,
+) -> Vec<(
+    String,
+    Result<crate::client::NodeResponse<api::ClusterStatusResponse>, CliError>,
+)> {
+    let mut answers = tokio::task::JoinSet::new();
+    for (order, (endpoint, node)) in cluster.per_endpoint().into_iter().enumerate() {
+        answers.spawn(async move { (order, endpoint, fetch_status(&node).await) });
+    }
+    let mut answers = answers.join_all().await;
+    answers.sort_by_key(|(order, ..)| *order);
+    let answers = answers.into_iter();
+    answers
+        .map(|(_, endpoint, answer)| (endpoint, answer))
+        .collect()
+}
+
+/// Returns the reason why a request to a single endpoint failed.
+pub(super) fn failure_reason(failure: &CliError) -> String {
+    match failure {
+        CliError::Unreachable { tried } => tried.first().map_or_else(String::new, |t| t.1.clone()),
+        other => other.to_string(),
+    }
+}
+
+fn is_access_denied(error: &CliError) -> bool {
+    let codes = [tonic::Code::Unauthenticated, tonic::Code::PermissionDenied];
+    matches!(error, CliError::Server(error) if codes.contains(&error.code))
+}
+
+/// Combines the responses of all endpoints into one status.
+pub(super) async fn collect_status(context: &Context) -> Result<ClusterStatusView, CliError> {
+    let mut answers = fetch_all_statuses(&context.cluster).await;
+    // Prefer a rejection, so that an authorization error does not look like a network problem.
+    if answers.iter().all(|(_, answer)| answer.is_err())
+        && let Some(at) = answers
+            .iter()
+            .position(|(_, answer)| answer.as_ref().is_err_and(is_access_denied))
+    {
+        answers.swap_remove(at).1?;
+    }
+    let to_result = |(endpoint, answer): (_, Result<crate::client::NodeResponse<_>, _>)| {
+        (
+            endpoint,
+            answer.map(|a| a.value).map_err(|f| failure_reason(&f)),
+        )
+    };
+    let answers: Vec<EndpointStatusResult> = answers.into_iter().map(to_result).collect();
+    let silent = |(endpoint, answer): &EndpointStatusResult| {
+        let why = answer.as_ref().err()?;
+        Some((endpoint.clone(), why.clone()))
+    };
+    let tried = answers.iter().filter_map(silent).collect();
+    ClusterStatusView::new(answers).ok_or(CliError::Unreachable { tried })
+}
+
+async fn show_status(context: &Context) -> Result<(), CliError> {
+    let status = collect_status(context).await?;
+    context
+        .output
+        .print_document(&status, || status.render_status(&context.output))?;
+    match status.is_healthy() {
+        true => Ok(()),
+        false => Err(CliError::Failed(status.problems().join("; "))),
+    }
+}
+
+async fn run_members(context: &Context, verb: MembersSubcommand) -> Result<(), CliError> {
+    let cluster = &context.cluster;
+    let list = async || {
+        let members = fetch_status(cluster).await?.value.members.into_iter();
+        Ok::<Vec<_>, CliError>(members.map(ClusterMemberView::from).collect())
+    };
+    let changed = match verb {
+        MembersSubcommand::List(WatchArgs { watch: true }) => {
+            return watch::poll_list(context, list).await;
+        }
+        MembersSubcommand::List(_) => return context.output.print_list(&list().await?),
+        MembersSubcommand::AddLearner { member } => {
+            let request = api::AddLearnerRequest {
+                member: Some(member.into_proto(false)),
+            };
+            let call = cluster.call(request, async |channel, request| {
+                admin_client(channel).add_learner(request).await
+            });
+            call.await?.value.members
+        }
+        MembersSubcommand::Promote { node_id } => {
+            let request = api::PromoteRequest { node_id };
+            let call = cluster.call(request, async |channel, request| {
+                admin_client(channel).promote(request).await
+            });
+            call.await?.value.members
+        }
+        MembersSubcommand::Delete { node_id, yes } => {
+            confirm::confirm(&format!("Delete node {node_id} from the cluster?"), yes)?;
+            let request = api::RemoveMemberRequest { node_id };
+            let call = cluster.call(request, async |channel, request| {
+                admin_client(channel).remove_member(request).await
+            });
+            call.await?.value.members
+        }
+    };
+    let members: Vec<_> = changed.into_iter().map(ClusterMemberView::from).collect();
+    context.output.print_list(&members)
+}
+
+async fn init_cluster(context: &Context, members: Vec<NewMember>) -> Result<(), CliError> {
+    let mut seen = std::collections::BTreeSet::new();
+    if let Some(twice) = members.iter().find(|m| !seen.insert(m.node_id)) {
+        return Err(CliError::Usage(format!(
+            "--member: node {} is given twice",
+            twice.node_id
+        )));
+    }
+    let members: Vec<_> = members.into_iter().map(|m| m.into_proto(true)).collect();
+    let request = api::InitializeClusterRequest {
+        members: members.clone(),
+    };
+    // The nodes of a new cluster may still be starting.
+    let cluster = context.cluster.with_connect_retries();
+    let call = cluster.call(request, async |channel, request| {
+        admin_client(channel).initialize_cluster(request).await
+    });
+    let answer = call.await?;
+    let leader_id = answer.value.leader_id;
+    let led = match leader_id {
+        0 => "no leader yet: start the other members, then check `meridian cluster status`"
+            .to_owned(),
+        id => format!("node {id} leads"),
+    };
+    let endpoint = answer.endpoint;
+    context
+        .output
+        .print_note(&format!("{endpoint}: the cluster is formed; {led}"));
+    let members = members.into_iter().map(|mut member| {
+        member.leader = member.node_id == leader_id;
+        ClusterMemberView::from(member)
+    });
+    let members: Vec<_> = members.collect();
+    context.output.print_list(&members)
+}
+
+async fn run_leader(context: &Context, command: LeaderCommand) -> Result<(), CliError> {
+    let output = &context.output;
+    if let Some(node_id) = command.move_to {
+        let moved = transfer_leader(&context.cluster, node_id).await?;
+        let moved = LeaderTransferOutput {
+            leader_id: moved.leader_id,
+            gap_ms: moved.gap_ms,
+        };
+        return output.print_document(&moved, || match output.quiet {
+            true => moved.leader_id.to_string(),
+            false => format!(
+                "node {} leads now; proposals waited {}ms at most",
+                moved.leader_id, moved.gap_ms
+            ),
+        });
+    }
+    if command.watch.watch {
+        let fetch = async || {
+            let now = fetch_leadership(&context.cluster).await?;
+            Ok::<_, CliError>(LeadershipView::from(now))
+        };
+        return watch::poll_document(context, fetch, |now: &LeadershipView| {
+            now.render_leadership(output)
+        })
+        .await;
+    }
+    let shown = if command.pin.is_some() || command.unpin {
+        let request = api::PinLeaderRequest {
+            request_id: new_request_id(),
+            actor: command.actor.name,
+            region_id: command.pin.unwrap_or_default(),
+            unpin: command.unpin,
+        };
+        let call = context.cluster.call(request, async |channel, request| {
+            admin_client(channel).pin_leader(request).await
+        });
+        call.await?.value.leadership
+    } else {
+        Some(fetch_leadership(&context.cluster).await?)
+    };
+    let shown = LeadershipView::from(shown.unwrap_or_default());
+    output.print_document(&shown, || shown.render_leadership(output))?;
+    match shown.leader_id() {
+        Some(_) => Ok(()),
+        None => Err(CliError::Failed(
+            "no leader is known; run `meridian doctor`".to_owned(),
+        )),
+    }
+}
+
+/// Fetches the current leader and the data behind its placement.
+pub(super) async fn fetch_leadership(
+    cluster: &crate::client::ClusterClient,
+) -> Result<api::Leadership, CliError> {
+    let request = api::GetLeadershipRequest {};
+    let call = cluster.call(request, async |channel, request| {
+        admin_client(channel).get_leadership(request).await
+    });
+    Ok(call.await?.value.leadership.unwrap_or_default())
+}
+
+/// Transfers leadership to a voter.
+pub(super) async fn transfer_leader(
+    cluster: &crate::client::ClusterClient,
+    node_id: u64,
+) -> Result<api::TransferLeaderResponse, CliError> {
+    let request = api::TransferLeaderRequest { node_id };
+    let call = cluster.call(request, async |channel, request| {
+        admin_client(channel).transfer_leader(request).await
+    });
+    Ok(call.await?.value)
+}
+
+async fn trigger_snapshot(context: &Context) -> Result<(), CliError> {
+    let request = api::SnapshotRequest {};
+    let call = context.cluster.call(request, async |channel, request| {
+        admin_client(channel).snapshot(request).await
+    });
+    let answer = call.await?;
+    let snapshot = SnapshotOutput {
+        endpoint: answer.endpoint,
+        log_index: answer.value.log_index,
+    };
+    context.output.print_document(&snapshot, || {
+        format!(
+            "{} wrote a snapshot up to log index {}",
+            snapshot.endpoint, snapshot.log_index
+        )
+    })
+}
+
+async fn run_log_level(context: &Context, command: LogLevelCommand) -> Result<(), CliError> {
+    let filter = match command.reset {
+        true => Some(String::new()),
+        false => command.filter,
+    };
+    let for_ms = u32::try_from(command.lasts).unwrap_or(u32::MAX);
+    let (logged, unreachable) =
+        get_or_set_log_filters(context, filter.map(|filter| (filter, for_ms))).await?;
+    context.output.print_list(&logged)?;
+    match unreachable.first() {
+        None => Ok(()),
+        Some((endpoint, why)) => Err(CliError::Failed(format!(
+            "{endpoint} does not answer: {why}"
+        ))),
+    }
+}
+
+/// Sets the log filter on every endpoint, if a filter and its duration in ms are given.
+///
+/// Returns the resulting filters and the unreachable endpoints.
+pub(super) async fn get_or_set_log_filters(
+    context: &Context,
+    filter: Option<(String, u32)>,
+) -> Result<(Vec<LogFilterView>, Vec<(String, String)>), CliError> {
+    let (mut logged, mut unreachable) = (Vec::new(), Vec::new());
+    for (endpoint, node) in context.cluster.per_endpoint() {
+        let answer = match filter.clone() {
+            None => {
+                let call = node.call(api::GetLogFilterRequest {}, async |channel, request| {
+                    admin_client(channel).get_log_filter(request).await
+                });
+                call.await.map(|answer| answer.value.log_filter)
+            }
+            Some((filter, for_ms)) => {
+                let request = api::SetLogFilterRequest { filter, for_ms };
+                let call = node.call(request, async |channel, request| {
+                    admin_client(channel).set_log_filter(request).await
+                });
+                call.await.map(|answer| answer.value.log_filter)
+            }
+        };
+        match answer {
+            Ok(now) => logged.push(LogFilterView::new(endpoint, now.unwrap_or_default())),
+            // Continue with the other endpoints.
+            Err(CliError::Unreachable { tried }) => unreachable.extend(tried),
+            Err(error) => return Err(error),
+        }
+    }
+    if logged.is_empty() {
+        return Err(CliError::Unreachable { tried: unreachable });
+    }
+    Ok((logged, unreachable))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_members() {
+        let member = parse_member("1=eu-west@10.0.0.1:7100").unwrap();
+        assert_eq!((member.node_id, member.region_id.as_str()), (1, "eu-west"));
+        assert_eq!(
+            parse_member("2=eu@[::1]:7").unwrap().peer_address,
+            "[::1]:7"
+        );
+        for bad in ["", "1", "1=eu", "1=@host:1"] {
+            assert_eq!(
+                parse_member(bad).unwrap_err(),
+                "write it like 1=eu-west@10.0.0.1:7100"
+            );
+        }
+        assert_eq!(
+            parse_member("1=eu@2001:db8::1:7100").unwrap_err(),
+            "'2001:db8::1:7100' is an IPv6 address without brackets; give [2001:db8::1]:7100"
+        );
+        assert!(
+            parse_member("x=eu@h:1")
+                .unwrap_err()
+                .starts_with("'x' is not a node id")
+        );
+    }
+}

@@ -1,0 +1,206 @@
+//! `meridian cluster invite` and `meridian cluster drain`.
+
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::livechat::v1::drain_nodes_request::Target;
+use serde::Serialize;
+
+use crate::args::ActorArgs;
+use crate::commands::security::keys;
+use crate::commands::{Context, new_request_id};
+use crate::error::CliError;
+use crate::output::pluralize;
+use crate::time::{format_rough, now_ms, parse_millis};
+use crate::view::ClusterMemberView;
+
+/// Interval between checks of a drain's progress.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Extra time after the drain deadline for the last disconnects to become visible.
+const DRAIN_MARGIN: Duration = Duration::from_secs(30);
+
+/// Arguments of `meridian cluster invite`.
+#[derive(Debug, Args)]
+pub struct InviteArgs {
+    /// Node id; a new node needs an id that this cluster has never used
+    node_id: u64,
+    /// Lost or retiring voter to replace in a single membership change
+    #[arg(long, value_name = "ID")]
+    replaces: Option<u64>,
+    /// Validity of the invitation
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = parse_millis)]
+    expires: u64,
+    /// Revoke the invitation
+    #[arg(long, conflicts_with_all = ["replaces", "expires"])]
+    undo: bool,
+    #[command(flatten)]
+    actor: ActorArgs,
+}
+
+/// Arguments of `meridian cluster drain`.
+#[derive(Debug, Args)]
+pub struct DrainArgs {
+    /// Node id
+    #[arg(required_unless_present = "region", conflicts_with = "region")]
+    node_id: Option<u64>,
+    /// Drain all nodes of this region together, so that no client moves twice
+    #[arg(long, value_name = "REGION")]
+    region: Option<String>,
+    /// Deadline after which even busy clients must move; 1s to 1h
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse_millis)]
+    within: u64,
+    /// End the drain and accept clients again
+    #[arg(long, conflicts_with_all = ["within", "dry_run"])]
+    undo: bool,
+    /// Check that the drain is possible and show its impact, without draining
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    actor: ActorArgs,
+}
+
+#[derive(Serialize)]
+struct InviteOutput {
+    node_id: u64,
+    token: String,
+}
+
+/// Creates or revokes an invitation.
+///
+/// # Errors
+/// Fails if the cluster is unreachable or rejects the request.
+pub async fn invite_node(context: &Context, command: InviteArgs) -> Result<(), CliError> {
+    let (secret, digest) = keys::generate_secret();
+    let node_id = command.node_id;
+    let request = api::InviteNodeRequest {
+        request_id: new_request_id(),
+        actor: command.actor.name,
+        node_id,
+        replaces_node_id: command.replaces.unwrap_or(0),
+        until_ms: now_ms().saturating_add_unsigned(command.expires),
+        secret_sha256: digest,
+        undo: command.undo,
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        AdminServiceClient::new(channel).invite_node(request).await
+    });
+    call.await?;
+    if command.undo {
+        let output = &context.output;
+        output.print_note(&format!("Revoked the invitation of node {node_id}."));
+        return Ok(());
+    }
+    let invited = InviteOutput {
+        node_id,
+        token: format!("mjoin.{node_id}.{secret}"),
+    };
+    context
+        .output
+        .print_document(&invited, || format!("{}\n", invited.token))?;
+    context.output.print_note(&format!(
+        "Start node {node_id} within {} with this token as --join-token, and --join HOST:PORT of \
+         any member. The token is shown only once.",
+        format_rough(command.expires)
+    ));
+    Ok(())
+}
+
+/// Drains nodes, or ends a drain.
+///
+/// # Errors
+/// Fails if the cluster rejects the request, or the nodes are not empty by the deadline.
+pub async fn drain_nodes(context: &Context, command: DrainArgs) -> Result<(), CliError> {
+    let output = &context.output;
+    let request = api::DrainNodesRequest {
+        request_id: new_request_id(),
+        actor: command.actor.name,
+        target: match (command.node_id, command.region) {
+            (Some(id), _) => Some(Target::NodeId(id)),
+            (None, region) => region.map(Target::RegionId),
+        },
+        within_ms: u32::try_from(command.within).unwrap_or(u32::MAX),
+        undo: command.undo,
+        dry_run: command.dry_run,
+    };
+    let members = send_drain_request(context, &request).await?;
+    if command.undo || command.dry_run {
+        return print_members(context, members);
+    }
+    let members = wait_drained(context, request, members).await?;
+    let ids = format_node_ids(&members);
+    print_members(context, members)?;
+    output.print_note(&format!(
+        "Node {ids} may be stopped. When it is back, end the drain with --undo."
+    ));
+    Ok(())
+}
+
+/// Waits until the draining nodes have no agents and none of them is the leader.
+///
+/// # Errors
+/// Fails on timeout, or if another node fails in the meantime. The nodes stay drained.
+pub(crate) async fn wait_drained(
+    context: &Context,
+    mut request: api::DrainNodesRequest,
+    mut members: Vec<api::Member>,
+) -> Result<Vec<api::Member>, CliError> {
+    let within = Duration::from_millis(request.within_ms.into());
+    let ids = format_node_ids(&members);
+    request.dry_run = true;
+    let (began, mut last_progress) = (Instant::now(), None);
+    loop {
+        let agents: u32 = members.iter().map(|m| m.agents).sum();
+        let leads = members.iter().any(|m| m.leader);
+        if agents == 0 && !leads {
+            return Ok(members);
+        }
+        let mut left = pluralize(agents as usize, "agent");
+        if leads {
+            left += " and leadership";
+        }
+        if began.elapsed() > within + DRAIN_MARGIN {
+            return Err(CliError::Failed(format!(
+                "node {ids} still has {left}; the drain continues until --undo"
+            )));
+        }
+        if last_progress.as_ref() != Some(&left) {
+            context
+                .output
+                .print_note(&format!("node {ids}: {left} remaining"));
+            last_progress = Some(left);
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+        // The dry run is rejected if another node has failed, because stopping these is then
+        // unsafe.
+        members = send_drain_request(context, &request).await?;
+    }
+}
+
+/// Returns the node ids, separated by commas.
+pub(crate) fn format_node_ids(members: &[api::Member]) -> String {
+    let ids: Vec<_> = members.iter().map(|m| m.node_id.to_string()).collect();
+    ids.join(", ")
+}
+
+/// Sends a drain, undo or dry-run request, and returns the affected members.
+///
+/// # Errors
+/// Fails if the cluster is unreachable or rejects the request.
+pub(crate) async fn send_drain_request(
+    context: &Context,
+    request: &api::DrainNodesRequest,
+) -> Result<Vec<api::Member>, CliError> {
+    let call = context
+        .cluster
+        .call(request.clone(), async |channel, request| {
+            AdminServiceClient::new(channel).drain_nodes(request).await
+        });
+    Ok(call.await?.value.members)
+}
+
+fn print_members(context: &Context, members: Vec<api::Member>) -> Result<(), CliError> {
+    let members: Vec<_> = members.into_iter().map(ClusterMemberView::from).collect();
+    context.output.print_list(&members)
+}

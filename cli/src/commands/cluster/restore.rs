@@ -1,0 +1,214 @@
+//! `meridian cluster recover` and `meridian backup restore`: create the first node of a new
+//! cluster.
+//!
+//! Only the node binary can open the storage. This module asks for confirmation and runs that
+//! binary.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::process::{ExitStatus, Stdio};
+
+use clap::Args;
+use meridian_tls::address::parse_address;
+use rustix::process::{Pid, Signal, kill_process};
+use serde::Serialize;
+use tokio::process::Command;
+
+use crate::commands::{confirm, stop_signal};
+use crate::error::{CliError, exit};
+use crate::node_binary::NodeBinary;
+use crate::output::Output;
+
+/// Arguments of `meridian cluster recover`.
+#[derive(Debug, Args)]
+pub struct RecoverArgs {
+    /// Data directory of the surviving node. Among several, pick the highest last log term, then
+    /// index
+    #[arg(long, value_name = "DIR")]
+    from: PathBuf,
+    #[command(flatten)]
+    first: FirstNodeArgs,
+    /// Confirm that the majority is permanently lost, and accept possible data loss
+    #[arg(long)]
+    accept_loss: bool,
+    /// Skip the prompt for the old cluster's name
+    #[arg(long)]
+    yes: bool,
+}
+
+/// Arguments of `meridian backup restore`.
+#[derive(Debug, Args)]
+pub struct RestoreArgs {
+    /// Backup file or s3://BUCKET/KEY; see `meridian backup create --help` for S3 settings
+    #[arg(long, value_name = "BACKUP")]
+    from: PathBuf,
+    #[command(flatten)]
+    first: FirstNodeArgs,
+}
+
+/// Settings of the new cluster's first node. The node binary validates them.
+#[derive(Debug, Args)]
+struct FirstNodeArgs {
+    /// Data directory of the new node; must be empty or not exist
+    #[arg(long, value_name = "DIR")]
+    data: PathBuf,
+    /// Id of the new node, 1 or greater
+    #[arg(long, value_name = "ID")]
+    node_id: u64,
+    /// Region of the new node
+    #[arg(long)]
+    region: String,
+    /// Address that peers connect to, as HOST:PORT
+    #[arg(long, value_name = "ADDRESS", value_parser = parse_address)]
+    peer_address: String,
+    /// Name of the new cluster; defaults to the old name
+    #[arg(long, value_name = "NAME")]
+    cluster: Option<String>,
+    /// Name for the audit log; also shown permanently in `meridian cluster status`
+    #[arg(
+        long,
+        value_name = "NAME",
+        env = "USER",
+        default_value = "meridian-cli"
+    )]
+    actor: String,
+    #[command(flatten)]
+    program: NodeBinary,
+}
+
+/// The result of a restore or a recovery.
+#[derive(Serialize)]
+struct RestoreOutput {
+    node_id: u64,
+    data: PathBuf,
+    message: String,
+}
+
+/// Recovers from a data directory. Requires `--accept-loss`, and prompts for the old cluster's name
+/// unless `--yes` is set.
+///
+/// # Errors
+/// Fails if the node binary or [`confirm::confirm_by_name`] fails. Nothing is created in that case.
+pub async fn recover_cluster(output: &Output, command: RecoverArgs) -> Result<(), CliError> {
+    let RecoverArgs {
+        from,
+        first,
+        accept_loss,
+        yes,
+    } = command;
+    let program = first.binary_path()?;
+    // Without `--accept-loss` the node binary fails with an explanation, so no prompt is needed.
+    if accept_loss && !yes {
+        confirm::require_terminal("Recovery abandons the old cluster.")?;
+        let summary = run_node_binary(&program, &["verify".into(), from.clone().into()]).await?;
+        let question = format!(
+            "{summary}\n\
+             Entries that only other nodes had are lost. This node's uncommitted entries apply.\n\
+             If a majority of the old voters can return, start them instead: that loses no data.\n\
+             Never start the old nodes again. Type the name of the old cluster to confirm:"
+        );
+        // Match the name against the output of `meridian-node verify`.
+        let is_named = |name: &str| summary.contains(&format!("cluster '{name}' "));
+        confirm::confirm_by_name(&question, is_named)?;
+    }
+    let loss = accept_loss.then_some("--accept-loss");
+    first
+        .create_node(output, &program, "recover", &from, loss)
+        .await
+}
+
+/// Restores from a backup.
+///
+/// # Errors
+/// Fails if the node binary fails. Nothing is created in that case.
+pub async fn restore_backup(output: &Output, command: RestoreArgs) -> Result<(), CliError> {
+    let RestoreArgs { from, first } = command;
+    let program = first.binary_path()?;
+    first
+        .create_node(output, &program, "restore", &from, None)
+        .await
+}
+
+impl FirstNodeArgs {
+    fn binary_path(&self) -> Result<PathBuf, CliError> {
+        let found = self.program.resolve_path();
+        found.map_err(|problem| CliError::Usage(format!("{}: {problem}", NodeBinary::FLAG)))
+    }
+
+    async fn create_node(
+        self,
+        output: &Output,
+        program: &Path,
+        subcommand: &str,
+        from: &Path,
+        extra_flag: Option<&str>,
+    ) -> Result<(), CliError> {
+        let mut arguments: Vec<OsString> = vec![subcommand.into()];
+        arguments.extend(extra_flag.map(OsString::from));
+        let mut add_flag = |flag: &str, value: OsString| {
+            // Use `--flag=value`, so that a value cannot be mistaken for a flag.
+            let mut argument = OsString::from(format!("--{flag}="));
+            argument.push(value);
+            arguments.push(argument);
+        };
+        add_flag("from", from.into());
+        add_flag("data", self.data.clone().into());
+        add_flag("node-id", self.node_id.to_string().into());
+        add_flag("region", self.region.into());
+        add_flag("peer-address", self.peer_address.into());
+        add_flag("actor", self.actor.into());
+        if let Some(cluster) = self.cluster {
+            add_flag("cluster", cluster.into());
+        }
+        let message = run_node_binary(program, &arguments).await?;
+        let result = RestoreOutput {
+            node_id: self.node_id,
+            data: self.data,
+            message,
+        };
+        output.print_document(&result, || match output.quiet {
+            true => result.node_id.to_string(),
+            false => result.message.clone(),
+        })
+    }
+}
+
+/// Runs the node binary to completion and returns its stdout.
+///
+/// # Errors
+/// Returns its error message, or [`CliError::Stopped`] if a signal stops both processes.
+async fn run_node_binary(program: &Path, arguments: &[OsString]) -> Result<String, CliError> {
+    let child = Command::new(program)
+        .args(arguments)
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .map_err(|why| CliError::Failed(format!("{}: {why}", program.display())))?;
+    let pid = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
+    let ended = child.wait_with_output();
+    tokio::pin!(ended);
+    let done = tokio::select! {
+        done = &mut ended => done?,
+        stopped = stop_signal() => {
+            // Let the child clean up and exit. A duplicate or late signal is harmless.
+            let _ = pid.map(|pid| kill_process(pid, Signal::TERM));
+            let _ = ended.await;
+            return Err(stopped);
+        }
+    };
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_end().to_owned();
+    match done.status.success() {
+        true => Ok(text(&done.stdout)),
+        false => Err(exit_error(done.status, &text(&done.stderr))),
+    }
+}
+
+fn exit_error(status: ExitStatus, stderr: &str) -> CliError {
+    let message = stderr.strip_prefix("error: ").unwrap_or(stderr);
+    match status.code() {
+        Some(code) if code == i32::from(exit::USAGE) => CliError::Usage(message.to_owned()),
+        Some(_) if !message.is_empty() => CliError::Failed(message.to_owned()),
+        _ => CliError::Failed(format!("meridian-node ended with {status}: {message}")),
+    }
+}

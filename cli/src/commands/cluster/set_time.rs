@@ -1,0 +1,71 @@
+//! `meridian cluster set-time`.
+
+use clap::Args;
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use serde::Serialize;
+
+use crate::args::ActorArgs;
+use crate::commands::{Context, confirm, new_request_id};
+use crate::error::CliError;
+use crate::time::{format_rough, rfc3339};
+use crate::view::parse_timestamp_ms;
+
+/// Arguments of `meridian cluster set-time`.
+#[derive(Debug, Args)]
+pub struct SetTimeArgs {
+    /// Correct time, such as 2026-12-01T09:00:00Z; defaults to the time of a majority of voters
+    #[arg(value_name = "TIME", value_parser = parse_timestamp_ms)]
+    to: Option<i64>,
+    /// Skip the confirmation prompt
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    actor: ActorArgs,
+}
+
+/// The correction that was made.
+#[derive(Serialize)]
+struct SetTimeOutput {
+    before: Option<String>,
+    now: Option<String>,
+    moved_ms: i64,
+    log_index: u64,
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// If the cluster rejects it, or the user does not confirm.
+pub async fn run(context: &Context, command: SetTimeArgs) -> Result<(), CliError> {
+    let question = match command.to.and_then(rfc3339) {
+        Some(to) => format!("Set the cluster's time to {to}?"),
+        None => "Set the cluster's time to that of the voters' clocks?".to_owned(),
+    };
+    confirm::confirm(&question, command.yes)?;
+    let request = api::SetTimeRequest {
+        request_id: new_request_id(),
+        actor: command.actor.name,
+        to_ms: command.to,
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        AdminServiceClient::new(channel).set_time(request).await
+    });
+    let answer = call.await?.value;
+    let corrected = SetTimeOutput {
+        before: rfc3339(answer.before_ms),
+        now: rfc3339(answer.now_ms),
+        moved_ms: answer.now_ms - answer.before_ms,
+        log_index: answer.log_index,
+    };
+    context.output.print_document(&corrected, || {
+        let moved = format_rough(corrected.moved_ms.unsigned_abs());
+        let direction = if corrected.moved_ms < 0 {
+            "back"
+        } else {
+            "ahead"
+        };
+        let now = corrected.now.as_deref().unwrap_or_default();
+        format!("the cluster's time was set {direction} by {moved}; it is {now}")
+    })
+}

@@ -1,0 +1,5 @@
+//! Commands under "Command line" in the help.
+
+pub mod completion;
+pub mod context;
+pub mod man;

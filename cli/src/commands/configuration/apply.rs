@@ -1,0 +1,117 @@
+//! `meridian apply`.
+
+use clap::Args;
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use tonic::Code;
+
+use super::config;
+use crate::args::ActorArgs;
+use crate::client::MESSAGE_BYTES_MAX;
+use crate::commands::{Context, confirm, new_request_id, read_input};
+use crate::config_file::ConfigFile;
+use crate::error::CliError;
+use crate::view::ChangesView;
+
+/// Apply a configuration file
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Omitted objects and fields are unchanged. An empty value (`[]`, `0s`, `~`) clears a field. \
+With --prune the file is the whole configuration. Field reference: docs/settings.md")]
+pub struct ApplyCommand {
+    /// Configuration file; - reads standard input
+    #[arg(short, long, value_name = "PATH")]
+    file: String,
+    /// Show the changes without applying them
+    #[arg(long)]
+    dry_run: bool,
+    /// Delete objects and clear fields that the file omits
+    #[arg(long)]
+    prune: bool,
+    /// Skip the confirmation prompt
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    actor: ActorArgs,
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// Fails if the file is invalid, the request fails, or the user declines.
+pub async fn run(context: &Context, command: ApplyCommand) -> Result<(), CliError> {
+    let (name, text) = read_input("--file", &command.file)?;
+    let output = &context.output;
+    let changes = if command.prune {
+        let file = ConfigFile::parse(&name, &text)?;
+        file.reject_dangling(None)?;
+        if !command.dry_run && !command.yes {
+            let plan = send_apply(context, &command, &file, None, true).await?;
+            if plan.removed > 0 {
+                output.print_note(plan.render_diff(output.paint_err).trim_end());
+                confirm::confirm(&format!("Delete {}?", plan.format_removed()), false)?;
+            }
+        }
+        send_apply(context, &command, &file, None, command.dry_run).await?
+    } else {
+        merge_and_apply(context, &command, &name, &text).await?
+    };
+    if output.only_ids() {
+        return Ok(());
+    }
+    output.print_document(&changes, || changes.render_diff(output.paint))
+}
+
+/// Merges the file into the current configuration and applies it. Retries after a concurrent
+/// change.
+async fn merge_and_apply(
+    context: &Context,
+    command: &ApplyCommand,
+    name: &str,
+    text: &str,
+) -> Result<ChangesView, CliError> {
+    let (mut current, mut version) = config::fetch_latest_config(context).await?;
+    loop {
+        let file = ConfigFile::parse_partial(name, text, &current)?;
+        file.reject_dangling(Some(&current))?;
+        let sent = send_apply(context, command, &file, Some(version), command.dry_run).await;
+        let Err(failure) = sent else { return sent };
+        if !matches!(&failure, CliError::Server(error) if error.code == Code::FailedPrecondition) {
+            return Err(failure);
+        }
+        let rejected_version = version;
+        (current, version) = config::fetch_latest_config(context).await?;
+        if version == rejected_version {
+            return Err(failure);
+        }
+    }
+}
+
+async fn send_apply(
+    context: &Context,
+    command: &ApplyCommand,
+    file: &ConfigFile,
+    if_version: Option<u64>,
+    dry_run: bool,
+) -> Result<ChangesView, CliError> {
+    let request = api::ApplyRequest {
+        request_id: new_request_id(),
+        actor: command.actor.name.clone(),
+        put: Some(file.configuration.clone()),
+        prune: command.prune,
+        dry_run,
+        if_version,
+        ..Default::default()
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        let client = AdminServiceClient::new(channel);
+        client
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .apply(request)
+            .await
+    });
+    let answer = call
+        .await
+        .map_err(|failure| file.locate_violations(failure))?;
+    Ok(ChangesView::new(dry_run, answer.value))
+}

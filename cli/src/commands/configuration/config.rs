@@ -1,0 +1,253 @@
+//! `meridian config`.
+
+use std::cell::Cell;
+
+use clap::{Args, Subcommand};
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+
+use crate::args::{ActorArgs, ConsistencyArgs, WatchArgs};
+use crate::client::MESSAGE_BYTES_MAX;
+use crate::commands::confirm::confirm;
+use crate::commands::{Context, new_request_id, pagination, watch};
+use crate::completers;
+use crate::config_file::{ConfigObjectKind, ConfigYaml};
+use crate::error::CliError;
+use crate::view::{ChangesView, ConfigVersionView};
+
+/// Subcommands of `meridian config`.
+#[derive(Debug, Subcommand)]
+pub enum ConfigCommand {
+    /// Print all or part of the configuration, in the format of `meridian apply`
+    #[command(after_help = "To roll back to an earlier version:
+  meridian config show --version 7 > old.yaml
+  meridian apply -f old.yaml --prune --dry-run        # preview the changes
+  meridian apply -f old.yaml --prune")]
+    Show(ShowConfigArgs),
+    /// List configuration versions with author, time and changes, newest first
+    History(ConfigHistoryArgs),
+    /// Delete regions, schedules, queues or agents
+    Delete(DeleteConfigArgs),
+}
+
+/// Arguments of `meridian config show`.
+#[derive(Debug, Args)]
+pub struct ShowConfigArgs {
+    /// Only objects of this kind
+    #[arg(value_enum)]
+    kind: Option<ConfigObjectKind>,
+    /// Only the object with this id
+    #[arg(add = completers::object_ids())]
+    id: Option<String>,
+    /// Version to print, from `config history`; defaults to the current one
+    #[arg(long)]
+    version: Option<u64>,
+    #[command(flatten)]
+    read: ConsistencyArgs,
+}
+
+/// Arguments of `meridian config history`.
+#[derive(Debug, Args)]
+pub struct ConfigHistoryArgs {
+    /// Maximum number of versions
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
+    limit: u32,
+    #[command(flatten)]
+    watch: WatchArgs,
+    #[command(flatten)]
+    read: ConsistencyArgs,
+}
+
+/// Arguments of `meridian config delete`.
+#[derive(Debug, Args)]
+pub struct DeleteConfigArgs {
+    /// Kind of the objects
+    #[arg(value_enum)]
+    kind: ConfigObjectKind,
+    /// Ids of the objects
+    #[arg(value_name = "ID", required = true, add = completers::object_ids())]
+    ids: Vec<String>,
+    /// Show the changes without applying them
+    #[arg(long)]
+    dry_run: bool,
+    /// Skip the confirmation prompt
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    actor: ActorArgs,
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// Fails if the cluster is unreachable or rejects the request.
+pub async fn run(context: &Context, command: ConfigCommand) -> Result<(), CliError> {
+    match command {
+        ConfigCommand::Show(show) => {
+            let whole = fetch_version(context, show.read, show.version).await?.0;
+            let document = ConfigYaml::from(match show.kind {
+                Some(kind) => select_objects(whole, kind, show.id.as_deref())?,
+                None => whole,
+            });
+            let text = crate::output::encode_yaml(&document)?;
+            context.output.print_document(&document, || text)
+        }
+        ConfigCommand::History(args) if args.watch.watch => {
+            let history = async || fetch_history(context, args.limit, args.read).await;
+            watch::poll_list(context, history).await
+        }
+        ConfigCommand::History(args) => {
+            let versions = fetch_history(context, args.limit, args.read).await?;
+            context.output.print_list(&versions)
+        }
+        ConfigCommand::Delete(args) => delete_objects(context, args).await,
+    }
+}
+
+/// Fetches the newest `limit` versions.
+pub(crate) async fn fetch_history(
+    context: &Context,
+    limit: u32,
+    read: ConsistencyArgs,
+) -> Result<Vec<ConfigVersionView>, CliError> {
+    let request = api::ListConfigurationVersionsRequest {
+        consistency: read.consistency(),
+        page_size: limit,
+        ..Default::default()
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        let client = AdminServiceClient::new(channel);
+        client
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .list_configuration_versions(request)
+            .await
+    });
+    let versions = call.await?.value.versions;
+    Ok(versions.into_iter().map(ConfigVersionView::from).collect())
+}
+
+/// Returns the objects of one kind, or only the one with `id`.
+fn select_objects(
+    whole: api::Configuration,
+    kind: ConfigObjectKind,
+    id: Option<&str>,
+) -> Result<api::Configuration, CliError> {
+    let wanted = |own: &str| id.is_none_or(|id| id == own);
+    let mut part = api::Configuration::default();
+    let found = match kind {
+        ConfigObjectKind::Region => {
+            part.regions = whole.regions;
+            part.regions.retain(|o| wanted(&o.id));
+            part.regions.len()
+        }
+        ConfigObjectKind::Schedule => {
+            part.schedules = whole.schedules;
+            part.schedules.retain(|o| wanted(&o.id));
+            part.schedules.len()
+        }
+        ConfigObjectKind::Queue => {
+            part.queues = whole.queues;
+            part.queues.retain(|o| wanted(&o.id));
+            part.queues.len()
+        }
+        ConfigObjectKind::Agent => {
+            part.agents = whole.agents;
+            part.agents.retain(|o| wanted(&o.id));
+            part.agents.len()
+        }
+    };
+    match (found, id) {
+        (0, Some(id)) => {
+            let kind = kind.as_str();
+            Err(CliError::NotFound(format!(
+                "there is no {kind} '{id}'; list them with `meridian config show {kind}`"
+            )))
+        }
+        _ => Ok(part),
+    }
+}
+
+async fn delete_objects(context: &Context, args: DeleteConfigArgs) -> Result<(), CliError> {
+    if !args.dry_run {
+        let question = format!("Delete {} {}?", args.kind.as_str(), args.ids.join(", "));
+        confirm(&question, args.yes)?;
+    }
+    let mut request = api::ApplyRequest {
+        request_id: new_request_id(),
+        actor: args.actor.name,
+        dry_run: args.dry_run,
+        ..Default::default()
+    };
+    match args.kind {
+        ConfigObjectKind::Region => request.remove_regions = args.ids,
+        ConfigObjectKind::Schedule => request.remove_schedules = args.ids,
+        ConfigObjectKind::Queue => request.remove_queues = args.ids,
+        ConfigObjectKind::Agent => request.remove_agents = args.ids,
+    }
+    let call = context.cluster.call(request, async |channel, request| {
+        AdminServiceClient::new(channel).apply(request).await
+    });
+    let changes = ChangesView::new(args.dry_run, call.await?.value);
+    let output = &context.output;
+    match output.only_ids() {
+        true => Ok(()),
+        false => output.print_document(&changes, || changes.render_diff(output.paint)),
+    }
+}
+
+/// Fetches the current configuration.
+///
+/// # Errors
+/// Fails if the cluster is unreachable or rejects the request.
+pub async fn fetch_config(
+    context: &Context,
+    read: ConsistencyArgs,
+) -> Result<api::Configuration, CliError> {
+    Ok(fetch_version(context, read, None).await?.0)
+}
+
+/// Fetches the current configuration and its version with a linearizable read.
+///
+/// # Errors
+/// Fails if the cluster is unreachable or rejects the request.
+pub(crate) async fn fetch_latest_config(
+    context: &Context,
+) -> Result<(api::Configuration, u64), CliError> {
+    fetch_version(context, ConsistencyArgs { fresh: true }, None).await
+}
+
+/// Fetches all pages of a configuration. Later pages are pinned to the version of the first.
+async fn fetch_version(
+    context: &Context,
+    read: ConsistencyArgs,
+    version: Option<u64>,
+) -> Result<(api::Configuration, u64), CliError> {
+    let version = Cell::new(version);
+    let parts = pagination::fetch_all_pages(async |page_token: String| {
+        let request = api::GetConfigurationRequest {
+            consistency: read.consistency(),
+            page_size: pagination::PAGE_SIZE,
+            page_token,
+            version: version.get(),
+        };
+        let call = context.cluster.call(request, async |channel, request| {
+            let client = AdminServiceClient::new(channel);
+            client
+                .max_decoding_message_size(MESSAGE_BYTES_MAX)
+                .get_configuration(request)
+                .await
+        });
+        let page = call.await?.value;
+        version.set(Some(page.version));
+        Ok((Vec::from_iter(page.configuration), page.next_page_token))
+    });
+    let mut whole = api::Configuration::default();
+    for part in parts.await? {
+        whole.workspace = part.workspace.or(whole.workspace);
+        whole.regions.extend(part.regions);
+        whole.schedules.extend(part.schedules);
+        whole.queues.extend(part.queues);
+        whole.agents.extend(part.agents);
+    }
+    Ok((whole, version.get().unwrap_or_default()))
+}

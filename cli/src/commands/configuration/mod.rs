@@ -1,0 +1,6 @@
+//! Commands under "Configuration" in the help.
+
+pub mod apply;
+pub mod config;
+pub mod hours;
+pub mod sun;

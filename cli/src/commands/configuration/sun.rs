@@ -1,0 +1,174 @@
+//! `meridian sun`: shows language coverage over time, for a cluster or a configuration file.
+
+mod chart;
+mod coverage;
+mod gaps;
+#[cfg(test)]
+mod tests;
+mod weekly;
+
+use clap::{Args, Subcommand};
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, ZonedDateTime};
+use meridian_calendar::Millis;
+use meridian_proto::livechat::v1 as api;
+
+use super::{config, hours};
+use crate::args::ConsistencyArgs;
+use crate::commands::{Context, read_input};
+use crate::config_file::ConfigFile;
+use crate::error::CliError;
+use crate::output::Output;
+
+/// Maximum number of days to check. Schedules are resolved further, to find the shift after the
+/// last gap.
+const DAYS_MAX: u32 = 366;
+
+/// Subcommands of `meridian sun`.
+#[derive(Debug, Subcommand)]
+pub enum SunCommand {
+    /// Chart one day: agents on shift by language, working regions, and the sun order
+    Show(ShowCommand),
+    /// List times when an open queue has no agent on shift for a language; exits with 1 if there
+    /// are any
+    Gaps(GapsCommand),
+}
+
+/// Options shared by both subcommands.
+#[derive(Debug, Args)]
+pub struct CoverageArgs {
+    /// Use this configuration file instead of the cluster; - reads standard input
+    #[arg(long, value_name = "PATH")]
+    file: Option<String>,
+    /// Only this queue
+    #[arg(long, value_name = "ID")]
+    queue: Option<String>,
+    #[command(flatten)]
+    read: ConsistencyArgs,
+}
+
+/// Arguments of `meridian sun show`.
+#[derive(Debug, Args)]
+pub struct ShowCommand {
+    #[command(flatten)]
+    what: CoverageArgs,
+    /// Time to show, such as 2026-11-25T14:30Z, or a date (00:00 UTC); defaults to now
+    #[arg(long, value_name = "INSTANT|DATE", value_parser = parse_instant)]
+    at: Option<Timestamp>,
+}
+
+/// Arguments of `meridian sun gaps`.
+#[derive(Debug, Args)]
+pub struct GapsCommand {
+    #[command(flatten)]
+    what: CoverageArgs,
+    /// Start time, such as 2026-11-25T14:30Z, or a date (00:00 UTC); defaults to now
+    #[arg(long, value_name = "INSTANT|DATE", value_parser = parse_instant)]
+    from: Option<Timestamp>,
+    /// Number of days, 1 to 366
+    #[arg(long, value_name = "N", default_value_t = 30)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(DAYS_MAX)))]
+    days: u32,
+    /// Also list times with only one agent on shift; they do not affect the exit code
+    #[arg(long)]
+    thin: bool,
+}
+
+impl SunCommand {
+    fn coverage_args(&self) -> &CoverageArgs {
+        match self {
+            Self::Show(command) => &command.what,
+            Self::Gaps(command) => &command.what,
+        }
+    }
+
+    /// Returns the `--file` path. If it is set, no cluster is needed.
+    pub fn config_path(&self) -> Option<&str> {
+        self.coverage_args().file.as_deref()
+    }
+}
+
+/// Runs the command on the cluster's configuration.
+///
+/// # Errors
+/// Fails if the request fails or there are gaps.
+pub async fn run(context: &Context, command: &SunCommand) -> Result<(), CliError> {
+    let configuration = config::fetch_config(context, command.coverage_args().read).await?;
+    report_coverage(&context.output, command, &configuration)
+}
+
+/// Runs the command on a configuration file.
+///
+/// # Errors
+/// Fails if the file is invalid or there are gaps.
+pub fn run_file(output: &Output, command: &SunCommand) -> Result<(), CliError> {
+    let (name, text) = read_input("--file", command.config_path().unwrap_or("-"))?;
+    let file = ConfigFile::parse(&name, &text)?;
+    file.reject_dangling(None)?;
+    report_coverage(output, command, &file.configuration)
+}
+
+fn report_coverage(
+    output: &Output,
+    command: &SunCommand,
+    configuration: &api::Configuration,
+) -> Result<(), CliError> {
+    let queues = select_queues(configuration, command.coverage_args().queue.as_deref())?;
+    match command {
+        SunCommand::Show(command) => {
+            let at = command.at.unwrap_or_else(Timestamp::now).as_millisecond();
+            let schedules = coverage::resolve_schedules(configuration, at)?;
+            let chart = chart::build_chart(configuration, &schedules, &queues, at)?;
+            output.print_document(&chart, || chart.render(output.paint))
+        }
+        SunCommand::Gaps(_) if queues.is_empty() => Err(CliError::Failed(
+            "the configuration has no queues to check".to_owned(),
+        )),
+        SunCommand::Gaps(command) => {
+            let from = command.from.unwrap_or_else(Timestamp::now).as_millisecond();
+            let schedules = coverage::resolve_schedules(configuration, from)?;
+            let window = (from, command.days);
+            let report = gaps::find_gaps(configuration, &schedules, &queues, window, command.thin)?;
+            report.print_report(output)
+        }
+    }
+}
+
+fn select_queues<'a>(
+    configuration: &'a api::Configuration,
+    id: Option<&str>,
+) -> Result<Vec<&'a api::Queue>, CliError> {
+    let all = configuration.queues.iter();
+    let found: Vec<_> = all.filter(|q| id.is_none_or(|id| q.id == id)).collect();
+    if let (Some(id), []) = (id, found.as_slice()) {
+        let ids: Vec<_> = configuration.queues.iter().map(|q| q.id.as_str()).collect();
+        let ids = match ids.as_slice() {
+            [] => "there are none".to_owned(),
+            ids => format!("name one of {}", ids.join(", ")),
+        };
+        return Err(CliError::Usage(format!("--queue: no queue '{id}'; {ids}")));
+    }
+    Ok(found)
+}
+
+/// Parses a timestamp or a date, within the years that the routing core supports.
+fn parse_instant(text: &str) -> Result<Timestamp, String> {
+    let date = || {
+        let midnight = hours::parse_date(text).ok()?.at(0, 0, 0, 0);
+        TimeZone::UTC.to_timestamp(midnight).ok()
+    };
+    let at = text.parse::<Timestamp>().ok().or_else(date);
+    let years = 1970..=9000;
+    let at = at.filter(|at| years.contains(&TimeZone::UTC.to_datetime(*at).year()));
+    at.ok_or_else(|| "write it like 2026-12-25 or 2026-12-25T14:30Z, from 1970 to 9000".to_owned())
+}
+
+fn to_timestamp(at: Millis) -> Result<Timestamp, CliError> {
+    Timestamp::from_millisecond(at).map_err(|e| CliError::Failed(format!("invalid time: {e}")))
+}
+
+/// Converts a time to `zone`. Returns `None` if this binary's zone data lacks the zone.
+fn to_local_time(at: Timestamp, zone: &str) -> Option<ZonedDateTime> {
+    let zone = meridian_calendar::zone(zone).ok()?;
+    Some(at.to_zoned_datetime(zone))
+}

@@ -1,0 +1,252 @@
+//! `meridian keys`: manages API keys.
+
+use clap::{Args, Subcommand};
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
+use serde::Serialize;
+use sha2::{Digest as _, Sha256};
+
+use crate::args::{ActorArgs, RoleArg, WatchArgs};
+use crate::commands::confirm::confirm;
+use crate::commands::{Context, new_request_id, watch};
+use crate::completers;
+use crate::error::CliError;
+use crate::output::{DisplayClock, TableCell, Tabular, Tone};
+use crate::time::{parse_millis, rfc3339};
+
+const AFTER_HELP: &str = "\
+Send the key with --token or as `authorization: Bearer`. See docs/security.md for the roles.";
+
+/// Subcommands of `meridian keys`.
+#[derive(Debug, Subcommand)]
+#[command(after_help = AFTER_HELP)]
+pub enum KeysCommand {
+    /// Create an API key and print it once
+    Create(CreateKeyArgs),
+    /// List API keys
+    List(WatchArgs),
+    /// Delete an API key; new requests with it are rejected
+    Delete(DeleteKeyArgs),
+    /// Revoke all visitor tokens and OIDC sessions; widgets lose their chats
+    RevokeTokens(RevokeTokensArgs),
+}
+
+/// Arguments of `meridian keys create`.
+#[derive(Debug, Args)]
+pub struct CreateKeyArgs {
+    /// Name of the key: a-z, 0-9, '-', '_' and '.'
+    name: String,
+    /// Role to grant
+    #[arg(long, value_enum)]
+    role: RoleArg,
+    /// Restrict the key to this agent or supervisor; by default it can act for any
+    #[arg(
+        long = "for",
+        value_name = "ID",
+        default_value = "",
+        hide_default_value = true
+    )]
+    acts_for: String,
+    /// Restrict a visitor or supervisor key to the chats of this queue; may be repeated
+    #[arg(long = "queue", value_name = "QUEUE")]
+    queues: Vec<String>,
+    /// Validity, such as 90d; by default the key never expires
+    #[arg(long, value_name = "DURATION", value_parser = parse_millis)]
+    expires: Option<u64>,
+    #[command(flatten)]
+    actor: ActorArgs,
+}
+
+/// Arguments of `meridian keys delete`.
+#[derive(Debug, Args)]
+pub struct DeleteKeyArgs {
+    /// Name of the key
+    #[arg(add = completers::key_names())]
+    name: String,
+    /// Skip the confirmation prompt
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    actor: ActorArgs,
+}
+
+/// Arguments of `meridian keys revoke-tokens`.
+#[derive(Debug, Args)]
+pub struct RevokeTokensArgs {
+    /// Skip the confirmation prompt
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    actor: ActorArgs,
+}
+
+/// One API key in the output.
+#[derive(Debug, Serialize)]
+struct ApiKeyRow {
+    name: String,
+    role: String,
+    acts_for: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    queues: Vec<String>,
+    expires: Option<String>,
+    created_by: String,
+    created: Option<String>,
+    #[serde(skip)]
+    until_ms: i64,
+    #[serde(skip)]
+    created_ms: i64,
+}
+
+impl From<api::ApiKey> for ApiKeyRow {
+    fn from(key: api::ApiKey) -> Self {
+        Self {
+            name: key.api_key_id,
+            role: key.role,
+            acts_for: (!key.acts_for.is_empty()).then_some(key.acts_for),
+            queues: key.queue_ids,
+            expires: (key.until_ms != 0).then(|| rfc3339(key.until_ms)).flatten(),
+            created_by: key.created_by,
+            created: rfc3339(key.created_ms),
+            until_ms: key.until_ms,
+            created_ms: key.created_ms,
+        }
+    }
+}
+
+impl Tabular for ApiKeyRow {
+    const HEADER: &'static [&'static str] = &["key", "role", "for", "expires", "created", "by"];
+
+    fn id(&self) -> String {
+        self.name.clone()
+    }
+
+    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
+        let expires = match self.until_ms {
+            0 => TableCell::from("never"),
+            until if until <= clock.now_ms => TableCell(clock.format_relative(until), Tone::Bad),
+            until => TableCell::from(clock.format_relative(until)),
+        };
+        let mut scope = self.acts_for.as_deref().unwrap_or("anybody").to_owned();
+        if !self.queues.is_empty() {
+            scope += &format!(" in {}", self.queues.join(", "));
+        }
+        vec![
+            TableCell::from(&self.name),
+            TableCell::from(&self.role),
+            TableCell::from(scope),
+            expires,
+            TableCell::from(clock.format_relative(self.created_ms)),
+            TableCell::from(&self.created_by),
+        ]
+    }
+}
+
+/// A new API key, including its secret.
+#[derive(Serialize)]
+struct NewKeyOutput {
+    name: String,
+    token: String,
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// Fails if the cluster is unreachable or rejects the request.
+pub async fn run(context: &Context, command: KeysCommand) -> Result<(), CliError> {
+    match command {
+        KeysCommand::Create(create) => create_key(context, create).await,
+        KeysCommand::List(WatchArgs { watch: true }) => {
+            watch::poll_list(context, async || fetch_keys(context).await).await
+        }
+        KeysCommand::List(_) => context.output.print_list(&fetch_keys(context).await?),
+        KeysCommand::Delete(delete) => {
+            let question = format!("Delete API key '{}'?", delete.name);
+            confirm(&question, delete.yes)?;
+            let request = api::DeleteApiKeyRequest {
+                request_id: new_request_id(),
+                api_key_id: delete.name,
+                actor: delete.actor.name,
+            };
+            let answer = context.cluster.call(request, async |channel, request| {
+                AccessServiceClient::new(channel)
+                    .delete_api_key(request)
+                    .await
+            });
+            answer.await?;
+            context
+                .output
+                .print_note("Deleted the key. Streams that already use it stay open.");
+            Ok(())
+        }
+        KeysCommand::RevokeTokens(revoke) => {
+            confirm("Revoke all visitor tokens and OIDC sessions?", revoke.yes)?;
+            let request = api::RevokeTokensRequest {
+                request_id: new_request_id(),
+                actor: revoke.actor.name,
+            };
+            let answer = context.cluster.call(request, async |channel, request| {
+                AccessServiceClient::new(channel)
+                    .revoke_tokens(request)
+                    .await
+            });
+            answer.await?;
+            context.output.print_note("Revoked all visitor tokens.");
+            Ok(())
+        }
+    }
+}
+
+async fn fetch_keys(context: &Context) -> Result<Vec<ApiKeyRow>, CliError> {
+    let request = api::ListApiKeysRequest {};
+    let answer = context.cluster.call(request, async |channel, request| {
+        AccessServiceClient::new(channel)
+            .list_api_keys(request)
+            .await
+    });
+    let keys = answer.await?.value.api_keys.into_iter();
+    Ok(keys.map(ApiKeyRow::from).collect())
+}
+
+/// Generates a secret and its SHA-256 digest. The cluster stores only the digest.
+pub(crate) fn generate_secret() -> (String, Vec<u8>) {
+    let secret: [u8; 32] = rand::random();
+    let secret: String = secret.iter().map(|byte| format!("{byte:02x}")).collect();
+    let digest = Sha256::digest(&secret).to_vec();
+    (secret, digest)
+}
+
+async fn create_key(context: &Context, create: CreateKeyArgs) -> Result<(), CliError> {
+    let (secret, secret_sha256) = generate_secret();
+    let now = DisplayClock::system().now_ms;
+    let until = create.expires.map(|ms| now.saturating_add_unsigned(ms));
+    let request = api::CreateApiKeyRequest {
+        request_id: new_request_id(),
+        api_key: Some(api::ApiKey {
+            api_key_id: create.name.clone(),
+            role: create.role.as_str().to_owned(),
+            acts_for: create.acts_for,
+            queue_ids: create.queues,
+            until_ms: until.unwrap_or(0),
+            ..Default::default()
+        }),
+        secret_sha256,
+        actor: create.actor.name,
+    };
+    let answer = context.cluster.call(request, async |channel, request| {
+        AccessServiceClient::new(channel)
+            .create_api_key(request)
+            .await
+    });
+    answer.await?;
+    let key = NewKeyOutput {
+        token: format!("mkey.{}.{secret}", create.name),
+        name: create.name,
+    };
+    context
+        .output
+        .print_document(&key, || format!("{}\n", key.token))?;
+    context.output.print_note(
+        "Save this key now. The cluster does not store it, so it cannot be shown again.",
+    );
+    Ok(())
+}

@@ -1,0 +1,6 @@
+//! Commands under "Security" in the help.
+
+pub mod audit;
+pub mod certs;
+pub mod keys;
+pub mod visitors;

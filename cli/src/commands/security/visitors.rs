@@ -1,0 +1,204 @@
+//! `meridian visitors`: exports and erases personal data.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use meridian_backup_store::BackupStore;
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::privacy_service_client::PrivacyServiceClient;
+use prost_reflect::{DescriptorPool, DynamicMessage};
+use serde::Serialize;
+
+use crate::args::ActorArgs;
+use crate::commands::Context;
+use crate::commands::confirm::confirm;
+use crate::error::{CliError, ServerError};
+use crate::output::{encode_json, pluralize};
+use crate::time::rfc3339;
+
+/// Subcommands of `meridian visitors`.
+#[derive(Debug, Subcommand)]
+pub enum VisitorsCommand {
+    /// Print a visitor's chats, messages and internal notes as JSON
+    Export(VisitorSelection),
+    /// Erase a visitor's chats, and print the date by which no copy is left
+    Erase(EraseVisitorArgs),
+}
+
+/// The chats to export or erase.
+#[derive(Debug, Args)]
+pub struct VisitorSelection {
+    /// Visitor id, as given when the chats started
+    #[arg(required_unless_present = "chat", conflicts_with = "chat")]
+    visitor: Option<String>,
+    /// Select only this chat, such as that of an anonymous visitor
+    #[arg(long, value_name = "ID")]
+    chat: Option<String>,
+    #[command(flatten)]
+    actor: ActorArgs,
+}
+
+/// Arguments of `meridian visitors erase`.
+#[derive(Debug, Args)]
+pub struct EraseVisitorArgs {
+    #[command(flatten)]
+    selection: VisitorSelection,
+    /// Update the list of erased chats in this directory or s3://BUCKET/PREFIX now; otherwise the
+    /// next `backup create` does
+    #[arg(long, value_name = "LOCATION")]
+    backups: Vec<PathBuf>,
+    /// Skip the confirmation prompt
+    #[arg(long)]
+    yes: bool,
+}
+
+/// The result of an erasure.
+#[derive(Serialize)]
+struct ErasureOutput {
+    chats: Vec<String>,
+    nodes_clean_by: String,
+    no_copy_left_by: String,
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// Fails if the cluster or a backup store fails.
+pub async fn run(context: &Context, command: VisitorsCommand) -> Result<(), CliError> {
+    match command {
+        VisitorsCommand::Export(selection) => export_visitor(context, selection).await,
+        VisitorsCommand::Erase(args) => erase_visitor(context, args).await,
+    }
+}
+
+async fn export_visitor(context: &Context, selection: VisitorSelection) -> Result<(), CliError> {
+    let request = api::ExportVisitorRequest {
+        visitor_id: selection.visitor.unwrap_or_default(),
+        chat_id: selection.chat.unwrap_or_default(),
+        actor: selection.actor.name,
+    };
+    let call = context
+        .cluster
+        .open_stream(request, async |channel, request| {
+            PrivacyServiceClient::new(channel)
+                .export_visitor(request)
+                .await
+        });
+    let mut answer = call.await?;
+    let failed = |status| CliError::Server(Box::new(ServerError::new(&status, &answer.endpoint)));
+    let mut chats: Vec<api::ExportedChat> = Vec::new();
+    while let Some(part) = answer.value.message().await.map_err(failed)? {
+        match chats.last_mut().filter(|_| part.chat.is_none()) {
+            Some(chat) => {
+                chat.messages.extend(part.messages);
+                chat.notes.extend(part.notes);
+            }
+            None => chats.push(part),
+        }
+    }
+    let chats = reflect_chats(&chats)
+        .ok_or_else(|| CliError::Failed("cannot encode the export".to_owned()))?;
+    let json = encode_json(&chats, true)?;
+    context.output.print_document(&chats, || json)
+}
+
+/// Converts chats to messages that serialize as in the JSON API, so that no field is left out.
+fn reflect_chats(chats: &[api::ExportedChat]) -> Option<Vec<DynamicMessage>> {
+    let pool = DescriptorPool::decode(meridian_proto::FILE_DESCRIPTOR_SET).ok()?;
+    let descriptor = pool.get_message_by_name("livechat.v1.ExportedChat")?;
+    let reflect = |chat| {
+        let mut message = DynamicMessage::new(descriptor.clone());
+        message.transcode_from(chat).ok().map(|()| message)
+    };
+    chats.iter().map(reflect).collect()
+}
+
+async fn erase_visitor(context: &Context, args: EraseVisitorArgs) -> Result<(), CliError> {
+    let request = api::EraseVisitorRequest {
+        visitor_id: args.selection.visitor.unwrap_or_default(),
+        chat_id: args.selection.chat.unwrap_or_default(),
+        actor: args.selection.actor.name,
+    };
+    let mut stores = Vec::new();
+    for location in &args.backups {
+        let store = BackupStore::new(location)?;
+        // Reject a mistyped location before anything is erased.
+        store.list().await?;
+        stores.push(store);
+    }
+    let question = match request.chat_id.as_str() {
+        "" => format!(
+            "Erase all chats of visitor '{}' permanently?",
+            request.visitor_id
+        ),
+        chat => format!("Erase chat '{chat}' permanently?"),
+    };
+    confirm(&question, args.yes)?;
+    let call = context.cluster.call(request, async |channel, request| {
+        PrivacyServiceClient::new(channel)
+            .erase_visitor(request)
+            .await
+    });
+    let response = call.await?.value;
+    let erased = ErasureOutput {
+        chats: response.chat_ids,
+        nodes_clean_by: rfc3339(response.nodes_clean_ms).unwrap_or_default(),
+        no_copy_left_by: rfc3339(response.backups_clean_ms).unwrap_or_default(),
+    };
+    context
+        .output
+        .print_document(&erased, || format_erasure(&erased))?;
+    for store in &stores {
+        update_erased_list(context, store, &erased.chats).await?;
+    }
+    if !stores.is_empty() {
+        context
+            .output
+            .print_note("The list of erased chats beside the backups is up to date.");
+    } else if !erased.chats.is_empty() {
+        context.output.print_note(
+            "Until the next `meridian backup create`, a restore would bring them back. To prevent \
+             that, repeat with --backups LOCATION.",
+        );
+    }
+    Ok(())
+}
+
+fn format_erasure(erased: &ErasureOutput) -> String {
+    if erased.chats.is_empty() {
+        return "No chat was found: the id is unknown, or its chats are already erased.".to_owned();
+    }
+    format!(
+        "Erased {}.\nNo running node keeps a copy after {}.\nNo copy is left after {}, when the \
+         last backup expires.",
+        pluralize(erased.chats.len(), "chat"),
+        erased.nodes_clean_by,
+        erased.no_copy_left_by,
+    )
+}
+
+/// Copies the cluster's list of erased chats to `store`. Adds `recent`, which a lagging node lacks.
+pub(crate) async fn update_erased_list(
+    context: &Context,
+    store: &BackupStore,
+    recent: &[String],
+) -> Result<(), CliError> {
+    let mut ids = BTreeSet::new();
+    loop {
+        let request = api::ListErasedChatsRequest {
+            after_chat_id: ids.last().cloned().unwrap_or_default(),
+        };
+        let call = context.cluster.call(request, async |channel, request| {
+            PrivacyServiceClient::new(channel)
+                .list_erased_chats(request)
+                .await
+        });
+        let known = ids.len();
+        ids.extend(call.await?.value.chat_ids);
+        if ids.len() == known {
+            ids.extend(recent.iter().cloned());
+            return Ok(store.add_erased_chats(&ids).await?);
+        }
+    }
+}

@@ -1,0 +1,179 @@
+//! Computes the outcomes, waiting times and language shares of a demo run.
+
+use std::collections::BTreeMap;
+
+use meridian_loadgen::time_scale::TimeScale;
+use meridian_proto::livechat::v1::{ChatPhase, CloseReason};
+use meridian_traffic::format::Level;
+use meridian_traffic::organisation::OrgAgent;
+
+use super::final_state::FinalState;
+use super::history::DemoHistoryEntries;
+use super::plan::{HUMAN_SPEEDUP, simulated_hour};
+use super::report::{DemoReport, Percentiles};
+
+/// Returns a report with the statistics of the run.
+pub fn summarize_run(
+    history: &DemoHistoryEntries,
+    state: &FinalState,
+    agents: &[OrgAgent],
+    scale: &TimeScale,
+) -> DemoReport {
+    let agents: BTreeMap<_, _> = agents.iter().map(|agent| (&agent.id, agent)).collect();
+    let mut report = DemoReport {
+        requested: history.requested,
+        accepted: history.visits.len() as u64,
+        rejected: history.rejected.clone(),
+        timed_out: history.timed_out,
+        human_speed: HUMAN_SPEEDUP,
+        day_ms: scale.length_ms,
+        faults: history.client_errors.clone(),
+        ..Default::default()
+    };
+    let (mut waits, mut client_waits, mut abandoned_waits) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut matched, mut first, mut translated) = (0, 0, 0);
+    for (id, visit) in &history.visits {
+        let Some(record) = state.get(id) else {
+            continue;
+        };
+        let chat = &record.chat;
+        match (chat.phase(), chat.closed()) {
+            (ChatPhase::Closed, CloseReason::Answered) => report.answered += 1,
+            (ChatPhase::Closed, CloseReason::Abandoned) => {
+                report.abandoned += 1;
+                abandoned_waits.extend(visit.left_ms);
+            }
+            (ChatPhase::Closed, CloseReason::Expired) => report.expired += 1,
+            (ChatPhase::Deferred, _) => report.deferred += 1,
+            _ => report.open += 1,
+        }
+        if chat.closed() != CloseReason::Answered {
+            continue;
+        }
+        waits.push(chat.answered_ms - chat.arrived_ms);
+        client_waits.extend(visit.client_wait_ms);
+        let agent = agents.get(&chat.answered_by);
+        let level = |language: &String| find_level(agent?, language);
+        let levels = || visit.languages.iter().filter_map(level);
+        let speaks = levels().any(|level| level >= Level::Working);
+        matched += u64::from(speaks);
+        translated += u64::from(!speaks && levels().any(|level| level == Level::Translated));
+        first += u64::from(visit.languages.first().and_then(level) >= Some(Level::Working));
+        match simulated_hour(scale, chat.answered_ms) {
+            Some(hour) => {
+                let region = agent.map_or("?", |agent| agent.region.as_str());
+                let hours = report.by_hour.entry(region.to_owned());
+                hours.or_insert_with(|| vec![0; 24])[hour] += 1;
+            }
+            None => report.after_midnight += 1,
+        }
+    }
+    let share = |count: u64| count as f64 / report.answered.max(1) as f64;
+    DemoReport {
+        language_match_share: share(matched),
+        first_language_share: share(first),
+        machine_translated_share: share(translated),
+        wait_ms: Percentiles::from_samples(waits),
+        client_wait_ms: Percentiles::from_samples(client_waits),
+        abandoned_wait_ms: Percentiles::from_samples(abandoned_waits),
+        ..report
+    }
+}
+
+/// Returns the agent's best level in a language.
+fn find_level(agent: &OrgAgent, language: &str) -> Option<Level> {
+    let spoken = agent.languages.iter();
+    let matching = spoken.filter(|spoken| same_language(&spoken.language, language));
+    matching.map(|spoken| spoken.level).max()
+}
+
+/// True if two tags name the same language. Regions may differ, but scripts may not.
+fn same_language(one: &str, other: &str) -> bool {
+    let script = |tag: &'_ str| {
+        tag.split('-')
+            .find(|part| part.len() == 4)
+            .map(str::to_owned)
+    };
+    let base = |tag: &'_ str| tag.split('-').next().map(str::to_owned);
+    let scripts = (script(one), script(other));
+    base(one) == base(other)
+        && (scripts.0 == scripts.1 || scripts.0.is_none() || scripts.1.is_none())
+}
+
+#[cfg(test)]
+mod tests {
+    use meridian_proto::livechat::v1::Chat;
+    use meridian_traffic::organisation::LanguageLevel;
+
+    use super::*;
+    use crate::commands::testing::demo::history::Visit;
+    use crate::commands::testing::demo::plan::DemoPlan;
+
+    #[test]
+    fn summarizes_outcomes_waits_and_languages() {
+        let plan = DemoPlan::generate(1, 30, 1, 1_795_478_400_000, 60_000).unwrap();
+        let mut agents = plan.organisation.agents.clone();
+        let spoken = [
+            ("de".into(), Level::Translated),
+            ("en".into(), Level::Working),
+        ];
+        agents[0].languages = spoken
+            .map(|(language, level)| LanguageLevel { language, level })
+            .into();
+        let mut history = DemoHistoryEntries {
+            requested: 5,
+            timed_out: 1,
+            client_errors: vec!["a client failed".into()],
+            ..Default::default()
+        };
+        let mut state = FinalState::new();
+        for (id, phase, closed) in [
+            ("a", ChatPhase::Closed, CloseReason::Answered),
+            ("b", ChatPhase::Closed, CloseReason::Abandoned),
+            ("c", ChatPhase::Deferred, CloseReason::Unspecified),
+        ] {
+            let visit = Visit {
+                languages: vec!["de".into(), "en".into()],
+                client_wait_ms: Some(420),
+                left_ms: Some(800),
+                ..Default::default()
+            };
+            history.visits.insert(id.into(), visit);
+            state.entry(id.into()).or_default().chat = Chat {
+                phase: phase.into(),
+                closed: closed.into(),
+                arrived_ms: 100,
+                answered_ms: 600,
+                answered_by: agents[0].id.clone(),
+                ..Default::default()
+            };
+        }
+        let r = summarize_run(&history, &state, &agents, &plan.time_scale(0));
+        assert_eq!(r.faults, ["a client failed"]);
+        assert_eq!((r.requested, r.accepted, r.timed_out), (5, 3, 1));
+        assert_eq!((r.answered, r.abandoned, r.deferred, r.open), (1, 1, 1, 0));
+        assert_eq!((r.wait_ms.max, r.client_wait_ms.max), (500, 420));
+        assert_eq!(r.abandoned_wait_ms.max, 800);
+        assert_eq!((r.language_match_share, r.first_language_share), (1.0, 0.0));
+        assert_eq!(r.machine_translated_share, 0.0);
+        agents[0].languages.truncate(1);
+        let r = summarize_run(&history, &state, &agents, &plan.time_scale(0));
+        assert_eq!(
+            (r.language_match_share, r.machine_translated_share),
+            (0.0, 1.0)
+        );
+    }
+
+    #[test]
+    fn language_match_ignores_region_but_not_script() {
+        for (one, other, same) in [
+            ("pt-BR", "pt-PT", true),
+            ("zh-Hant", "zh-Hans", false),
+            ("zh-Hant-TW", "zh-Hant", true),
+            ("zh", "zh-Hans", true),
+            ("en", "de", false),
+        ] {
+            assert_eq!(same_language(one, other), same, "{one} {other}");
+        }
+    }
+}

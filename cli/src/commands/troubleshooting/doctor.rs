@@ -1,0 +1,530 @@
+//! `meridian doctor`: checks a live cluster for inconsistencies, risks and likely mistakes. Each
+//! finding includes a fix.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use serde::Serialize;
+
+use crate::client::ClusterClient;
+use crate::commands::Context;
+use crate::commands::cluster::failure_reason;
+use crate::error::CliError;
+use crate::output::{DisplayClock, TableCell, Tabular, pluralize};
+use crate::time::{format_millis, now_ms};
+
+#[cfg(test)]
+mod tests;
+
+/// Clock skew above which doctor warns, in ms. Skew does not affect ordering, but makes logs hard
+/// to compare.
+const CLOCK_SKEW_MAX_MS: u64 = 500;
+/// Lag in log entries above which doctor warns. A round trip cannot explain more.
+const LAG_MAX: u64 = 5_000;
+/// Attempts to observe all nodes at the same log index, to compare their state hashes.
+const HASH_ATTEMPTS: usize = 10;
+/// Minimum timeout for a node's diagnostics, which load an earlier state and replay commands for
+/// several seconds.
+const DIAGNOSTICS_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Arguments of `meridian doctor`.
+#[derive(Debug, Args)]
+pub struct DoctorCommand {}
+
+/// The severity of a finding, in ascending order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Severity {
+    Notice,
+    Warning,
+    Critical,
+}
+
+/// One finding and its fix.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(super) struct DoctorFinding {
+    severity: Severity,
+    subject: String,
+    pub(super) problem: String,
+    fix: String,
+}
+
+impl Tabular for DoctorFinding {
+    const HEADER: &'static [&'static str] = &["SEVERITY", "SUBJECT", "FINDING", "FIX"];
+    fn id(&self) -> String {
+        self.subject.clone()
+    }
+    fn row(&self, _: &DisplayClock) -> Vec<TableCell> {
+        let severity = format!("{:?}", self.severity).to_lowercase();
+        vec![
+            severity.into(),
+            self.subject.clone().into(),
+            self.problem.clone().into(),
+            self.fix.clone().into(),
+        ]
+    }
+}
+
+/// One node's status and diagnostics.
+struct NodeDiagnosis {
+    endpoint: String,
+    status: api::ClusterStatusResponse,
+    diagnostics: api::DiagnoseResponse,
+    /// Lower and upper bound of the node's clock minus the local clock, in ms.
+    clock_offset_ms: (i64, i64),
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// Fails if there is a warning or a critical finding, or if no node responds.
+pub async fn run(context: &Context, _: &DoctorCommand) -> Result<(), CliError> {
+    let DoctorReport {
+        findings: found,
+        node_count: asked,
+    } = diagnose_cluster(context).await?;
+    context.output.print_list(&found)?;
+    let bad = found.iter().filter(|f| f.severity > Severity::Notice);
+    match bad.count() {
+        0 => {
+            context.output.print_note(&format!(
+                "{} checked, {}, no problems",
+                pluralize(asked, "node"),
+                pluralize(found.len(), "notice")
+            ));
+            Ok(())
+        }
+        bad => Err(CliError::Failed(format!(
+            "{} to fix",
+            pluralize(bad, "finding")
+        ))),
+    }
+}
+
+/// The result of checking the cluster.
+pub(super) struct DoctorReport {
+    /// Findings, most severe first.
+    pub(super) findings: Vec<DoctorFinding>,
+    /// Number of nodes that responded.
+    node_count: usize,
+}
+
+/// Queries every endpoint and runs all checks.
+pub(super) async fn diagnose_cluster(context: &Context) -> Result<DoctorReport, CliError> {
+    let mut tasks = tokio::task::JoinSet::new();
+    for (endpoint, cluster) in context.cluster.per_endpoint() {
+        tasks.spawn(async move { (endpoint.clone(), diagnose_node(endpoint, &cluster).await) });
+    }
+    let (mut nodes, mut found, mut unreachable) = (Vec::new(), Vec::new(), Vec::new());
+    let mut rejection = None;
+    for (endpoint, answer) in tasks.join_all().await {
+        match answer {
+            Ok(node) => nodes.push(node),
+            Err(why) => {
+                found.push(unreachable_finding(&endpoint, &why));
+                unreachable.push((endpoint, failure_reason(&why)));
+                if matches!(why, CliError::Server(_)) {
+                    rejection = Some(why);
+                }
+            }
+        }
+    }
+    if nodes.is_empty() {
+        // Prefer a rejection, so that an authorization error does not look like a network problem.
+        return Err(rejection.unwrap_or(CliError::Unreachable { tried: unreachable }));
+    }
+    nodes.sort_by(|a, b| a.endpoint.cmp(&b.endpoint));
+    check_agreement(&nodes, &mut found);
+    check_membership(&nodes, &mut found);
+    check_clocks(&nodes, &mut found);
+    add_node_findings(&nodes, &mut found);
+    let reachable: BTreeSet<_> = nodes.iter().map(|n| n.endpoint.clone()).collect();
+    let statuses = async || fetch_statuses(context, &reachable).await;
+    found.extend(check_state_hashes(joined_nodes(&nodes).len(), statuses).await);
+    // Sort by severity. Equal findings from several replicas become adjacent and are merged.
+    let sort_key = |f: &DoctorFinding| (Reverse(f.severity), f.subject.clone(), f.problem.clone());
+    found.sort_by_cached_key(sort_key);
+    found.dedup();
+    let node_count = nodes.len();
+    Ok(DoctorReport {
+        findings: found,
+        node_count,
+    })
+}
+
+fn unreachable_finding(endpoint: &str, why: &CliError) -> DoctorFinding {
+    DoctorFinding {
+        severity: Severity::Critical,
+        subject: endpoint.to_owned(),
+        problem: format!("does not answer: {}", failure_reason(why)),
+        fix: "check that the node is running, and read its log".to_owned(),
+    }
+}
+
+async fn diagnose_node(
+    endpoint: String,
+    cluster: &ClusterClient,
+) -> Result<NodeDiagnosis, CliError> {
+    let status = crate::commands::cluster::fetch_status(cluster).await?.value;
+    let (began, before) = (Instant::now(), now_ms());
+    let long = cluster.with_min_timeout(DIAGNOSTICS_TIMEOUT);
+    let examined = long.call(api::DiagnoseRequest {}, async |channel, request| {
+        AdminServiceClient::new(channel).diagnose(request).await
+    });
+    let examined = examined.await?.value;
+    // The node read its clock during the round trip, before it ran the diagnostics.
+    let processing = Duration::from_millis(examined.took_ms.into());
+    let round_trip = began.elapsed().saturating_sub(processing);
+    let took = i64::try_from(round_trip.as_millis()).unwrap_or(i64::MAX);
+    let ahead = examined.now_ms - before;
+    Ok(NodeDiagnosis {
+        endpoint,
+        status,
+        diagnostics: examined,
+        clock_offset_ms: (ahead - took, ahead),
+    })
+}
+
+/// Returns the nodes that belong to a cluster, or all nodes if none does.
+fn joined_nodes(nodes: &[NodeDiagnosis]) -> Vec<&NodeDiagnosis> {
+    let none = nodes.iter().all(|n| n.status.cluster_uuid.is_empty());
+    let joined = nodes
+        .iter()
+        .filter(|n| none || !n.status.cluster_uuid.is_empty());
+    joined.collect()
+}
+
+/// Reports nodes that no leader has reached yet, while others form a cluster. They know neither
+/// members nor a leader.
+fn check_unjoined_nodes(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
+    let formed = nodes.iter().find(|n| !n.status.cluster_uuid.is_empty());
+    let Some(formed) = formed else { return };
+    for node in nodes.iter().filter(|n| n.status.cluster_uuid.is_empty()) {
+        let id = node.status.node_id;
+        let member = formed.status.members.iter().find(|m| m.node_id == id);
+        let (what, fix) = match member {
+            Some(member) => (
+                format!(
+                    "it has no data of this cluster: no leader has reached it at {}, or its disk was emptied",
+                    member.peer_address
+                ),
+                format!(
+                    "new node: allow the other nodes to reach that address, or correct it with \
+                     `meridian cluster members add-learner {id}={}@HOST:PORT`. Emptied disk: \
+                     `meridian cluster invite NUMBER --replaces {id}`, with an unused node id",
+                    member.region_id
+                ),
+            ),
+            None => (
+                "it is not a member of the cluster".to_owned(),
+                format!("`meridian cluster invite {id}`, and start it with --join"),
+            ),
+        };
+        found.push(DoctorFinding {
+            severity: Severity::Warning,
+            subject: format!("node {id}"),
+            problem: what,
+            fix,
+        });
+    }
+}
+
+/// Reports nodes that were removed from the cluster and still run.
+fn check_removed_nodes(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
+    let newest = nodes.iter().max_by_key(|n| n.status.applied_index);
+    let members = newest.map(|n| &n.status.members);
+    let Some(members) = members.filter(|members| !members.is_empty()) else {
+        return;
+    };
+    let member = |id| members.iter().any(|m| m.node_id == id);
+    let left = nodes
+        .iter()
+        .filter(|n| !n.status.cluster_uuid.is_empty() && !member(n.status.node_id));
+    found.extend(left.map(|node| DoctorFinding {
+        severity: Severity::Warning,
+        subject: format!("node {}", node.status.node_id),
+        problem: "it was removed from the cluster and still runs".to_owned(),
+        fix: "stop it; it rejects all clients".to_owned(),
+    }));
+}
+
+/// Checks that the nodes agree on cluster, leader and version, and that none lags.
+fn check_agreement(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
+    check_unjoined_nodes(nodes, found);
+    check_removed_nodes(nodes, found);
+    let nodes = joined_nodes(nodes);
+    let mut differ =
+        |what: &str, severity, value_of: &dyn Fn(&NodeDiagnosis) -> String, fix: &str| {
+            let mut by: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+            for node in &nodes {
+                by.entry(value_of(node)).or_default().push(&node.endpoint);
+            }
+            if by.len() > 1 {
+                let groups = by
+                    .iter()
+                    .map(|(value, endpoints)| format!("{} say {value}", endpoints.join(", ")));
+                found.push(DoctorFinding {
+                    severity,
+                    subject: "cluster".to_owned(),
+                    problem: format!(
+                        "nodes differ in {what}: {}",
+                        groups.collect::<Vec<_>>().join("; ")
+                    ),
+                    fix: fix.to_owned(),
+                });
+            }
+        };
+    let name = |n: &NodeDiagnosis| {
+        format!(
+            "'{}' founded {}",
+            n.status.cluster_id, n.status.cluster_uuid
+        )
+    };
+    differ(
+        "cluster identity",
+        Severity::Critical,
+        &name,
+        "the endpoints belong to two clusters, perhaps after a restore or recovery: stop the \
+         nodes of the old one",
+    );
+    let leader = |n: &NodeDiagnosis| match n.status.leader_id {
+        0 => "none".to_owned(),
+        id => format!("node {id}"),
+    };
+    differ(
+        "their leader",
+        Severity::Warning,
+        &leader,
+        "retry, as an election may be in progress; if it persists, check connectivity between the \
+         nodes in both directions",
+    );
+    let version = |n: &NodeDiagnosis| n.status.version.clone();
+    differ(
+        "their version",
+        Severity::Notice,
+        &version,
+        "finish the upgrade: new features stay off until every node supports them",
+    );
+    if nodes.iter().all(|n| n.status.leader_id == 0) {
+        found.push(DoctorFinding {
+            severity: Severity::Critical,
+            subject: "cluster".to_owned(),
+            problem: "there is no leader, so no write can commit".to_owned(),
+            fix:
+                "start the voters that are down; if they are permanently lost, see docs/recovery.md"
+                    .to_owned(),
+        });
+    }
+    let last = nodes
+        .iter()
+        .map(|n| n.status.applied_index)
+        .max()
+        .unwrap_or(0);
+    for node in nodes {
+        let behind = last - node.status.applied_index;
+        if behind > LAG_MAX {
+            found.push(DoctorFinding {
+                severity: Severity::Warning,
+                subject: format!("node {}", node.status.node_id),
+                problem: format!("is {behind} log entries behind"),
+                fix: "check its log, its disk and its connection to the leader".to_owned(),
+            });
+        }
+    }
+}
+
+/// Checks the fault tolerance of the membership.
+fn check_membership(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
+    // Use the membership of the most up-to-date node.
+    let Some(newest) = nodes.iter().max_by_key(|n| n.status.applied_index) else {
+        return;
+    };
+    let members = &newest.status.members;
+    let voters: Vec<_> = members.iter().filter(|m| m.voter).collect();
+    let mut report = |severity, what: String, fix: &str| {
+        found.push(DoctorFinding {
+            severity,
+            subject: "membership".to_owned(),
+            problem: what,
+            fix: fix.to_owned(),
+        });
+    };
+    match voters.len() {
+        0 => report(
+            Severity::Critical,
+            "no cluster is formed".to_owned(),
+            "`meridian cluster init`",
+        ),
+        1 => report(
+            Severity::Warning,
+            "only one voter: losing it loses all data since the last backup".to_owned(),
+            "add two more (`meridian cluster invite`)",
+        ),
+        count if count % 2 == 0 => report(
+            Severity::Notice,
+            format!(
+                "{count} voters tolerate no more failures than {} would",
+                count - 1
+            ),
+            "add or remove one voter",
+        ),
+        _ => {}
+    }
+    let mut regions: BTreeMap<&str, usize> = BTreeMap::new();
+    for voter in &voters {
+        *regions.entry(&voter.region_id).or_default() += 1;
+    }
+    let majority = voters.len() / 2 + 1;
+    for (region, count) in regions {
+        if voters.len() > 1 && voters.len() - count < majority {
+            report(
+                Severity::Warning,
+                format!(
+                    "region {region} has {count} of {} voters: there is no majority without it",
+                    voters.len()
+                ),
+                "spread the voters over at least three regions, each with fewer than half",
+            );
+        }
+    }
+    let checked: BTreeSet<_> = nodes.iter().map(|n| n.status.node_id).collect();
+    for member in members.iter().filter(|m| !checked.contains(&m.node_id)) {
+        report(
+            Severity::Notice,
+            format!("node {} was not checked", member.node_id),
+            "make sure that it runs and that you pass its endpoint; if it is permanently lost, \
+             replace it (`meridian cluster invite`, `--replaces`)",
+        );
+    }
+    for learner in members.iter().filter(|m| !m.voter) {
+        report(
+            Severity::Notice,
+            format!("node {} has no vote", learner.node_id),
+            "`meridian cluster status` shows why it is waiting; `meridian cluster members \
+             promote` makes it a voter now",
+        );
+    }
+}
+
+/// Reports clock skew that network delay cannot explain.
+fn check_clocks(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
+    let first = nodes.iter().max_by_key(|n| n.clock_offset_ms.0);
+    let last = nodes.iter().min_by_key(|n| n.clock_offset_ms.1);
+    let (Some(first), Some(last)) = (first, last) else {
+        return;
+    };
+    let apart = u64::try_from(first.clock_offset_ms.0 - last.clock_offset_ms.1).unwrap_or(0);
+    let off = |node: &NodeDiagnosis| (node.clock_offset_ms.0 + node.clock_offset_ms.1).abs();
+    let nearer = if off(first) < off(last) { first } else { last };
+    if apart > CLOCK_SKEW_MAX_MS {
+        found.push(DoctorFinding {
+            severity: Severity::Warning,
+            subject: "clocks".to_owned(),
+            problem: format!(
+                "node {} is ahead of node {} by {} at least; this machine's clock is nearer to node {}'s",
+                first.status.node_id,
+                last.status.node_id,
+                format_millis(apart),
+                nearer.status.node_id
+            ),
+            fix: "synchronize all clocks with NTP; skew makes logs hard to compare"
+                .to_owned(),
+        });
+    }
+}
+
+/// Adds each node's own findings. Replicas with equal state report equal findings.
+fn add_node_findings(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
+    for finding in nodes.iter().flat_map(|n| &n.diagnostics.findings) {
+        found.push(DoctorFinding {
+            severity: match finding.severity() {
+                api::Severity::Critical => Severity::Critical,
+                api::Severity::Warning => Severity::Warning,
+                api::Severity::Notice | api::Severity::Unspecified => Severity::Notice,
+            },
+            subject: format!("{} {}", finding.kind, finding.id)
+                .trim_end()
+                .to_owned(),
+            problem: finding.problem.clone(),
+            fix: finding.fix.clone(),
+        });
+    }
+    merge_round_trip_advice(found);
+}
+
+/// Keeps one advice on `--round-trip-ms`. Each node measures its own value, and the highest is
+/// safe.
+fn merge_round_trip_advice(found: &mut Vec<DoctorFinding>) {
+    let advised_ms = |finding: &DoctorFinding| {
+        let (_, rest) = finding.fix.split_once("--round-trip-ms ")?;
+        rest.split(',').next()?.parse::<u32>().ok()
+    };
+    let advice: Vec<_> = found.extract_if(.., |f| advised_ms(f).is_some()).collect();
+    if let Some(worst) = advice.iter().max_by_key(|f| (f.severity, advised_ms(f))) {
+        let subjects: Vec<_> = advice.iter().map(|f| f.subject.as_str()).collect();
+        found.push(DoctorFinding {
+            subject: subjects.join(", "),
+            ..worst.clone()
+        });
+    }
+}
+
+/// Fetches the current status of the `reachable` endpoints.
+async fn fetch_statuses(
+    context: &Context,
+    reachable: &BTreeSet<String>,
+) -> Vec<api::ClusterStatusResponse> {
+    let mut tasks = tokio::task::JoinSet::new();
+    let clients = context.cluster.per_endpoint().into_iter();
+    for (_, cluster) in clients.filter(|(endpoint, _)| reachable.contains(endpoint)) {
+        tasks.spawn(async move {
+            let answer = crate::commands::cluster::fetch_status(&cluster).await;
+            answer.ok().map(|answer| answer.value)
+        });
+    }
+    tasks.join_all().await.into_iter().flatten().collect()
+}
+
+/// Compares the state hashes of replicas at equal log indexes.
+///
+/// Polls until all `nodes` were seen at one index, at most [`HASH_ATTEMPTS`] times.
+async fn check_state_hashes(
+    nodes: usize,
+    statuses: impl AsyncFn() -> Vec<api::ClusterStatusResponse>,
+) -> Option<DoctorFinding> {
+    let mut seen: BTreeMap<u64, BTreeMap<u64, u64>> = BTreeMap::new();
+    for _ in 0..HASH_ATTEMPTS {
+        for status in statuses().await {
+            let at = seen.entry(status.applied_index).or_default();
+            at.insert(status.node_id, status.state_hash);
+        }
+        for (index, hashes) in &seen {
+            let different: BTreeSet<_> = hashes.values().collect();
+            if different.len() > 1 {
+                let details = hashes
+                    .iter()
+                    .map(|(node, hash)| format!("node {node} has {hash:016x}"));
+                return Some(DoctorFinding {
+                    severity: Severity::Critical,
+                    subject: "state".to_owned(),
+                    problem: format!("replicas differ at log index {index}: {}", details.collect::<Vec<_>>().join(", ")),
+                    fix: "take a backup from the majority that agrees, replace the node that differs, and report it".to_owned(),
+                });
+            }
+        }
+        if seen.values().any(|hashes| hashes.len() == nodes) {
+            return None;
+        }
+    }
+    Some(DoctorFinding {
+        severity: Severity::Notice,
+        subject: "state".to_owned(),
+        problem: "the nodes were never seen at the same log index, so not all states were compared"
+            .to_owned(),
+        fix: "retry under lower load".to_owned(),
+    })
+}

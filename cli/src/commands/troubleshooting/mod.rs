@@ -1,0 +1,4 @@
+//! Commands under "Troubleshooting" in the help.
+
+pub mod doctor;
+pub mod support;
