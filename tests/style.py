@@ -95,6 +95,30 @@ def find_import_cycles(product):
     return findings
 
 
+def read_prose(page):
+    """Returns a Markdown page without its code blocks."""
+    return re.sub(r"^ *```.*?^ *```", "", page.read_text("utf-8"), flags=re.M | re.S)
+
+
+def list_anchors(page):
+    headings = re.findall(r"^#+ (.*)", read_prose(page), re.M)
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+def find_broken_links():
+    """Finds relative links in Markdown pages whose file or heading does not exist."""
+    findings = []
+    for page in [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")]:
+        if "node_modules" in page.parts:
+            continue
+        for link in set(re.findall(r"\]\(([^):\s]+)\)", read_prose(page))):
+            path, _, anchor = link.partition("#")
+            target = page.parent / path if path else page
+            if not target.exists() or (anchor and anchor not in list_anchors(target)):
+                findings.append(f"{page.relative_to(ROOT)}: {link}")
+    return findings
+
+
 def measure(sources):
     """Returns rows of title, figure, limit and findings."""
     rust = {path: text for path, text in sources.items() if path.endswith(".rs")}
@@ -132,7 +156,9 @@ def main():
     before = dict(row[:2] for row in measure(read_revision(args.revision))) if args.revision else {}
     failed = False
     print(f"{'':56}{'before' if before else '':>8}{'now':>8}{'limit':>8}")
-    for title, figure, limit, findings in measure(read_working_tree()):
+    links = find_broken_links()
+    rows = [("broken links in Markdown", len(links), 0, links), *measure(read_working_tree())]
+    for title, figure, limit, findings in rows:
         print(f"{title:56}{before.get(title, ''):>8}{figure:>8}{'' if limit is None else limit:>8}")
         exceeded = limit is not None and figure > limit
         failed |= exceeded

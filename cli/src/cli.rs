@@ -203,7 +203,7 @@ mod tests {
 
     #[test]
     fn runbook_commands_parse() {
-        let pages = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/runbooks");
+        let pages = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/operate/runbooks");
         let mut typed = 0;
         for page in std::fs::read_dir(pages).unwrap() {
             let path = page.unwrap().path();

@@ -183,8 +183,8 @@ impl ServerError {
                 "authenticate with --cert and --key, --token-file, or a context that sets them",
             ),
             ("PERMISSION_DENIED", _) => Some(
-                "see docs/security.md for roles; `meridian context show` prints the credentials \
-                 in use",
+                "see docs/operate/security.md for roles; `meridian context show` prints the \
+                 credentials in use",
             ),
             ("NO_LEADER", _) => Some("run `meridian doctor` to find the cause and the fix"),
             ("NOT_FOUND", "agent_id") => Some("list agents with `meridian agents`"),

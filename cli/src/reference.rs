@@ -1,4 +1,4 @@
-//! Generates the command reference in docs/cli.md from clap.
+//! Generates the command reference in docs/reference/cli.md from clap.
 //!
 //! Update it with `REWRITE=1 cargo test --workspace --lib reference`.
 
@@ -77,8 +77,8 @@ fn format_argument(arg: &Arg) -> String {
 
 #[test]
 fn every_command_is_documented() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/cli.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/cli.md");
     let text = std::fs::read_to_string(path).expect("the page");
     assert!(text.contains(exit::HELP), "the exit codes");
-    meridian_local_cluster::assert_doc_section("cli.md", "commands", &render_reference());
+    meridian_local_cluster::assert_doc_section("reference/cli.md", "commands", &render_reference());
 }

@@ -30,14 +30,15 @@ install -D -m 644 deploy/deb/sysusers.conf "$root/usr/lib/sysusers.d/meridian.co
 mkdir -p "$root/etc/meridian" "$root/usr/share/meridian"
 cp -r deploy/examples deploy/observe "$root/usr/share/meridian/"
 doc=usr/share/doc/meridian
-put 644 "$doc" docs/*.{md,png,svg} README.md ARCHITECTURE.md SECURITY.md
-put 644 "$doc/runbooks" docs/runbooks/*.md
-put 644 "$doc/clients/python" docs/clients/python/*.{py,txt}
-put 644 "$doc/clients/typescript" docs/clients/typescript/*.{ts,json,yaml}
-# Three pages come from outside docs/. Adjust the links, then check that none is broken.
-sed -i -E 's#\]\((\.\./|docs/)#](#g' "$root/$doc"/*.md
-# The package has no sources or contributor guides. Turn links to them into plain text.
-sed -i -E 's#\[([^]]+)\]\((CONTRIBUTING\.md|(internals|proto|node|cli|tests)(/[^)]*)?)\)#\1#g' "$root/$doc"/*.md
+# The pages keep their paths, which errors and alerts name.
+put 644 "$doc" README.md ARCHITECTURE.md SECURITY.md
+for file in docs/README.md docs/{start,guides,operate,operate/runbooks,reference}/*.md docs/images/* \
+  docs/guides/clients/python/*.{py,txt} docs/guides/clients/typescript/*.{ts,json,yaml}; do
+  put 644 "$doc/$(dirname "$file")" "$file"
+done
+# The package has no sources or contributor guides. Turn links to them into plain text, then check the rest.
+find "$root/$doc" -name '*.md' -exec sed -i -E \
+  's#\[([^]]+)\]\((\.\./|docs/)*(CONTRIBUTING\.md|(internals|proto|node|cli|tests|scripts)(/[^)]*)?)\)#\1#g' {} +
 (cd "$root/$doc" && grep -Ero '\]\([^):#]+[)#]' --include='*.md' . | while IFS=: read -r page link; do
   link="${link#](}"
   [ -e "$(dirname "$page")/${link%?}" ] || {

@@ -1,6 +1,6 @@
 # A follow-the-sun support team in three regions. The shifts cover English at every hour of the
 # year. `meridian sun show --file` displays the coverage.
-# docs/settings.md describes every field, and policy.yaml in this directory uses them all.
+# docs/reference/settings.md describes every field, and policy.yaml in this directory uses them all.
 workspace:
   name: First cluster
   # These languages fall back to English after a short wait.

@@ -1,4 +1,4 @@
-# Everything that a world file can say, at least once. docs/settings.md tells what each field means, docs/policy.md what comes of them together.
+# Everything that a world file can say, at least once. docs/reference/settings.md tells what each field means, docs/guides/policy.md what comes of them together.
 workspace:
   name: Acme
   fallbacks: [{language: ca, accept: [es]}]

@@ -1,5 +1,5 @@
 # Sixty agents in three time zones. Each team states once what its members share.
-# See "Teams" in docs/settings.md.
+# See "Teams" in docs/reference/settings.md.
 workspace: {name: Acme}
 
 regions:

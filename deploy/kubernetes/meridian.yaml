@@ -99,7 +99,7 @@ spec:
     start: 1
   podManagementPolicy: Parallel
   # Rolling updates would restart all regions at once. Restart one pod at a time instead; see
-  # docs/deployment.md.
+  # docs/operate/deployment.md.
   updateStrategy:
     type: OnDelete
   selector:
@@ -225,7 +225,7 @@ spec:
     start: 2
   podManagementPolicy: Parallel
   # Rolling updates would restart all regions at once. Restart one pod at a time instead; see
-  # docs/deployment.md.
+  # docs/operate/deployment.md.
   updateStrategy:
     type: OnDelete
   selector:
@@ -351,7 +351,7 @@ spec:
     start: 3
   podManagementPolicy: Parallel
   # Rolling updates would restart all regions at once. Restart one pod at a time instead; see
-  # docs/deployment.md.
+  # docs/operate/deployment.md.
   updateStrategy:
     type: OnDelete
   selector:

@@ -1,4 +1,4 @@
-# Alerts for Meridian. Each has a runbook in docs/runbooks and a test in alerts_test.yml.
+# Alerts for Meridian. Each has a runbook in docs/operate/runbooks and a test in alerts_test.yml.
 # critical: visitors are being lost, or soon will be. Page the on-call engineer.
 # warning: investigate within a day.
 groups:
@@ -10,7 +10,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is unreachable"
-          runbook_url: docs/runbooks/node-down.md
+          runbook_url: docs/operate/runbooks/node-down.md
 
       - alert: MeridianNoLeader
         expr: max by (meridian_cluster) (meridian_raft_leader) == 0
@@ -18,7 +18,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Cluster {{ $labels.meridian_cluster }} has no leader and cannot accept chats"
-          runbook_url: docs/runbooks/no-leader.md
+          runbook_url: docs/operate/runbooks/no-leader.md
 
       - alert: MeridianNoFaultTolerance
         expr: min by (meridian_cluster) (meridian_raft_fault_tolerance) <= 0
@@ -26,7 +26,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Cluster {{ $labels.meridian_cluster }} stops if one more voter fails"
-          runbook_url: docs/runbooks/no-fault-tolerance.md
+          runbook_url: docs/operate/runbooks/no-fault-tolerance.md
 
       - alert: MeridianNodeNotReady
         expr: meridian_ready == 0
@@ -34,7 +34,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.meridian_node }} in {{ $labels.meridian_region }} is not ready to accept agents"
-          runbook_url: docs/runbooks/node-not-ready.md
+          runbook_url: docs/operate/runbooks/node-not-ready.md
 
       - alert: MeridianCertificateExpires
         expr: min by (meridian_cluster, meridian_node) (meridian_certificate_left_seconds) < 14 * 86400
@@ -42,14 +42,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The certificate of node {{ $labels.meridian_node }} expires in {{ $value | humanizeDuration }}"
-          runbook_url: docs/runbooks/certificate-expires.md
+          runbook_url: docs/operate/runbooks/certificate-expires.md
 
       - alert: MeridianLeaderChanges
         expr: max by (meridian_cluster) (increase(meridian_raft_leader_changes_total[15m])) > 3
         labels: {severity: warning}
         annotations:
           summary: "The leader of {{ $labels.meridian_cluster }} changed {{ $value | humanize }} times in 15 minutes"
-          runbook_url: docs/runbooks/leader-changes.md
+          runbook_url: docs/operate/runbooks/leader-changes.md
 
       - alert: MeridianPeerLatencyHigh
         expr: >
@@ -62,7 +62,7 @@ groups:
           summary: >-
             The round trip from node {{ $labels.meridian_node }} to node {{ $labels.member }} takes {{ $value | humanizeDuration }},
             which exceeds the heartbeat timeout
-          runbook_url: docs/runbooks/peer-latency-high.md
+          runbook_url: docs/operate/runbooks/peer-latency-high.md
 
       - alert: MeridianReplicaLagging
         expr: >
@@ -73,7 +73,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.meridian_node }} is {{ $value | humanize }} log entries behind"
-          runbook_url: docs/runbooks/replica-lagging.md
+          runbook_url: docs/operate/runbooks/replica-lagging.md
 
       - alert: MeridianReplicasDiverged
         # Compares state hashes for each of the last five minutes of the log.
@@ -85,7 +85,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Replicas of {{ $labels.meridian_cluster }} have diverged"
-          runbook_url: docs/runbooks/replicas-diverged.md
+          runbook_url: docs/operate/runbooks/replicas-diverged.md
 
       - alert: MeridianClockSkew
         expr: >
@@ -95,7 +95,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Clocks of {{ $labels.meridian_cluster }} are {{ $value | humanizeDuration }} apart"
-          runbook_url: docs/runbooks/clock-skew.md
+          runbook_url: docs/operate/runbooks/clock-skew.md
 
       - alert: MeridianTimeWrong
         expr: max by (meridian_cluster) (abs(meridian_time_ahead_seconds)) > 60
@@ -103,7 +103,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The time of {{ $labels.meridian_cluster }} is {{ $value | humanizeDuration }} off"
-          runbook_url: docs/runbooks/time-wrong.md
+          runbook_url: docs/operate/runbooks/time-wrong.md
 
   - name: meridian-calls
     rules:
@@ -115,7 +115,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the writes to {{ $labels.meridian_cluster }} fail"
-          runbook_url: docs/runbooks/writes-failing.md
+          runbook_url: docs/operate/runbooks/writes-failing.md
 
       - alert: MeridianCallsFailing
         expr: >
@@ -126,7 +126,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the calls to {{ $labels.rpc_method }} fail"
-          runbook_url: docs/runbooks/calls-failing.md
+          runbook_url: docs/operate/runbooks/calls-failing.md
 
       - alert: MeridianClientsRejected
         expr: >
@@ -135,14 +135,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.meridian_node }} is rejecting clients ({{ $labels.kind }}, {{ $labels.reason }})"
-          runbook_url: docs/runbooks/clients-rejected.md
+          runbook_url: docs/operate/runbooks/clients-rejected.md
 
       - alert: MeridianNodeLimitReached
         expr: sum by (meridian_cluster, meridian_node, kind) (increase(meridian_rejected_total{reason="node"}[5m])) > 0
         labels: {severity: critical}
         annotations:
           summary: "Node {{ $labels.meridian_node }} is full: it rejects every new {{ $labels.kind }}"
-          runbook_url: docs/runbooks/node-limit-reached.md
+          runbook_url: docs/operate/runbooks/node-limit-reached.md
 
   - name: meridian-storage
     rules:
@@ -157,14 +157,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of node {{ $labels.meridian_node }} takes {{ $value | humanizeDuration }} for an fsync"
-          runbook_url: docs/runbooks/fsync-slow.md
+          runbook_url: docs/operate/runbooks/fsync-slow.md
 
       - alert: MeridianStorageStalls
         expr: sum by (meridian_cluster, meridian_node) (increase(meridian_storage_stalls_total[10m])) > 0
         labels: {severity: warning}
         annotations:
           summary: "The database of node {{ $labels.meridian_node }} is stalling writes"
-          runbook_url: docs/runbooks/storage-stalls.md
+          runbook_url: docs/operate/runbooks/storage-stalls.md
 
       - alert: MeridianDiskNearlyFull
         expr: meridian_storage_disk_free_bytes / meridian_storage_disk_size_bytes < 0.1
@@ -172,7 +172,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of node {{ $labels.meridian_node }} has {{ $value | humanizePercentage }} left"
-          runbook_url: docs/runbooks/disk-nearly-full.md
+          runbook_url: docs/operate/runbooks/disk-nearly-full.md
 
   - name: meridian-routing
     rules:
@@ -183,7 +183,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A visitor has waited for {{ $value | humanizeDuration }} in queue {{ $labels.queue }}"
-          runbook_url: docs/runbooks/oldest-wait.md
+          runbook_url: docs/operate/runbooks/oldest-wait.md
 
       - alert: MeridianServiceLevel
         expr: >
@@ -193,7 +193,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Queue {{ $labels.queue }} answers {{ $value | humanizePercentage }} in time, below its target"
-          runbook_url: docs/runbooks/service-level.md
+          runbook_url: docs/operate/runbooks/service-level.md
 
       - alert: MeridianLanguageUncovered
         expr: max by (meridian_cluster, queue, language) (meridian_queue_language_uncovered) > 0
@@ -201,7 +201,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "No agent on duty can take chats in language '{{ $labels.language }}' in queue {{ $labels.queue }}"
-          runbook_url: docs/runbooks/language-uncovered.md
+          runbook_url: docs/operate/runbooks/language-uncovered.md
 
       - alert: MeridianQueueNearlyFull
         expr: >
@@ -211,7 +211,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Queue {{ $labels.queue }} is {{ $value | humanizePercentage }} full; a full queue rejects new chats"
-          runbook_url: docs/runbooks/queue-nearly-full.md
+          runbook_url: docs/operate/runbooks/queue-nearly-full.md
 
   - name: meridian-files
     rules:
@@ -223,7 +223,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} emails wait, and none is delivered"
-          runbook_url: docs/runbooks/email-stuck.md
+          runbook_url: docs/operate/runbooks/email-stuck.md
 
       - alert: MeridianAttachmentsFailing
         expr: >
@@ -232,4 +232,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Attachments fail on node {{ $labels.meridian_node }}: {{ $labels.result }}"
-          runbook_url: docs/runbooks/attachments-failing.md
+          runbook_url: docs/operate/runbooks/attachments-failing.md

@@ -16,7 +16,7 @@ tests:
           - exp_labels: {severity: warning, job: meridian, instance: "a:9101"}
             exp_annotations:
               summary: a:9101 is unreachable
-              runbook_url: docs/runbooks/node-down.md
+              runbook_url: docs/operate/runbooks/node-down.md
 
   - interval: 30s
     input_series:
@@ -33,7 +33,7 @@ tests:
           - exp_labels: {severity: critical, meridian_cluster: d}
             exp_annotations:
               summary: "Cluster d has no leader and cannot accept chats"
-              runbook_url: docs/runbooks/no-leader.md
+              runbook_url: docs/operate/runbooks/no-leader.md
 
   - interval: 30s
     input_series:
@@ -47,7 +47,7 @@ tests:
           - exp_labels: {severity: warning, meridian_cluster: c}
             exp_annotations:
               summary: Cluster c stops if one more voter fails
-              runbook_url: docs/runbooks/no-fault-tolerance.md
+              runbook_url: docs/operate/runbooks/no-fault-tolerance.md
 
   - interval: 30s
     input_series:
@@ -61,7 +61,7 @@ tests:
           - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "1", meridian_region: eu}
             exp_annotations:
               summary: Node 1 in eu is not ready to accept agents
-              runbook_url: docs/runbooks/node-not-ready.md
+              runbook_url: docs/operate/runbooks/node-not-ready.md
 
   - interval: 5m
     input_series:
@@ -75,7 +75,7 @@ tests:
           - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "1"}
             exp_annotations:
               summary: The certificate of node 1 expires in 13d 23h 45m 0s
-              runbook_url: docs/runbooks/certificate-expires.md
+              runbook_url: docs/operate/runbooks/certificate-expires.md
 
   - interval: 1m
     input_series:
@@ -90,7 +90,7 @@ tests:
           - exp_labels: {severity: warning, meridian_cluster: c}
             exp_annotations:
               summary: The leader of c changed 15 times in 15 minutes
-              runbook_url: docs/runbooks/leader-changes.md
+              runbook_url: docs/operate/runbooks/leader-changes.md
 
   - interval: 1m
     input_series:
@@ -107,7 +107,7 @@ tests:
           - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "1", member: "2", voter: "true"}
             exp_annotations:
               summary: The round trip from node 1 to node 2 takes 300ms, which exceeds the heartbeat timeout
-              runbook_url: docs/runbooks/peer-latency-high.md
+              runbook_url: docs/operate/runbooks/peer-latency-high.md
 
   - interval: 1m
     input_series:
@@ -123,7 +123,7 @@ tests:
           - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "2"}
             exp_annotations:
               summary: Node 2 is 8k log entries behind
-              runbook_url: docs/runbooks/replica-lagging.md
+              runbook_url: docs/operate/runbooks/replica-lagging.md
 
   - interval: 30s
     input_series:
@@ -141,7 +141,7 @@ tests:
           - exp_labels: {severity: critical, meridian_cluster: d}
             exp_annotations:
               summary: Replicas of d have diverged
-              runbook_url: docs/runbooks/replicas-diverged.md
+              runbook_url: docs/operate/runbooks/replicas-diverged.md
 
   - interval: 30s
     input_series:
@@ -158,7 +158,7 @@ tests:
           - exp_labels: {severity: warning, meridian_cluster: c}
             exp_annotations:
               summary: Clocks of c are 2s apart
-              runbook_url: docs/runbooks/clock-skew.md
+              runbook_url: docs/operate/runbooks/clock-skew.md
 
   - interval: 1m
     input_series:
@@ -172,7 +172,7 @@ tests:
           - exp_labels: {severity: critical, meridian_cluster: c}
             exp_annotations:
               summary: The time of c is 8h 0m 0s off
-              runbook_url: docs/runbooks/time-wrong.md
+              runbook_url: docs/operate/runbooks/time-wrong.md
 
   - interval: 1m
     input_series:
@@ -189,7 +189,7 @@ tests:
           - exp_labels: {severity: critical, meridian_cluster: c}
             exp_annotations:
               summary: 10% of the writes to c fail
-              runbook_url: docs/runbooks/writes-failing.md
+              runbook_url: docs/operate/runbooks/writes-failing.md
 
   - interval: 1m
     input_series:
@@ -205,7 +205,7 @@ tests:
           - exp_labels: {severity: warning, meridian_cluster: c, rpc_method: A/B}
             exp_annotations:
               summary: 25% of the calls to A/B fail
-              runbook_url: docs/runbooks/calls-failing.md
+              runbook_url: docs/operate/runbooks/calls-failing.md
 
   - interval: 1m
     input_series:
@@ -219,7 +219,7 @@ tests:
           - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "1", kind: call, reason: address}
             exp_annotations:
               summary: Node 1 is rejecting clients (call, address)
-              runbook_url: docs/runbooks/clients-rejected.md
+              runbook_url: docs/operate/runbooks/clients-rejected.md
 
   - interval: 1m
     input_series:
@@ -233,7 +233,7 @@ tests:
           - exp_labels: {severity: critical, meridian_cluster: c, meridian_node: "1", kind: connection}
             exp_annotations:
               summary: "Node 1 is full: it rejects every new connection"
-              runbook_url: docs/runbooks/node-limit-reached.md
+              runbook_url: docs/operate/runbooks/node-limit-reached.md
 
   - interval: 1m
     input_series:
@@ -253,7 +253,7 @@ tests:
           - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "1"}
             exp_annotations:
               summary: The disk of node 1 takes 150ms for an fsync
-              runbook_url: docs/runbooks/fsync-slow.md
+              runbook_url: docs/operate/runbooks/fsync-slow.md
 
   - interval: 1m
     input_series:
@@ -267,7 +267,7 @@ tests:
           - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "1"}
             exp_annotations:
               summary: The database of node 1 is stalling writes
-              runbook_url: docs/runbooks/storage-stalls.md
+              runbook_url: docs/operate/runbooks/storage-stalls.md
 
   - interval: 1m
     input_series:
@@ -283,7 +283,7 @@ tests:
           - exp_labels: {severity: critical, meridian_cluster: c, meridian_node: "1"}
             exp_annotations:
               summary: The disk of node 1 has 8% left
-              runbook_url: docs/runbooks/disk-nearly-full.md
+              runbook_url: docs/operate/runbooks/disk-nearly-full.md
 
   - interval: 30s
     input_series:
@@ -298,7 +298,7 @@ tests:
           - exp_labels: {severity: critical, meridian_cluster: c, queue: sales}
             exp_annotations:
               summary: A visitor has waited for 4m 0s in queue sales
-              runbook_url: docs/runbooks/oldest-wait.md
+              runbook_url: docs/operate/runbooks/oldest-wait.md
 
   - interval: 1m
     input_series:
@@ -314,7 +314,7 @@ tests:
           - exp_labels: {severity: warning, meridian_cluster: c, queue: sales}
             exp_annotations:
               summary: Queue sales answers 70% in time, below its target
-              runbook_url: docs/runbooks/service-level.md
+              runbook_url: docs/operate/runbooks/service-level.md
 
   - interval: 30s
     input_series:
@@ -328,7 +328,7 @@ tests:
           - exp_labels: {severity: warning, meridian_cluster: c, queue: sales, language: fi}
             exp_annotations:
               summary: No agent on duty can take chats in language 'fi' in queue sales
-              runbook_url: docs/runbooks/language-uncovered.md
+              runbook_url: docs/operate/runbooks/language-uncovered.md
 
   - interval: 30s
     input_series:
@@ -345,7 +345,7 @@ tests:
           - exp_labels: {severity: critical, meridian_cluster: c, queue: sales}
             exp_annotations:
               summary: Queue sales is 90% full; a full queue rejects new chats
-              runbook_url: docs/runbooks/queue-nearly-full.md
+              runbook_url: docs/operate/runbooks/queue-nearly-full.md
 
   - interval: 1m
     input_series:
@@ -361,7 +361,7 @@ tests:
           - exp_labels: {severity: warning, meridian_cluster: c}
             exp_annotations:
               summary: 4 emails wait, and none is delivered
-              runbook_url: docs/runbooks/email-stuck.md
+              runbook_url: docs/operate/runbooks/email-stuck.md
 
   - interval: 1m
     input_series:
@@ -375,4 +375,4 @@ tests:
           - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "1", result: store_failed}
             exp_annotations:
               summary: "Attachments fail on node 1: store_failed"
-              runbook_url: docs/runbooks/attachments-failing.md
+              runbook_url: docs/operate/runbooks/attachments-failing.md

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Usage: containers.sh DIR
-# Builds the image and runs the Compose commands from docs/deployment.md, with podman instead of
+# Builds the image and runs the Compose commands from docs/operate/deployment.md, with podman instead of
 # docker. Stores everything in DIR. run.sh starts this script in separate namespaces.
 set -euo pipefail
 dir="$1"
@@ -33,7 +33,7 @@ docker() { # compose COMMAND...
 
 export MERIDIAN_IMAGE=localhost/meridian:test
 MERIDIAN_BUILD_WITH=podman bash deploy/container/build.sh "$MERIDIAN_IMAGE"
-run_page deployment Containers
+run_page operate/deployment Containers
 for region in eu us ap; do
   # Run the health check by hand. Normally systemd runs it every five seconds.
   podman healthcheck run "meridian_${region}_1" || fail "$region is not healthy"

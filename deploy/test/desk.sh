@@ -44,11 +44,11 @@ lose() { # MACHINE...
 }
 
 cp /old/*.deb .
-run_page quickstart
+run_page start/quickstart
 first="$chat"
 meridian chats explain "$first" | grep "accepted, bruno" >/dev/null || fail "Bruno did not get the chat"
 figure="$(systemd-analyze security --offline=true /usr/lib/systemd/system/meridian-node.service | sed -n 's/.*exposure level.*: \([0-9.]*\) .*/\1/p')"
-grep -q "exposure level of $figure " "$docs/deployment.md" || fail "docs/deployment.md does not say that the unit's exposure level is $figure"
+grep -q "exposure level of $figure " "$docs/operate/deployment.md" || fail "docs/operate/deployment.md does not say that the unit's exposure level is $figure"
 # Every example must parse: expect exit code 1 (missing certificate), not 2 (invalid setting).
 for example in /usr/share/meridian/examples/*/*.env; do
   code=0
@@ -62,32 +62,32 @@ bruno=$!
 visitors &
 visitors=$!
 cp /new/*.deb .
-run_page runbooks/upgrade "Prepare"
-run_page runbooks/upgrade "Upgrade the first node"
-run_page runbooks/upgrade "Roll back if needed"
-run_page runbooks/upgrade "Upgrade the first node"
-run_page runbooks/upgrade "Upgrade the other nodes"
-assert_page_covered runbooks/upgrade
+run_page operate/runbooks/upgrade "Prepare"
+run_page operate/runbooks/upgrade "Upgrade the first node"
+run_page operate/runbooks/upgrade "Roll back if needed"
+run_page operate/runbooks/upgrade "Upgrade the first node"
+run_page operate/runbooks/upgrade "Upgrade the other nodes"
+assert_page_covered operate/runbooks/upgrade
 
-run_page runbooks/maintenance
+run_page operate/runbooks/maintenance
 
 ssh root@10.0.0.3 systemctl poweroff --force --force || true
-run_page runbooks/disaster "Assess the damage"
-run_page runbooks/disaster "Replace one machine"
+run_page operate/runbooks/disaster "Assess the damage"
+run_page operate/runbooks/disaster "Replace one machine"
 assert_no_chat_lost
 kill "$bruno"
 wait
 meridian backup create backups
 
 lose 2 4
-run_page runbooks/disaster "Recover from a lost majority"
-run_page runbooks/disaster "Add the other nodes"
-run_page quickstart "A first chat"
+run_page operate/runbooks/disaster "Recover from a lost majority"
+run_page operate/runbooks/disaster "Add the other nodes"
+run_page start/quickstart "A first chat"
 
 lose 1 2 4
-run_page runbooks/disaster "Restore from a backup"
-run_page runbooks/disaster "Add the other nodes"
+run_page operate/runbooks/disaster "Restore from a backup"
+run_page operate/runbooks/disaster "Add the other nodes"
 meridian chats show "$first" >/dev/null || fail "the backup lost a chat"
-run_page quickstart "A first chat"
-assert_page_covered runbooks/disaster
+run_page start/quickstart "A first chat"
+assert_page_covered operate/runbooks/disaster
 echo "test-deploy: quick start, upgrade, maintenance and disaster recovery passed"

@@ -300,7 +300,7 @@ fn check_certificates(facts: &NodeFacts, found: &mut Vec<Finding>) {
         ),
         &format!(
             "find out which with `meridian certs show`; renew the certificate (`meridian certs \
-             node {id} --address HOST --force`) or rotate the CA (docs/security.md)"
+             node {id} --address HOST --force`) or rotate the CA (docs/operate/security.md)"
         ),
     );
 }
@@ -317,7 +317,7 @@ fn check_disk(facts: &NodeFacts, found: &mut Vec<Finding>) {
                 "only {free}% of the disk with its data is free: the node stops when it is full"
             ),
             "remove other files from that disk, or take a snapshot (`meridian cluster snapshot`); \
-             see docs/runbooks/disk-nearly-full.md",
+             see docs/operate/runbooks/disk-nearly-full.md",
         );
     }
     let (slow, configured_ms) = (facts.slow_syncs, facts.timing.slowest_sync().as_millis());

@@ -149,9 +149,9 @@ def main():
     parser.add_argument("--only", default="", help="regular expression that selects calls")
     parser.add_argument("--verbose", action="store_true", help="also print allowed rejections")
     options = parser.parse_args()
-    documented = (ROOT / "docs/web.md").read_text()
+    documented = (ROOT / "docs/guides/web.md").read_text()
     if len(REASONS) > 10 or any(f"| {reason} |" not in documented for reason in REASONS):
-        sys.exit("openapi: at most ten reasons are allowed, and docs/web.md must list each")
+        sys.exit("openapi: at most ten reasons are allowed, and docs/guides/web.md must list each")
     with run_node() as node:
         document = requests.get(f"{node}/openapi.json", timeout=TIMEOUT_S).json()
     schema = schemathesis.openapi.from_dict(document)

@@ -1,4 +1,4 @@
-//! Generates the reference of the configuration file in docs/settings.md from the protos.
+//! Generates the reference of the configuration file in docs/reference/settings.md from the protos.
 //!
 //! Regenerate it with `REWRITE=1 cargo test --workspace --lib reference`.
 
@@ -22,7 +22,7 @@ fn reference_and_example_cover_every_field() {
         &find_message("Configuration"),
         &[YamlField::root(&example)],
     );
-    meridian_local_cluster::assert_doc_section("settings.md", "configuration", &text);
+    meridian_local_cluster::assert_doc_section("reference/settings.md", "configuration", &text);
 }
 
 /// Renders an object and its nested objects. Asserts that `examples` set each field.

@@ -24,17 +24,29 @@ const REGIONS: [&str; 3] = ["eu", "us", "ap"];
 
 /// Pages or sections that other tests cover: path, heading (empty for the whole page) and test.
 const PAGES_TESTED_ELSEWHERE: [(&str, &str, &str); 7] = [
-    ("docs/quickstart.md", "", "make test-deploy"),
-    ("docs/deployment.md", "Containers\n", "make test-deploy"),
-    ("docs/runbooks/upgrade.md", "", "make test-deploy"),
-    ("docs/runbooks/disaster.md", "", "make test-deploy"),
-    ("docs/runbooks/maintenance.md", "", "make test-deploy"),
+    ("docs/start/quickstart.md", "", "make test-deploy"),
     (
-        "docs/conversation.md",
+        "docs/operate/deployment.md",
+        "Containers\n",
+        "make test-deploy",
+    ),
+    ("docs/operate/runbooks/upgrade.md", "", "make test-deploy"),
+    ("docs/operate/runbooks/disaster.md", "", "make test-deploy"),
+    (
+        "docs/operate/runbooks/maintenance.md",
+        "",
+        "make test-deploy",
+    ),
+    (
+        "docs/guides/conversation.md",
         "",
         "node/tests/integration/clients.rs",
     ),
-    ("docs/web.md", "", "node/tests/integration/clients.rs"),
+    (
+        "docs/guides/web.md",
+        "",
+        "node/tests/integration/clients.rs",
+    ),
 ];
 /// Marks commands that need Kubernetes. They are not run; the chart and its output are only
 /// validated against schemas.
@@ -67,7 +79,7 @@ const COMMANDS_TESTED_ELSEWHERE: &[(&str, &str)] = &[
     ("meridian cluster init", "by every page's own cluster"),
     ("meridian chats talk --", "cli/tests/integration/talk.rs"),
     ("meridian wait", "cli/tests/integration/real_nodes.rs"),
-    ("systemctl ", "docs/runbooks/maintenance.md"),
+    ("systemctl ", "docs/operate/runbooks/maintenance.md"),
     ("*/15 ", "it is a line of a crontab"),
     ("helm install meridian", NOT_RUN),
     ("kubectl create namespace", NOT_RUN),

@@ -34,18 +34,18 @@ storage:
   # If empty, Kubernetes uses the default storage class.
   className: ""
 
-# This memory covers the client limits (docs/limits.md), plus 0.5 GiB for chats and agents.
+# This memory covers the client limits (docs/operate/limits.md), plus 0.5 GiB for chats and agents.
 resources:
   requests: {cpu: 500m, memory: 1Gi}
   limits: {memory: 2Gi}
 
 # Each node N needs a secret RELEASE-node-N with tls.crt, tls.key and ca.crt. If `issuer` is set,
-# cert-manager creates the secrets. Otherwise create them yourself (docs/deployment.md).
+# cert-manager creates the secrets. Otherwise create them yourself (docs/operate/deployment.md).
 certificates:
   issuer: ""
   issuerKind: Issuer
   # Secret with tls.crt and tls.key from a public CA. Nodes present it to browsers on the client
-  # port (docs/security.md).
+  # port (docs/operate/security.md).
   public: ""
 
 # Lets the platform assign the user and group. OpenShift assigns them per namespace and rejects

@@ -33,10 +33,10 @@ fn run_script(script: &str) -> String {
     out
 }
 
-/// Every script named in the capability table of docs/policy.md exists.
+/// Every script named in the capability table of docs/guides/policy.md exists.
 #[test]
 fn the_documented_scripts_exist() {
-    let documents = include_str!("../../../docs/policy.md");
+    let documents = include_str!("../../../docs/guides/policy.md");
     let (_, table) = documents
         .split_once("| capability | script |")
         .expect("the table");
@@ -47,7 +47,7 @@ fn the_documented_scripts_exist() {
     assert!(scripts.len() > 30, "{scripts:?}");
     for name in scripts {
         let path = folder.join(format!("{name}.txt"));
-        assert!(path.exists(), "docs/policy.md names '{name}'");
+        assert!(path.exists(), "docs/guides/policy.md names '{name}'");
     }
 }
 

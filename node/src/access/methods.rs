@@ -1,4 +1,4 @@
-//! The table of roles that may call each method. docs/security.md shows it.
+//! The table of roles that may call each method. docs/operate/security.md shows it.
 
 use std::collections::HashMap;
 
@@ -254,7 +254,7 @@ mod tests {
         assert_eq!(rules.find_rule(""), None);
     }
 
-    /// Checks the table in docs/security.md. `REWRITE=1` regenerates it.
+    /// Checks the table in docs/operate/security.md. `REWRITE=1` regenerates it.
     #[test]
     fn the_table_is_documented() {
         let words: Vec<_> = AccessRole::ALL.iter().map(|role| role.as_str()).collect();
@@ -274,6 +274,6 @@ mod tests {
                 table += &format!("| {service}.{method} | {} |\n", marks.join(" | "));
             }
         }
-        meridian_local_cluster::assert_doc_section("security.md", "methods", &table);
+        meridian_local_cluster::assert_doc_section("operate/security.md", "methods", &table);
     }
 }

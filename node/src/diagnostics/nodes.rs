@@ -46,7 +46,7 @@ pub(super) fn check_voters_reachable(facts: &NodeFacts, found: &mut Vec<Finding>
                 silent.collect::<Vec<_>>().join(", ")
             ),
             "start those nodes or restore connectivity; if a majority is permanently lost, see \
-             docs/recovery.md",
+             docs/operate/recovery.md",
         );
     }
     for (id, PingFailure { address, error }) in unreached() {

@@ -404,7 +404,7 @@ fn a_voter_that_does_not_answer_is_reported_with_its_address() {
     world.facts.unreached.insert(2, unreached.clone());
     let text = "it reaches 1 of 3 voters and 2 are needed";
     let found = world.assert_one_finding(Severity::Critical, "node 1", text);
-    assert!(found.fix.contains("docs/recovery.md"), "{found:?}");
+    assert!(found.fix.contains("docs/operate/recovery.md"), "{found:?}");
     world.facts.unreached.remove(&2);
     // A learner decides nothing.
     world.facts.members.insert(4, ("ap".to_owned(), false));

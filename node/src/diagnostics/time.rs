@@ -62,7 +62,7 @@ pub(super) fn check_clocks(times: &TimeFacts, found: &mut Vec<Finding>) {
             CRITICAL_OFFSET_MS.. => (
                 Severity::Critical,
                 "`meridian cluster set-time` corrects it, even backwards \
-                 (docs/runbooks/time-wrong.md)",
+                 (docs/operate/runbooks/time-wrong.md)",
             ),
             _ => (
                 Severity::Notice,

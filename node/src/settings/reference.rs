@@ -1,4 +1,4 @@
-//! Checks docs/settings.md against the clap definitions.
+//! Checks docs/reference/settings.md against the clap definitions.
 //! `REWRITE=1 cargo test --workspace --lib reference` regenerates it.
 
 use clap::CommandFactory as _;
@@ -26,5 +26,5 @@ fn every_setting_is_documented() {
         }
         table += &format!("| `--{option}` | `{variable}` | {default_text} | {help} |\n");
     }
-    meridian_local_cluster::assert_doc_section("settings.md", "node", &table);
+    meridian_local_cluster::assert_doc_section("reference/settings.md", "node", &table);
 }

@@ -1,4 +1,4 @@
-//! Generates docs/api.md from the protos and checks that it is current.
+//! Generates docs/reference/api.md from the protos and checks that it is current.
 
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
 
@@ -10,7 +10,7 @@ const HEAD: &str = "# API reference
 
 Every call, message and field of `livechat.v1` (`proto/proto/livechat/v1`), by its gRPC name.
 JSON responses write `queue_id` as `queueId`; requests may use either.
-See [web.md](web.md) for browsers and curl, and [security.md](security.md) for roles.
+See [web.md](../guides/web.md) for browsers and curl, and [security.md](../operate/security.md) for roles.
 
 Generated from the protos by `REWRITE=1 cargo test --workspace --lib reference`.
 ";
@@ -131,13 +131,13 @@ fn escape_cell(text: &str) -> String {
 
 #[test]
 fn api_reference_matches_the_protos() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/api.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/api.md");
     if std::env::var_os("REWRITE").is_some() {
         return std::fs::write(path, render_page()).expect("written");
     }
     let written = std::fs::read_to_string(path).unwrap_or_default();
     assert!(
         written == render_page(),
-        "docs/api.md is out of date; regenerate it with REWRITE=1"
+        "docs/reference/api.md is out of date; regenerate it with REWRITE=1"
     );
 }

@@ -57,7 +57,7 @@ async fn documented_examples_work() {
     let (protos, python) = (project("proto"), tools("python/bin/python"));
     let (protos, python) = (protos.display(), python.display());
 
-    let examples = project("docs/clients/python").display().to_string();
+    let examples = project("docs/guides/clients/python").display().to_string();
     let script = format!(
         "{python} -m grpc_tools.protoc -I {protos}/proto --python_out . --grpc_python_out . {protos}/proto/livechat/v1/*.proto {protos}/proto/buf/validate/*.proto
          PYTHONPATH=. {python} {examples}/visitor.py {address}"
@@ -72,7 +72,9 @@ async fn documented_examples_work() {
         "{output}"
     );
 
-    let examples = project("docs/clients/typescript").display().to_string();
+    let examples = project("docs/guides/clients/typescript")
+        .display()
+        .to_string();
     let packages = tools("typescript/node_modules").display().to_string();
     let script = format!(
         "mkdir typescript && cd typescript
@@ -88,7 +90,7 @@ async fn documented_examples_work() {
         "{output}"
     );
 
-    let page = std::fs::read_to_string(project("docs/web.md")).expect("the page");
+    let page = std::fs::read_to_string(project("docs/guides/web.md")).expect("the page");
     let blocks = meridian_local_cluster::shell_blocks(&page);
     let script: String = blocks.filter(|block| block.contains("$NODE")).collect();
     let output = shell(dir.path(), &script.replace("127.0.0.1:7001", &address)).await;
@@ -124,7 +126,7 @@ async fn documented_conversation_works_and_logs_no_text() {
             .await
             .expect("a filter");
     }
-    let page = std::fs::read_to_string(project("docs/conversation.md")).expect("the page");
+    let page = std::fs::read_to_string(project("docs/guides/conversation.md")).expect("the page");
     let script: String = meridian_local_cluster::shell_blocks(&page).collect();
     let output = shell(
         dir.path(),

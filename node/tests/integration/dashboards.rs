@@ -2,7 +2,7 @@
 //! must use existing metrics.
 //!
 //! `REWRITE=1 cargo test --test integration dashboards` regenerates the metrics table in
-//! docs/observability.md.
+//! docs/operate/observability.md.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -257,10 +257,10 @@ const TABLE: (&str, &str) = ("<!-- metrics -->\n", "<!-- end of metrics -->\n");
 /// Type, help and labels of each metric seen so far, by name. Some appear only after an event.
 type MetricCatalog = BTreeMap<String, (String, String, BTreeSet<String>)>;
 
-/// Checks that the table in docs/observability.md matches the metrics that nodes export.
+/// Checks that the table in docs/operate/observability.md matches the metrics that nodes export.
 async fn check_metrics_documented(prometheus: &Prometheus, nodes: &[std::net::SocketAddr]) {
     let began = Instant::now();
-    let path = "docs/observability.md";
+    let path = "docs/operate/observability.md";
     let text = read_project_file(path);
     let (before, rest) = text.split_once(TABLE.0).expect("where the table begins");
     let (written, after) = rest.split_once(TABLE.1).expect("where the table ends");

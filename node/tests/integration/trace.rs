@@ -43,9 +43,9 @@ fn render_span_tree(spans: &[(&str, otlp::OtlpSpan)], parent: &str, depth: usize
     lines.collect()
 }
 
-/// Returns the span tree shown in docs/observability.md.
+/// Returns the span tree shown in docs/operate/observability.md.
 fn documented_tree() -> &'static str {
-    let page = include_str!("../../../docs/observability.md");
+    let page = include_str!("../../../docs/operate/observability.md");
     let (_, rest) = page.split_once("<!-- trace -->\n```\n").expect("a trace");
     let (shown, _) = rest
         .split_once("```\n<!-- end of trace -->\n")

@@ -81,7 +81,7 @@ impl CertificateAuthority {
         {
             return Err(certificate.invalid_file(
                 "was not created by `meridian certs init`; sign your certificates with the tool \
-                 that created it (docs/security.md)",
+                 that created it (docs/operate/security.md)",
             ));
         }
         let issuer = Issuer::new(params, pair);

@@ -17,7 +17,7 @@ use crate::view::ChangesView;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Omitted objects and fields are unchanged. An empty value (`[]`, `0s`, `~`) clears a field. \
-With --prune the file is the whole configuration. Field reference: docs/settings.md")]
+With --prune the file is the whole configuration. Field reference: docs/reference/settings.md")]
 pub struct ApplyCommand {
     /// Configuration file; - reads standard input
     #[arg(short, long, value_name = "PATH")]

@@ -15,7 +15,7 @@ use crate::output::{DisplayClock, TableCell, Tabular, Tone};
 use crate::time::{parse_millis, rfc3339};
 
 const AFTER_HELP: &str = "\
-Send the key with --token or as `authorization: Bearer`. See docs/security.md for the roles.";
+Send the key with --token or as `authorization: Bearer`. See docs/operate/security.md for the roles.";
 
 /// Subcommands of `meridian keys`.
 #[derive(Debug, Subcommand)]

@@ -314,9 +314,9 @@ fn check_agreement(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
             severity: Severity::Critical,
             subject: "cluster".to_owned(),
             problem: "there is no leader, so no write can commit".to_owned(),
-            fix:
-                "start the voters that are down; if they are permanently lost, see docs/recovery.md"
-                    .to_owned(),
+            fix: "start the voters that are down; if they are permanently lost, see \
+                 docs/operate/recovery.md"
+                .to_owned(),
         });
     }
     let last = nodes

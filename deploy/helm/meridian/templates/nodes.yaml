@@ -19,7 +19,7 @@ spec:
     start: {{ $region.first }}
   podManagementPolicy: Parallel
   # Rolling updates would restart all regions at once. Restart one pod at a time instead; see
-  # docs/deployment.md.
+  # docs/operate/deployment.md.
   updateStrategy:
     type: OnDelete
   selector:

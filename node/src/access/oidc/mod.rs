@@ -54,7 +54,7 @@ pub enum OidcError {
     #[error("the token has expired or is not valid yet: sign in again")]
     OutsideValidity,
     /// The named claim is missing or unusable.
-    #[error("the token has no usable `{0}` claim; see docs/security.md")]
+    #[error("the token has no usable `{0}` claim; see docs/operate/security.md")]
     MissingClaim(String),
     /// The user is authenticated but has no role.
     #[error(
@@ -72,7 +72,7 @@ pub enum OidcError {
     /// The provider omitted the groups from the token.
     #[error(
         "'{name}' is in too many groups: the OIDC provider omitted `{claim}` from the token. \
-         Configure it to send only this application's groups or roles (docs/security.md)"
+         Configure it to send only this application's groups or roles (docs/operate/security.md)"
     )]
     TooManyGroups {
         /// The person.

@@ -238,7 +238,7 @@ fn draws_the_map_and_matches_the_docs() {
     let frame = frame(&model(), (120, 40), PLAIN);
     assert_golden_frame("120x40", &frame);
     let block = format!("```\n{frame}```\n");
-    meridian_local_cluster::assert_doc_section("observability.md", "top", &block);
+    meridian_local_cluster::assert_doc_section("operate/observability.md", "top", &block);
 }
 
 #[test]
