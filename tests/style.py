@@ -17,6 +17,9 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 SUFFIXES = (".rs", ".proto")
+SERVER = "node"
+# The folders of the server, from top to bottom.
+LAYERS = ("app", "api", "ops", "admission", "features", "engine", "base")
 
 
 def run_git(*args):
@@ -61,24 +64,56 @@ def find_repeated_types(rust):
     return [f"{name}: {' '.join(sorted(paths))}" for name, paths in files.items() if len(paths) > 2]
 
 
-def list_imports(text, depth):
-    """Yields the top-level modules that a file names. The file is `depth` modules deep."""
-    for match in re.finditer(rf"(?<![:\w])(?:crate::|(?:super::){{{depth}}})(\w+|{{[^;]*)", text):
-        group = match[1].lstrip("{")
-        while (flat := re.sub(r"{[^{}]*}", "", group)) != group:
-            group = flat
-        yield from re.findall(r"(?:^|,)\s*(\w+)", group)
+def expand_use_tree(tree):
+    """Returns the paths of a tree such as `a::{b, c::d}`, each as a list of names."""
+    paths, prefixes, path = [], [[]], []
+    for token in re.findall(r"\w+|[{},]", re.sub(r" as \w+", "", tree)) + [","]:
+        if token == "{":
+            prefixes.append(prefixes[-1] + path)
+            path = []
+        elif token in ",}":
+            if path:
+                paths.append(prefixes[-1] + path)
+            path = []
+            if token == "}":
+                prefixes.pop()
+        else:
+            path.append(token)
+    return paths
+
+
+def list_imports(product):
+    """Yields a crate, one of its modules, and a path in that crate that the module names."""
+    pattern = r"(?<![:\w])(crate::|(?:super::)+)((?:\w+::)*(?:\w+|{[^;]*))"
+    for path, text in product.items():
+        crate, in_src, name = path.removesuffix(".rs").removesuffix("/mod").partition("/src/")
+        module = name.split("/")
+        for root, tree in re.findall(pattern, text) if in_src else []:
+            parent = [] if root == "crate::" else module[: -root.count("super")]
+            for target in expand_use_tree(tree):
+                yield crate, module, parent + target
+
+
+def find_upward_imports(product):
+    """Finds the server's modules that are in no layer, or import from a higher one."""
+    tops = {path.split("/")[2] for path in product if path.startswith(f"{SERVER}/src/")}
+    strays = tops - {*LAYERS, "lib.rs", "main.rs"}
+    findings = {f"{SERVER}/src/{name} is in no layer" for name in strays}
+
+    for crate, module, target in list_imports(product):
+        if crate == SERVER and module[0] in LAYERS:
+            if target[0] in LAYERS[: LAYERS.index(module[0])]:
+                findings.add(f"{crate}/src/{'/'.join(module)} imports {'::'.join(target[:2])}")
+    return list(findings)
 
 
 def find_import_cycles(product):
-    """Finds the top-level modules of each crate that import themselves through others."""
+    """Finds the modules at the top of a crate or layer that import themselves through others."""
     imports = defaultdict(set)
-    for path, text in product.items():
-        crate, in_src, module = path.removesuffix(".rs").removesuffix("/mod").partition("/src/")
-        if in_src:
-            top = module.split("/")[0]
-            names = list_imports(text, module.count("/") + 1)
-            imports[crate, top] |= {(crate, name) for name in names if name != top}
+    for crate, module, target in list_imports(product):
+        depth = 2 if crate == SERVER and module[0] in LAYERS else 1
+        if module[:depth] != target[:depth]:
+            imports[crate, "/".join(module[:depth])].add((crate, "/".join(target[:depth])))
 
     def find_reachable(start):
         reached, pending = set(), [start]
@@ -138,6 +173,7 @@ def measure(sources):
         ("comment lines over 100 columns", 0, wide),
         ("type names in three or more files", 30, find_repeated_types(rust)),
         ("product modules in import cycles", 0, find_import_cycles(product)),
+        ("imports from a higher layer of the server", 0, find_upward_imports(product)),
         ("product files with auto_accept", 3, setting),
     ]
     percent = round(100 * len(questions) / len(docs), 1)

@@ -1,54 +1,19 @@
 //! A Meridian node: everything around the pure routing core.
 //!
-//! Imports point down this list:
+//! Imports point down this list of layers:
 //!
-//! 1. Assembly: `node`, `offline`, `exporter`.
-//! 2. The API: `services`, `web`.
-//! 3. Admission: `ingress`, `access`.
-//! 4. `background`, then `attachments`, `email` and `transcript`.
-//! 5. Writes and reads: `driver`.
-//! 6. The replicated state: `replica`, `subscriptions`, `convert`.
-//! 7. Leaves, such as `settings`, `metrics`, `status` and `env`.
+//! 1. [`app`] assembles a node and exports its metrics.
+//! 2. [`api`] serves calls and web pages.
+//! 3. [`ops`] runs background tasks, backups and replays.
+//! 4. [`admission`] limits connections and checks credentials.
+//! 5. [`features`] adds attachments, email, transcripts and the presence of visitors.
+//! 6. [`engine`] writes, applies and reads the replicated state.
+//! 7. [`base`] holds settings, the environment, statuses and telemetry.
 
-pub mod access;
-pub mod apply_observer;
-pub mod attachments;
-pub mod background;
-pub mod backup;
-pub mod card_numbers;
-pub mod cluster_time;
-pub mod convert;
-pub mod credentials;
-pub mod diagnostics;
-pub mod dial;
-pub mod driver;
-pub mod email;
-pub mod env;
-mod exporter;
-pub mod grants;
-pub mod ingress;
-pub mod language;
-pub mod leadership;
-pub mod logging;
-pub mod membership;
-pub mod metrics;
-pub mod node;
-pub mod offline;
-pub mod otlp;
-mod protocol;
-mod replay;
-pub mod replica;
-pub mod services;
-pub mod sessions;
-pub mod settings;
-mod status;
-pub mod subscriptions;
-mod tasks;
-pub mod telemetry;
-pub mod tls;
-pub mod transcript;
-pub mod typing;
-pub mod visitor_presence;
-pub mod web;
-
-pub use meridian_calendar as calendar;
+pub mod admission;
+pub mod api;
+pub mod app;
+pub mod base;
+pub mod engine;
+pub mod features;
+pub mod ops;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use meridian_node::env::Environment;
-use meridian_node::node::Node;
-use meridian_node::settings::NodeSettings;
+use meridian_node::app::node::Node;
+use meridian_node::base::env::Environment;
+use meridian_node::base::settings::NodeSettings;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;

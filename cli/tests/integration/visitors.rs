@@ -44,7 +44,7 @@ async fn erased_chats_stay_erased_after_a_restore_and_backups_expire() {
         |(cluster, index, days)| {
             let path = dir
                 .path()
-                .join(meridian_backup_store::backup_name(cluster, index));
+                .join(meridian_blob_store::backup_name(cluster, index));
             let written = SystemTime::now() - Duration::from_secs(days * 86_400);
             File::create(&path).unwrap().set_modified(written).unwrap();
             path
@@ -63,7 +63,7 @@ async fn erased_chats_stay_erased_after_a_restore_and_backups_expire() {
     );
     run_line(&node, &format!("backup create {backups}")).await;
     assert_eq!(old.map(|path| path.exists()), [false, true, true]);
-    let store = meridian_backup_store::BackupStore::new(dir.path()).unwrap();
+    let store = meridian_blob_store::BackupStore::new(dir.path()).unwrap();
     assert_eq!(
         store.read_erased_chats().await.unwrap(),
         [chats[0].clone()].into()

@@ -7,12 +7,12 @@ mod visitors;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meridian_node::access::methods::{AccessRule, AccessRules};
-use meridian_node::credentials::AccessRole;
-use meridian_node::driver::WriteOrigin;
-use meridian_node::env::Environment;
-use meridian_node::node::{Node, NodeError};
-use meridian_node::settings::NodeSettings;
+use meridian_node::admission::access::methods::{AccessRule, AccessRules};
+use meridian_node::app::node::{Node, NodeError};
+use meridian_node::base::credentials::AccessRole;
+use meridian_node::base::env::Environment;
+use meridian_node::base::settings::NodeSettings;
+use meridian_node::engine::driver::WriteOrigin;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::agent_message::Action;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_node::background::isolation::isolation_rejection_bound;
+use meridian_node::ops::background::isolation::isolation_rejection_bound;
 use meridian_proto::livechat::v1::ClusterStatusResponse;
 use meridian_workload::harness::WorkloadHarness;
 use meridian_workload::{damage, operator};

@@ -6,9 +6,9 @@ use std::io::{ErrorKind, Read as _};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-use meridian_node::apply_observer::ApplyTraceRecord;
-use meridian_node::replica::RoutingStateMachine;
-use meridian_node::subscriptions::Subscriptions;
+use meridian_node::base::apply_observer::ApplyTraceRecord;
+use meridian_node::engine::replica::RoutingStateMachine;
+use meridian_node::engine::subscriptions::Subscriptions;
 use meridian_raft::StateMachine as _;
 use meridian_routing::feature_level;
 use meridian_workload::history_checker::HistoryChecker;

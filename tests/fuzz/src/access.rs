@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use jsonwebtoken::jwk::{Jwk, JwkSet};
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
-use meridian_node::access::Scope;
-use meridian_node::access::oidc::{OidcError, OidcProvider};
-use meridian_node::credentials::AccessRole;
-use meridian_node::credentials::tokens::{self, Credential};
-use meridian_node::env::Environment;
-use meridian_node::settings::access::OidcSettings;
+use meridian_node::admission::access::Scope;
+use meridian_node::admission::access::oidc::{OidcError, OidcProvider};
+use meridian_node::base::credentials::AccessRole;
+use meridian_node::base::credentials::tokens::{self, Credential};
+use meridian_node::base::env::Environment;
+use meridian_node::base::settings::access::OidcSettings;
 use meridian_routing::access::{ApiKey, Digest, Secret};
 use meridian_routing::command::{Command, StampedCommand};
 use meridian_routing::ids::{ChatId, Millis};

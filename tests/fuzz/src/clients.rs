@@ -9,11 +9,11 @@ use std::task::{Context, Poll};
 
 use futures::FutureExt as _;
 use http_body::{Body as _, Frame};
-use meridian_node::ingress::calls::CallLimitLayer;
-use meridian_node::services::pagination::{self, Paginator};
-use meridian_node::settings::web::WebSettings;
-use meridian_node::telemetry;
-use meridian_node::web::{WebLayer, transcode_request};
+use meridian_node::admission::ingress::calls::CallLimitLayer;
+use meridian_node::api::services::pagination::{self, Paginator};
+use meridian_node::api::web::{WebLayer, transcode_request};
+use meridian_node::base::settings::web::WebSettings;
+use meridian_node::base::telemetry;
 use meridian_proto::livechat::v1::{ApplyRequest, StartChatRequest, WatchChatRequest};
 use meridian_routing::model::{Region, Workspace};
 use meridian_routing::state::{Entity, State};

@@ -3,8 +3,8 @@
 use meridian_cli::config_file::{ConfigFile, ConfigYaml, calendar};
 use meridian_cli::error::CliError;
 use meridian_cli::output::encode_yaml;
-use meridian_node::convert::api as convert;
-use meridian_node::services::plan::ApplyPlan;
+use meridian_node::api::services::plan::ApplyPlan;
+use meridian_node::engine::convert::api as convert;
 use meridian_proto::livechat::v1 as proto;
 use meridian_routing::command::{Command, ConfigChange, StampedCommand};
 use meridian_routing::effect::Reject;

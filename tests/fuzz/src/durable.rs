@@ -2,7 +2,7 @@
 
 use std::convert::identity;
 
-use meridian_node::convert::{CodecError, command as commands, entity, history};
+use meridian_node::engine::convert::{CodecError, command as commands, entity, history};
 use meridian_routing::effect::Reject;
 use meridian_routing::version::ConfigVersion;
 

@@ -1,10 +1,10 @@
 //! Fuzzes the inputs of attachments, transcripts and email.
 
-use meridian_node::attachments::file_type::*;
-use meridian_node::email::parse_recipient;
-use meridian_node::grants::{TranscriptLink, UploadScope};
-use meridian_node::services::files::query::AttachmentQuery;
-use meridian_node::transcript::TranscriptCursor;
+use meridian_node::api::services::files::query::AttachmentQuery;
+use meridian_node::engine::grants::{TranscriptLink, UploadScope};
+use meridian_node::features::attachments::file_type::*;
+use meridian_node::features::email::parse_recipient;
+use meridian_node::features::transcript::TranscriptCursor;
 use meridian_routing::access::Secret;
 use meridian_routing::conversation::{Attachment, EntryList, Person};
 use meridian_routing::state::{Entity, State};

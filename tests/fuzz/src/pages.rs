@@ -1,8 +1,8 @@
 //! Fuzzes the input of the web pages: paths, cookies, origins, public keys and visitors' tokens.
 
-use meridian_node::credentials::visitor_jwt::{parse_public_key, verify_visitor};
-use meridian_node::settings::web::normalize_origin;
-use meridian_node::web::cookies::WebPage;
+use meridian_node::api::web::cookies::WebPage;
+use meridian_node::base::credentials::visitor_jwt::{parse_public_key, verify_visitor};
+use meridian_node::base::settings::web::normalize_origin;
 use meridian_routing::model::Widget;
 use tonic::codegen::http::{HeaderMap, HeaderValue, header};
 

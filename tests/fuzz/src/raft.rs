@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use futures::FutureExt as _;
-use meridian_node::driver::{Driver, ForwardHandler};
-use meridian_node::env::Environment;
-use meridian_node::leadership::LeadershipTracker;
-use meridian_node::replica::RoutingStateMachine;
-use meridian_node::subscriptions::Subscriptions;
+use meridian_node::base::env::Environment;
+use meridian_node::engine::driver::{Driver, ForwardHandler};
+use meridian_node::engine::leadership::LeadershipTracker;
+use meridian_node::engine::replica::RoutingStateMachine;
+use meridian_node::engine::subscriptions::Subscriptions;
 use meridian_proto::log::v1 as log;
 use meridian_proto::peer::v1 as peer;
 use meridian_proto::peer::v1::forwarded_request::Request;

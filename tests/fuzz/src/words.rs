@@ -4,7 +4,7 @@ use meridian_cli::time;
 use meridian_language::{
     canonical, cldr_distance, distance, resolve_desired, resolve_spoken, visitor_languages,
 };
-use meridian_node::convert::api;
+use meridian_node::engine::convert::api;
 use meridian_routing::effect::Reject;
 use meridian_routing::limits;
 

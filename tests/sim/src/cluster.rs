@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_node::env::{ApplyObserver, Environment, Network as _, SeededRandom};
-use meridian_node::node::Node;
-use meridian_node::settings::NodeSettings;
-use meridian_node::settings::join::JoinSettings;
+use meridian_node::app::node::Node;
+use meridian_node::base::env::{ApplyObserver, Environment, Network as _, SeededRandom};
+use meridian_node::base::settings::NodeSettings;
+use meridian_node::base::settings::join::JoinSettings;
 use meridian_proto::livechat::v1::*;
 use meridian_raft::{RaftRole, RaftStatus};
 use meridian_routing::feature_level;

@@ -4,9 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use indicatif::ProgressBar;
-use meridian_backup_store::{
-    BackupDigest, BackupStore, BackupStoreError, BackupWriter, backup_name,
-};
+use meridian_blob_store::{BackupDigest, BackupStore, BackupStoreError, BackupWriter, backup_name};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::backup_request::AsOf;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use meridian_backup_store::BackupStore;
+use meridian_blob_store::BackupStore;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::privacy_service_client::PrivacyServiceClient;
 use prost_reflect::{DescriptorPool, DynamicMessage};

@@ -3,7 +3,7 @@
 mod permissions;
 mod streams;
 
-use meridian_node::convert::command::{self, RequestKey};
+use meridian_node::engine::convert::command::{self, RequestKey};
 use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
 use meridian_proto::livechat::v1::server_message::Event;
 use serde_json::{Value, json};

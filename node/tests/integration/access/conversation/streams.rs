@@ -1,6 +1,6 @@
 //! Tests positions, sizes, leases and the end of streams.
 
-use meridian_node::credentials::tokens::{SESSION_PREFIX, StaffSession, sign_value};
+use meridian_node::base::credentials::tokens::{SESSION_PREFIX, StaffSession, sign_value};
 use meridian_routing::ids::AgentId;
 use meridian_routing::limits::MESSAGE_BYTES_MAX;
 use meridian_routing::model::{PageState, Presence};

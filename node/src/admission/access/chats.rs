@@ -1,0 +1,244 @@
+//! The permission to read a conversation. The routing core decides the permission to write.
+
+use std::sync::Arc;
+
+use meridian_proto::livechat::v1::StaffMember;
+use meridian_routing::command::Command;
+use meridian_routing::conversation::{EntryList, Participant, Person};
+use meridian_routing::ids::{AgentId, ChatId};
+use meridian_routing::state::{Chat, State};
+use meridian_routing::timeline::EventKind;
+use tonic::Status;
+
+use super::{Principal, Scope};
+use crate::base::credentials::AccessRole;
+use crate::base::status::{invalid, not_found, permission_denied, reject_status, unauthenticated};
+use crate::engine::driver::{Driver, driver_status};
+
+/// Precedes a supervisor's name in their actor.
+const SUPERVISOR_PREFIX: &str = "supervisor:";
+
+impl Principal {
+    /// Returns false if the principal's API key is made for other queues.
+    pub fn covers_queue(&self, queue: &str) -> bool {
+        self.queues.is_empty() || self.queues.iter().any(|own| own.as_str() == queue)
+    }
+
+    /// Returns true if the principal, acting under `name`, may read and manage a queue's chats.
+    pub fn supervises_queue(&self, state: &State, name: &str, queue: &str) -> bool {
+        if self.role != AccessRole::Supervisor {
+            return self.role == AccessRole::Operator;
+        }
+        // Deleting a queue must not open its chats to all supervisors.
+        let listed = state.queues().get(&queue.into()).map(|q| &q.supervisors);
+        self.covers_queue(queue)
+            && listed.is_some_and(|names| names.is_empty() || names.iter().any(|n| n == name))
+    }
+}
+
+/// A principal that acts as a visitor, an agent or a supervisor.
+#[derive(Clone, Debug)]
+pub struct ChatCaller {
+    principal: Arc<Principal>,
+    /// The person that the principal acts as.
+    pub participant: Participant,
+}
+
+impl ChatCaller {
+    /// Checks that a principal may act as `staff`, or as a visitor if that is `None`.
+    ///
+    /// # Errors
+    /// PERMISSION_DENIED, or INVALID_FIELD if a staff member does not fill in `staff`.
+    pub fn identify(principal: Arc<Principal>, staff: Option<StaffMember>) -> Result<Self, Status> {
+        use AccessRole::{Agent, Operator, Supervisor, Visitor};
+        let participant = match (principal.role, staff) {
+            (Visitor | Operator, None) => Participant::VISITOR,
+            (Agent | Supervisor | Operator, Some(staff)) if !staff.agent_id.is_empty() => {
+                principal.check_agent(&staff.agent_id)?;
+                Participant {
+                    person: Person::Agent(staff.agent_id.into()),
+                    epoch: staff.epoch,
+                }
+            }
+            (Supervisor | Operator, Some(staff)) => {
+                let actor = format!("{SUPERVISOR_PREFIX}{}", principal.audit_name(staff.actor));
+                Participant {
+                    person: Person::Supervisor(actor),
+                    epoch: 0,
+                }
+            }
+            (Agent, _) => return Err(invalid("staff.agent_id", "is missing; give your agent id")),
+            (Supervisor, None) => {
+                return Err(invalid("staff", "is missing; only visitors omit it"));
+            }
+            _ => {
+                return Err(permission_denied(
+                    "your role cannot act as this participant",
+                ));
+            }
+        };
+        Ok(Self {
+            principal,
+            participant,
+        })
+    }
+
+    /// Returns true if the credential is not limited to certain chats.
+    pub fn is_unrestricted(&self) -> bool {
+        let Principal {
+            role,
+            scope,
+            queues,
+            ..
+        } = &*self.principal;
+        *role == AccessRole::Operator || *scope == Scope::Any && queues.is_empty()
+    }
+
+    /// Returns true if the caller may read a list of an open or closed chat.
+    pub fn may_read(&self, state: &State, chat: &Chat, list: EntryList) -> bool {
+        let public = list == EntryList::Public;
+        self.covers_chat(state, chat)
+            && match &self.participant.person {
+                Person::Visitor => public,
+                Person::Agent(id) => state.agents().get(id).is_some_and(|agent| {
+                    (public || !agent.config.bot) && concerns_agent(state, chat, id)
+                }),
+                Person::Supervisor(_) => true,
+            }
+    }
+
+    /// Returns true if the credential extends to a chat, whatever the caller's part in it.
+    fn covers_chat(&self, state: &State, chat: &Chat) -> bool {
+        let (principal, queue) = (&self.principal, chat.queue.as_str());
+        principal.covers_queue(queue)
+            && match (&self.participant.person, &principal.scope) {
+                _ if principal.role == AccessRole::Operator => true,
+                (Person::Supervisor(actor), _) => {
+                    let name = actor.strip_prefix(SUPERVISOR_PREFIX).unwrap_or_default();
+                    principal.supervises_queue(state, name, queue)
+                }
+                (Person::Agent(_), _) | (Person::Visitor, Scope::Any) => true,
+                (Person::Visitor, Scope::Chat(own)) => *own == chat.id,
+                (Person::Visitor, Scope::One(visitor)) => *visitor == chat.visitor,
+                (Person::Visitor, _) => false,
+            }
+    }
+
+    /// Returns an open or closed chat if the caller may read one of its lists.
+    ///
+    /// # Errors
+    /// - PERMISSION_DENIED. Only unrestricted callers get NOT_FOUND for an unknown chat.
+    /// - UNAUTHENTICATED for a chat token, once its chat has left the in-memory state.
+    pub async fn authorize_read(
+        &self,
+        driver: &Driver,
+        id: &ChatId,
+        list: EntryList,
+    ) -> Result<Arc<Chat>, Status> {
+        let check = |state: &State, chat: &Chat| {
+            if matches!(self.principal.scope, Scope::Chat(_)) && !state.chats().contains_key(id) {
+                return Err(expired_token());
+            }
+            require_access(self.may_read(state, chat, list))
+        };
+        self.find_checked_chat(driver, id, check).await
+    }
+
+    /// Returns a chat if the caller may append to a list now. For work that bypasses the log.
+    ///
+    /// # Errors
+    /// PERMISSION_DENIED, NOT_FOUND, NOT_PARTICIPANT, CHAT_CLOSED or SESSION_FENCED.
+    pub async fn authorize_write(
+        &self,
+        driver: &Driver,
+        id: &ChatId,
+        list: EntryList,
+    ) -> Result<Arc<Chat>, Status> {
+        let check = |state: &State, chat: &Chat| {
+            require_access(self.covers_chat(state, chat))?;
+            let allowed = state.check_may_write(chat, &self.participant, list);
+            allowed.map_err(|r| reject_status(&r))
+        };
+        self.find_checked_chat(driver, id, check).await
+    }
+
+    /// Returns an open or closed chat if the caller may propose a command for it.
+    ///
+    /// # Errors
+    /// PERMISSION_DENIED or NOT_FOUND.
+    pub async fn authorize_proposal(
+        &self,
+        driver: &Driver,
+        id: &ChatId,
+    ) -> Result<Arc<Chat>, Status> {
+        let check = |state: &State, chat: &Chat| require_access(self.covers_chat(state, chat));
+        self.find_checked_chat(driver, id, check).await
+    }
+
+    /// Returns a chat that passes `check`. Catches up before it rejects, because this replica may
+    /// lag.
+    async fn find_checked_chat(
+        &self,
+        driver: &Driver,
+        id: &ChatId,
+        check: impl Fn(&State, &Chat) -> Result<(), Status>,
+    ) -> Result<Arc<Chat>, Status> {
+        require_access(!matches!(&self.principal.scope, Scope::Chat(own) if own != id))?;
+        {
+            let state = driver.state();
+            if let Some(chat) = state.chats().get(id)
+                && chat.assist.is_none()
+                && check(&state, chat).is_ok()
+            {
+                return Ok(chat.clone());
+            }
+        }
+        let named = Command::LeaveChat { chat: id.clone() };
+        named.validate().map_err(|r| reject_status(&r))?;
+        // Boxed to keep the future of the common case small.
+        let found = Box::pin(async {
+            driver.wait_linearizable().await?;
+            driver.history().find_chat(id).await
+        });
+        match found.await.map_err(|e| driver_status(&e))? {
+            Some(chat) if chat.assist.is_none() => check(&driver.state(), &chat).map(|()| chat),
+            _ if self.is_unrestricted() => Err(not_found("chat_id", "chat", id.as_str())),
+            _ if matches!(self.principal.scope, Scope::Chat(_)) => Err(expired_token()),
+            _ => Err(foreign_chat()),
+        }
+    }
+}
+
+/// Returns true if an agent holds, assists or answered a chat, or serves its visitor in a later
+/// one.
+fn concerns_agent(state: &State, chat: &Chat, agent: &AgentId) -> bool {
+    let holds = |chat: &Chat| chat.holders().contains(agent);
+    let mut events = chat
+        .events
+        .iter()
+        .filter(|event| event.agent.as_ref() == Some(agent));
+    let continues = |later: &Chat| {
+        later.agent() == Some(agent)
+            && later.assist.is_none()
+            && later.visitor == chat.visitor
+            && later.arrived >= chat.arrived
+    };
+    holds(chat)
+        || state.assists_of(&chat.id).any(holds)
+        || chat.answered_by.as_ref() == Some(agent)
+        || events.any(|event| matches!(event.kind, EventKind::Accepted | EventKind::HandedOver))
+        || !chat.visitor.is_empty() && state.held_chats(agent).any(continues)
+}
+
+fn require_access(allowed: bool) -> Result<(), Status> {
+    allowed.then_some(()).ok_or_else(foreign_chat)
+}
+
+/// Returns the error for a chat or list that the caller may not read.
+pub(crate) fn foreign_chat() -> Status {
+    permission_denied("this is not your chat")
+}
+
+fn expired_token() -> Status {
+    unauthenticated("the chat of this token was closed more than ten minutes ago")
+}

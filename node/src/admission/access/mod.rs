@@ -1,0 +1,404 @@
+//! Authentication and authorization.
+//!
+//! One layer checks every call against the table in [`methods`], before any service sees it.
+//! Services check the scope of the [`Principal`].
+//!
+//! Calls are rejected before any lookup, so an error does not reveal which objects exist.
+
+pub mod chats;
+pub mod methods;
+pub mod oidc;
+mod revocation;
+pub(crate) mod widget;
+
+use std::net::IpAddr;
+use std::num::NonZeroU32;
+use std::sync::Arc;
+
+use axum::extract::{Request, State};
+use axum::middleware::Next;
+use axum::response::Response;
+use governor::clock::MonotonicClock;
+use governor::state::keyed::HashMapStateStore;
+use governor::{Quota, RateLimiter};
+use meridian_routing::ids::{ChatId, NodeId, QueueId};
+use meridian_runtime::log_throttle::LogThrottle;
+use meridian_tls::Identity;
+use tonic::Status;
+use tonic::codegen::http::{HeaderValue, header};
+
+use self::methods::{AccessRule, AccessRules, is_public};
+use self::oidc::{OidcError, OidcProvider};
+use self::revocation::StreamToken;
+use self::widget::WidgetVisit;
+use crate::base::credentials::AccessRole;
+use crate::base::credentials::tokens::{self, Credential};
+use crate::base::metrics;
+use crate::base::settings::access::AccessSettings;
+use crate::base::status::{overloaded, permission_denied, starting_with_message, unauthenticated};
+use crate::engine::driver::{CallSource, Driver, WriteError, driver_status};
+
+/// Multiplies the rate limit for operators and for gateways, which serve many people.
+const GATEWAY_RATE_FACTOR: u32 = 100;
+/// The method that takes a place in a queue.
+const START_CHAT: &str = "/livechat.v1.VisitorService/StartChat";
+/// Number of callers in a rate limiter above which idle ones are evicted.
+const RATE_LIMIT_KEYS_MAX: usize = 10_000;
+
+/// The identities that a principal may act for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// Any identity that the request names. Used by gateways.
+    Any,
+    /// Only the named identity.
+    One(String),
+    /// Only the visitor of this chat.
+    Chat(ChatId),
+    /// An anonymous visitor.
+    Anonymous,
+}
+
+/// The caller of a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Principal {
+    /// Decides which methods are allowed.
+    pub role: AccessRole,
+    /// Name for logs and the audit log. Empty if the caller is not authenticated.
+    pub name: String,
+    /// The identities that the caller may act for.
+    pub scope: Scope,
+    /// The only queues whose chats the caller may access; empty = all.
+    pub queues: Vec<QueueId>,
+}
+
+impl Default for Principal {
+    /// Returns the unrestricted principal that is used when authentication is off.
+    fn default() -> Self {
+        Self {
+            role: AccessRole::Operator,
+            name: String::new(),
+            scope: Scope::Any,
+            queues: Vec::new(),
+        }
+    }
+}
+
+impl Principal {
+    /// Returns the name for the audit log. Ignores `given` if the principal is bound to one
+    /// identity.
+    pub fn audit_name(&self, given: String) -> String {
+        match &self.scope {
+            Scope::One(name) => name.clone(),
+            _ if given.is_empty() => self.name.clone(),
+            _ => given,
+        }
+    }
+
+    /// Checks that the principal may act as this agent.
+    ///
+    /// # Errors
+    /// PERMISSION_DENIED.
+    pub fn check_agent(&self, id: &str) -> Result<(), Status> {
+        match &self.scope {
+            Scope::One(name) if self.role != AccessRole::Operator && name != id => {
+                Err(permission_denied(format!(
+                    "you are '{name}', and cannot work as another agent"
+                )))
+            }
+            // As an agent of another queue, it could read offers and transfer chats to its own.
+            Scope::Any if !self.queues.is_empty() => Err(permission_denied(
+                "a key with --queue cannot work as any agent; create it with --for",
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks that the principal may join this node to the cluster.
+    ///
+    /// # Errors
+    /// PERMISSION_DENIED.
+    pub fn check_node(&self, id: NodeId) -> Result<(), Status> {
+        match &self.scope {
+            Scope::One(name) if self.role == AccessRole::Node && *name != id.to_string() => Err(
+                permission_denied(format!("the invitation is for node {name}, not node {id}")),
+            ),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the principal of a credential, or `None` for a key whose role only newer nodes know.
+    fn from_credential(credential: Credential) -> Option<Self> {
+        let key = match credential {
+            Credential::Key(key) => key,
+            Credential::Chat(chat) => {
+                return Some(Self {
+                    role: AccessRole::Visitor,
+                    name: chat.to_string(),
+                    scope: Scope::Chat(chat),
+                    queues: Vec::new(),
+                });
+            }
+            Credential::Session(session) => {
+                return Some(Self {
+                    role: AccessRole::from_name(&session.role)?.min(tokens::SESSION_ROLE_MAX),
+                    scope: Scope::One(session.name.clone()),
+                    name: session.name,
+                    queues: Vec::new(),
+                });
+            }
+            Credential::Node(id) => {
+                let name = id.to_string();
+                return Some(Self {
+                    role: AccessRole::Node,
+                    scope: Scope::One(name.clone()),
+                    queues: Vec::new(),
+                    name,
+                });
+            }
+        };
+        let role = AccessRole::from_name(&key.role)?;
+        let scope = match (role, key.acts_for.as_str()) {
+            (AccessRole::Operator | AccessRole::Auditor, "") => Scope::One(key.id.clone()),
+            (_, "") => Scope::Any,
+            (_, one) => Scope::One(one.to_owned()),
+        };
+        Some(Self {
+            role,
+            name: key.id,
+            queues: key.queues,
+            scope,
+        })
+    }
+
+    /// Returns the principal of a certificate, or `None` if it names no role.
+    fn from_certificate(identity: &Identity) -> Option<Self> {
+        let role = AccessRole::from_name(identity.role.as_deref()?)?;
+        let name = identity.name.clone();
+        let scope = match role {
+            // A visitor certificate belongs to a web server that acts for many visitors.
+            AccessRole::Visitor => Scope::Any,
+            _ => Scope::One(name.clone()),
+        };
+        Some(Self {
+            role,
+            name,
+            scope,
+            queues: Vec::new(),
+        })
+    }
+}
+
+type KeyedRateLimiter = RateLimiter<String, HashMapStateStore<String>, MonotonicClock>;
+
+/// Counts a call for `key`. Rejects it with the message `too_many` if the limit is exceeded.
+fn check_rate(limiter: &KeyedRateLimiter, key: &String, too_many: &str) -> Result<(), Status> {
+    let allowed = limiter.check_key(key);
+    if limiter.len() > RATE_LIMIT_KEYS_MAX {
+        limiter.retain_recent();
+    }
+    allowed.map_err(|_| {
+        metrics::observe_rejection("call", "rate_limit");
+        overloaded(too_many)
+    })
+}
+
+/// Authenticates, authorizes and rate-limits every call.
+pub struct AccessControl {
+    driver: Arc<Driver>,
+    rules: AccessRules,
+    require_auth: bool,
+    allow_anonymous: bool,
+    /// The OIDC provider, if one is configured.
+    oidc: Option<Arc<OidcProvider>>,
+    /// Rate limits for individuals (0), and for operators and gateways (1).
+    call_limits: [KeyedRateLimiter; 2],
+    /// Limits the chats that anonymous visitors start, per address.
+    anonymous_chat_limit: KeyedRateLimiter,
+    log_throttle: LogThrottle,
+}
+
+impl AccessControl {
+    /// Creates the access control. It authenticates callers only if `require_auth` is set.
+    pub fn new(
+        driver: Arc<Driver>,
+        settings: &AccessSettings,
+        oidc: Option<Arc<OidcProvider>>,
+        require_auth: bool,
+    ) -> Self {
+        let limiter = |quota: fn(NonZeroU32) -> Quota, calls: u32| {
+            let calls = NonZeroU32::new(calls).unwrap_or(NonZeroU32::MIN);
+            KeyedRateLimiter::hashmap_with_clock(quota(calls), MonotonicClock)
+        };
+        let calls = settings.calls_per_second;
+        let many = calls.saturating_mul(GATEWAY_RATE_FACTOR);
+        Self {
+            driver,
+            rules: AccessRules::default(),
+            require_auth,
+            allow_anonymous: settings.allow_anonymous_visitors,
+            oidc,
+            call_limits: [
+                limiter(Quota::per_second, calls),
+                limiter(Quota::per_second, many),
+            ],
+            anonymous_chat_limit: limiter(Quota::per_minute, settings.anonymous_chats_per_minute),
+            log_throttle: LogThrottle::default(),
+        }
+    }
+
+    /// Authorizes a call and returns its principal, or `None` if it needs no authentication.
+    fn authorize(&self, request: &Request) -> Result<Option<Principal>, Status> {
+        let path = request.uri().path();
+        let Some(rule) = self.rules.find_rule(path) else {
+            return Err(Status::unimplemented("there is no such method"));
+        };
+        let AccessRule::Roles(roles) = rule else {
+            return Ok(None);
+        };
+        if !self.require_auth {
+            return Ok(None);
+        }
+        let principal = self.authenticate(request)?;
+        let anonymous = principal.scope == Scope::Anonymous;
+        let allowed = principal.role == AccessRole::Operator || roles.contains(&principal.role);
+        if !allowed || anonymous && !is_public(path) {
+            metrics::observe_rejection("call", "role");
+            let (role, name) = (principal.role.as_str(), &principal.name);
+            self.log_rejection(format!("{role} '{name}' may not call {path}"));
+            return Err(match anonymous {
+                true => missing_credentials(),
+                false => permission_denied(format!("role {role} does not allow this")),
+            });
+        }
+        if !anonymous {
+            self.check_call_rate(&principal)?;
+        } else if path == START_CHAT {
+            let source = request.extensions().get::<CallSource>();
+            self.check_anonymous_chat_rate(source.and_then(|source| source.address))?;
+        }
+        Ok(Some(principal))
+    }
+
+    pub(crate) fn requires_auth(&self) -> bool {
+        self.require_auth
+    }
+
+    pub(crate) fn authenticate(&self, request: &Request) -> Result<Principal, Status> {
+        if let Some(value) = request.headers().get(header::AUTHORIZATION) {
+            let Some(token) = parse_bearer(value) else {
+                return Err(unauthenticated("authorization must be `Bearer TOKEN`"));
+            };
+            if let Some(oidc) = &self.oidc
+                && !tokens::is_cluster_token(token)
+            {
+                let principal = oidc.authenticate(token, self.driver.now());
+                return principal.map_err(|reason| self.reject_oidc_token(&reason));
+            }
+            let credential = tokens::verify_token(token, &self.driver.state(), self.driver.now());
+            return credential
+                .filter(|found| self.oidc.is_some() || !matches!(found, Credential::Session(_)))
+                .and_then(Principal::from_credential)
+                .ok_or_else(|| {
+                    if !self.driver.lifecycle().is_ready() {
+                        // This replica may not have the newest keys yet.
+                        return driver_status(&WriteError::Starting);
+                    }
+                    metrics::observe_rejection("call", "unknown");
+                    self.log_rejection("invalid, deleted or expired token".to_owned());
+                    unauthenticated("the token is not valid or has expired: get a new one")
+                });
+        }
+        // A widget's visitor stays a visitor, even if the browser has a staff certificate.
+        let in_widget = request.extensions().get::<Arc<WidgetVisit>>().is_some();
+        let identity = request
+            .extensions()
+            .get::<Arc<Identity>>()
+            .filter(|_| !in_widget);
+        match identity.and_then(|identity| Principal::from_certificate(identity)) {
+            Some(principal) => Ok(principal),
+            None if self.allow_anonymous || in_widget => Ok(Principal {
+                role: AccessRole::Visitor,
+                name: String::new(),
+                scope: Scope::Anonymous,
+                queues: Vec::new(),
+            }),
+            None => {
+                metrics::observe_rejection("call", "unknown");
+                Err(missing_credentials())
+            }
+        }
+    }
+
+    /// Converts an OIDC error to a status. Counts and logs it unless keys are merely unavailable.
+    fn reject_oidc_token(&self, error: &OidcError) -> Status {
+        let message = error.to_string();
+        let (reason, status) = match error {
+            OidcError::KeysUnavailable => return starting_with_message(message),
+            OidcError::NoRole { .. } | OidcError::TooManyGroups { .. } => {
+                ("role", permission_denied(message.clone()))
+            }
+            _ => ("unknown", unauthenticated(message.clone())),
+        };
+        metrics::observe_rejection("call", reason);
+        self.log_rejection(message);
+        status
+    }
+
+    fn check_call_rate(&self, principal: &Principal) -> Result<(), Status> {
+        // Operators also run load tests.
+        let many = principal.scope == Scope::Any || principal.role == AccessRole::Operator;
+        check_rate(
+            &self.call_limits[usize::from(many)],
+            &format!("{} {}", principal.role.as_str(), principal.name),
+            "rate limit exceeded; retry shortly (--calls-per-second)",
+        )
+    }
+
+    /// Rate-limits new anonymous chats by address. Otherwise one client could fill a queue.
+    fn check_anonymous_chat_rate(&self, address: Option<IpAddr>) -> Result<(), Status> {
+        check_rate(
+            &self.anonymous_chat_limit,
+            &format!("{address:?}"),
+            "too many chats started from your address; retry shortly (--anonymous-chats-per-minute)",
+        )
+    }
+
+    pub(crate) fn log_rejection(&self, reason: String) {
+        if self.log_throttle.should_log(reason.clone()) {
+            tracing::warn!(reason, "call rejected");
+        }
+    }
+}
+
+/// Returns the token of an `authorization` header.
+pub(crate) fn parse_bearer(value: &HeaderValue) -> Option<&str> {
+    let (scheme, token) = value.to_str().ok()?.split_once(' ')?;
+    // Schemes are case-insensitive (RFC 9110).
+    scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
+}
+
+fn missing_credentials() -> Status {
+    unauthenticated(
+        "authentication required: use a client certificate (meridian certs client), or send \
+         `authorization: Bearer` with an API key (meridian keys create)",
+    )
+}
+
+/// Middleware that rejects unauthorized calls, and attaches the [`Principal`] to the others.
+pub async fn check_access(
+    State(access): State<Arc<AccessControl>>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    match access.authorize(&request) {
+        Ok(Some(principal)) => drop(request.extensions_mut().insert(Arc::new(principal))),
+        Ok(None) => return next.run(request).await,
+        Err(status) => return status.into_http(),
+    }
+    let Some(token) = StreamToken::from_request(&access.driver, &request) else {
+        return next.run(request).await;
+    };
+    // Guard both directions: an agent could stop reading, and still send actions.
+    let request = request.map(|body| token.clone().guard_body(body));
+    next.run(request).await.map(|body| token.guard_body(body))
+}

@@ -1,0 +1,177 @@
+//! Serves HTTP/2 and HTTP/1.1, which browsers need without TLS.
+//!
+//! tonic's server cannot bound a connection's memory for endless request headers or unread
+//! responses. So this module uses hyper directly.
+
+use std::convert::Infallible;
+use std::future::Future;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures::stream::BoxStream;
+use futures::{FutureExt as _, StreamExt as _};
+use http_body::{Frame, SizeHint};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::server::conn::auto::Builder;
+use hyper_util::server::graceful::GracefulShutdown;
+use hyper_util::service::TowerToHyperService;
+use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::http::{Request, Response, StatusCode};
+use tonic::codegen::{Bytes, StdError};
+use tower::{Service, ServiceExt as _, service_fn};
+
+use super::connection_limiter::{ClientConnection, limit_label};
+use super::{Caller, PerAddressLimit, Permit, unread};
+use crate::base::metrics;
+
+/// Maximum concurrent streams per HTTP/2 connection. A gateway may multiplex many agents and
+/// visitors.
+const STREAMS_MAX: u32 = 10_000;
+/// The HTTP/2 connection window. Unauthenticated requests do not fill it: they are read or rejected
+/// immediately.
+///
+/// A smaller window would disconnect gateways. h2 uses half of it to limit bursts of small
+/// messages, here to about 2,000. When a gateway reconnects, all its clients send at once.
+const UNREAD_BYTES_MAX: u32 = 1 << 20;
+/// Maximum header size for HTTP/1.1. hyper allows 16 KiB for HTTP/2.
+const HEADER_BYTES_MAX: usize = 32 << 10;
+/// Send buffer per response. One message may exceed it.
+const UNSENT_BYTES_MAX: usize = 64 << 10;
+/// Interval and timeout of HTTP/2 keep-alive pings.
+const PING: Duration = Duration::from_secs(10);
+
+/// Serves `clients` until `stopped`, then waits for their connections to close.
+///
+/// Requests beyond `response_limit` responses in flight get a plain HTTP 503.
+pub async fn serve_http<S>(
+    service: S,
+    clients: BoxStream<'static, ClientConnection>,
+    response_limit: PerAddressLimit,
+    stopped: impl Future<Output = ()>,
+) where
+    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>
+        + Clone
+        + Send
+        + 'static,
+    S::Future: Send + 'static,
+{
+    let mut http = Builder::new(TokioExecutor::new());
+    http.http1()
+        .timer(TokioTimer::new())
+        .max_buf_size(HEADER_BYTES_MAX);
+    http.http2()
+        .timer(TokioTimer::new())
+        .max_concurrent_streams(STREAMS_MAX)
+        .initial_connection_window_size(UNREAD_BYTES_MAX)
+        // A client rejected in mid-message keeps sending briefly, which h2 counts as an error.
+        .max_local_error_reset_streams(STREAMS_MAX as usize)
+        .max_send_buf_size(UNSENT_BYTES_MAX)
+        .keep_alive_interval(PING)
+        .keep_alive_timeout(PING);
+    let connections = GracefulShutdown::new();
+    {
+        // Dropped at the end of this block, which closes the listener.
+        let mut clients = pin!(clients.take_until(stopped));
+        while let Some(client) = clients.next().await {
+            let (service, caller, limit) =
+                (service.clone(), client.caller(), response_limit.clone());
+            let handler = TowerToHyperService::new(service_fn(move |request| {
+                // Boxed, so that an open stream does not retain the future's memory.
+                serve_request(service.clone(), caller.clone(), limit.clone(), request).boxed()
+            }));
+            let connection = http.serve_connection(TokioIo::new(client), handler);
+            let connection = connections.watch(connection.into_owned());
+            tokio::spawn(async move {
+                if let Err(error) = connection.await {
+                    tracing::debug!(%error, "a connection failed");
+                }
+            });
+        }
+    }
+    connections.shutdown().await;
+}
+
+/// Serves one request within the limit on responses in flight.
+async fn serve_request<S, B>(
+    service: S,
+    caller: Caller,
+    response_limit: PerAddressLimit,
+    request: Request<B>,
+) -> Result<Response<Body>, Infallible>
+where
+    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
+    B: http_body::Body<Data = Bytes> + Send + Unpin + 'static,
+    B::Error: Into<StdError>,
+{
+    let caller = caller.for_request(request.headers());
+    let permit = match response_limit.try_acquire(caller.source.address) {
+        Ok(permit) => permit,
+        Err(full) => {
+            metrics::observe_rejection("call", limit_label(full));
+            let mut response = Response::new(Body::empty());
+            *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+            return Ok(response);
+        }
+    };
+    let (head, body) = request.into_parts();
+    let (body, unread) = unread::track_body(body);
+    let mut request = Request::from_parts(head, Body::new(body));
+    request.extensions_mut().insert(caller);
+    let response = service.oneshot(request).await?;
+    unread.discard_rest().await;
+    Ok(response.map(|body| hold_until_sent(permit, body)))
+}
+
+/// Wraps a body so that it holds `permit` until fully sent. Unread responses thus count against the
+/// client.
+pub(crate) fn hold_until_sent(permit: Permit, body: Body) -> Body {
+    let permit = Arc::new(permit);
+    Body::new(PermitBody { body, permit })
+}
+
+struct PermitBody {
+    body: Body,
+    permit: Arc<Permit>,
+}
+
+/// A chunk of a response. The connection drops it after sending.
+struct PermitChunk {
+    data: Bytes,
+    _permit: Arc<Permit>,
+}
+
+impl AsRef<[u8]> for PermitChunk {
+    fn as_ref(&self) -> &[u8] {
+        &self.data
+    }
+}
+
+impl http_body::Body for PermitBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let frame = Pin::new(&mut self.body).poll_frame(cx);
+        let piece = |data| {
+            Bytes::from_owner(PermitChunk {
+                data,
+                _permit: self.permit.clone(),
+            })
+        };
+        frame.map_ok(|frame| frame.map_data(piece))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}

@@ -1,0 +1,172 @@
+//! The access service: API keys, token revocation and the audit log.
+
+use std::sync::Arc;
+
+use meridian_proto::livechat::v1::access_service_server::AccessService;
+use meridian_proto::livechat::v1::*;
+use meridian_routing::access::{self, Secret};
+use meridian_routing::command::Command;
+use meridian_routing::limits::TIME_MAX;
+use tonic::{Request, Response, Status};
+
+use super::{audit_actor, origin_of, parse_digest, principal_of, request_key};
+use crate::base::credentials::AccessRole;
+use crate::base::status::invalid;
+use crate::engine::convert::view;
+use crate::engine::driver::{Driver, driver_status};
+
+/// Default and maximum number of audit records per page.
+const AUDIT_PAGE_SIZES: (u32, u32) = (100, 1_000);
+
+/// Implements `AccessService` for operators and auditors.
+pub struct AccessHandler {
+    driver: Arc<Driver>,
+}
+
+impl AccessHandler {
+    /// Creates the service on this node's driver.
+    pub fn new(driver: Arc<Driver>) -> Self {
+        Self { driver }
+    }
+}
+
+/// Validates the requested key and converts it to the core's type.
+fn new_key(request: &CreateApiKeyRequest) -> Result<access::ApiKey, Status> {
+    let key = request.api_key.clone().unwrap_or_default();
+    if AccessRole::from_name(&key.role).is_none() {
+        let roles = AccessRole::ALL.map(AccessRole::as_str).join(", ");
+        let problem = format!("'{}' is unknown; give one of {roles}", key.role);
+        return Err(invalid("api_key.role", &problem));
+    }
+    let restrictable = [AccessRole::Visitor, AccessRole::Supervisor].map(AccessRole::as_str);
+    if !key.queue_ids.is_empty() && !restrictable.contains(&key.role.as_str()) {
+        let problem = "restricts only visitor and supervisor keys; leave it empty";
+        return Err(invalid("api_key.queue_ids", problem));
+    }
+    let secret = parse_digest("secret_sha256", &request.secret_sha256)?;
+    Ok(access::ApiKey {
+        id: key.api_key_id,
+        role: key.role,
+        acts_for: key.acts_for,
+        queues: key.queue_ids.into_iter().map(Into::into).collect(),
+        secret,
+        until: match key.until_ms {
+            0 => TIME_MAX,
+            until => until,
+        },
+        by: String::new(),
+        at: 0,
+    })
+}
+
+#[tonic::async_trait]
+impl AccessService for AccessHandler {
+    async fn create_api_key(
+        &self,
+        request: Request<CreateApiKeyRequest>,
+    ) -> Result<Response<CreateApiKeyResponse>, Status> {
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
+        let request = request.into_inner();
+        let key = new_key(&request)?;
+        let (id, name) = (request_key(&request.request_id, &request)?, key.id.clone());
+        let command = Command::PutApiKey(key);
+        let written =
+            self.driver
+                .write(id, audit_actor(&principal, request.actor)?, origin, command);
+        written.await.map_err(|e| driver_status(&e))?;
+        let state = self.driver.state();
+        Ok(Response::new(CreateApiKeyResponse {
+            // The key may have been deleted in the meantime.
+            api_key: state.api_keys().get(&name).map(view::key_to_api),
+        }))
+    }
+
+    async fn list_api_keys(
+        &self,
+        _: Request<ListApiKeysRequest>,
+    ) -> Result<Response<ListApiKeysResponse>, Status> {
+        self.driver
+            .wait_linearizable()
+            .await
+            .map_err(|e| driver_status(&e))?;
+        let state = self.driver.state();
+        Ok(Response::new(ListApiKeysResponse {
+            api_keys: state.api_keys().values().map(view::key_to_api).collect(),
+        }))
+    }
+
+    async fn delete_api_key(
+        &self,
+        request: Request<DeleteApiKeyRequest>,
+    ) -> Result<Response<DeleteApiKeyResponse>, Status> {
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let command = Command::RemoveApiKey {
+            id: request.api_key_id,
+        };
+        let written =
+            self.driver
+                .write(id, audit_actor(&principal, request.actor)?, origin, command);
+        written.await.map_err(|e| driver_status(&e))?;
+        Ok(Response::new(DeleteApiKeyResponse {}))
+    }
+
+    async fn revoke_tokens(
+        &self,
+        request: Request<RevokeTokensRequest>,
+    ) -> Result<Response<RevokeTokensResponse>, Status> {
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let command = Command::SignTokens {
+            secret: Secret(rand::random()),
+            replace: true,
+        };
+        let written =
+            self.driver
+                .write(id, audit_actor(&principal, request.actor)?, origin, command);
+        written.await.map_err(|e| driver_status(&e))?;
+        Ok(Response::new(RevokeTokensResponse {}))
+    }
+
+    async fn list_audit_records(
+        &self,
+        request: Request<ListAuditRecordsRequest>,
+    ) -> Result<Response<ListAuditRecordsResponse>, Status> {
+        let ask = request.into_inner();
+        let (usual, most) = AUDIT_PAGE_SIZES;
+        let size = match ask.page_size {
+            0 => usual,
+            size if size <= most => size,
+            size => {
+                let problem =
+                    format!("{size} is out of bounds; give 1 to {most}, or 0 for {usual}");
+                return Err(invalid("page_size", &problem));
+            }
+        };
+        self.driver
+            .wait_linearizable()
+            .await
+            .map_err(|e| driver_status(&e))?;
+        // Read the end of the chain first. Newer records are left for the next call.
+        let end = self.driver.state().meta().audit;
+        let records = self
+            .driver
+            .history()
+            .read_audit_records(ask.from_number, size.into())
+            .await;
+        let records = records.map_err(|e| driver_status(&e))?.into_iter();
+        Ok(Response::new(ListAuditRecordsResponse {
+            records: records
+                .filter(|record| record.number <= end.records)
+                .map(view::audit_record_to_api)
+                .collect(),
+            last_number: end.records,
+            last_digest: match end.records {
+                0 => Vec::new(),
+                _ => end.digest.to_vec(),
+            },
+        }))
+    }
+}

@@ -1,0 +1,178 @@
+//! Converts agent actions to routing commands and executes them.
+
+use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::{Presence, Purpose, transfer_chat};
+use meridian_routing::command::{Command, TransferTo};
+use meridian_routing::ids::*;
+use meridian_routing::model::{self, Tracking};
+use tonic::Status;
+
+use super::format_actor;
+use crate::base::status::{invalid, reject_status};
+use crate::engine::convert::api;
+use crate::engine::convert::command::RequestKey;
+use crate::engine::driver::{Driver, WriteOrigin, driver_status};
+
+/// Default time until an escalated chat is due, in ms: one day.
+const DEFAULT_ESCALATION_DUE_MS: u32 = 86_400_000;
+
+/// Returns the command for an action in the given session.
+pub(super) fn action_to_command(
+    agent: AgentId,
+    epoch: Epoch,
+    action: Option<Action>,
+) -> Result<Command, Status> {
+    Ok(match action {
+        None => return Err(invalid("action", "is missing; set one action")),
+        Some(Action::Hello(_)) => {
+            return Err(invalid(
+                "hello",
+                "the session is open already; open another stream for a new one",
+            ));
+        }
+        Some(Action::SetPresence(p)) => {
+            let presence = match Presence::try_from(p.presence) {
+                Ok(Presence::Available) => model::Presence::Available,
+                Ok(Presence::Break) => model::Presence::Break,
+                Ok(Presence::Draining) => model::Presence::Draining,
+                _ => {
+                    return Err(invalid(
+                        "presence",
+                        "cannot be chosen; give AVAILABLE, BREAK or DRAINING",
+                    ));
+                }
+            };
+            Command::SetPresence {
+                agent,
+                epoch,
+                presence,
+                overtime: p.overtime,
+            }
+        }
+        Some(Action::AcceptOffer(a)) => Command::AcceptOffer {
+            agent,
+            epoch,
+            chat: ChatId::from(a.chat_id),
+            assignment: a.assignment,
+        },
+        Some(Action::DeclineOffer(a)) => Command::DeclineOffer {
+            agent,
+            epoch,
+            chat: ChatId::from(a.chat_id),
+            assignment: a.assignment,
+            reason: a.reason,
+        },
+        Some(Action::EndChat(a)) => Command::EndChat {
+            agent,
+            epoch,
+            chat: ChatId::from(a.chat_id),
+        },
+        Some(Action::FinishWrapUp(a)) => Command::FinishWrapUp {
+            agent,
+            epoch,
+            chat: ChatId::from(a.chat_id),
+        },
+        Some(Action::TransferChat(t)) => {
+            let to = match t.to {
+                Some(transfer_chat::To::QueueId(queue)) => TransferTo::Queue(QueueId::from(queue)),
+                Some(transfer_chat::To::AgentId(other)) => TransferTo::Agent(AgentId::from(other)),
+                Some(transfer_chat::To::Skills(set)) => {
+                    TransferTo::Skills(api::skills_from_api(&set.skills))
+                }
+                Some(transfer_chat::To::Region(region)) => {
+                    TransferTo::Region(api::target_region_from_api(&region))
+                }
+                None => {
+                    let problem = "is missing; name a queue, an agent, skills or a region";
+                    return Err(invalid("to", problem));
+                }
+            };
+            Command::TransferChat {
+                agent,
+                epoch,
+                chat: ChatId::from(t.chat_id),
+                to,
+                note: t.note,
+                take_back: t.take_back,
+            }
+        }
+        Some(Action::RequestAssist(a)) => Command::RequestAssist {
+            agent,
+            epoch,
+            chat: ChatId::from(a.chat_id),
+            purpose: match Purpose::try_from(a.purpose) {
+                Ok(Purpose::Handover) => model::Purpose::Handover,
+                Ok(Purpose::Consult) => model::Purpose::Consult,
+                Ok(Purpose::Join) => model::Purpose::Join,
+                _ => {
+                    return Err(invalid(
+                        "purpose",
+                        "is not allowed; give HANDOVER, CONSULT or JOIN",
+                    ));
+                }
+            },
+            to: api::destination_from_api(a.to.as_ref()).map_err(|r| reject_status(&r))?,
+            patience_ms: a.patience_ms,
+            note: a.note,
+        },
+        Some(Action::Escalate(e)) => Command::Escalate {
+            agent,
+            epoch,
+            chat: ChatId::from(e.chat_id),
+            track: Tracking {
+                channel: e.channel,
+                reference: e.reference,
+                due_ms: if e.due_in_ms == 0 {
+                    DEFAULT_ESCALATION_DUE_MS
+                } else {
+                    e.due_in_ms
+                },
+                note: e.note,
+            },
+        },
+        Some(Action::CloseTracked(c)) => Command::CloseTracked {
+            chat: ChatId::from(c.chat_id),
+            outcome: c.outcome,
+        },
+        Some(Action::SignOff(_)) => Command::CloseSession { agent, epoch },
+    })
+}
+
+/// Executes an action of a session, from a stream or a unary call. Returns its log index.
+pub(super) async fn execute_action(
+    driver: &Driver,
+    agent: &AgentId,
+    epoch: Epoch,
+    id: RequestKey,
+    origin: WriteOrigin,
+    command: Command,
+) -> Result<u64, Status> {
+    if matches!(command, Command::CloseTracked { .. }) {
+        // Supervisors also use this command, so it has no session for the core to check.
+        // Boxed to keep every session's future small.
+        let current = Box::pin(driver.wait_linearizable()).await;
+        current.map_err(|e| driver_status(&e))?;
+        let session = driver.state().check_session(agent, epoch);
+        session.map_err(|r| reject_status(&r))?;
+    }
+    let origin = with_chat_trace(driver, &command, origin);
+    let written = driver.write(id, session_actor(agent, epoch), origin, command);
+    Ok(written.await.map_err(|e| driver_status(&e))?.index)
+}
+
+/// Returns the actor of a session. Request ids are scoped to it, so each session can restart its
+/// numbering.
+fn session_actor(agent: &AgentId, epoch: Epoch) -> String {
+    format_actor("agent", &format!("{agent}/{epoch}"))
+}
+
+/// Attaches the response to an offer to the chat's trace, if that is known.
+fn with_chat_trace(driver: &Driver, command: &Command, mut origin: WriteOrigin) -> WriteOrigin {
+    if let Command::AcceptOffer { chat, .. } | Command::DeclineOffer { chat, .. } = command {
+        let known = driver.subscriptions().traces().get(chat);
+        if !known.is_empty() {
+            origin.traceparent = known;
+        }
+    }
+    origin
+}

@@ -1,0 +1,745 @@
+//! The admin service: configuration, membership, leadership, diagnostics and backups.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use meridian_proto::livechat::v1::admin_service_server::AdminService;
+use meridian_proto::livechat::v1::*;
+use meridian_proto::peer::v1::forwarded_request;
+use meridian_raft::{RaftStatus, SnapshotError};
+use meridian_routing::command::{CloseTarget, Command};
+use meridian_routing::ids::{NodeId, QueueId, RegionId};
+use meridian_routing::limits;
+use meridian_routing::state::State;
+use meridian_runtime::blocking::{block_in_place, spawn_blocking};
+use parking_lot::Mutex;
+use prost::Message as _;
+use tokio::time::timeout;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Response, Status};
+
+use super::files::FileHandler;
+use super::pagination::{self, Paginator};
+use super::plan::ApplyPlan;
+use super::{
+    audit_actor, backup, is_linearizable, leadership, members, nodes, origin_of, principal_of,
+    request_key, time,
+};
+use crate::admission::access::Principal;
+use crate::api::diagnostics::{NodeFacts, TimeFacts, diagnose};
+use crate::base::dial::PeerDialer;
+use crate::base::logging::{self, LogError};
+use crate::base::status::{
+    StatusReason, conflict, invalid, not_found, reject_status, status_with_reason,
+};
+use crate::engine::convert::{api, view};
+use crate::engine::driver::{Driver, WriteError, WriteOrigin, driver_status};
+use crate::engine::membership;
+use crate::ops::replay::{ReplayPoint, check_replay};
+
+/// Maximum size of an unpaginated configuration: the message limit minus the envelope.
+const UNPAGED_BYTES_MAX: usize = crate::base::protocol::ADMIN_BYTES_MAX - 1_024;
+/// Maximum number of changes listed per configuration version.
+const VERSION_OBJECTS_MAX: u32 = 100;
+/// Default duration of a log filter override.
+const LOG_FILTER_TTL: Duration = Duration::from_secs(15 * 60);
+const LOG_FILTER_TTL_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+/// Maximum length of a log filter in the audit log.
+const FILTER_CHARS_MAX: usize = 100;
+/// Maximum time that a call waits for a snapshot.
+const SNAPSHOT_WAIT: Duration = Duration::from_secs(60);
+
+/// Implements `AdminService` for operators.
+pub struct AdminHandler {
+    driver: Arc<Driver>,
+    cluster_id: String,
+    dial: Arc<PeerDialer>,
+    files: Arc<FileHandler>,
+    /// The most recently requested past configuration.
+    cached_configuration: Mutex<Option<Arc<State>>>,
+    /// Allows one diagnostics run at a time, because each copies the whole state.
+    diagnostics_lock: Arc<tokio::sync::Mutex<()>>,
+    /// Allows one backup at a time, because each needs disk space for the state and its history.
+    backup_lock: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl AdminHandler {
+    /// Creates the service on this node's driver.
+    pub fn new(
+        driver: Arc<Driver>,
+        cluster_id: String,
+        dial: Arc<PeerDialer>,
+        files: Arc<FileHandler>,
+    ) -> Self {
+        Self {
+            driver,
+            cluster_id,
+            dial,
+            files,
+            cached_configuration: Mutex::new(None),
+            backup_lock: Arc::default(),
+            diagnostics_lock: Arc::default(),
+        }
+    }
+
+    /// Returns the configuration at `version`. Caches the last result, because clients read it in
+    /// pages.
+    async fn configuration_at(&self, version: u64) -> Result<Arc<State>, Status> {
+        let known = self.cached_configuration.lock().clone();
+        if let Some(known) = known.filter(|known| known.meta().version == version) {
+            return Ok(known);
+        }
+        let then = self.driver.history().configuration_at(version).await;
+        let then = then.map_err(|e| driver_status(&e))?.ok_or_else(|| {
+            not_found(
+                "version",
+                "version of the configuration",
+                &version.to_string(),
+            )
+        })?;
+        let then = Arc::new(then);
+        *self.cached_configuration.lock() = Some(then.clone());
+        Ok(then)
+    }
+
+    /// Returns the Raft status after a linearizable read, because membership changes also go
+    /// through the log.
+    async fn linearizable_status(&self) -> Result<RaftStatus, Status> {
+        self.driver
+            .wait_linearizable()
+            .await
+            .map_err(|e| driver_status(&e))?;
+        Ok(self.driver.group().map_err(|e| driver_status(&e))?.status())
+    }
+
+    /// Returns the current Raft status, or NOT_FOUND if `id` is not a member.
+    async fn require_member(&self, id: NodeId) -> Result<RaftStatus, Status> {
+        let status = self.linearizable_status().await?;
+        match status.members.contains_key(&id) {
+            true => Ok(status),
+            false => Err(not_found("node_id", "node", &id.to_string())),
+        }
+    }
+
+    /// Audits an action that has no command of its own. Runs in the background, because backups
+    /// must work without a leader.
+    fn record_audit(&self, principal: &Principal, what: String) {
+        let Ok(actor) = audit_actor(principal, String::new()) else {
+            return;
+        };
+        let driver = self.driver.clone();
+        tokio::spawn(async move {
+            let command = Command::Record { what };
+            let recorded = driver.write(
+                driver.new_id().into(),
+                actor,
+                WriteOrigin::default(),
+                command,
+            );
+            if let Err(error) = recorded.await {
+                tracing::warn!(%error, "failed to record an operator action in the audit log");
+            }
+        });
+    }
+
+    async fn change_membership(
+        &self,
+        principal: &Principal,
+        change: forwarded_request::Request,
+    ) -> Result<Response<MembershipResponse>, Status> {
+        let what = match &change {
+            forwarded_request::Request::AddLearner(node) => {
+                format!(
+                    "added node {} of region '{}' at {}",
+                    node.id, node.region, node.address
+                )
+            }
+            forwarded_request::Request::Promote(id) => format!("promoted node {id} to voter"),
+            forwarded_request::Request::Remove(id) => format!("removed node {id}"),
+            _ => "changed the membership".to_owned(),
+        };
+        self.driver
+            .change_cluster(change)
+            .await
+            .map_err(|e| driver_status(&e))?;
+        self.record_audit(principal, what);
+        let status = self.linearizable_status().await?;
+        Ok(Response::new(MembershipResponse {
+            members: members::members_to_api(&self.driver, &status),
+            log_index: status.applied,
+        }))
+    }
+}
+
+fn log_filter_to_api(
+    now: Result<logging::LogFilter, LogError>,
+) -> Result<Option<LogFilter>, Status> {
+    let now = now.map_err(|e| match e {
+        LogError::Malformed(what) => invalid("filter", &what),
+        LogError::NotInitialized => conflict(e.to_string()),
+    })?;
+    let lasts = now.expires_in.map_or(0, |lasts| lasts.as_millis() as u32);
+    Ok(Some(LogFilter {
+        filter: now.filter,
+        for_ms: lasts,
+    }))
+}
+
+#[tonic::async_trait]
+impl AdminService for AdminHandler {
+    async fn apply(
+        &self,
+        request: Request<ApplyRequest>,
+    ) -> Result<Response<ApplyResponse>, Status> {
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let actor = audit_actor(&principal, request.actor.clone())?;
+        self.driver
+            .wait_linearizable()
+            .await
+            .map_err(|e| driver_status(&e))?;
+        let now = self.driver.now();
+        let plan = {
+            let state = self.driver.state();
+            if let Some(done) = state
+                .cached_request(&actor, &id.id)
+                .filter(|_| !request.dry_run)
+            {
+                done.check_repeat(&id.digest)
+                    .map_err(|r| reject_status(&r))?;
+                return Ok(Response::new(ApplyResponse {
+                    log_index: done.index,
+                    already_applied: true,
+                    version: state.meta().version,
+                    ..Default::default()
+                }));
+            }
+            ApplyPlan::from_request(&state, &request, now)?
+        };
+        if plan.has_changes {
+            plan.check_size()?;
+        }
+        if request.dry_run || !plan.has_changes {
+            return Ok(Response::new(ApplyResponse {
+                changes: plan.diff,
+                version: self.driver.state().meta().version,
+                ..Default::default()
+            }));
+        }
+        let written = self
+            .driver
+            .write(
+                id.clone(),
+                actor.clone(),
+                origin,
+                Command::Configure(plan.changes),
+            )
+            .await
+            .map_err(|e| driver_status(&e))?;
+        // The same request may have been in flight twice. Only the first takes effect.
+        let first = self
+            .driver
+            .state()
+            .cached_request(&actor, &id.id)
+            .map(|r| r.index);
+        if let Some(first) = first.filter(|first| *first != written.index) {
+            return Ok(Response::new(ApplyResponse {
+                log_index: first,
+                already_applied: true,
+                version: self.driver.state().meta().version,
+                ..Default::default()
+            }));
+        }
+        Ok(Response::new(ApplyResponse {
+            changes: plan.diff,
+            log_index: written.index,
+            version: self.driver.state().meta().version,
+            ..Default::default()
+        }))
+    }
+
+    async fn set_emergency_close(
+        &self,
+        request: Request<SetEmergencyCloseRequest>,
+    ) -> Result<Response<SetEmergencyCloseResponse>, Status> {
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let actor = audit_actor(&principal, request.actor.clone())?;
+        let what = match request.target {
+            Some(set_emergency_close_request::Target::QueueId(id)) => {
+                CloseTarget::Queue(QueueId::from(id))
+            }
+            Some(set_emergency_close_request::Target::RegionId(id)) => {
+                CloseTarget::Region(RegionId::from(id))
+            }
+            None => return Err(invalid("target", "is missing; name a queue or a region")),
+        };
+        let until = match (request.open, request.until_ms) {
+            (true, 0) => 0,
+            (true, _) => {
+                return Err(invalid(
+                    "until_ms",
+                    "cannot be combined with open; omit one",
+                ));
+            }
+            (false, 0) => limits::TIME_MAX,
+            (false, until) => until,
+        };
+        let command = Command::EmergencyClose {
+            target: what,
+            until,
+            why: request.reason,
+        };
+        let written = self
+            .driver
+            .write(id, actor, origin, command)
+            .await
+            .map_err(|e| driver_status(&e))?;
+        Ok(Response::new(SetEmergencyCloseResponse {
+            emergency_closes: view::emergency_closes_to_api(&self.driver.state()),
+            log_index: written.index,
+        }))
+    }
+
+    async fn list_emergency_closes(
+        &self,
+        request: Request<ListEmergencyClosesRequest>,
+    ) -> Result<Response<ListEmergencyClosesResponse>, Status> {
+        if is_linearizable(request.into_inner().consistency)? {
+            self.driver
+                .wait_linearizable()
+                .await
+                .map_err(|e| driver_status(&e))?;
+        }
+        let state = self.driver.state();
+        Ok(Response::new(ListEmergencyClosesResponse {
+            emergency_closes: view::emergency_closes_to_api(&state),
+            log_index: state.meta().index,
+        }))
+    }
+
+    async fn get_configuration(
+        &self,
+        request: Request<GetConfigurationRequest>,
+    ) -> Result<Response<GetConfigurationResponse>, Status> {
+        let ask = request.into_inner();
+        if is_linearizable(ask.consistency)? {
+            self.driver
+                .wait_linearizable()
+                .await
+                .map_err(|e| driver_status(&e))?;
+        }
+        let whole = ask.page_size == 0 && ask.page_token.is_empty();
+        let show = |state: &State| {
+            let (configuration, next) = if whole {
+                (api::configuration_to_api(state), String::new())
+            } else {
+                pagination::configuration_page(state, ask.page_size, &ask.page_token)?
+            };
+            Ok::<_, Status>((configuration, next, state.meta().clone()))
+        };
+        let newest = self.driver.state().meta().version;
+        if ask.version.is_some_and(|version| version > newest) {
+            // The caller may have seen this version on a node that is further ahead.
+            self.driver
+                .wait_linearizable()
+                .await
+                .map_err(|e| driver_status(&e))?;
+        }
+        let former = {
+            let state = self.driver.state();
+            ask.version
+                .filter(|version| *version != state.meta().version)
+        };
+        let (configuration, next_page_token, meta) = match former {
+            None => show(&self.driver.state())?,
+            Some(version) => show(&*self.configuration_at(version).await?)?,
+        };
+        let bytes = configuration.encoded_len();
+        if bytes > UNPAGED_BYTES_MAX {
+            return Err(invalid(
+                "page_size",
+                &format!(
+                    "is required: the configuration has {bytes} bytes and the limit is \
+                     {UNPAGED_BYTES_MAX}; use a page size of 1 to 1000"
+                ),
+            ));
+        }
+        Ok(Response::new(GetConfigurationResponse {
+            configuration: Some(configuration),
+            log_index: meta.index,
+            next_page_token,
+            version: meta.version,
+        }))
+    }
+
+    async fn list_configuration_versions(
+        &self,
+        request: Request<ListConfigurationVersionsRequest>,
+    ) -> Result<Response<ListConfigurationVersionsResponse>, Status> {
+        let ask = request.into_inner();
+        let paginator = Paginator::new("versions", &[], ask.page_size, &ask.page_token)?;
+        if is_linearizable(ask.consistency)? {
+            self.driver
+                .wait_linearizable()
+                .await
+                .map_err(|e| driver_status(&e))?;
+        }
+        let newest = self.driver.state().meta().version;
+        let after = paginator
+            .after()
+            .parse()
+            .unwrap_or(newest + 1)
+            .min(newest + 1);
+        let mut versions = Vec::new();
+        for number in (1..after).rev().take(paginator.size() + 1) {
+            let found = self
+                .driver
+                .history()
+                .read_version(number, VERSION_OBJECTS_MAX)
+                .await;
+            if let Some((version, changed)) = found.map_err(|e| driver_status(&e))? {
+                versions.push((number.to_string(), view::version_to_api(&version, changed)));
+            }
+        }
+        let (versions, next_page_token) = paginator.take_page(versions.into_iter(), |(n, _)| n);
+        Ok(Response::new(ListConfigurationVersionsResponse {
+            versions: versions.into_iter().map(|(_, version)| version).collect(),
+            next_page_token,
+        }))
+    }
+
+    async fn cluster_status(
+        &self,
+        _: Request<ClusterStatusRequest>,
+    ) -> Result<Response<ClusterStatusResponse>, Status> {
+        let group = self.driver.group().map_err(|e| driver_status(&e))?;
+        let status = group.status();
+        let (applied_index, state_hash) = block_in_place(|| group.state_hash());
+        let mut waits = membership::promotion_blockers(self.driver.state(), group, &status);
+        let (feature_level, invited) = {
+            let state = self.driver.state();
+            let invited = state.meta().invited.iter().map(|(id, terms)| {
+                let waits_for = waits.remove(id).unwrap_or_default();
+                view::invitation_to_api(*id, terms, waits_for)
+            });
+            (state.meta().feature_level, invited.collect())
+        };
+        let foundings = self
+            .driver
+            .history()
+            .read_cluster_origins()
+            .await
+            .map_err(|e| driver_status(&e))?;
+        Ok(Response::new(ClusterStatusResponse {
+            cluster_id: self.cluster_id.clone(),
+            group_id: 1,
+            node_id: self.driver.node_id(),
+            leader_id: status.leader.unwrap_or(0),
+            term: status.term,
+            last_log_index: status.last_log,
+            committed_index: status.committed,
+            applied_index,
+            snapshot_index: status.snapshot,
+            members: members::members_to_api(&self.driver, &status),
+            state_hash,
+            failover_ms_max: group.timing().failover_bound().as_millis() as u32,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            cluster_uuid: status.cluster_uuid().to_owned(),
+            feature_level,
+            supported_feature_level: group.supported_feature_level(),
+            origins: foundings
+                .into_iter()
+                .map(view::cluster_origin_to_api)
+                .collect(),
+            not_ready: self.driver.not_ready_reason().unwrap_or_default(),
+            invited,
+            writes_in_flight: self.driver.writes_in_flight() as u32,
+            writes_waiting: self.driver.writes_waiting() as u32,
+        }))
+    }
+
+    async fn initialize_cluster(
+        &self,
+        request: Request<InitializeClusterRequest>,
+    ) -> Result<Response<InitializeClusterResponse>, Status> {
+        let response =
+            members::bootstrap_cluster(&self.driver, (&self.cluster_id, &self.dial), request);
+        response.await.map(Response::new)
+    }
+
+    async fn invite_node(
+        &self,
+        request: Request<InviteNodeRequest>,
+    ) -> Result<Response<InviteNodeResponse>, Status> {
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let actor = audit_actor(&principal, request.actor.clone())?;
+        let status = self.linearizable_status().await?;
+        let is_retry = self.driver.state().cached_request(&actor, &id.id).is_some();
+        let command = nodes::invite_command(&request, &status, is_retry)?;
+        let written = self.driver.write(id, actor, origin, command).await;
+        let log_index = written.map_err(|e| driver_status(&e))?.index;
+        Ok(Response::new(InviteNodeResponse { log_index }))
+    }
+
+    async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinResponse>, Status> {
+        let principal = principal_of(&request);
+        let node = nodes::validate_join(
+            &self.driver,
+            (&self.cluster_id, &self.dial, &principal),
+            request.into_inner(),
+        )?;
+        let joined = self
+            .change_membership(&principal, forwarded_request::Request::AddLearner(node))
+            .await?;
+        let members = joined.into_inner().members;
+        Ok(Response::new(JoinResponse { members }))
+    }
+
+    async fn drain_nodes(
+        &self,
+        request: Request<DrainNodesRequest>,
+    ) -> Result<Response<DrainNodesResponse>, Status> {
+        let drained = nodes::handle_drain(&self.driver, request).await?;
+        Ok(Response::new(drained))
+    }
+
+    async fn add_learner(
+        &self,
+        request: Request<AddLearnerRequest>,
+    ) -> Result<Response<MembershipResponse>, Status> {
+        let principal = principal_of(&request);
+        let member = request.into_inner().member.unwrap_or_default();
+        let node = members::validate_member(&self.dial, "member", &member)?;
+        let group = self.driver.group().map_err(|e| driver_status(&e))?;
+        members::check_address_free(group, member.node_id, &node.address)?;
+        let node = forwarded_request::Node {
+            id: member.node_id,
+            address: node.address,
+            region: node.region,
+        };
+        self.change_membership(&principal, forwarded_request::Request::AddLearner(node))
+            .await
+    }
+
+    async fn promote(
+        &self,
+        request: Request<PromoteRequest>,
+    ) -> Result<Response<MembershipResponse>, Status> {
+        let principal = principal_of(&request);
+        let id = request.into_inner().node_id;
+        self.require_member(id).await?;
+        self.change_membership(&principal, forwarded_request::Request::Promote(id))
+            .await
+    }
+
+    async fn remove_member(
+        &self,
+        request: Request<RemoveMemberRequest>,
+    ) -> Result<Response<MembershipResponse>, Status> {
+        let principal = principal_of(&request);
+        let id = request.into_inner().node_id;
+        if id == 0 {
+            return Err(invalid("node_id", "is 0; give the id of a member"));
+        }
+        let status = self.driver.group().map_err(|e| driver_status(&e))?.status();
+        leadership::check_removable(self.driver.state().meta().pin.as_ref(), &status, id)?;
+        self.change_membership(&principal, forwarded_request::Request::Remove(id))
+            .await
+    }
+
+    async fn transfer_leader(
+        &self,
+        request: Request<TransferLeaderRequest>,
+    ) -> Result<Response<TransferLeaderResponse>, Status> {
+        let principal = principal_of(&request);
+        let to = request.into_inner().node_id;
+        let status = self.require_member(to).await?;
+        leadership::check_transfer_target(self.driver.state().meta(), &status, to)?;
+        let group = self.driver.group().map_err(|e| driver_status(&e))?;
+        if group.skewed_clocks().contains(&to) {
+            let problem = format!(
+                "node {to}'s clock is far off, so it would give up leadership immediately; fix \
+                 its clock first"
+            );
+            return Err(invalid("node_id", &problem));
+        }
+        let began = Instant::now();
+        self.driver
+            .change_cluster(forwarded_request::Request::TransferLeader(to))
+            .await
+            .map_err(|e| driver_status(&e))?;
+        self.record_audit(&principal, format!("transferred leadership to node {to}"));
+        // The new leader's first commit ends the gap.
+        let leader = self.linearizable_status().await?.leader;
+        Ok(Response::new(TransferLeaderResponse {
+            leader_id: leader.unwrap_or(0),
+            gap_ms: began.elapsed().as_millis() as u32,
+        }))
+    }
+
+    async fn get_leadership(
+        &self,
+        _: Request<GetLeadershipRequest>,
+    ) -> Result<Response<GetLeadershipResponse>, Status> {
+        let leadership = Some(leadership::fetch_leadership(&self.driver).await?);
+        Ok(Response::new(GetLeadershipResponse { leadership }))
+    }
+
+    async fn pin_leader(
+        &self,
+        request: Request<PinLeaderRequest>,
+    ) -> Result<Response<PinLeaderResponse>, Status> {
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let actor = audit_actor(&principal, request.actor.clone())?;
+        let command = leadership::pin_command(&request, &self.linearizable_status().await?)?;
+        let written = self.driver.write(id, actor, origin, command).await;
+        let log_index = written.map_err(|e| driver_status(&e))?.index;
+        let leadership = Some(leadership::fetch_leadership(&self.driver).await?);
+        Ok(Response::new(PinLeaderResponse {
+            leadership,
+            log_index,
+        }))
+    }
+
+    async fn set_time(
+        &self,
+        request: Request<SetTimeRequest>,
+    ) -> Result<Response<SetTimeResponse>, Status> {
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let actor = audit_actor(&principal, request.actor.clone())?;
+        let group = self.driver.group().map_err(|e| driver_status(&e))?;
+        let command = time::set_time_command(&request, group.agreed_time())?;
+        let before_ms = self.driver.now();
+        let written = self.driver.write(id, actor, origin, command).await;
+        let log_index = written.map_err(|e| driver_status(&e))?.index;
+        Ok(Response::new(SetTimeResponse {
+            before_ms,
+            now_ms: self.driver.now(),
+            log_index,
+        }))
+    }
+
+    async fn get_log_filter(
+        &self,
+        _: Request<GetLogFilterRequest>,
+    ) -> Result<Response<GetLogFilterResponse>, Status> {
+        let logged = log_filter_to_api(logging::current_filter())?;
+        Ok(Response::new(GetLogFilterResponse { log_filter: logged }))
+    }
+
+    async fn set_log_filter(
+        &self,
+        request: Request<SetLogFilterRequest>,
+    ) -> Result<Response<SetLogFilterResponse>, Status> {
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let lasts = match Duration::from_millis(request.for_ms.into()) {
+            Duration::ZERO => LOG_FILTER_TTL,
+            lasts if lasts <= LOG_FILTER_TTL_MAX => lasts,
+            _ => {
+                return Err(invalid(
+                    "for_ms",
+                    "is more than a day; set RUST_LOG at startup instead",
+                ));
+            }
+        };
+        let logged = log_filter_to_api(logging::extend_filter(&request.filter, lasts))?;
+        tracing::info!(
+            filter = request.filter,
+            ?lasts,
+            "log filter changed by an operator"
+        );
+        let node = self.driver.node_id();
+        // The node's own log has the full filter.
+        let filter: String = request.filter.chars().take(FILTER_CHARS_MAX).collect();
+        self.record_audit(
+            &principal,
+            format!("set the log filter of node {node} to '{filter}'"),
+        );
+        Ok(Response::new(SetLogFilterResponse { log_filter: logged }))
+    }
+
+    async fn diagnose(
+        &self,
+        _: Request<DiagnoseRequest>,
+    ) -> Result<Response<DiagnoseResponse>, Status> {
+        let group = self.driver.group().map_err(|e| driver_status(&e))?;
+        let (now_ms, began) = (self.driver.wall_clock(), Instant::now());
+        let guard = self.diagnostics_lock.clone().lock_owned().await;
+        let files = self.files.collect_facts().await;
+        let copy = Arc::new(self.driver.state().clone());
+        let log_index = copy.meta().index;
+        let replayed = check_replay(&self.driver, copy.clone()).await;
+        let replayed = replayed.map_err(|e| e.to_string()).transpose();
+        let certificates = (
+            self.dial.certificate_expires_in(),
+            self.dial.public_certificate_expires_in(),
+        );
+        let times = TimeFacts {
+            cluster: self.driver.now(),
+            agreed: group.agreed_time(),
+            clocks: group.voter_clocks(),
+        };
+        let facts = NodeFacts::collect(group, certificates, replayed, times, files);
+        // Hold the lock until the work ends, even if the caller has disconnected.
+        let findings = spawn_blocking(move || {
+            let _guard = guard;
+            diagnose(&copy, &facts)
+        });
+        let findings = findings.await;
+        Ok(Response::new(DiagnoseResponse {
+            log_index,
+            now_ms,
+            findings: findings
+                .map_err(|e| status_with_reason(StatusReason::Internal, e.to_string()))?,
+            took_ms: began.elapsed().as_millis() as u32,
+        }))
+    }
+
+    type BackupStream = ReceiverStream<Result<BackupResponse, Status>>;
+
+    async fn backup(
+        &self,
+        request: Request<BackupRequest>,
+    ) -> Result<Response<Self::BackupStream>, Status> {
+        let node = self.driver.node_id();
+        self.record_audit(
+            &principal_of(&request),
+            format!("requested a backup from node {node}"),
+        );
+        let moment = request.into_inner().as_of.map(|then| match then {
+            backup_request::AsOf::AtMs(at) => ReplayPoint::At(at),
+            backup_request::AsOf::AtIndex(index) => ReplayPoint::Index(index),
+        });
+        Ok(Response::new(backup::stream_backup(
+            self.backup_lock.clone(),
+            self.driver.clone(),
+            moment,
+        )))
+    }
+
+    async fn snapshot(
+        &self,
+        _: Request<SnapshotRequest>,
+    ) -> Result<Response<SnapshotResponse>, Status> {
+        let group = self.driver.group().map_err(|e| driver_status(&e))?;
+        match timeout(SNAPSHOT_WAIT, group.take_snapshot()).await {
+            Ok(Ok(log_index)) => Ok(Response::new(SnapshotResponse { log_index })),
+            Ok(Err(SnapshotError::Stopped(_))) => Err(driver_status(&WriteError::Stopping)),
+            Ok(Err(error)) => Err(driver_status(&WriteError::internal(error))),
+            Err(_) => Err(status_with_reason(
+                StatusReason::InProgress,
+                "the snapshot is still running after a minute; retry to keep waiting",
+            )),
+        }
+    }
+}

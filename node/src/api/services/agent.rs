@@ -1,0 +1,584 @@
+//! The agent service. Each stream is one session.
+//!
+//! A bidirectional stream carries both actions and events. With a server stream, the client sends
+//! actions as separate unary calls.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt as _, TryStreamExt as _};
+use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_service_server::AgentService;
+use meridian_proto::livechat::v1::server_message::Event;
+use meridian_proto::livechat::v1::*;
+use meridian_routing::command::Command;
+use meridian_routing::effect::Answer;
+use meridian_routing::ids::*;
+use meridian_routing::model::{Phase, Presence};
+use tokio::sync::{mpsc, oneshot};
+use tonic::{Request, Response, Status, Streaming};
+use tonic_types::StatusExt as _;
+use tracing::{Instrument as _, Span};
+
+use super::actions::{action_to_command, execute_action};
+use super::{UnboxingStream, format_actor, origin_of, principal_of, request_key, unbox_stream};
+use crate::admission::access::Principal;
+use crate::base::status::{invalid, stream_ended};
+use crate::base::telemetry;
+use crate::engine::convert::command::RequestKey;
+use crate::engine::convert::view;
+use crate::engine::driver::{CallSource, Driver, WriteError, WriteOrigin, driver_status};
+use crate::engine::subscriptions::ChangeSignal;
+use crate::ops::background::drain::DrainTimer;
+
+/// Default grace period of a session, in ms.
+const DEFAULT_GRACE_MS: u32 = 15_000;
+/// Maximum wait for the hello on a new stream.
+const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
+/// Number of messages buffered for a slow client before the stream blocks.
+const CHANNEL_CAPACITY: usize = 64;
+
+/// Implements `AgentService`.
+pub struct AgentHandler {
+    driver: Arc<Driver>,
+}
+
+impl AgentHandler {
+    /// Creates the service on this node's driver.
+    pub fn new(driver: Arc<Driver>) -> Self {
+        Self { driver }
+    }
+}
+
+type ServerMessageSender = mpsc::Sender<Box<Result<ServerMessage, Status>>>;
+type ServerMessageStream = UnboxingStream<Result<ServerMessage, Status>>;
+type AgentMessageStream = BoxStream<'static, Result<AgentMessage, Status>>;
+type SessionCommand = (RequestKey, Command);
+
+#[tonic::async_trait]
+impl AgentService for AgentHandler {
+    type WorkStream = ServerMessageStream;
+    type SubscribeStream = ServerMessageStream;
+
+    async fn work(
+        &self,
+        request: Request<Streaming<AgentMessage>>,
+    ) -> Result<Response<ServerMessageStream>, Status> {
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
+        let mut messages = request.into_inner();
+        let first = tokio::time::timeout(HELLO_TIMEOUT, messages.message());
+        let first = first
+            .await
+            .map_err(|_| invalid("hello", "timed out; send it as soon as the stream opens"))??
+            .ok_or_else(|| invalid("hello", "the stream ended before the first message"))?;
+        let id = request_key(&first.request_id, &first)?;
+        let Some(Action::Hello(hello)) = first.action else {
+            return Err(invalid("action", "the first message must be hello"));
+        };
+        self.start_session(&principal, origin, id, hello, messages.boxed())
+            .await
+    }
+
+    async fn subscribe(
+        &self,
+        request: Request<Hello>,
+    ) -> Result<Response<ServerMessageStream>, Status> {
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
+        let id = self.driver.new_id().into();
+        let silent = stream::pending().boxed();
+        self.start_session(&principal, origin, id, request.into_inner(), silent)
+            .await
+    }
+
+    async fn perform_action(
+        &self,
+        request: Request<PerformActionRequest>,
+    ) -> Result<Response<ActionReply>, Status> {
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
+        let request = request.into_inner();
+        principal.check_agent(&request.agent_id)?;
+        let (agent, epoch) = (AgentId::from(request.agent_id), request.epoch);
+        let message = request.message;
+        let message =
+            message.ok_or_else(|| invalid("message", "is missing; give the action to perform"))?;
+        let id = request_key(&message.request_id, &message)?;
+        let command = action_to_command(agent.clone(), epoch, message.action)?;
+        let index =
+            execute_action(&self.driver, &agent, epoch, id.clone(), origin, command).await?;
+        Ok(Response::new(success_reply(id.id, index)))
+    }
+}
+
+impl AgentHandler {
+    /// Starts a session that reads `messages`, and returns its event stream.
+    async fn start_session(
+        &self,
+        principal: &Principal,
+        origin: WriteOrigin,
+        id: RequestKey,
+        hello: Hello,
+        messages: AgentMessageStream,
+    ) -> Result<Response<ServerMessageStream>, Status> {
+        if !self.driver.lifecycle().is_ready() {
+            return Err(driver_status(&WriteError::Starting));
+        }
+        if self.driver.drain_deadline().borrow().is_some() {
+            return Err(driver_status(&WriteError::Drained));
+        }
+        principal.check_agent(&hello.agent_id)?;
+        let (out, receive) = mpsc::channel(CHANNEL_CAPACITY);
+        let (opened, answer) = oneshot::channel();
+        // Use a separate task, so that a disconnect during opening cannot leave a session without a
+        // stream.
+        tokio::spawn(run_session(
+            self.driver.clone(),
+            PendingSession {
+                id,
+                hello,
+                origin,
+                messages,
+                out,
+                opened,
+            },
+        ));
+        answer
+            .await
+            .map_err(|_| Status::internal("the session's task ended early"))??;
+        Ok(Response::new(unbox_stream(receive)))
+    }
+}
+
+/// The request and channels of a session that is not open yet.
+struct PendingSession {
+    id: RequestKey,
+    hello: Hello,
+    origin: WriteOrigin,
+    messages: AgentMessageStream,
+    out: ServerMessageSender,
+    opened: oneshot::Sender<Result<(), Status>>,
+}
+
+/// Opens a session and runs it until it ends.
+async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
+    let Hello {
+        agent_id,
+        resume_epoch,
+        grace_ms,
+    } = opening.hello;
+    let agent = AgentId::from(agent_id);
+    let wake = driver.subscriptions().subscribe_agent(agent.clone());
+    let command = Command::OpenSession {
+        agent: agent.clone(),
+        node: driver.node_id(),
+        resume: resume_epoch,
+        grace_ms: if grace_ms == 0 {
+            DEFAULT_GRACE_MS
+        } else {
+            grace_ms
+        },
+    };
+    let actor = format_actor("agent", agent.as_str());
+    let origin = opening.origin;
+    let source = origin.source;
+    let written = driver.write(opening.id, actor, origin, command).await;
+    let epoch = match written.map(|w| w.answer) {
+        Ok(Answer::Session { epoch }) => epoch,
+        Ok(_) => {
+            let fault = Status::internal("a session was opened without an epoch");
+            return drop(opening.opened.send(Err(fault)));
+        }
+        // The write may still commit. That session has no stream, so it is later marked lost.
+        Err(e) => return drop(opening.opened.send(Err(driver_status(&e)))),
+    };
+    let held = driver.sessions().register(agent.clone(), epoch);
+    // If the client has disconnected, the session finds its stream closed.
+    let _ = opening.opened.send(Ok(()));
+    let session = StreamSession {
+        driver,
+        agent,
+        epoch,
+        source,
+        out: opening.out,
+        wake,
+        sent: SentState::default(),
+        signing_off: false,
+        in_flight: 0,
+    };
+    session.run(opening.messages).await;
+    drop(held);
+}
+
+/// The server side of an agent's stream.
+struct StreamSession {
+    driver: Arc<Driver>,
+    agent: AgentId,
+    epoch: Epoch,
+    source: Option<CallSource>,
+    out: ServerMessageSender,
+    wake: ChangeSignal,
+    sent: SentState,
+    /// True if the agent is signing off, so the session's end needs no separate event.
+    signing_off: bool,
+    /// Number of actions that await a reply.
+    in_flight: usize,
+}
+
+/// The state last sent to the client.
+#[derive(Default)]
+struct SentState {
+    state: Option<AgentState>,
+    offers: BTreeMap<ChatId, u64>,
+    chats: BTreeMap<ChatId, Chat>,
+}
+
+/// The reason that a session ended.
+enum StreamSessionEnd {
+    /// The stream broke, which starts the grace period.
+    Lost,
+    /// Signed off, fenced by a newer session, or lost already: nothing to report.
+    Over,
+}
+
+impl StreamSession {
+    async fn run(mut self, mut messages: AgentMessageStream) {
+        let (done, mut replies) = mpsc::channel(CHANNEL_CAPACITY);
+        let (commands, pending) = mpsc::channel(CHANNEL_CAPACITY);
+        // Execute in order, so that a client can pipeline "accept" and "end".
+        tokio::spawn(execute_commands(
+            self.driver.clone(),
+            self.agent.clone(),
+            self.epoch,
+            self.source,
+            pending,
+            done,
+        ));
+        let mut end = if self.send_welcome().await {
+            None
+        } else {
+            Some(StreamSessionEnd::Lost)
+        };
+        let mut leave = DrainTimer::new(&self.driver);
+        while end.is_none() {
+            let busy = self.in_flight > 0 || !self.sent.offers.is_empty();
+            // Read the next message only when its command can be queued, and send replies first.
+            // This applies backpressure without deadlock.
+            let next = async {
+                let permit = commands.reserve().await;
+                (permit, messages.try_next().await)
+            };
+            tokio::select! {
+                biased;
+                () = self.out.closed() => end = Some(StreamSessionEnd::Lost),
+                () = self.driver.lifecycle().stopped() => end = self.redirect_client("the node is stopping").await,
+                () = self.driver.lifecycle().wait_not_ready() => {
+                    end = self.redirect_client("the node is isolated from the cluster").await;
+                }
+                Some(reply) = replies.recv() => end = match reply {
+                    Some(reply) => {
+                        self.in_flight -= 1;
+                        self.send_event(Event::Reply(*reply)).await
+                    }
+                    None => Some(StreamSessionEnd::Over),
+                },
+                () = leave.wait_due(&self.driver, busy) => {
+                    self.redirect_client("the node is drained").await;
+                    // Do not mark the session lost, so the client can resume it elsewhere without
+                    // interruption. If it does not, the check for sessions without a stream finds
+                    // it.
+                    end = Some(StreamSessionEnd::Over);
+                }
+                () = self.wake.notified() => end = self.send_updates().await,
+                (room, message) = next => end = match (room, message) {
+                    (Ok(room), Ok(Some(message))) => self.enqueue_action(message, room).await,
+                    (Err(_), _) => Some(StreamSessionEnd::Over),
+                    // Closed without a sign-off.
+                    (_, Ok(None)) => Some(StreamSessionEnd::Lost),
+                    (_, Err(why)) => {
+                        // The stream broke or a message was rejected. Send the error in case the
+                        // client still reads.
+                        let _ = self.out.try_send(Box::new(Err(why)));
+                        Some(StreamSessionEnd::Lost)
+                    }
+                },
+            }
+        }
+        if let Some(StreamSessionEnd::Lost) = end {
+            let lose = Command::LoseSession {
+                agent: self.agent.clone(),
+                epoch: self.epoch,
+            };
+            // This is correctly rejected if a newer session has taken over. It also fails without a
+            // leader; the check for sessions without a stream then retries.
+            if let Err(e) = self.driver.write_as_node(lose).await {
+                tracing::debug!(agent = %self.agent, epoch = self.epoch, error = %e, "failed to record a lost session");
+            }
+        }
+    }
+
+    /// Ends the stream and asks the client to resume the session on another node.
+    async fn redirect_client(&mut self, why: &str) -> Option<StreamSessionEnd> {
+        let gone = stream_ended(&format!("{why}; resume the session on another node"));
+        let _ = self.out.send(Box::new(Err(gone))).await;
+        Some(StreamSessionEnd::Lost)
+    }
+
+    async fn send_event(&mut self, event: Event) -> Option<StreamSessionEnd> {
+        let message = ServerMessage { event: Some(event) };
+        let sent = self.out.send(Box::new(Ok(message))).await;
+        sent.is_err().then_some(StreamSessionEnd::Lost)
+    }
+
+    async fn send_welcome(&mut self) -> bool {
+        let welcome = {
+            let state = self.driver.state();
+            let agent = state
+                .agents()
+                .get(&self.agent)
+                .map(|a| view::agent_state_to_api(&state, a));
+            self.sent.state = agent.clone().map(|a| AgentState { log_index: 0, ..a });
+            let owned = state
+                .held_chats(&self.agent)
+                .filter(|c| !matches!(c.phase, Phase::Offered { .. }));
+            self.sent.chats = owned
+                .map(|c| {
+                    (
+                        c.id.clone(),
+                        view::agent_chat_to_api(&state, c, &self.agent),
+                    )
+                })
+                .collect();
+            Welcome {
+                epoch: self.epoch,
+                state: agent,
+                chats: self.sent.chats.values().cloned().collect(),
+            }
+        };
+        self.send_event(Event::Welcome(welcome)).await.is_none()
+            && self.send_updates().await.is_none()
+    }
+
+    /// Sends the client everything that changed since the last update.
+    async fn send_updates(&mut self) -> Option<StreamSessionEnd> {
+        let mut updates = Vec::new();
+        // Sent last, because a chat that the agent transferred may be offered back immediately.
+        let mut new_offers = Vec::new();
+        // The final message of the stream. Boxed to keep every session's future small.
+        let mut last = None;
+        {
+            let state = self.driver.state();
+            match state.agents().get(&self.agent) {
+                None => last = Some(Box::new(Ok(Event::Fenced(Fenced { epoch: 0 })))),
+                Some(a) if a.epoch != self.epoch => {
+                    let epoch = a.epoch;
+                    last = Some(Box::new(Ok(Event::Fenced(Fenced { epoch }))));
+                }
+                Some(a) if matches!(a.presence, Presence::Lost | Presence::Offline) => {
+                    last = match a.presence {
+                        // The reply already reports the sign-off.
+                        _ if self.signing_off => None,
+                        // Signed off by a unary call, or not resumed within the grace period.
+                        Presence::Offline => Some(Box::new(Ok(Event::State(
+                            view::agent_state_to_api(&state, a),
+                        )))),
+                        // The cluster declared this node lost. The session can resume within its
+                        // grace period.
+                        _ => {
+                            let gone = stream_ended("the session was lost for a while; resume it");
+                            Some(Box::new(Err(gone)))
+                        }
+                    };
+                }
+                Some(a) => {
+                    let mut now = view::agent_state_to_api(&state, a);
+                    now.log_index = 0;
+                    if self.sent.state.as_ref() != Some(&now) {
+                        self.sent.state = Some(now.clone());
+                        now.log_index = state.meta().index;
+                        updates.push(Event::State(now));
+                    }
+                    let (mut offers, mut chats) = (BTreeMap::new(), BTreeMap::new());
+                    for chat in state.held_chats(&self.agent) {
+                        if let Phase::Offered { until, .. } = chat.phase {
+                            offers.insert(chat.id.clone(), chat.assignment);
+                            if self.sent.offers.get(&chat.id) != Some(&chat.assignment) {
+                                new_offers.push(Event::Offer(Offer {
+                                    chat: Some(view::agent_chat_to_api(&state, chat, &self.agent)),
+                                    assignment: chat.assignment,
+                                    until_ms: until,
+                                }));
+                            }
+                        } else {
+                            let now = view::agent_chat_to_api(&state, chat, &self.agent);
+                            if self.sent.chats.get(&chat.id) != Some(&now) {
+                                updates.push(Event::Chat(now.clone()));
+                            }
+                            chats.insert(chat.id.clone(), now);
+                        }
+                    }
+                    for (chat, assignment) in &self.sent.offers {
+                        if offers.get(chat) == Some(assignment) || chats.contains_key(chat) {
+                            continue;
+                        }
+                        // The chat was accepted and ended between two updates. Send the chat, not a
+                        // withdrawal.
+                        let mine = |c: &&Arc<meridian_routing::state::Chat>| {
+                            c.assignment == *assignment
+                                && c.answered_by.as_ref() == Some(&self.agent)
+                        };
+                        if let Some(past) = state.chats().get(chat).filter(mine) {
+                            updates.push(Event::Chat(view::agent_chat_to_api(
+                                &state,
+                                past,
+                                &self.agent,
+                            )));
+                        } else {
+                            updates.insert(
+                                0,
+                                Event::OfferWithdrawn(OfferWithdrawn {
+                                    chat_id: chat.to_string(),
+                                    assignment: *assignment,
+                                }),
+                            );
+                        }
+                    }
+                    for (id, sent) in self
+                        .sent
+                        .chats
+                        .iter()
+                        .filter(|(id, _)| !chats.contains_key(*id))
+                    {
+                        updates.push(Event::Chat(match state.chats().get(id) {
+                            Some(gone) => view::agent_chat_to_api(&state, gone, &self.agent),
+                            // An assist leaves the state as soon as it ends.
+                            None => Chat {
+                                phase: ChatPhase::Closed.into(),
+                                closed: CloseReason::Answered.into(),
+                                agent_id: String::new(),
+                                log_index: state.meta().index,
+                                ..sent.clone()
+                            },
+                        }));
+                    }
+                    (self.sent.offers, self.sent.chats) = (offers, chats);
+                }
+            }
+        }
+        for event in updates.into_iter().chain(new_offers) {
+            let span = self.offer_span(&event);
+            if let Some(end) = self.send_event(event).instrument(span).await {
+                return Some(end);
+            }
+        }
+        let last = (*last?).map(|event| ServerMessage { event: Some(event) });
+        let _ = self.out.send(Box::new(last)).await;
+        Some(StreamSessionEnd::Over)
+    }
+
+    /// Returns a span for an offer in its chat's trace. The agent's response continues that trace.
+    fn offer_span(&self, event: &Event) -> Span {
+        let Event::Offer(Offer {
+            chat: Some(chat),
+            assignment,
+            ..
+        }) = event
+        else {
+            return Span::none();
+        };
+        let id = chat.chat_id.as_str();
+        let span = tracing::info_span!("offer", chat = id, agent = %self.agent, assignment);
+        let (traces, id) = (self.driver.subscriptions().traces(), ChatId::from(id));
+        telemetry::set_parent(&span, &traces.get(&id));
+        traces.record_span(&id, &span);
+        span
+    }
+
+    /// Validates a message and queues its command without blocking the stream. The reply follows
+    /// the commit.
+    async fn enqueue_action(
+        &mut self,
+        message: AgentMessage,
+        permit: mpsc::Permit<'_, Box<SessionCommand>>,
+    ) -> Option<StreamSessionEnd> {
+        let order = request_key(&message.request_id, &message).and_then(|id| {
+            let command = action_to_command(self.agent.clone(), self.epoch, message.action)?;
+            Ok((id, command))
+        });
+        match order {
+            Ok(order) => {
+                self.signing_off |= matches!(order.1, Command::CloseSession { .. });
+                self.in_flight += 1;
+                permit.send(Box::new(order));
+                None
+            }
+            Err(status) => {
+                self.send_event(Event::Reply(error_reply(message.request_id, &status)))
+                    .await
+            }
+        }
+    }
+}
+
+/// Writes a session's commands in order and sends each reply. Sends `None` after a sign-off.
+async fn execute_commands(
+    driver: Arc<Driver>,
+    agent: AgentId,
+    epoch: Epoch,
+    source: Option<CallSource>,
+    mut pending: mpsc::Receiver<Box<SessionCommand>>,
+    done: mpsc::Sender<Option<Box<ActionReply>>>,
+) {
+    while let Some(order) = pending.recv().await {
+        let (id, command) = *order;
+        let off = matches!(command, Command::CloseSession { .. });
+        let origin = WriteOrigin {
+            source,
+            ..WriteOrigin::default()
+        };
+        let result = execute_action(&driver, &agent, epoch, id.clone(), origin, command).await;
+        let over = off && result.is_ok();
+        let reply = match result {
+            Ok(index) => success_reply(id.id, index),
+            Err(status) => error_reply(id.id, &status),
+        };
+        if done.send(Some(Box::new(reply))).await.is_err() {
+            return;
+        }
+        if over {
+            // The session may have ended already.
+            let _ = done.send(None).await;
+            return;
+        }
+    }
+}
+
+fn success_reply(request_id: String, log_index: u64) -> ActionReply {
+    ActionReply {
+        request_id,
+        log_index,
+        ..Default::default()
+    }
+}
+
+fn error_reply(request_id: String, status: &Status) -> ActionReply {
+    let details = status.get_error_details();
+    let field = details
+        .bad_request()
+        .and_then(|b| b.field_violations.first())
+        .map(|v| v.field.clone());
+    let reason = details.error_info().map(|i| i.reason.clone());
+    let retry = details.retry_info().and_then(|r| r.retry_delay);
+    ActionReply {
+        request_id,
+        code: status.code().into(),
+        message: status.message().to_owned(),
+        field: field.unwrap_or_default(),
+        log_index: 0,
+        reason: reason.unwrap_or_default(),
+        retry_ms: retry.map_or(0, |d| u32::try_from(d.as_millis()).unwrap_or(u32::MAX)),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,315 @@
+//! Computes the wallboard's figures, once for all screens of a node.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+use std::time::Duration;
+
+use meridian_calendar::zone_coordinates;
+use meridian_proto::livechat::v1::*;
+use meridian_routing::emergency_close::CloseTarget;
+use meridian_routing::ids::{Millis, RegionId};
+use meridian_routing::model::{Phase, Presence};
+use meridian_routing::service_level::MinuteStats;
+use meridian_routing::state::{AgentState, State};
+use tokio::sync::{Mutex, mpsc};
+use tokio::time::{Instant, sleep_until};
+use tonic::Status;
+
+use super::{UnboxingStream, unbox_stream};
+use crate::base::status::stream_ended;
+use crate::engine::convert::view;
+use crate::engine::driver::Driver;
+
+const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
+const QUEUES_MAX: usize = 8;
+const FLOWS_MAX: usize = 40;
+const FLOW_WINDOW_MS: Millis = 60_000;
+/// Chats read under one lock. Commands wait while the lock is held.
+const SCAN_BATCH: usize = 2_000;
+
+/// Streams the figures to wallboards.
+pub(super) struct BoardFeed {
+    driver: Arc<Driver>,
+    /// The latest figures and their expiry.
+    latest: Mutex<Option<(Board, Instant)>>,
+}
+
+impl BoardFeed {
+    pub(super) fn new(driver: Arc<Driver>) -> Arc<Self> {
+        Arc::new(Self {
+            driver,
+            latest: Mutex::default(),
+        })
+    }
+
+    pub(super) fn stream_boards(self: Arc<Self>) -> UnboxingStream<Result<Board, Status>> {
+        let (send, receive) = mpsc::channel(1);
+        tokio::spawn(async move {
+            loop {
+                let (board, expiry) = self.load_board().await;
+                if send.send(Box::new(Ok(board))).await.is_err() {
+                    return;
+                }
+                tokio::select! {
+                    () = sleep_until(expiry) => {}
+                    () = self.driver.lifecycle().stopped() => break,
+                }
+            }
+            let ended = stream_ended("the node is stopping; watch on another node");
+            let _ = send.send(Box::new(Err(ended))).await;
+        });
+        unbox_stream(receive)
+    }
+
+    async fn load_board(&self) -> (Board, Instant) {
+        let mut latest = self.latest.lock().await;
+        if let Some(fresh) = latest
+            .as_ref()
+            .filter(|(_, expiry)| Instant::now() < *expiry)
+        {
+            return fresh.clone();
+        }
+        let (driver, now) = (&self.driver, self.driver.now());
+        let counts = count_chats(driver, now).await;
+        let mut board = summarize_queues(list_queues(&driver.state(), now), now);
+        add_regions(&mut board, &driver.state(), &counts.waiting);
+        board.workspace_name = driver.state().workspace().name.clone();
+        board.flows = select_flows(counts.answered);
+        board.nodes = list_nodes(driver);
+        let stale_ms = driver
+            .lifecycle()
+            .isolated_since()
+            .map_or(0, |since| since.elapsed().as_millis());
+        board.stale_ms = u32::try_from(stale_ms).unwrap_or(u32::MAX);
+        latest
+            .insert((board, Instant::now() + UPDATE_INTERVAL))
+            .clone()
+    }
+}
+
+#[derive(Default)]
+struct RegionalCounts {
+    /// Waiting chats by the visitor's region.
+    waiting: BTreeMap<RegionId, u32>,
+    /// Recently answered chats by the visitor's zone and the agent's region.
+    answered: BTreeMap<(String, RegionId), u32>,
+}
+
+async fn count_chats(driver: &Driver, now: Millis) -> RegionalCounts {
+    let (mut counts, mut next) = (RegionalCounts::default(), Some(Bound::Unbounded));
+    while let Some(start) = next {
+        tokio::task::yield_now().await;
+        let state = driver.state();
+        let mut chats = state.chats().range((start, Bound::Unbounded));
+        for (_, chat) in chats
+            .by_ref()
+            .take(SCAN_BATCH)
+            .filter(|(_, chat)| chat.assist.is_none())
+        {
+            if let (Phase::Waiting, Some(region)) = (&chat.phase, &chat.region) {
+                *counts.waiting.entry(region.clone()).or_default() += 1;
+            }
+            if chat.answered > now - FLOW_WINDOW_MS
+                && let Some(agent) = chat
+                    .answered_by
+                    .as_ref()
+                    .and_then(|id| state.agents().get(id))
+            {
+                let flow = (chat.visit.zone.clone(), agent.config.region.clone());
+                *counts.answered.entry(flow).or_default() += 1;
+            }
+        }
+        next = chats.next().map(|(id, _)| Bound::Included(id.clone()));
+    }
+    counts
+}
+
+fn locate_zone(zone: &str) -> Option<Coordinates> {
+    zone_coordinates(zone).map(|(latitude, longitude)| Coordinates {
+        latitude,
+        longitude,
+    })
+}
+
+/// Returns the largest flows. It drops zones that have no place on the map.
+fn select_flows(answered: BTreeMap<(String, RegionId), u32>) -> Vec<BoardFlow> {
+    let flows = answered.into_iter().filter_map(|((zone, region), chats)| {
+        Some(BoardFlow {
+            place: Some(locate_zone(&zone)?),
+            zone,
+            region_id: region.into(),
+            chats,
+        })
+    });
+    let mut flows: Vec<_> = flows.collect();
+    flows.sort_by_key(|flow| Reverse(flow.chats));
+    flows.truncate(FLOWS_MAX);
+    flows
+}
+
+/// Returns each queue's figures and answer target.
+fn list_queues(state: &State, now: Millis) -> Vec<(QueueState, u32)> {
+    let queues = state.queues().values();
+    queues
+        .map(|queue| {
+            (
+                view::queue_state_to_api(state, queue, now),
+                queue.answer_target_ms,
+            )
+        })
+        .collect()
+}
+
+/// Returns a board with the totals of all queues, and the worst queues.
+fn summarize_queues(mut queues: Vec<(QueueState, u32)>, now: Millis) -> Board {
+    let mut board = Board {
+        now_ms: now,
+        ..Default::default()
+    };
+    let (mut total, mut targets, mut weights) = (MinuteStats::default(), 0, 0);
+    for (queue, _) in &queues {
+        board.waiting += queue.waiting;
+        total.answered += queue.answered;
+        total.in_target += queue.answered_in_target;
+        total.abandoned += queue.abandoned;
+        if queue.service_level_target > 0 {
+            let weight = u64::from(queue.answered + queue.abandoned).max(1);
+            targets += u64::from(queue.service_level_target) * weight;
+            weights += weight;
+        }
+    }
+    board.service_level = total.service_level();
+    board.service_level_target = targets.checked_div(weights).unwrap_or(0) as u32;
+    let arrivals = queues
+        .iter()
+        .map(|(queue, _)| (queue.oldest_arrival_ms, &queue.queue_id));
+    if let Some((arrival, queue)) = arrivals.filter(|(arrival, _)| *arrival > 0).min() {
+        (board.oldest_arrival_ms, board.oldest_queue_id) = (arrival, queue.clone());
+    }
+    queues.sort_by_key(|(queue, target_ms)| {
+        let wait = (queue.oldest_arrival_ms > 0).then(|| now - queue.oldest_arrival_ms);
+        let percent_of_target = wait.map(|wait| wait * 100 / Millis::from(*target_ms).max(1));
+        let shortfall = queue
+            .service_level_target
+            .saturating_sub(queue.service_level.unwrap_or(100));
+        Reverse((percent_of_target, shortfall, queue.open, queue.accepted))
+    });
+    for (mut queue, answer_target_ms) in queues.into_iter().take(QUEUES_MAX) {
+        // Free text could name a person.
+        queue.closed_reason.clear();
+        board.queues.push(BoardQueue {
+            state: Some(queue),
+            answer_target_ms,
+        });
+    }
+    board
+}
+
+/// Returns true if the agent is available, or is still finishing chats.
+fn is_at_work(state: &State, agent: &AgentState) -> bool {
+    agent.presence == Presence::Available && state.is_working(agent)
+        || state.load(&agent.config.id) > 0
+}
+
+fn add_regions(board: &mut Board, state: &State, waiting: &BTreeMap<RegionId, u32>) {
+    let (mut at_work, now) = (BTreeMap::new(), board.now_ms);
+    for agent in state
+        .agents()
+        .values()
+        .filter(|agent| is_at_work(state, agent))
+    {
+        *at_work.entry(&agent.config.region).or_default() += 1;
+        board.agents_at_work += 1;
+        board.agents_busy += u32::from(state.load(&agent.config.id) > 0);
+    }
+    for (id, region) in state.regions() {
+        let off_duty = state
+            .schedules()
+            .get(&region.schedule)
+            .filter(|schedule| !schedule.contains(now));
+        let target = CloseTarget::Region(id.clone());
+        board.regions.push(BoardRegion {
+            region_id: id.to_string(),
+            zone: region.zone.clone(),
+            place: locate_zone(&region.zone),
+            agents_at_work: at_work.get(id).copied().unwrap_or(0),
+            waiting: waiting.get(id).copied().unwrap_or(0),
+            rota: view::spans_to_api(state, Some(&region.schedule), now, -1..1),
+            opens_ms: off_duty
+                .and_then(|schedule| schedule.next_start(now))
+                .unwrap_or(0),
+            closed: state
+                .emergency_closes()
+                .any(|(closed, _)| *closed == target),
+        });
+    }
+}
+
+fn list_nodes(driver: &Driver) -> Vec<BoardNode> {
+    let Ok(group) = driver.group() else {
+        return Vec::new();
+    };
+    let (status, failures) = (group.status(), group.ping_failures());
+    let nodes = status.members.iter().map(|(id, member)| BoardNode {
+        node_id: *id,
+        region_id: member.node.region.clone(),
+        leader: status.leader == Some(*id),
+        unreachable: failures.contains_key(id),
+    });
+    nodes.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn totals_cover_all_queues_but_only_the_worst_are_listed() {
+        let queues = (1..=12).map(|i| {
+            let queue = QueueState {
+                queue_id: i.to_string(),
+                waiting: 1,
+                oldest_arrival_ms: i * 1_000,
+                answered: 3,
+                answered_in_target: 2,
+                abandoned: 1,
+                service_level_target: if i == 1 { 0 } else { 80 },
+                closed_reason: "Ana is ill".into(),
+                ..Default::default()
+            };
+            (queue, if i == 12 { 1_000 } else { 30_000 })
+        });
+        let board = summarize_queues(queues.collect(), 20_000);
+        assert_eq!(
+            (
+                board.waiting,
+                board.service_level,
+                board.service_level_target
+            ),
+            (12, Some(50), 80)
+        );
+        assert_eq!(board.oldest_queue_id, "1");
+        assert!(!format!("{board:?}").contains("Ana"));
+        let listed = board
+            .queues
+            .into_iter()
+            .map(|queue| queue.state.unwrap().queue_id);
+        assert_eq!(
+            Vec::from_iter(listed),
+            ["12", "1", "2", "3", "4", "5", "6", "7"]
+        );
+    }
+
+    #[test]
+    fn flows_are_bounded_and_have_known_zones() {
+        let known = (1..=60).map(|i: u32| (("Asia/Calcutta".into(), i.to_string().into()), i));
+        let flows = select_flows(
+            known
+                .chain([(("Etc/UTC".into(), "eu".into()), 99)])
+                .collect(),
+        );
+        assert_eq!((flows.len(), flows[0].chats), (FLOWS_MAX, 60));
+    }
+}

@@ -1,0 +1,174 @@
+//! Reads one chat, or streams its changes until it closes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use meridian_routing::command::Command;
+use meridian_routing::ids::ChatId;
+use meridian_routing::model::Phase;
+use meridian_routing::state::{Chat, State};
+use tokio::sync::mpsc;
+use tonic::Status;
+
+use super::{UnboxingStream, unbox_stream};
+use crate::base::status::{not_found, reject_status, stream_ended};
+use crate::engine::driver::{Driver, WriteError, driver_status};
+use crate::features::visitor_presence::VisitorPresence;
+use crate::ops::background::drain::DrainTimer;
+
+/// Polling interval for a waiting chat. Its position and estimated wait change without a
+/// notification.
+pub(super) const POSITION_POLL_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Converts a chat to the message that a service returns.
+pub(super) type ChatViewFn<T> = fn(&State, &Chat) -> T;
+
+/// A chat at one moment.
+struct ChatStreamItem<T> {
+    view: T,
+    waiting: bool,
+    closed: bool,
+    /// True if the chat stays open only while its visitor is connected.
+    live: bool,
+}
+
+impl<T> ChatStreamItem<T> {
+    fn new(state: &State, chat: &Chat, show: ChatViewFn<T>) -> Self {
+        Self {
+            view: show(state, chat),
+            waiting: chat.phase == Phase::Waiting,
+            closed: chat.is_closed(),
+            live: chat.lease_ms > 0 && !chat.is_closed(),
+        }
+    }
+}
+
+/// Returns a chat that is open or recently closed.
+fn find_in_state<T>(
+    driver: &Driver,
+    id: &ChatId,
+    show: ChatViewFn<T>,
+) -> Option<ChatStreamItem<T>> {
+    let state = driver.state();
+    state
+        .chats()
+        .get(id)
+        .map(|c| ChatStreamItem::new(&state, c, show))
+}
+
+/// Returns a chat from the state, or else from the history.
+async fn find_in_state_or_history<T>(
+    driver: &Driver,
+    id: &ChatId,
+    show: ChatViewFn<T>,
+) -> Result<ChatStreamItem<T>, Status> {
+    if let Some(now) = find_in_state(driver, id, show) {
+        return Ok(now);
+    }
+    let past = driver
+        .history()
+        .read_closed_chat(id)
+        .await
+        .map_err(|e| driver_status(&e))?;
+    let past = past.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))?;
+    Ok(ChatStreamItem::new(&driver.state(), &past, show))
+}
+
+/// Returns an open or closed chat.
+///
+/// # Errors
+/// NOT_FOUND, or an internal error.
+pub(super) async fn load_chat<T>(
+    driver: &Driver,
+    id: &ChatId,
+    show: ChatViewFn<T>,
+) -> Result<T, Status> {
+    find_in_state_or_history(driver, id, show)
+        .await
+        .map(|look| look.view)
+}
+
+/// Streams a chat's changes.
+///
+/// With `presence`, the stream belongs to the visitor and keeps a live chat open. It then ends if
+/// this node is isolated, so that the visitor reconnects to another node.
+///
+/// # Errors
+/// NOT_FOUND, STOPPING if the node is drained, or STARTING if it is isolated.
+pub(super) async fn stream_chat<T>(
+    driver: &Arc<Driver>,
+    presence: Option<&Arc<VisitorPresence>>,
+    id: ChatId,
+    show: ChatViewFn<T>,
+) -> Result<UnboxingStream<Result<T, Status>>, Status>
+where
+    T: Clone + PartialEq + Send + 'static,
+{
+    // The subscription stores the id, so validate its length as other calls do.
+    let named = Command::LeaveChat { chat: id.clone() };
+    named.validate().map_err(|r| reject_status(&r))?;
+    if driver.drain_deadline().borrow().is_some() {
+        return Err(driver_status(&WriteError::Drained));
+    }
+    // Subscribe before the first read, so that no change is missed.
+    let wake = driver.subscriptions().subscribe_chat(id.clone());
+    if !driver.state().chats().contains_key(&id) {
+        // This replica may lag behind the one that accepted the chat.
+        driver
+            .wait_linearizable()
+            .await
+            .map_err(|e| driver_status(&e))?;
+    }
+    let first = find_in_state_or_history(driver, &id, show).await?;
+    let is_visitor = presence.is_some();
+    if is_visitor && !first.closed && !driver.lifecycle().is_ready() {
+        return Err(driver_status(&WriteError::Starting));
+    }
+    let pages = presence.filter(|_| first.live);
+    let page = pages.map(|pages| pages.register_page(driver, id.clone()));
+    let (send, receive) = mpsc::channel(4);
+    let driver = driver.clone();
+    tokio::spawn(async move {
+        let (mut last, mut leave, _page) = (first, DrainTimer::new(&driver), page);
+        if send.send(Box::new(Ok(last.view.clone()))).await.is_err() {
+            return;
+        }
+        while !last.closed {
+            tokio::select! {
+                () = wake.notified() => {}
+                () = tokio::time::sleep(POSITION_POLL_INTERVAL), if last.waiting => {}
+                () = send.closed() => return,
+                () = driver.lifecycle().stopped() => return redirect_client(&send, "the node is stopping").await,
+                () = driver.lifecycle().wait_not_ready(), if is_visitor => {
+                    return redirect_client(&send, "the node is isolated from the cluster").await;
+                }
+                () = leave.wait_due(&driver, false) => return redirect_client(&send, "the node is drained").await,
+            }
+            let now = match find_in_state(&driver, &id, show) {
+                Some(now) => now,
+                // The chat closed and left memory between two updates. Boxed to keep every stream's
+                // future small.
+                None => match Box::pin(find_in_state_or_history(&driver, &id, show)).await {
+                    Ok(past) => past,
+                    Err(why) => {
+                        let _ = send.send(Box::new(Err(why))).await;
+                        return;
+                    }
+                },
+            };
+            let changed = now.view != last.view;
+            last = now;
+            if changed && send.send(Box::new(Ok(last.view.clone()))).await.is_err() {
+                return;
+            }
+        }
+    });
+    Ok(unbox_stream(receive))
+}
+
+/// Asks a client to watch its chat on another node.
+async fn redirect_client<T>(client: &mpsc::Sender<Box<Result<T, Status>>>, why: &str) {
+    let gone = stream_ended(&format!("{why}; watch the chat on another node"));
+    // The client may have disconnected.
+    let _ = client.send(Box::new(Err(gone))).await;
+}

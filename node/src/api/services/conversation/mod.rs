@@ -1,0 +1,183 @@
+//! The conversation service: messages, notes, read marks and typing.
+
+mod activity;
+pub mod cursor;
+mod follow;
+mod list;
+mod rate_limit;
+mod send;
+mod watch;
+
+use std::sync::Arc;
+
+use futures::stream::BoxStream;
+use meridian_proto::livechat::v1::conversation_service_server::ConversationService;
+use meridian_proto::livechat::v1::*;
+use meridian_routing::conversation::{EntryList, Person};
+use tonic::{Request, Response, Status};
+
+use self::activity::ActivityBatcher;
+use self::rate_limit::MessageRateLimit;
+use super::{origin_of, principal_of};
+use crate::admission::access::chats::ChatCaller;
+use crate::base::tasks::Tasks;
+use crate::engine::driver::{Driver, WriteOrigin};
+use crate::features::attachments::AttachmentStore;
+use crate::features::visitor_presence::VisitorPresence;
+
+/// Implements `ConversationService`.
+pub struct ConversationHandler {
+    driver: Arc<Driver>,
+    presence: Arc<VisitorPresence>,
+    attachments: Option<Arc<AttachmentStore>>,
+    rate_limit: MessageRateLimit,
+    activity: ActivityBatcher,
+}
+
+impl ConversationHandler {
+    /// Creates the service and starts its background tasks.
+    pub(crate) fn start(
+        driver: Arc<Driver>,
+        presence: Arc<VisitorPresence>,
+        attachments: Option<Arc<AttachmentStore>>,
+        messages_per_second: u32,
+        tasks: &mut Tasks,
+    ) -> Self {
+        Self {
+            activity: ActivityBatcher::start(&driver, tasks),
+            rate_limit: MessageRateLimit::new(messages_per_second),
+            driver,
+            presence,
+            attachments,
+        }
+    }
+}
+
+/// Identifies the caller of a request that has this `staff` field.
+fn caller_of<T>(request: &Request<T>, staff: &Option<StaffMember>) -> Result<ChatCaller, Status> {
+    ChatCaller::identify(principal_of(request), staff.clone())
+}
+
+#[tonic::async_trait]
+impl ConversationService for ConversationHandler {
+    async fn send_messages(
+        &self,
+        request: Request<SendMessagesRequest>,
+    ) -> Result<Response<SendMessagesResponse>, Status> {
+        let caller = caller_of(&request, &request.get_ref().staff)?;
+        let receipt = self
+            .append_messages(caller, origin_of(&request), request.into_inner())
+            .await?;
+        Ok(Response::new(SendMessagesResponse {
+            last_sequence: receipt.last_sequence,
+            last_number: receipt.last_number,
+            newest_number: receipt.newest_number,
+        }))
+    }
+
+    type WatchConversationStream = BoxStream<'static, Result<ConversationUpdate, Status>>;
+
+    async fn watch_conversation(
+        &self,
+        request: Request<WatchConversationRequest>,
+    ) -> Result<Response<Self::WatchConversationStream>, Status> {
+        let caller = caller_of(&request, &None)?;
+        let (headers, _, request) = request.into_parts();
+        let after = cursor::last_event_id(&headers)
+            .map_or(Ok(request.after_number), cursor::parse_visitor_id)?;
+        let stream = self.stream_to_visitor(caller, request.chat_id.into(), after);
+        stream.await.map(Response::new)
+    }
+
+    type WatchStaffConversationsStream = BoxStream<'static, Result<StaffUpdate, Status>>;
+
+    async fn watch_staff_conversations(
+        &self,
+        request: Request<WatchStaffConversationsRequest>,
+    ) -> Result<Response<Self::WatchStaffConversationsStream>, Status> {
+        let principal = principal_of(&request);
+        let (headers, _, mut request) = request.into_parts();
+        let caller = ChatCaller::identify(principal, Some(request.staff.unwrap_or_default()))?;
+        if let Some(id) = cursor::last_event_id(&headers) {
+            cursor::apply_staff_id(id, &mut request.chats)?;
+        }
+        self.stream_to_staff(caller, request.chats)
+            .await
+            .map(Response::new)
+    }
+
+    async fn list_messages(
+        &self,
+        request: Request<ListEntriesRequest>,
+    ) -> Result<Response<ListEntriesResponse>, Status> {
+        let caller = caller_of(&request, &request.get_ref().staff)?;
+        let page = list::list_entries(
+            &self.driver,
+            caller,
+            EntryList::Public,
+            request.into_inner(),
+        );
+        page.await.map(Response::new)
+    }
+
+    async fn list_notes(
+        &self,
+        request: Request<ListEntriesRequest>,
+    ) -> Result<Response<ListEntriesResponse>, Status> {
+        let caller = caller_of(&request, &request.get_ref().staff)?;
+        let page = list::list_entries(
+            &self.driver,
+            caller,
+            EntryList::Internal,
+            request.into_inner(),
+        );
+        page.await.map(Response::new)
+    }
+
+    async fn remove_message(
+        &self,
+        request: Request<RemoveMessageRequest>,
+    ) -> Result<Response<RemoveMessageResponse>, Status> {
+        let caller = caller_of(&request, &request.get_ref().staff)?;
+        let origin = WriteOrigin {
+            visitor: caller.participant.person == Person::Visitor,
+            ..origin_of(&request)
+        };
+        let newest_number = self
+            .remove_content(caller, origin, request.into_inner())
+            .await?;
+        Ok(Response::new(RemoveMessageResponse { newest_number }))
+    }
+
+    async fn mark_read(
+        &self,
+        request: Request<MarkReadRequest>,
+    ) -> Result<Response<MarkReadResponse>, Status> {
+        let caller = caller_of(&request, &request.get_ref().staff)?;
+        let request = request.into_inner();
+        let chat = caller
+            .authorize_read(&self.driver, &request.chat_id.into(), EntryList::Public)
+            .await?;
+        self.activity
+            .store_read_mark(&chat, caller.participant, request.number)
+            .await?;
+        let newest_number = list::read_newest_number(&self.driver, &chat, EntryList::Public);
+        Ok(Response::new(MarkReadResponse { newest_number }))
+    }
+
+    async fn set_typing(
+        &self,
+        request: Request<SetTypingRequest>,
+    ) -> Result<Response<SetTypingResponse>, Status> {
+        let caller = caller_of(&request, &request.get_ref().staff)?;
+        let request = request.into_inner();
+        let list = EntryList::from_internal(request.internal);
+        let chat = caller
+            .authorize_write(&self.driver, &request.chat_id.into(), list)
+            .await?;
+        self.activity
+            .announce_typing(&self.driver, &chat, caller.participant, list);
+        let newest_number = chat.conversation.public_count;
+        Ok(Response::new(SetTypingResponse { newest_number }))
+    }
+}

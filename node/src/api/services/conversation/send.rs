@@ -1,0 +1,141 @@
+//! Appends and removes messages.
+
+use meridian_proto::livechat::v1::{OutgoingMessage, RemoveMessageRequest, SendMessagesRequest};
+use meridian_routing::command::Command;
+use meridian_routing::conversation::*;
+use meridian_routing::effect::{Answer, Reject};
+use meridian_routing::ids::ChatId;
+use meridian_routing::mutants::{self, Mutant};
+use tonic::Status;
+
+use super::ConversationHandler;
+use super::list::{catch_up, read_newest_number};
+use crate::admission::access::chats::ChatCaller;
+use crate::api::services::format_actor;
+use crate::base::metrics;
+use crate::base::status::{invalid, rate_limited, reject_status};
+use crate::engine::convert::command::RequestKey;
+use crate::engine::driver::{Driver, WriteOrigin, driver_status};
+use crate::engine::grants::UploadScope;
+
+impl ConversationHandler {
+    /// Appends the messages of a request that are not stored yet.
+    pub(super) async fn append_messages(
+        &self,
+        caller: ChatCaller,
+        origin: WriteOrigin,
+        request: SendMessagesRequest,
+    ) -> Result<SendReceipt, Status> {
+        let id = ChatId::from(request.chat_id);
+        let chat = caller.authorize_proposal(&self.driver, &id).await?;
+        let scope = UploadScope {
+            chat: &id,
+            person: &caller.participant.person,
+            list: EntryList::from_internal(request.internal),
+        };
+        let batch = MessageBatch {
+            chat: id.clone(),
+            by: caller.participant.clone(),
+            list: scope.list,
+            sender: request.sender_id,
+            first_sequence: request.first_sequence,
+            messages: request
+                .messages
+                .into_iter()
+                .map(|message| build_content(&self.driver, scope, message))
+                .collect::<Result<_, _>>()?,
+        };
+        let (repeat, closed) = (chat.conversation.find_repeat(&batch), chat.is_closed());
+        // The core would have to copy a chat that is still shared.
+        drop(chat);
+        let count = batch.messages.len() as u32;
+        let command = Command::SendMessages(batch);
+        command.validate().map_err(|r| reject_status(&r))?;
+        // Both facts are final, so even a lagging replica can answer without the log.
+        match repeat {
+            Some(receipt) if !mutants::is(Mutant::MessagesRepeat) => return Ok(receipt),
+            _ if closed => return Err(reject_status(&Reject::chat_closed(&id))),
+            _ => {}
+        }
+        if let Err(delay) = self
+            .rate_limit
+            .take_tokens(&id, &caller.participant.person, count)
+        {
+            metrics::observe_rejection("message", "rate_limit");
+            return Err(rate_limited(
+                "too many messages; retry shortly (--messages-per-second)",
+                delay,
+            ));
+        }
+        let written = self
+            .driver
+            .write(RequestKey::default(), String::new(), origin, command);
+        match written.await.map_err(|e| driver_status(&e))?.answer {
+            Answer::Sent(receipt) => Ok(receipt),
+            _ => Err(Status::internal("messages were stored without a receipt")),
+        }
+    }
+
+    /// Removes the content of a message. Returns the newest number of its list.
+    pub(super) async fn remove_content(
+        &self,
+        caller: ChatCaller,
+        origin: WriteOrigin,
+        request: RemoveMessageRequest,
+    ) -> Result<u32, Status> {
+        let (driver, id, number) = (&self.driver, ChatId::from(request.chat_id), request.number);
+        let list = EntryList::from_internal(request.internal);
+        let chat = caller.authorize_read(driver, &id, list).await?;
+        catch_up(driver, &chat, list, number).await?;
+        let stored = driver
+            .history()
+            .read_entries(&id, list, number..=number)
+            .await;
+        let Some(mut entry) = stored.map_err(|e| driver_status(&e))?.pop() else {
+            let problem = format!("entry {number} does not exist; give the number of a message");
+            return Err(invalid("number", &problem));
+        };
+        if !entry.is_removed() {
+            if chat.is_closed() {
+                return Err(reject_status(&Reject::chat_closed(&id)));
+            }
+            let file = entry.content.take().and_then(|content| content.attachment);
+            // Concurrent removals share a request id, so only one appends an entry.
+            let key = format!("{}/{number}", list as u8).into();
+            let actor = format_actor("removal", id.as_str());
+            let command = Command::RemoveMessage {
+                by: caller.participant,
+                row: Box::new(EntryRow {
+                    chat: id,
+                    list,
+                    entry,
+                }),
+            };
+            let written = driver.write(key, actor, origin, command).await;
+            written.map_err(|e| driver_status(&e))?;
+            if let (Some(store), Some(file)) = (&self.attachments, file) {
+                store.delete_file(&chat.id, &file.id).await;
+            }
+        }
+        Ok(read_newest_number(driver, &chat, list))
+    }
+}
+
+fn build_content(
+    driver: &Driver,
+    scope: UploadScope<'_>,
+    message: OutgoingMessage,
+) -> Result<MessageContent, Status> {
+    let attachment = match message.attachment_receipt.as_str() {
+        "" => None,
+        receipt => {
+            let file = scope.verify_receipt(&driver.state(), receipt);
+            let problem = "is not from your upload to this chat and list; upload the file again";
+            Some(file.ok_or_else(|| invalid("attachment_receipt", problem))?)
+        }
+    };
+    Ok(MessageContent {
+        text: message.text,
+        attachment,
+    })
+}

@@ -1,0 +1,214 @@
+//! The file service for transcripts, and the plain HTTP routes that transfer files.
+
+pub mod query;
+mod routes;
+
+use std::sync::Arc;
+
+use meridian_proto::livechat::v1::file_service_server::FileService;
+use meridian_proto::livechat::v1::*;
+use meridian_routing::command::Command;
+use meridian_routing::conversation::{EntryList, Person};
+use meridian_routing::ids::{ChatId, Millis};
+use meridian_routing::state::Chat;
+use tonic::{Request, Response, Status};
+
+use super::{format_actor, origin_of, principal_of, request_key};
+use crate::admission::access::chats::ChatCaller;
+use crate::admission::ingress::PerAddressLimit;
+use crate::api::diagnostics::FileFacts;
+use crate::base::settings::NodeSettings;
+use crate::base::status::{conflict, invalid};
+use crate::engine::convert::entry_view::entry_to_api;
+use crate::engine::driver::{Driver, WriteError, WriteOrigin, driver_status};
+use crate::engine::grants::{LINK_LIFETIME_MS, TranscriptLink};
+use crate::features::attachments::AttachmentStore;
+use crate::features::email::parse_recipient;
+use crate::features::transcript::{TranscriptCursor, TranscriptReader};
+
+/// Maximum concurrent uploads. Each may need its full size on the data disk.
+const UPLOADS_MAX: usize = 32;
+/// Maximum concurrent downloads of attachments and transcripts.
+const DOWNLOADS_MAX: usize = 256;
+
+/// Implements `FileService` and the routes for files.
+pub struct FileHandler {
+    driver: Arc<Driver>,
+    store: Option<Arc<AttachmentStore>>,
+    sends_email: bool,
+    public_url: String,
+    uploads: PerAddressLimit,
+    downloads: PerAddressLimit,
+}
+
+impl FileHandler {
+    /// Creates the service.
+    pub fn new(
+        driver: Arc<Driver>,
+        store: Option<Arc<AttachmentStore>>,
+        settings: &NodeSettings,
+    ) -> Self {
+        Self {
+            driver,
+            store,
+            sends_email: settings.email.smtp.is_some(),
+            public_url: settings.web.public_url.clone().unwrap_or_default(),
+            uploads: PerAddressLimit::new(UPLOADS_MAX),
+            downloads: PerAddressLimit::new(DOWNLOADS_MAX),
+        }
+    }
+
+    /// Collects the facts for `doctor`.
+    pub(super) async fn collect_facts(&self) -> FileFacts {
+        let sharing = match &self.store {
+            Some(store) => store.check_sharing().await,
+            None => Vec::new(),
+        };
+        FileFacts {
+            sharing,
+            sends_email: self.sends_email,
+        }
+    }
+
+    /// Deletes the attachments of erased chats without waiting for the next sweep.
+    pub(super) async fn delete_erased_files(&self, chats: &[ChatId]) {
+        let Some(store) = &self.store else { return };
+        for chat in chats {
+            store.sweep_chat(chat).await;
+        }
+    }
+
+    /// Returns a chat that the caller may read, with every acknowledged message and removal.
+    async fn read_fresh_chat(
+        &self,
+        caller: &ChatCaller,
+        id: &str,
+        list: EntryList,
+    ) -> Result<Arc<Chat>, Status> {
+        self.driver
+            .wait_linearizable()
+            .await
+            .map_err(|e| driver_status(&e))?;
+        caller.authorize_read(&self.driver, &id.into(), list).await
+    }
+}
+
+#[tonic::async_trait]
+impl FileService for FileHandler {
+    async fn get_file_options(
+        &self,
+        _: Request<GetFileOptionsRequest>,
+    ) -> Result<Response<GetFileOptionsResponse>, Status> {
+        let limits = self.store.as_ref().map(|store| store.settings());
+        Ok(Response::new(GetFileOptionsResponse {
+            attachment_bytes_max: limits.map_or(0, |l| l.attachment_bytes_max),
+            attachment_extensions: limits.map_or(Vec::new(), |l| l.attachment_types.clone()),
+            email: self.sends_email,
+        }))
+    }
+
+    async fn get_transcript(
+        &self,
+        request: Request<GetTranscriptRequest>,
+    ) -> Result<Response<GetTranscriptResponse>, Status> {
+        let (principal, request) = (principal_of(&request), request.into_inner());
+        let caller = ChatCaller::identify(principal, Some(request.staff.unwrap_or_default()))?;
+        let cursor = TranscriptCursor::from_token(&request.page_token).ok_or_else(|| {
+            invalid(
+                "page_token",
+                "is not valid; give the previous page's token, or none",
+            )
+        })?;
+        let chat = self.read_fresh_chat(&caller, &request.chat_id, EntryList::Internal);
+        let mut reader = TranscriptReader::for_staff(chat.await?, cursor);
+        let page = reader.read_page(&self.driver).await;
+        let page = page.map_err(|e| driver_status(&e))?;
+        let mut response = GetTranscriptResponse::default();
+        if request.page_token.is_empty() {
+            response.text = reader.format_heading();
+        }
+        response.text += &reader.format_page(&page);
+        match reader.is_finished() {
+            true => response.text += &reader.format_summary(),
+            false => response.next_page_token = reader.cursor().to_token(),
+        }
+        let lines = page.into_iter().map(|line| TranscriptLine {
+            entry: Some(entry_to_api(line.entry, &caller.participant.person)),
+            internal: line.list == EntryList::Internal,
+            response_ms: line.response_ms,
+        });
+        response.lines = lines.collect();
+        Ok(Response::new(response))
+    }
+
+    async fn create_transcript_link(
+        &self,
+        request: Request<CreateTranscriptLinkRequest>,
+    ) -> Result<Response<CreateTranscriptLinkResponse>, Status> {
+        let (principal, request) = (principal_of(&request), request.into_inner());
+        let caller = ChatCaller::identify(principal, request.staff)?;
+        let lifetime_ms = match request.lifetime_ms {
+            0 => LINK_LIFETIME_MS,
+            ms @ 1..=LINK_LIFETIME_MS => ms,
+            _ => {
+                return Err(invalid(
+                    "lifetime_ms",
+                    "is too long; give at most seven days",
+                ));
+            }
+        };
+        let chat = self
+            .read_fresh_chat(&caller, &request.chat_id, EntryList::Public)
+            .await?;
+        let link = TranscriptLink {
+            chat: chat.id.clone(),
+            last_number: chat.conversation.public_count,
+        };
+        let expires_ms = self.driver.now() + Millis::from(lifetime_ms);
+        let url = link.sign_url(&self.driver.state(), &self.public_url, expires_ms);
+        let url = url.ok_or_else(|| driver_status(&WriteError::Starting))?;
+        Ok(Response::new(CreateTranscriptLinkResponse {
+            url,
+            expires_ms,
+        }))
+    }
+
+    async fn email_transcript(
+        &self,
+        request: Request<EmailTranscriptRequest>,
+    ) -> Result<Response<EmailTranscriptResponse>, Status> {
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
+        let request = request.into_inner();
+        let key = request_key(&request.request_id, &request)?;
+        let caller = ChatCaller::identify(principal, request.staff)?;
+        let (chat, address) = (ChatId::from(request.chat_id), request.address);
+        if parse_recipient(&address).is_none() {
+            return Err(invalid(
+                "address",
+                "is not valid; give one address, such as ana@example.com",
+            ));
+        }
+        caller
+            .authorize_read(&self.driver, &chat, EntryList::Public)
+            .await?;
+        if !self.sends_email {
+            return Err(conflict(
+                "this node sends no email; use a transcript link, or set --smtp",
+            ));
+        }
+        if !self.driver.state().chats().contains_key(&chat) {
+            return Err(conflict(format!(
+                "chat '{chat}' closed more than ten minutes ago; use a transcript link"
+            )));
+        }
+        let origin = WriteOrigin {
+            visitor: caller.participant.person == Person::Visitor,
+            ..origin
+        };
+        let actor = format_actor("chat", chat.as_str());
+        let command = Command::EmailTranscript { chat, address };
+        let written = self.driver.write(key, actor, origin, command).await;
+        written.map_err(|e| driver_status(&e))?;
+        Ok(Response::new(EmailTranscriptResponse {}))
+    }
+}

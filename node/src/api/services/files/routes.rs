@@ -1,0 +1,194 @@
+//! Uploads and downloads by plain HTTP.
+//!
+//! The routes sit beside the gRPC services, below the same limits and access checks. They report
+//! errors as gRPC statuses, which the web layer converts to JSON.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::any;
+use futures::{StreamExt as _, stream};
+use meridian_routing::conversation::{Attachment, EntryList, ScanVerdict};
+use meridian_routing::ids::ChatId;
+use serde_json::json;
+use tonic::Status;
+use tonic::codegen::http::request::Parts;
+use tonic::codegen::http::{Method, header};
+
+use super::FileHandler;
+use super::query::AttachmentQuery;
+use crate::admission::access::chats::ChatCaller;
+use crate::admission::ingress::connection_limiter::limit_label;
+use crate::admission::ingress::serve::hold_until_sent;
+use crate::admission::ingress::{PerAddressLimit, Permit};
+use crate::base::metrics;
+use crate::base::protocol::{ATTACHMENTS_PATH, TRANSCRIPT_PATH};
+use crate::base::status::{conflict, invalid, not_found, overloaded, unauthenticated};
+use crate::engine::convert::entry_view::attachment_to_api;
+use crate::engine::driver::{CallSource, WriteError, driver_status};
+use crate::engine::grants::{TranscriptLink, UploadScope};
+use crate::features::attachments::AttachmentStore;
+use crate::features::attachments::file_type::format_disposition;
+use crate::features::transcript::TranscriptReader;
+
+/// Keeps browsers from running, sniffing or caching content that a visitor controls.
+const DOWNLOAD_HEADERS: [(&str, &str); 6] = [
+    ("cache-control", "no-store"),
+    ("content-security-policy", "default-src 'none'; sandbox"),
+    ("cross-origin-resource-policy", "same-origin"),
+    ("referrer-policy", "no-referrer"),
+    ("x-content-type-options", "nosniff"),
+    ("x-robots-tag", "noindex"),
+];
+
+impl FileHandler {
+    /// Adds the routes for files. The web layer has already checked the HTTP method.
+    pub(crate) fn add_routes(self: Arc<Self>, router: Router) -> Router {
+        let handler = any(transfer_file).with_state(self);
+        router
+            .route(ATTACHMENTS_PATH, handler.clone())
+            .route(TRANSCRIPT_PATH, handler)
+    }
+
+    fn require_store(&self) -> Result<&AttachmentStore, Status> {
+        let off = || conflict("attachments are off; start the nodes with --attachments");
+        self.store.as_deref().ok_or_else(off)
+    }
+
+    async fn upload_attachment(&self, head: Parts, body: Body) -> Result<Response, Status> {
+        let (store, (caller, query)) = (self.require_store()?, parse_request(&head)?);
+        let scope = UploadScope {
+            chat: &ChatId::from(query.chat_id),
+            person: &caller.participant.person,
+            list: EntryList::from_internal(query.internal),
+        };
+        caller
+            .authorize_write(&self.driver, scope.chat, scope.list)
+            .await?;
+        // Only a declared length distinguishes a whole file from one that a proxy cut short.
+        let length = head.headers.get(header::CONTENT_LENGTH);
+        let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
+        let length =
+            length.ok_or_else(|| invalid("content-length", "is missing; give the file's size"))?;
+        let _permit = acquire_transfer(&self.uploads, &head)?;
+        let file = store
+            .store_upload(scope, query.name, length, body.into_data_stream())
+            .await?;
+        let receipt = scope.sign_receipt(&self.driver.state(), &file);
+        let receipt = receipt.ok_or_else(|| driver_status(&WriteError::Starting))?;
+        Ok((
+            [(header::CONTENT_TYPE, "application/json")],
+            format_upload(&receipt, file),
+        )
+            .into_response())
+    }
+
+    /// Serves a file by its entry, so the permission to read the list covers the file.
+    async fn download_attachment(&self, head: Parts) -> Result<Response, Status> {
+        let (store, (caller, query)) = (self.require_store()?, parse_request(&head)?);
+        let (list, number) = (EntryList::from_internal(query.internal), query.number);
+        let chat = self.read_fresh_chat(&caller, &query.chat_id, list).await?;
+        let permit = acquire_transfer(&self.downloads, &head)?;
+        let missing = || not_found("number", "attachment", &number.to_string());
+        let entries = self
+            .driver
+            .history()
+            .read_entries(&chat.id, list, number..=number);
+        let entry = entries.await.map_err(|e| driver_status(&e))?.pop();
+        let file = entry
+            .and_then(|entry| entry.content?.attachment)
+            .ok_or_else(missing)?;
+        if file.verdict == ScanVerdict::Blocked {
+            return Err(conflict(
+                "the scanner blocked this file; ask the sender for another",
+            ));
+        }
+        let content = store
+            .open_file(&chat.id, &file)
+            .await?
+            .ok_or_else(missing)?;
+        metrics::files::count_attachment("downloaded");
+        let headers = [
+            (header::CONTENT_TYPE, file.media_type),
+            (header::CONTENT_LENGTH, file.size.to_string()),
+            (header::CONTENT_DISPOSITION, format_disposition(&file.name)),
+        ];
+        Ok((headers, build_download(permit, Body::from_stream(content))).into_response())
+    }
+
+    async fn download_transcript(&self, head: Parts) -> Result<Response, Status> {
+        let (driver, query) = (self.driver.clone(), head.uri.query().unwrap_or_default());
+        let expired = || unauthenticated("the link is not valid or has expired; ask for a new one");
+        let now = driver.now();
+        let link = TranscriptLink::from_query(&driver.state(), query, now).ok_or_else(expired)?;
+        let permit = acquire_transfer(&self.downloads, &head)?;
+        driver
+            .wait_linearizable()
+            .await
+            .map_err(|e| driver_status(&e))?;
+        let chat = driver.history().find_chat(&link.chat).await;
+        let chat = chat.map_err(|e| driver_status(&e))?.ok_or_else(expired)?;
+        let reader = TranscriptReader::for_visitor(chat, 1..=link.last_number);
+        let heading = stream::iter([Ok(reader.format_heading())]);
+        let pages = stream::try_unfold((reader, driver), |(mut reader, driver)| async move {
+            let page = reader.read_page(&driver).await?;
+            let next = (!page.is_empty()).then(|| (reader.format_page(&page), (reader, driver)));
+            Ok::<_, WriteError>(next)
+        });
+        let download = build_download(permit, Body::from_stream(heading.chain(pages)));
+        Ok((
+            [(header::CONTENT_TYPE, "text/plain; charset=utf-8")],
+            download,
+        )
+            .into_response())
+    }
+}
+
+async fn transfer_file(State(files): State<Arc<FileHandler>>, request: Request) -> Response {
+    let (head, body) = request.into_parts();
+    let result = if head.uri.path() == TRANSCRIPT_PATH {
+        files.download_transcript(head).await
+    } else if head.method == Method::POST {
+        files.upload_attachment(head, body).await
+    } else {
+        files.download_attachment(head).await
+    };
+    result.unwrap_or_else(Status::into_http)
+}
+
+fn parse_request(head: &Parts) -> Result<(ChatCaller, AttachmentQuery), Status> {
+    let query: AttachmentQuery = head.uri.query().unwrap_or_default().parse()?;
+    let principal = head.extensions.get().cloned().unwrap_or_default();
+    Ok((ChatCaller::identify(principal, query.staff.clone())?, query))
+}
+
+fn acquire_transfer(limit: &PerAddressLimit, head: &Parts) -> Result<Permit, Status> {
+    let address = head
+        .extensions
+        .get::<CallSource>()
+        .and_then(|source| source.address);
+    limit.try_acquire(address).map_err(|full| {
+        metrics::observe_rejection("call", limit_label(full));
+        overloaded("too many file transfers; retry, or use another node")
+    })
+}
+
+fn build_download(permit: Permit, body: Body) -> Response {
+    let body = hold_until_sent(permit, tonic::body::Body::new(body));
+    (DOWNLOAD_HEADERS, Body::new(body)).into_response()
+}
+
+fn format_upload(receipt: &str, file: Attachment) -> String {
+    let file = attachment_to_api(file);
+    let attachment = json!({
+        "name": file.name,
+        "size": file.size,
+        "mediaType": file.media_type,
+        "sha256": file.sha256,
+        "verdict": file.verdict().as_str_name(),
+    });
+    json!({"receipt": receipt, "attachment": attachment}).to_string()
+}

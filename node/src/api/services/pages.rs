@@ -1,0 +1,295 @@
+//! The page service: reads for the desk, the wallboard and the widget.
+
+use std::sync::Arc;
+
+use meridian_proto::livechat::v1::page_service_server::PageService;
+use meridian_proto::livechat::v1::*;
+use meridian_routing::conversation::EntryList;
+use meridian_routing::ids::{AgentId, ChatId};
+use meridian_routing::model::{Phase, Presence};
+use meridian_routing::reason::{CandidateVerdict, DecisionReason};
+use meridian_routing::state::{Chat, State};
+use tonic::{Request, Response, Status};
+
+use super::board::BoardFeed;
+use super::{UnboxingStream, format_actor, principal_of};
+use crate::admission::access::chats::ChatCaller;
+use crate::admission::access::widget::WidgetVisit;
+use crate::base::credentials::AccessRole;
+use crate::base::status::{conflict, not_found};
+use crate::engine::convert::view;
+use crate::engine::driver::{Driver, driver_status};
+
+const COLLEAGUES_MAX: usize = 100;
+const EARLIER_CHATS_MAX: usize = 10;
+
+/// Implements `PageService`.
+pub struct PageHandler {
+    driver: Arc<Driver>,
+    board: Arc<BoardFeed>,
+}
+
+impl PageHandler {
+    /// Creates the service on this node's driver.
+    pub fn new(driver: Arc<Driver>) -> Self {
+        Self {
+            board: BoardFeed::new(driver.clone()),
+            driver,
+        }
+    }
+}
+
+fn list_colleagues(state: &State, request: &GetDeskRequest, now: i64) -> Vec<Colleague> {
+    let search = request.search.to_lowercase();
+    let agents = state.agents().iter().filter(|(id, agent)| {
+        agent.presence != Presence::Offline
+            && id.as_str() != request.agent_id
+            && (id.as_str().contains(&search) || agent.config.name.to_lowercase().contains(&search))
+    });
+    let mut agents: Vec<_> = agents.collect();
+    agents.sort_by_cached_key(|(id, agent)| {
+        let occupancy = state.load(id) * 1_000 / agent.config.capacity_at(now).max(1);
+        (
+            agent.presence != Presence::Available || !state.takes_chats(agent),
+            occupancy,
+        )
+    });
+    let colleagues = agents
+        .into_iter()
+        .take(COLLEAGUES_MAX)
+        .map(|(id, agent)| Colleague {
+            agent_id: id.to_string(),
+            name: agent.config.name.clone(),
+            presence: view::presence_to_api(agent.presence).into(),
+            load: state.load(id),
+            capacity: agent.config.capacity_at(now),
+            languages: agent
+                .config
+                .languages
+                .iter()
+                .map(|spoken| spoken.language.to_string())
+                .collect(),
+        });
+    colleagues.collect()
+}
+
+/// Returns the recipient and the rules of the latest offer to `agent`; empty = to any agent.
+fn explain_offer<'a>(chat: &'a Chat, agent: &str) -> Option<(&'a AgentId, Vec<String>)> {
+    let (event, chosen) = chat.events.iter().rev().find_map(|event| {
+        let mut chosen = event
+            .candidates
+            .iter()
+            .filter(|c| c.verdict == CandidateVerdict::Chosen);
+        Some((
+            event,
+            chosen.find(|c| agent.is_empty() || c.agent.as_str() == agent)?,
+        ))
+    })?;
+    // Each outranked agent records the rule by which the chosen one won.
+    let outranked = event
+        .candidates
+        .iter()
+        .filter(|c| c.verdict == CandidateVerdict::Eligible);
+    let mut rules = Vec::new();
+    for candidate in [chosen].into_iter().chain(outranked) {
+        let rule = match candidate.reason {
+            DecisionReason::OnlyFreeAgent(_) => "only_free",
+            _ => view::rule_name(candidate.rule()),
+        };
+        if !rules.iter().any(|known| known == rule) {
+            rules.push(rule.to_owned());
+        }
+    }
+    Some((&chosen.agent, rules))
+}
+
+/// Returns the agent's language that is nearest to the first matching language of the visitor.
+fn find_common_language(state: &State, chat: &Chat, agent: &AgentId) -> Option<SpokenLanguage> {
+    let spoken = &state.agents().get(agent)?.config.languages;
+    let (_, nearest) = chat.languages.iter().find_map(|wanted| {
+        let wanted = state.languages().get(&wanted.language)?;
+        let distances = spoken.iter().filter_map(|spoken| {
+            Some((
+                wanted.distance(state.languages().get(&spoken.language)?)?,
+                spoken,
+            ))
+        });
+        distances
+            .min()
+            .filter(|(distance, _)| *distance <= meridian_routing::limits::LANGUAGE_FORM_MAX)
+    })?;
+    Some(SpokenLanguage {
+        language: nearest.language.to_string(),
+        level: nearest.level as i32,
+    })
+}
+
+fn earlier_chat_to_api(state: &State, chat: &Chat) -> EarlierChat {
+    let agent = chat.answered_by.clone().unwrap_or_default();
+    EarlierChat {
+        chat_id: chat.id.to_string(),
+        arrived_ms: chat.arrived,
+        queue_id: chat.queue.to_string(),
+        agent_name: state
+            .agents()
+            .get(&agent)
+            .map(|agent| agent.config.name.clone())
+            .unwrap_or_default(),
+        agent_id: agent.into(),
+        topic: chat.topic.clone(),
+    }
+}
+
+#[tonic::async_trait]
+impl PageService for PageHandler {
+    async fn who_am_i(
+        &self,
+        request: Request<WhoAmIRequest>,
+    ) -> Result<Response<WhoAmIResponse>, Status> {
+        let (principal, now_ms) = (principal_of(&request), self.driver.now());
+        let name = principal.audit_name(String::new());
+        let may_work = !matches!(principal.role, AccessRole::Board | AccessRole::Auditor);
+        let state = self.driver.state();
+        let agent = state
+            .agents()
+            .get(&AgentId::from(name.as_str()))
+            .filter(|_| may_work);
+        let (agent_id, agent_name) = agent
+            .map(|agent| (name.clone(), agent.config.name.clone()))
+            .unwrap_or_default();
+        Ok(Response::new(WhoAmIResponse {
+            role: principal.role.as_str().to_owned(),
+            actor: format_actor("supervisor", &name),
+            name,
+            agent_id,
+            agent_name,
+            workspace_name: state.workspace().name.clone(),
+            now_ms,
+        }))
+    }
+
+    async fn get_desk(
+        &self,
+        request: Request<GetDeskRequest>,
+    ) -> Result<Response<GetDeskResponse>, Status> {
+        let (principal, now_ms) = (principal_of(&request), self.driver.now());
+        let request = request.into_inner();
+        let state = self.driver.state();
+        let mut schedule = None;
+        if !request.agent_id.is_empty() {
+            principal.check_agent(&request.agent_id)?;
+            let agent = state
+                .agents()
+                .get(&AgentId::from(request.agent_id.as_str()));
+            let agent = agent.ok_or_else(|| not_found("agent_id", "agent", &request.agent_id))?;
+            schedule = agent.config.schedule.as_ref();
+        }
+        let queues = state.queues().iter().map(|(id, queue)| DeskQueue {
+            queue_id: id.to_string(),
+            open: state.queue_open(queue),
+            waiting: state.queue_counts(id).waiting,
+            decline_reasons: queue.decline_reasons.clone(),
+            offer_timeout_ms: queue.offer_timeout_ms,
+        });
+        Ok(Response::new(GetDeskResponse {
+            queues: queues.collect(),
+            colleagues: list_colleagues(&state, &request, now_ms),
+            region_ids: state.regions().keys().map(ToString::to_string).collect(),
+            shifts: view::spans_to_api(&state, schedule, now_ms, -1..1),
+            saved_replies: crate::engine::convert::api::workspace_to_api(state.workspace())
+                .saved_replies,
+            now_ms,
+        }))
+    }
+
+    async fn get_chat_context(
+        &self,
+        request: Request<GetChatContextRequest>,
+    ) -> Result<Response<GetChatContextResponse>, Status> {
+        let (principal, request) = (principal_of(&request), request.into_inner());
+        let staff = StaffMember {
+            agent_id: request.agent_id.clone(),
+            ..Default::default()
+        };
+        let caller = ChatCaller::identify(principal, Some(staff))?;
+        // The offer or the wrap-up may come from a node that is ahead of this one.
+        self.driver
+            .wait_linearizable()
+            .await
+            .map_err(|e| driver_status(&e))?;
+        let id = ChatId::from(request.chat_id);
+        let named = self.driver.state().chats().get(&id).cloned();
+        let assist = named.as_ref().and_then(|chat| chat.assist.as_ref());
+        let original = assist.map_or(&id, |(original, _)| original);
+        let original = caller
+            .authorize_read(&self.driver, original, EntryList::Public)
+            .await?;
+        let visitor_id = original.visitor.clone();
+        let chat = named.unwrap_or(original);
+        let earlier = self
+            .driver
+            .history()
+            .read_visitor_chats(&visitor_id, EARLIER_CHATS_MAX);
+        let earlier = earlier.await.map_err(|e| driver_status(&e))?;
+        let (offer, now_ms) = (explain_offer(&chat, &request.agent_id), self.driver.now());
+        let state = self.driver.state();
+        Ok(Response::new(GetChatContextResponse {
+            language: offer
+                .as_ref()
+                .and_then(|(agent, _)| find_common_language(&state, &chat, agent)),
+            rules: offer.map(|(_, rules)| rules).unwrap_or_default(),
+            visitor_id,
+            earlier_chats: earlier
+                .iter()
+                .filter(|earlier| {
+                    earlier.id != chat.id && caller.may_read(&state, earlier, EntryList::Public)
+                })
+                .map(|chat| earlier_chat_to_api(&state, chat))
+                .collect(),
+            wrap_up_until_ms: match chat.phase {
+                Phase::WrapUp { until, .. } => until,
+                _ => 0,
+            },
+            now_ms,
+        }))
+    }
+
+    type WatchBoardStream = UnboxingStream<Result<Board, Status>>;
+
+    async fn watch_board(
+        &self,
+        _: Request<WatchBoardRequest>,
+    ) -> Result<Response<Self::WatchBoardStream>, Status> {
+        Ok(Response::new(self.board.clone().stream_boards()))
+    }
+
+    async fn get_panel(
+        &self,
+        request: Request<GetPanelRequest>,
+    ) -> Result<Response<GetPanelResponse>, Status> {
+        let visit = WidgetVisit::from_request(&request);
+        let visit = visit
+            .ok_or_else(|| conflict("no widget is named; put /embed/WIDGET/api before the path"))?;
+        let (chat, now_ms) = (visit.find_own_chat(&self.driver).await?, self.driver.now());
+        let state = self.driver.state();
+        let queues = visit
+            .widget
+            .queues
+            .iter()
+            .filter_map(|id| state.queues().get(id));
+        let queues = queues.map(|queue| PanelQueue {
+            queue_id: queue.id.to_string(),
+            always_open: queue.schedule.is_none(),
+            hours: view::spans_to_api(&state, queue.schedule.as_ref(), now_ms, 0..7),
+        });
+        Ok(Response::new(GetPanelResponse {
+            title: match visit.widget.title.as_str() {
+                "" => state.workspace().name.clone(),
+                title => title.to_owned(),
+            },
+            queues: queues.collect(),
+            chat: chat.map(|chat| view::visitor_chat_to_api(&state, &chat)),
+            now_ms,
+        }))
+    }
+}

@@ -1,0 +1,371 @@
+//! Computes the effect of an `Apply` request before anything is written.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use meridian_proto::livechat::v1::*;
+use meridian_raft::group::COMMAND_BYTES_MAX;
+use meridian_routing::command::{Command, ConfigChange};
+use meridian_routing::ids::*;
+use meridian_routing::model;
+use meridian_routing::state::State;
+use tonic::Status;
+
+use super::diff;
+use crate::base::status::{invalid, reject_status};
+use crate::engine::convert::api;
+use crate::engine::convert::command::{self, RequestKey};
+
+/// A validated `Apply` request.
+pub struct ApplyPlan {
+    /// The changes to write: every object put, and those removed.
+    pub changes: Vec<ConfigChange>,
+    /// The changes in human-readable form, without unchanged objects.
+    pub diff: Vec<ObjectChange>,
+    /// True if anything differs from the current configuration.
+    pub has_changes: bool,
+}
+
+impl ApplyPlan {
+    /// Validates the request against the state and computes its changes.
+    pub fn from_request(
+        state: &State,
+        request: &ApplyRequest,
+        now: Millis,
+    ) -> Result<Self, Status> {
+        let nothing = Configuration::default();
+        let put = match &request.put {
+            Some(put) => put,
+            None if request.prune => {
+                let problem = "requires put, which lists the objects to keep; give put, or name the objects \
+                     to remove";
+                return Err(invalid("prune", problem));
+            }
+            None => &nothing,
+        };
+        // Check the version first, so that a version conflict takes precedence over other errors.
+        let if_version = request.if_version.map(ConfigChange::IfVersion);
+        let mut changes: Vec<_> = if_version.into_iter().collect();
+        changes.extend(api::changes_from_api(put, now).map_err(|r| reject_status(&r))?);
+        for change in &mut changes {
+            keep_resolved(state, change);
+        }
+        let before = api::configuration_to_api(state);
+        let wanted = normalize_configuration(&changes);
+        let mut removed = BTreeMap::new();
+        for (kind, named, now, put) in [
+            (
+                "agent",
+                &request.remove_agents,
+                collect_ids(&before.agents, |o| &o.id),
+                collect_ids(&wanted.agents, |o| &o.id),
+            ),
+            (
+                "queue",
+                &request.remove_queues,
+                collect_ids(&before.queues, |o| &o.id),
+                collect_ids(&wanted.queues, |o| &o.id),
+            ),
+            (
+                "region",
+                &request.remove_regions,
+                collect_ids(&before.regions, |o| &o.id),
+                collect_ids(&wanted.regions, |o| &o.id),
+            ),
+            (
+                "schedule",
+                &request.remove_schedules,
+                collect_ids(&before.schedules, |o| &o.id),
+                collect_ids(&wanted.schedules, |o| &o.id),
+            ),
+        ] {
+            let mut gone: BTreeSet<&String> = named.iter().collect();
+            if let Some(id) = gone.iter().find(|id| put.contains(*id)) {
+                let problem = format!("'{id}' is also put; do one or the other");
+                return Err(invalid(&format!("remove_{kind}s"), &problem));
+            }
+            if request.prune {
+                gone.extend(now.difference(&put));
+            }
+            let gone: Vec<String> = gone.into_iter().cloned().collect();
+            changes.extend(gone.iter().map(|id| removal_change(kind, id)));
+            removed.insert(kind, gone);
+        }
+        state
+            .validate_changes(&changes)
+            .map_err(|r| reject_status(&r))?;
+        let has_changes = changes.iter().any(|change| changes_state(state, change));
+        let diff = diff::diff_configuration(&before, &wanted, &removed);
+        Ok(Self {
+            changes,
+            diff,
+            has_changes,
+        })
+    }
+
+    /// Rejects a plan that is too large for one log entry.
+    pub fn check_size(&self) -> Result<(), Status> {
+        let command = Command::Configure(self.changes.clone());
+        let bytes =
+            command::encode(0, &RequestKey::default(), "", "", &command).len() + ENVELOPE_BYTES;
+        if bytes <= COMMAND_BYTES_MAX {
+            return Ok(());
+        }
+        let problem = format!(
+            "takes {bytes} bytes in the log, at most {COMMAND_BYTES_MAX} are allowed; split it over several calls"
+        );
+        Err(invalid("put", &problem))
+    }
+}
+
+/// Space reserved for the request id, actor, time, trace context and Raft framing.
+const ENVELOPE_BYTES: usize = 2_048;
+
+fn collect_ids<T>(objects: &[T], id: fn(&T) -> &String) -> BTreeSet<&String> {
+    objects.iter().map(id).collect()
+}
+
+fn removal_change(kind: &str, id: &str) -> ConfigChange {
+    match kind {
+        "agent" => ConfigChange::RemoveAgent(id.into()),
+        "queue" => ConfigChange::RemoveQueue(id.into()),
+        "region" => ConfigChange::RemoveRegion(id.into()),
+        _ => ConfigChange::RemoveSchedule(id.into()),
+    }
+}
+
+/// True if two schedules have the same source. They can then differ only in horizon and time zone
+/// data.
+fn same_hours(a: &model::Schedule, b: &model::Schedule) -> bool {
+    let given = |s: &model::Schedule| s.horizon == Millis::MAX;
+    a.source == b.source && given(a) == given(b) && (!given(a) || a.spans == b.spans)
+}
+
+/// Keeps the existing spans of an unchanged schedule, because this node's time zone data may be
+/// older.
+fn keep_resolved(state: &State, change: &mut ConfigChange) {
+    if let ConfigChange::PutSchedule(new) = change
+        && let Some(present) = state.schedules().get(&new.id)
+        && same_hours(present, new)
+    {
+        *new = present.clone();
+    }
+}
+
+fn changes_state(state: &State, change: &ConfigChange) -> bool {
+    match change {
+        ConfigChange::PutWorkspace(w) => state.workspace() != w,
+        ConfigChange::PutRegion(r) => state.regions().get(&r.id) != Some(r),
+        ConfigChange::PutSchedule(s) | ConfigChange::ExtendSchedule(s) => {
+            state.schedules().get(&s.id) != Some(s)
+        }
+        ConfigChange::PutQueue(q) => state.queues().get(&q.id) != Some(q),
+        ConfigChange::PutAgent(a) => state.agents().get(&a.id).map(|s| &s.config) != Some(a),
+        ConfigChange::IfVersion(_) => false,
+        ConfigChange::LearnLanguage(_)
+        | ConfigChange::RemoveRegion(_)
+        | ConfigChange::RemoveSchedule(_)
+        | ConfigChange::RemoveQueue(_)
+        | ConfigChange::RemoveAgent(_) => true,
+    }
+}
+
+/// Returns the requested configuration with canonical tags and defaults filled in.
+fn normalize_configuration(changes: &[ConfigChange]) -> Configuration {
+    let mut out = Configuration::default();
+    for change in changes {
+        match change {
+            ConfigChange::PutWorkspace(w) => out.workspace = Some(api::workspace_to_api(w)),
+            ConfigChange::PutRegion(r) => out.regions.push(api::region_to_api(r)),
+            ConfigChange::PutSchedule(s) => out.schedules.push(api::schedule_to_api(s)),
+            ConfigChange::PutQueue(q) => out.queues.push(api::queue_to_api(q)),
+            ConfigChange::PutAgent(a) => out.agents.push(api::agent_to_api(a)),
+            _ => {}
+        }
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use meridian_routing::command::StampedCommand;
+
+    use super::*;
+
+    const NOW: Millis = 1_767_225_600_000;
+
+    fn sample_configuration(holidays: usize, last: LanguageLevel) -> Configuration {
+        let language = |(tag, level): (&str, LanguageLevel)| SpokenLanguage {
+            language: tag.into(),
+            level: level.into(),
+        };
+        let fluent = ["en", "de", "fr", "pt-BR"].map(|tag| (tag, LanguageLevel::Fluent));
+        Configuration {
+            workspace: Some(Workspace {
+                name: "w".into(),
+                ..Default::default()
+            }),
+            schedules: vec![Schedule {
+                id: "day".into(),
+                zone: "Europe/Berlin".into(),
+                week: vec![WeeklyShift {
+                    days: vec!["mon".into(), "tue".into()],
+                    from: "09:00".into(),
+                    to: "17:00".into(),
+                }],
+                holidays: (1..=holidays).map(|d| format!("2027-01-{d:02}")).collect(),
+                ..Default::default()
+            }],
+            regions: vec![Region {
+                id: "eu".into(),
+                zone: "Europe/Berlin".into(),
+                schedule: "day".into(),
+                ..Default::default()
+            }],
+            queues: vec![Queue {
+                id: "q".into(),
+                ..Default::default()
+            }],
+            agents: vec![Agent {
+                id: "anna".into(),
+                name: "Anna".into(),
+                region: "eu".into(),
+                languages: fluent
+                    .into_iter()
+                    .chain([("zh-Hant", last)])
+                    .map(language)
+                    .collect(),
+                queues: vec!["q".into()],
+                capacity: 2,
+                ..Default::default()
+            }],
+        }
+    }
+
+    fn put_request(config: Configuration) -> ApplyRequest {
+        ApplyRequest {
+            put: Some(config),
+            ..Default::default()
+        }
+    }
+
+    fn expect_plan(state: &State, request: &ApplyRequest, now: Millis) -> ApplyPlan {
+        ApplyPlan::from_request(state, request, now).unwrap_or_else(|e| panic!("{e}"))
+    }
+
+    fn state_after(request: &ApplyRequest) -> State {
+        let mut state = State::default();
+        let outcome = state.apply(&StampedCommand {
+            index: 7,
+            at: NOW,
+            request_id: "r".into(),
+            request_digest: RequestKey::new("r", request).digest,
+            actor: "operator:ops".into(),
+            command: Command::Configure(expect_plan(&state, request, NOW).changes),
+        });
+        outcome.result.expect("applied");
+        state
+    }
+
+    #[test]
+    fn detects_changes_at_the_end_of_long_values() {
+        let state = state_after(&put_request(sample_configuration(
+            30,
+            LanguageLevel::Working,
+        )));
+        for (request, line) in [
+            (
+                sample_configuration(31, LanguageLevel::Working),
+                "holidays: + 2027-01-31",
+            ),
+            (
+                sample_configuration(30, LanguageLevel::Native),
+                "languages[zh-Hant]: working -> native",
+            ),
+        ] {
+            let plan = expect_plan(&state, &put_request(request), NOW);
+            assert!(plan.has_changes);
+            assert_eq!(plan.diff.len(), 1);
+            assert_eq!(plan.diff[0].fields, [line]);
+        }
+    }
+
+    #[test]
+    fn reapplying_later_changes_nothing() {
+        let request = put_request(sample_configuration(30, LanguageLevel::Working));
+        let state = state_after(&request);
+        let later = expect_plan(&state, &request, NOW + 90 * 86_400_000);
+        assert!(!later.has_changes && later.diff.is_empty());
+        // The existing spans also survive if the schedule is written along with another change.
+        let kept = later.changes.iter().any(|c| {
+            matches!(c, ConfigChange::PutSchedule(s) if Some(s) == state.schedules().get(&s.id))
+        });
+        assert!(kept);
+    }
+
+    #[test]
+    fn prune_requires_put() {
+        let state = state_after(&put_request(sample_configuration(
+            0,
+            LanguageLevel::Working,
+        )));
+        let mut request = ApplyRequest {
+            prune: true,
+            ..Default::default()
+        };
+        let rejection = ApplyPlan::from_request(&state, &request, NOW)
+            .err()
+            .expect("rejected");
+        assert!(rejection.message().starts_with("prune: "), "{rejection}");
+        let mut stays = sample_configuration(0, LanguageLevel::Working);
+        stays.agents.clear();
+        request.put = Some(stays);
+        let plan = expect_plan(&state, &request, NOW);
+        assert_eq!(plan.diff.len(), 1);
+        assert_eq!(
+            plan.changes.last(),
+            Some(&ConfigChange::RemoveAgent("anna".into()))
+        );
+    }
+
+    #[test]
+    fn detects_retries_and_rejects_reused_request_ids() {
+        let request = put_request(sample_configuration(3, LanguageLevel::Working));
+        let state = state_after(&request);
+        let done = state
+            .cached_request("operator:ops", "r")
+            .expect("remembered");
+        assert_eq!(done.index, 7);
+        assert!(state.cached_request("operator:other", "r").is_none());
+        let repeat =
+            |request: &ApplyRequest| done.check_repeat(&RequestKey::new("r", request).digest);
+        assert_eq!(repeat(&request), Ok(()));
+        // The same number of objects, with different content.
+        let other = repeat(&put_request(sample_configuration(
+            4,
+            LanguageLevel::Working,
+        )));
+        assert!(other.is_err_and(|e| e.to_string().contains("an id of its own")));
+    }
+
+    #[test]
+    fn rejects_a_plan_larger_than_a_log_entry() {
+        let spans = |id: String| Schedule {
+            id,
+            spans: (0..5_000)
+                .map(|i| UtcSpan {
+                    from_ms: i * 1_000_000_000,
+                    to_ms: i * 1_000_000_000 + 900_000_000,
+                })
+                .collect(),
+            ..Default::default()
+        };
+        let request = put_request(Configuration {
+            schedules: (0..200).map(|i| spans(format!("s{i}"))).collect(),
+            ..Default::default()
+        });
+        let plan = expect_plan(&State::default(), &request, NOW);
+        let rejection = plan.check_size().expect_err("too large");
+        assert!(rejection.message().starts_with("put: "), "{rejection}");
+        assert!(rejection.message().contains("split"), "{rejection}");
+    }
+}

@@ -1,0 +1,501 @@
+//! The visitor service: starts, watches, leaves and rates chats.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use meridian_calendar as calendar;
+use meridian_proto::livechat::v1::visitor_service_server::VisitorService;
+use meridian_proto::livechat::v1::*;
+use meridian_routing::command::{Command, NewChat};
+use meridian_routing::conversation::{EntryList, VisitContext};
+use meridian_routing::effect::{Answer, UnmetPreference};
+use meridian_routing::estimated_wait;
+use meridian_routing::ids::*;
+use meridian_routing::limits::CHAT_LANGUAGES_MAX;
+use meridian_routing::model::Phase;
+use tonic::{Request, Response, Status};
+
+use super::waiting_limit::{Reservation, WaitingLimit};
+use super::{UnboxingStream, chat_stream, format_actor, principal_of, request_key};
+use crate::admission::access::chats::ChatCaller;
+use crate::admission::access::widget::WidgetVisit;
+use crate::admission::access::{Principal, Scope};
+use crate::base::credentials::{AccessRole, tokens};
+use crate::base::metrics;
+use crate::base::status::{conflict, invalid, overloaded, permission_denied, reject_status};
+use crate::engine::convert::command::RequestKey;
+use crate::engine::convert::{api, view};
+use crate::engine::driver::{Driver, WriteError, WriteOrigin, driver_status};
+use crate::engine::language;
+use crate::features::visitor_presence::VisitorPresence;
+
+/// Minimum length and minimum number of distinct characters of an unguessable request id.
+const UNGUESSABLE: (usize, usize) = (32, 6);
+
+/// Actor kind of visitors, and the whole actor of a visitor without an id.
+const VISITOR: &str = "visitor";
+
+/// Returns the origin of a visitor's write.
+fn visitor_origin<T>(request: &Request<T>) -> WriteOrigin {
+    WriteOrigin {
+        visitor: true,
+        ..super::origin_of(request)
+    }
+}
+
+/// Sets the id of an authenticated visitor. Rejects chat tokens, and privileged fields from
+/// anonymous visitors.
+fn authorize_start(
+    principal: &Principal,
+    mut request: StartChatRequest,
+) -> Result<StartChatRequest, Status> {
+    if !principal.covers_queue(&request.queue_id) {
+        return Err(permission_denied("this API key is not made for that queue"));
+    }
+    match &principal.scope {
+        Scope::One(name) if principal.role == AccessRole::Visitor => {
+            request.visitor_id.clone_from(name)
+        }
+        Scope::Chat(_) => {
+            return Err(permission_denied("a chat token cannot start another chat"));
+        }
+        Scope::Anonymous => check_anonymous_fields(&request)?,
+        _ => {}
+    }
+    Ok(request)
+}
+
+/// Rejects fields that would let an anonymous visitor jump the queue or discover agents' skills.
+fn check_anonymous_fields(request: &StartChatRequest) -> Result<(), Status> {
+    let given = [
+        ("priority", request.priority != 0),
+        ("vip", request.vip),
+        ("weight", request.weight != 0),
+        ("channel", !request.channel.is_empty()),
+        ("kind", !request.kind.is_empty()),
+        ("skills", !request.skills.is_empty()),
+        ("visitor_id", !request.visitor_id.is_empty()),
+        ("owner_agent_id", !request.owner_agent_id.is_empty()),
+    ];
+    match given.into_iter().find(|(_, given)| *given) {
+        Some((field, _)) => Err(invalid(
+            field,
+            "cannot be set by anonymous visitors; start the chat from the website's server, with \
+             an API key",
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Validates the request id of a visitor without an id.
+///
+/// A retry returns the chat and its token, so the request id is the only proof of ownership. An
+/// address proves nothing: phones change theirs, and offices share one.
+fn check_unguessable(id: &str) -> Result<(), Status> {
+    let (length, different) = UNGUESSABLE;
+    let plain = |c: &u8| c.is_ascii_alphanumeric() || matches!(c, b'-' | b'_');
+    let seen: BTreeSet<u8> = id.bytes().collect();
+    if id.len() >= length && seen.len() >= different && seen.iter().all(plain) {
+        return Ok(());
+    }
+    let problem = format!(
+        "can be guessed, which would expose the chat; without a visitor_id, use at least {length} \
+         random letters, digits, - and _, for example from crypto.randomUUID()"
+    );
+    Err(invalid("request_id", &problem))
+}
+
+/// Implements `VisitorService`.
+pub struct VisitorHandler {
+    driver: Arc<Driver>,
+    presence: Arc<VisitorPresence>,
+    waiting_limit: Arc<WaitingLimit>,
+}
+
+impl VisitorHandler {
+    /// Creates the service. Anonymous visitors may have `waiting_max` waiting chats per address and
+    /// queue.
+    pub fn new(driver: Arc<Driver>, presence: Arc<VisitorPresence>, waiting_max: u32) -> Self {
+        Self {
+            driver,
+            presence,
+            waiting_limit: WaitingLimit::new(waiting_max),
+        }
+    }
+
+    /// Reserves a slot for an anonymous visitor. Returns `None` for other callers and for completed
+    /// requests.
+    fn reserve_slot(
+        &self,
+        principal: &Principal,
+        (id, origin): (&RequestKey, &WriteOrigin),
+        new: &NewChat,
+    ) -> Result<Option<Reservation>, Status> {
+        let state = self.driver.state();
+        if principal.scope != Scope::Anonymous
+            || state
+                .cached_request(&format_actor(VISITOR, &new.visitor), &id.id)
+                .is_some()
+        {
+            return Ok(None);
+        }
+        let address = origin.source.and_then(|source| source.address);
+        let reserved = self
+            .waiting_limit
+            .reserve(&state, address, (&new.queue, &new.chat));
+        reserved.map(Some).ok_or_else(|| {
+            metrics::observe_rejection("call", "waiting_limit");
+            overloaded(
+                "too many chats from your address are waiting in this queue; retry when one is \
+                 answered (--anonymous-waiting-max)",
+            )
+        })
+    }
+
+    /// Checks and completes a widget's request. Returns the visitor's running chat, if another tab
+    /// has started one.
+    async fn prepare_widget_chat(
+        &self,
+        visit: &WidgetVisit,
+        request: &mut StartChatRequest,
+    ) -> Result<Option<ChatId>, Status> {
+        visit.check_queue(&request.queue_id)?;
+        request.visitor_id.clone_from(&visit.visitor);
+        let Some(chat) = visit.find_own_chat(&self.driver).await? else {
+            return Ok(None);
+        };
+        request.previous_chat_id = chat.id.to_string();
+        let has_ended = matches!(chat.phase, Phase::WrapUp { .. } | Phase::Closed(_));
+        let actor = format_actor(VISITOR, &visit.visitor);
+        let is_retry = self
+            .driver
+            .state()
+            .cached_request(&actor, &request.request_id)
+            .is_some();
+        Ok((!has_ended && !is_retry).then(|| chat.id.clone()))
+    }
+
+    /// Converts a request to a new chat. Also returns the languages that were ignored.
+    fn new_chat(
+        &self,
+        mut request: StartChatRequest,
+    ) -> Result<(NewChat, Vec<UnmetPreference>), Status> {
+        let mut ignored = Vec::new();
+        let mut ignore = |text: &String, reason: String| {
+            ignored.push(UnmetPreference {
+                field: "languages".to_owned(),
+                value: text.clone(),
+                reason,
+            });
+        };
+        let mut count = 0;
+        request.languages.retain(|text| {
+            if meridian_language::visitor_languages(text).is_empty() {
+                ignore(text, "it is not a known language".to_owned());
+                return false;
+            }
+            count += 1;
+            if count > CHAT_LANGUAGES_MAX {
+                ignore(text, format!("only the first {CHAT_LANGUAGES_MAX} count"));
+            }
+            count <= CHAT_LANGUAGES_MAX
+        });
+        if request.languages.is_empty() && request.accept_language.is_empty() {
+            // No language is known, so accept any.
+            request.accept_language = "*".to_owned();
+        }
+        let new = NewChat {
+            chat: ChatId::from(self.driver.new_id()),
+            queue: QueueId::from(request.queue_id),
+            languages: api::parse_visitor_languages(&request.languages, &request.accept_language)
+                .map_err(|r| reject_status(&r))?,
+            resolved: Vec::new(),
+            region: (!request.region_id.is_empty()).then_some(RegionId::from(request.region_id)),
+            visitor: request.visitor_id,
+            skills: api::skills_from_api(&request.skills),
+            priority: request.priority,
+            weight: request.weight,
+            topic: request.topic,
+            vip: request.vip,
+            channel: request.channel,
+            kind: request.kind,
+            owner: (!request.owner_agent_id.is_empty())
+                .then_some(AgentId::from(request.owner_agent_id)),
+            lease_ms: request.lease_ms,
+            visit: Box::new(VisitContext {
+                zone: calendar::zone(&request.zone)
+                    .map_or_else(|_| String::new(), |_| request.zone.clone()),
+                page_url: request.page_url,
+                previous_chat: request.previous_chat_id,
+            }),
+        };
+        Ok((new, ignored))
+    }
+
+    /// Rejects a caller without access to a chat. The error does not reveal whether the chat
+    /// exists.
+    async fn authorize_chat(&self, principal: &Arc<Principal>, id: &ChatId) -> Result<(), Status> {
+        let caller = ChatCaller::identify(principal.clone(), None)?;
+        if !caller.is_unrestricted() {
+            caller
+                .authorize_read(&self.driver, id, EntryList::Public)
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn load_visitor_chat(&self, id: &ChatId) -> Result<VisitorChat, Status> {
+        chat_stream::load_chat(&self.driver, id, view::visitor_chat_to_api).await
+    }
+}
+
+#[tonic::async_trait]
+impl VisitorService for VisitorHandler {
+    async fn estimate_wait(
+        &self,
+        request: Request<EstimateWaitRequest>,
+    ) -> Result<Response<EstimateWaitResponse>, Status> {
+        let principal = principal_of(&request);
+        if let Scope::Chat(chat) = &principal.scope {
+            self.authorize_chat(&principal, chat).await?;
+        }
+        let visit = WidgetVisit::from_request(&request);
+        let request = request.into_inner();
+        // Browsers send Etc/Unknown, or zones newer than this node's data.
+        let zone = calendar::zone(&request.zone).unwrap_or(jiff::tz::TimeZone::UTC);
+        let start = request.chat.unwrap_or_default();
+        if let Some(visit) = visit {
+            visit.check_queue(&start.queue_id)?;
+        }
+        if principal.scope == Scope::Anonymous {
+            check_anonymous_fields(&start)?;
+        }
+        let (new, unreadable) = self.new_chat(start)?;
+        let command = Command::StartChat(new);
+        command.validate().map_err(|r| reject_status(&r))?;
+        let Command::StartChat(new) = language::attach_resolved_tags(&self.driver.state(), command)
+        else {
+            return Err(Status::internal(
+                "language resolution changed the command type",
+            ));
+        };
+        let state = self.driver.state();
+        let estimate = state
+            .estimate_new_chat(&new)
+            .map_err(|r| reject_status(&r))?;
+        let local = estimate.opens.and_then(|at| {
+            let at = jiff::Timestamp::from_millisecond(at).ok()?;
+            Some(
+                at.to_zoned_datetime(zone)
+                    .strftime("%Y-%m-%dT%H:%M:%S%:z")
+                    .to_string(),
+            )
+        });
+        let chance = match estimate.availability {
+            estimated_wait::Availability::Open => Availability::Open,
+            estimated_wait::Availability::Busy => Availability::Busy,
+            estimated_wait::Availability::Unstaffed => Availability::Unstaffed,
+            estimated_wait::Availability::Full => Availability::Full,
+            estimated_wait::Availability::Closed => Availability::Closed,
+        };
+        Ok(Response::new(EstimateWaitResponse {
+            availability: chance.into(),
+            position: estimate.place,
+            expected_wait: estimate.wait.map(view::wait_to_api),
+            opens_ms: estimate.opens.unwrap_or(0),
+            opens_local: local.unwrap_or_default(),
+            ignored: unreadable.into_iter().map(view::ignored_to_api).collect(),
+        }))
+    }
+
+    async fn leave_message(
+        &self,
+        request: Request<LeaveMessageRequest>,
+    ) -> Result<Response<LeaveMessageResponse>, Status> {
+        let (origin, principal) = (visitor_origin(&request), principal_of(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let chat = ChatId::from(request.chat_id);
+        self.authorize_chat(&principal, &chat).await?;
+        let command = Command::LeaveMessage {
+            chat: chat.clone(),
+            text: request.text,
+            contact: request.contact,
+            at: request.call_back_at_ms,
+        };
+        self.driver
+            .write(id, format_actor("chat", chat.as_str()), origin, command)
+            .await
+            .map_err(|e| driver_status(&e))?;
+        Ok(Response::new(LeaveMessageResponse {
+            chat: Some(self.load_visitor_chat(&chat).await?),
+        }))
+    }
+
+    async fn start_chat(
+        &self,
+        request: Request<StartChatRequest>,
+    ) -> Result<Response<StartChatResponse>, Status> {
+        let (origin, principal) = (visitor_origin(&request), principal_of(&request));
+        let visit = WidgetVisit::from_request(&request);
+        let mut request = authorize_start(&principal, request.into_inner())?;
+        let id = request_key(&request.request_id, &request)?;
+        if let Some(visit) = &visit
+            && let Some(running) = self.prepare_widget_chat(visit, &mut request).await?
+        {
+            let chat = Some(self.load_visitor_chat(&running).await?);
+            return Ok(Response::new(StartChatResponse {
+                chat,
+                resumed: true,
+                ..Default::default()
+            }));
+        }
+        if request.visitor_id.is_empty() {
+            check_unguessable(&request.request_id)?;
+        }
+        let (new, unreadable) = self.new_chat(request)?;
+        let place = self.reserve_slot(&principal, (&id, &origin), &new)?;
+        let written = self
+            .driver
+            .write(
+                id,
+                format_actor(VISITOR, &new.visitor),
+                origin,
+                Command::StartChat(new),
+            )
+            .await
+            .map_err(|e| driver_status(&e))?;
+        let Answer::Chat { chat, ignored, .. } = written.answer else {
+            return Err(Status::internal("a chat was started without an id"));
+        };
+        if let Some(place) = place {
+            place.confirm(&chat);
+        }
+        let visitor_chat = self.load_visitor_chat(&chat).await?;
+        let mut token = tokens::issue_chat_token(&chat, &self.driver.state());
+        if let Some(visit) = visit {
+            let token = token
+                .take()
+                .ok_or_else(|| driver_status(&WriteError::Starting))?;
+            visit.new_token.get_or_init(|| token);
+        }
+        Ok(Response::new(StartChatResponse {
+            chat: Some(visitor_chat),
+            token: token.unwrap_or_default(),
+            resumed: false,
+            ignored: unreadable
+                .into_iter()
+                .chain(ignored)
+                .map(view::ignored_to_api)
+                .collect(),
+        }))
+    }
+
+    type WatchChatStream = UnboxingStream<Result<VisitorChat, Status>>;
+
+    async fn watch_chat(
+        &self,
+        request: Request<WatchChatRequest>,
+    ) -> Result<Response<Self::WatchChatStream>, Status> {
+        let principal = principal_of(&request);
+        let id = ChatId::from(request.into_inner().chat_id);
+        self.authorize_chat(&principal, &id).await?;
+        let pages = Some(&self.presence);
+        let stream =
+            chat_stream::stream_chat(&self.driver, pages, id, view::visitor_chat_to_api).await?;
+        Ok(Response::new(stream))
+    }
+
+    async fn leave_chat(
+        &self,
+        request: Request<LeaveChatRequest>,
+    ) -> Result<Response<LeaveChatResponse>, Status> {
+        let (origin, principal) = (visitor_origin(&request), principal_of(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let chat = ChatId::from(request.chat_id);
+        self.authorize_chat(&principal, &chat).await?;
+        self.driver
+            .write(
+                id,
+                format_actor("chat", chat.as_str()),
+                origin,
+                Command::LeaveChat { chat: chat.clone() },
+            )
+            .await
+            .map_err(|e| driver_status(&e))?;
+        Ok(Response::new(LeaveChatResponse {
+            chat: Some(self.load_visitor_chat(&chat).await?),
+        }))
+    }
+
+    async fn rate_chat(
+        &self,
+        request: Request<RateChatRequest>,
+    ) -> Result<Response<RateChatResponse>, Status> {
+        let (origin, principal) = (visitor_origin(&request), principal_of(&request));
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let chat = ChatId::from(request.chat_id);
+        self.authorize_chat(&principal, &chat).await?;
+        let actor = format_actor("chat", chat.as_str());
+        let command = Command::RateChat {
+            chat: chat.clone(),
+            stars: request.stars,
+            comment: request.comment,
+        };
+        self.driver
+            .write(id, actor, origin, command)
+            .await
+            .map_err(|e| driver_status(&e))?;
+        Ok(Response::new(RateChatResponse {
+            chat: Some(self.load_visitor_chat(&chat).await?),
+        }))
+    }
+
+    async fn issue_token(
+        &self,
+        request: Request<IssueTokenRequest>,
+    ) -> Result<Response<IssueTokenResponse>, Status> {
+        let principal = principal_of(&request);
+        let chat = ChatId::from(request.into_inner().chat_id);
+        self.authorize_chat(&principal, &chat).await?;
+        self.load_visitor_chat(&chat).await?;
+        if !self.driver.state().chats().contains_key(&chat) {
+            return Err(conflict(
+                "cannot issue a token: the chat was closed more than ten minutes ago",
+            ));
+        }
+        let issued = tokens::issue_chat_token(&chat, &self.driver.state());
+        let token = issued.ok_or_else(|| driver_status(&WriteError::Starting))?;
+        Ok(Response::new(IssueTokenResponse { token }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::check_unguessable;
+
+    #[test]
+    fn rejects_guessable_request_ids() {
+        for random in [
+            "9b2f6c1e-53a7-4d08-b6e4-1f7c20ad95e3".to_owned(),
+            uuid::Uuid::now_v7().to_string(),
+            "zJ3kq-9_Xw2LmN8pQrStUvBc4DfGhY71".to_owned(),
+        ] {
+            assert!(check_unguessable(&random).is_ok(), "{random}");
+        }
+        for known in [
+            "",
+            "first",
+            "4b0a3f6e7d1c4c5f9a8e2b6d0f1e3c5",
+            &"a".repeat(32),
+            &"ab-1".repeat(16),
+            "00000000-0000-4000-8000-000000000001",
+            "4b0a3f6e 7d1c 4c5f 9a8e 2b6d0f1e3c5a",
+        ] {
+            let rejection = check_unguessable(known).expect_err(known);
+            assert!(rejection.message().contains("crypto.randomUUID()"));
+        }
+    }
+}

@@ -1,0 +1,214 @@
+//! Routes the requests of the web pages.
+//!
+//! This layer runs before the origin check, because any website may link to a page. It turns a
+//! page's cookie into a bearer token, so the inner layers never read cookies.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use axum::extract::{Request, State};
+use axum::http::{HeaderMap, HeaderValue, Method, Uri, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse as _, NoContent, Redirect, Response};
+use meridian_routing::ids::Millis;
+use meridian_runtime::blocking::block_in_place;
+use parking_lot::RwLock;
+use tonic::Status;
+
+use super::assets::{Assets, read_page_files};
+use super::cookies::{WebPage, is_same_origin};
+use super::errors::error_response;
+use super::sign_in::SignIn;
+use crate::admission::access::AccessControl;
+use crate::admission::access::methods::is_public;
+use crate::admission::access::oidc::code_flow::{CALLBACK_PATH, CodeFlow};
+use crate::admission::access::widget::{WidgetVisit, find_widget};
+use crate::base::settings::web::WebSettings;
+use crate::base::status::{invalid, not_found, permission_denied};
+use crate::engine::driver::Driver;
+
+/// Request header with the website's signed token for a known visitor.
+const VISITOR_HEADER: &str = "meridian-visitor";
+/// Response header with the version of this node's pages.
+const VERSION_HEADER: &str = "meridian-pages";
+/// The method that would reveal a visitor's cookie to scripts.
+const ISSUE_TOKEN: &str = "/livechat.v1.VisitorService/IssueToken";
+/// Lifetime of a visitor's cookie. A deferred chat can stay open for weeks.
+const CHAT_COOKIE_MS: Millis = 30 * 86_400_000;
+
+/// Serves the desk, the wallboard and the widget.
+pub struct PageServer {
+    driver: Arc<Driver>,
+    sign_in: SignIn,
+    assets: RwLock<Arc<Assets>>,
+    /// Replaces the embedded files during development.
+    directory: Option<PathBuf>,
+}
+
+impl PageServer {
+    /// Creates the server. Without `code_flow`, the staff signs in with keys only.
+    pub fn new(
+        driver: Arc<Driver>,
+        access: Arc<AccessControl>,
+        code_flow: Option<CodeFlow>,
+        settings: &WebSettings,
+    ) -> Self {
+        let files = match &settings.pages_dir {
+            // Each page load reads the directory again and reports errors.
+            Some(directory) => read_page_files(directory).ok(),
+            None => settings.embedded_pages.map(|load| load()),
+        };
+        Self {
+            sign_in: SignIn {
+                driver: driver.clone(),
+                access,
+                code_flow,
+            },
+            driver,
+            assets: RwLock::new(Arc::new(Assets::new(files.unwrap_or_default()))),
+            directory: settings.pages_dir.clone(),
+        }
+    }
+
+    fn reload_assets(&self) -> Result<Arc<Assets>, Status> {
+        if let Some(directory) = &self.directory {
+            let files = block_in_place(|| read_page_files(directory));
+            let files = files.map_err(|e| Status::internal(format!("--pages-dir: {e}")))?;
+            *self.assets.write() = Arc::new(Assets::new(files));
+        }
+        Ok(self.assets.read().clone())
+    }
+
+    async fn route_request(&self, request: Request, next: Next) -> Result<Response, Status> {
+        let uri = request.uri().clone();
+        let (path, headers) = (uri.path(), request.headers());
+        let missing = || not_found("path", "page", path);
+        let reads = matches!(*request.method(), Method::GET | Method::HEAD);
+        let Some((page, rest)) = WebPage::split_path(path) else {
+            return match (path, path.strip_prefix("/assets/")) {
+                ("/", _) => Ok(Redirect::to("/desk").into_response()),
+                ("/favicon.ico", _) => Ok(NoContent.into_response()),
+                ("/widget.js", _) => self
+                    .reload_assets()?
+                    .serve_loader(headers)
+                    .ok_or_else(missing),
+                (CALLBACK_PATH, _) => Ok(self.sign_in.finish_oidc(&uri, headers).await),
+                (_, Some(file)) => self
+                    .assets
+                    .read()
+                    .serve_versioned(file, headers)
+                    .ok_or_else(missing),
+                _ => Err(missing()),
+            };
+        };
+        if let Some(call) = rest
+            .strip_prefix("/api")
+            .filter(|call| call.starts_with('/'))
+        {
+            return self.forward_call(page, call, request, next).await;
+        }
+        if !reads && !is_same_origin(headers) {
+            return Err(permission_denied(
+                "only the node's own pages may sign in or out",
+            ));
+        }
+        match (page, rest, reads) {
+            (_, "", true) => self.serve_page(page, headers)?.ok_or_else(missing),
+            (_, "/", true) => Ok(Redirect::to(path.trim_end_matches('/')).into_response()),
+            (_, "/sign-out", false) => Ok((page.store_token("", 0), NoContent).into_response()),
+            (WebPage::Embed(_), ..) => Err(missing()),
+            (_, "/session", true) => self.sign_in.describe_session(page, request),
+            (_, "/sign-in", true) => Ok(self.sign_in.start_oidc(page).await),
+            (_, "/sign-in", false) => self.sign_in.accept_key(page, &request),
+            _ => Err(missing()),
+        }
+    }
+
+    fn serve_page(
+        &self,
+        page: WebPage<'_>,
+        request: &HeaderMap,
+    ) -> Result<Option<Response>, Status> {
+        let origins = match page {
+            WebPage::Embed(widget) => find_widget(&self.driver, widget)?.origins,
+            _ => Vec::new(),
+        };
+        let has_oidc = self.sign_in.code_flow.is_some();
+        Ok(self
+            .reload_assets()?
+            .serve_document(page.folder(), &origins, has_oidc, request))
+    }
+
+    /// Passes an API call to the inner layers, with the page's credential.
+    async fn forward_call(
+        &self,
+        page: WebPage<'_>,
+        path: &str,
+        mut request: Request,
+        next: Next,
+    ) -> Result<Response, Status> {
+        let uri = replace_path(request.uri(), path);
+        *request.uri_mut() = uri.ok_or_else(|| invalid("path", "is malformed"))?;
+        let mut visit = None;
+        match page {
+            WebPage::Embed(widget) if is_public(path) => {
+                let jwt = request
+                    .headers()
+                    .get(VISITOR_HEADER)
+                    .map(HeaderValue::as_bytes);
+                let token = page.read_token(request.headers());
+                let verified = Arc::new(WidgetVisit::new(&self.driver, widget, jwt, token)?);
+                request.extensions_mut().insert(verified.clone());
+                visit = Some(verified);
+            }
+            WebPage::Embed(_) if path == ISSUE_TOKEN => {
+                return Err(permission_denied("a widget's token stays in its cookie"));
+            }
+            _ => page.attach_token(request.headers_mut()),
+        }
+        let response = next.run(request).await;
+        let token = visit.as_ref().and_then(|visit| visit.new_token.get());
+        let cookie = token.map(|token| page.store_token(token, CHAT_COOKIE_MS));
+        let version = [(VERSION_HEADER, self.assets.read().version.clone())];
+        Ok((cookie, version, response).into_response())
+    }
+}
+
+fn replace_path(uri: &Uri, path: &str) -> Option<Uri> {
+    let query = uri
+        .query()
+        .map(|query| format!("?{query}"))
+        .unwrap_or_default();
+    let mut parts = uri.clone().into_parts();
+    parts.path_and_query = Some(format!("{path}{query}").parse().ok()?);
+    Uri::from_parts(parts).ok()
+}
+
+fn is_page_request(request: &Request) -> bool {
+    let path = request.uri().path();
+    let is_shared = matches!(path, "/" | "/favicon.ico" | "/widget.js" | CALLBACK_PATH)
+        || path.starts_with("/assets/");
+    is_shared && request.method().is_safe() || WebPage::split_path(path).is_some()
+}
+
+/// Middleware that serves the pages and their calls. Other requests pass unchanged.
+pub async fn serve_pages(
+    State(pages): State<Arc<PageServer>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    if !is_page_request(&request) {
+        return next.run(request).await;
+    }
+    let is_head = request.method() == Method::HEAD;
+    // Boxed, so that gRPC calls do not allocate this large future.
+    let routed = Box::pin(pages.route_request(request, next)).await;
+    let mut response = routed.unwrap_or_else(|status| error_response(&status).into_response());
+    // A shared cache does not know that a cookie makes a response private.
+    let caching = response.headers_mut().entry(header::CACHE_CONTROL);
+    caching.or_insert(HeaderValue::from_static("no-store"));
+    if is_head {
+        *response.body_mut() = Default::default();
+    }
+    response
+}

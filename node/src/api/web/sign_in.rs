@@ -1,0 +1,193 @@
+//! Signs the staff in to the desk and the wallboard, with a key or with OpenID Connect.
+//!
+//! Nodes store nothing. All state is in cookies, so any node can continue a sign-in.
+
+use std::sync::Arc;
+
+use axum::extract::Request;
+use axum::http::{HeaderMap, Uri, header};
+use axum::response::{AppendHeaders, IntoResponse as _, NoContent, Redirect, Response};
+use cookie::SameSite;
+use meridian_routing::ids::Millis;
+use tonic::{Code, Status};
+
+use super::cookies::{SetCookie, WebPage, read_cookie, set_cookie};
+use super::errors::JSON;
+use crate::admission::access::oidc::OidcError;
+use crate::admission::access::oidc::code_flow::{CodeFlow, SignInAttempt, SignInError};
+use crate::admission::access::{AccessControl, Scope, parse_bearer};
+use crate::base::credentials::AccessRole;
+use crate::base::credentials::tokens::{self, SESSION_PREFIX, SESSION_ROLE_MAX, StaffSession};
+use crate::base::status::{permission_denied, unauthenticated};
+use crate::engine::driver::Driver;
+
+/// Lifetime of a session: one long shift.
+const SESSION_MS: Millis = 12 * 3_600_000;
+/// Lifetime of a wallboard's cookie: the longest that browsers allow.
+const BOARD_COOKIE_MS: Millis = 400 * 86_400_000;
+/// Time allowed at the provider.
+const ATTEMPT_MS: Millis = 600_000;
+/// Holds a sign-in attempt. It is `Lax`, because a `Strict` cookie does not reach the callback.
+const ATTEMPT_COOKIE: &str = "__Host-sign-in";
+/// Prefix of the token in [`ATTEMPT_COOKIE`].
+const ATTEMPT_PREFIX: &str = "mattempt.";
+
+pub(super) struct SignIn {
+    pub(super) driver: Arc<Driver>,
+    pub(super) access: Arc<AccessControl>,
+    pub(super) code_flow: Option<CodeFlow>,
+}
+
+impl SignIn {
+    /// Reports whether the page is signed in. Browsers would log a 401 as an error.
+    pub(super) fn describe_session(
+        &self,
+        page: WebPage<'_>,
+        mut request: Request,
+    ) -> Result<Response, Status> {
+        page.attach_token(request.headers_mut());
+        let signed_in = !self.access.requires_auth()
+            || match self.access.authenticate(&request) {
+                Ok(principal) => principal.role >= AccessRole::Board,
+                Err(status) if status.code() == Code::Unavailable => return Err(status),
+                Err(_) => false,
+            };
+        let body = serde_json::json!({ "signedIn": signed_in }).to_string();
+        Ok(([(header::CONTENT_TYPE, JSON)], body).into_response())
+    }
+
+    /// Moves a key into the page's cookie. Deleting the key ends the session.
+    pub(super) fn accept_key(
+        &self,
+        page: WebPage<'_>,
+        request: &Request,
+    ) -> Result<Response, Status> {
+        let key = request
+            .headers()
+            .get(header::AUTHORIZATION)
+            .and_then(parse_bearer);
+        let key = key.filter(|key| !key.contains(';'));
+        let key = key.ok_or_else(|| unauthenticated("send the key as `authorization: Bearer`"))?;
+        let principal = self.access.authenticate(request)?;
+        let lifetime = match page {
+            WebPage::Wall if principal.role == AccessRole::Board => BOARD_COOKIE_MS,
+            WebPage::Wall => {
+                return Err(permission_denied(
+                    "an unattended screen needs a key that can only watch: meridian keys create \
+                     NAME --role board",
+                ));
+            }
+            _ if principal.role.is_staff() && principal.scope != Scope::Any => SESSION_MS,
+            _ => {
+                return Err(permission_denied(
+                    "the desk needs a personal key: meridian keys create NAME --role agent --for ID",
+                ));
+            }
+        };
+        Ok((page.store_token(key, lifetime), NoContent).into_response())
+    }
+
+    /// Redirects the browser to the provider.
+    pub(super) async fn start_oidc(&self, page: WebPage<'_>) -> Response {
+        let started = async {
+            let attempt = SignInAttempt::generate();
+            let url = self
+                .require_code_flow()?
+                .build_authorization_url(&attempt)
+                .await?;
+            let token = self.sign_token(
+                ATTEMPT_PREFIX,
+                &(page == WebPage::Wall, attempt),
+                ATTEMPT_MS,
+            )?;
+            let cookie = set_cookie(ATTEMPT_COOKIE, &token, SameSite::Lax, ATTEMPT_MS);
+            Ok((cookie, Redirect::to(url.as_str())).into_response())
+        };
+        started
+            .await
+            .unwrap_or_else(|error| self.redirect_with_error(page, &error))
+    }
+
+    /// Handles the browser's return from the provider.
+    pub(super) async fn finish_oidc(&self, uri: &Uri, request: &HeaderMap) -> Response {
+        let (token, now) = (
+            read_cookie(request, ATTEMPT_COOKIE).unwrap_or_default(),
+            self.driver.now(),
+        );
+        let pending = tokens::verify_value(ATTEMPT_PREFIX, &token, &self.driver.state(), now);
+        let Some((is_wall, attempt)) = pending else {
+            return self.redirect_with_error(WebPage::Desk, &SignInError::UnknownAttempt);
+        };
+        let page = if is_wall {
+            WebPage::Wall
+        } else {
+            WebPage::Desk
+        };
+        match self
+            .open_session(page, &attempt, uri.query().unwrap_or_default())
+            .await
+        {
+            Ok([session]) => {
+                let [attempt] = set_cookie(ATTEMPT_COOKIE, "", SameSite::Lax, 0);
+                let target = Redirect::to(&format!("/{}", page.folder()));
+                (AppendHeaders([session, attempt]), target).into_response()
+            }
+            Err(error) => self.redirect_with_error(page, &error),
+        }
+    }
+
+    async fn open_session(
+        &self,
+        page: WebPage<'_>,
+        attempt: &SignInAttempt,
+        query: &str,
+    ) -> Result<SetCookie, SignInError> {
+        let principal = self
+            .require_code_flow()?
+            .redeem_code(attempt, query, self.driver.now())
+            .await?;
+        let role = match page {
+            // An unattended screen must not hold the person's own role.
+            WebPage::Wall => AccessRole::Board,
+            _ => principal.role.min(SESSION_ROLE_MAX),
+        };
+        let session = StaffSession {
+            name: principal.name,
+            role: role.as_str().to_owned(),
+        };
+        let token = self.sign_token(SESSION_PREFIX, &session, SESSION_MS)?;
+        tracing::info!(name = session.name, role = session.role, "signed in");
+        Ok(page.store_token(&token, SESSION_MS))
+    }
+
+    fn require_code_flow(&self) -> Result<&CodeFlow, SignInError> {
+        let missing = || SignInError::Unavailable("set --oidc-issuer and --public-url".to_owned());
+        self.code_flow.as_ref().ok_or_else(missing)
+    }
+
+    fn sign_token(
+        &self,
+        prefix: &str,
+        value: &impl serde::Serialize,
+        lifetime: Millis,
+    ) -> Result<String, SignInError> {
+        let until = self.driver.now() + lifetime;
+        let token = tokens::sign_value(prefix, value, &self.driver.state(), until);
+        token.ok_or_else(|| SignInError::Unavailable("the cluster is starting".to_owned()))
+    }
+
+    /// Logs the error and sends the page a code that it can translate.
+    fn redirect_with_error(&self, page: WebPage<'_>, error: &SignInError) -> Response {
+        self.access
+            .log_rejection(format!("sign-in failed: {error}"));
+        let code = match error {
+            SignInError::UnknownAttempt => "expired",
+            SignInError::Denied => "denied",
+            SignInError::Token(OidcError::NoRole { .. } | OidcError::TooManyGroups { .. }) => {
+                "no_role"
+            }
+            SignInError::Token(_) | SignInError::Unavailable(_) => "provider",
+        };
+        Redirect::to(&format!("/{}#error={code}", page.folder())).into_response()
+    }
+}

@@ -1,0 +1,219 @@
+//! Exports metrics to Prometheus and over OTLP, and serves `/healthz` and `/readyz`.
+
+use std::collections::HashSet;
+use std::future::Future;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::http::StatusCode;
+use axum::routing::get;
+use futures::stream::BoxStream;
+use opentelemetry::metrics::{Meter, MeterProvider as _};
+use opentelemetry::{Key, KeyValue};
+use opentelemetry_otlp::WithTonicConfig as _;
+use opentelemetry_sdk::metrics::SdkMeterProvider;
+use prometheus::{Encoder as _, Registry, TextEncoder};
+use tonic::service::Routes;
+use tonic::transport::Channel;
+
+use crate::admission::ingress::PerAddressLimit;
+use crate::admission::ingress::connection_limiter::ClientConnection;
+use crate::admission::ingress::serve::serve_http;
+use crate::base::metrics;
+use crate::base::settings::NodeSettings;
+use crate::base::telemetry::{self, Telemetry};
+use crate::base::tls::Tls;
+use crate::engine::driver::Driver;
+
+mod raft;
+mod routing;
+mod system;
+
+/// Registers the instruments for Prometheus, an OTLP collector, or both. The returned future serves
+/// and exports until the node stops.
+///
+/// # Errors
+/// An exporter cannot be built.
+pub fn start_exporters(
+    driver: &Arc<Driver>,
+    settings: &NodeSettings,
+    (listener, tls): (Option<MetricsConnections>, Option<Arc<Tls>>),
+    collector: Option<Channel>,
+) -> Result<impl Future<Output = ()> + Send + use<>, String> {
+    let resource = Telemetry {
+        cluster: settings.cluster.clone(),
+        node_id: settings.node_id,
+        region: settings.region.clone(),
+        ..Default::default()
+    }
+    .resource();
+    let mut provider = SdkMeterProvider::builder().with_resource(resource);
+    let registry = Registry::new();
+    if listener.is_some() {
+        let exporter = opentelemetry_prometheus::exporter()
+            .with_registry(registry.clone())
+            .scope_info_enabled(false)
+            // Label every series with its node and region, so that alerts need no join.
+            .with_resource_selector(
+                telemetry::NODE_LABELS
+                    .map(Key::from_static_str)
+                    .into_iter()
+                    .collect::<HashSet<_>>(),
+            )
+            .build()
+            .map_err(|e| e.to_string())?;
+        provider = provider.with_reader(exporter);
+    }
+    let sends = collector.is_some();
+    if let Some(collector) = collector {
+        let otlp = opentelemetry_otlp::MetricExporter::builder()
+            .with_tonic()
+            .with_channel(collector)
+            .build()
+            .map_err(|e| e.to_string())?;
+        provider = provider.with_periodic_exporter(otlp);
+    }
+    let provider = provider.build();
+    let wanted = listener.is_some() || sends;
+    let leaders = wanted.then(|| {
+        let meter = provider.meter("meridian");
+        metrics::install_instruments(&meter);
+        raft::register_metrics(&meter, driver);
+        system::register_metrics(&meter, driver);
+        routing::register_metrics(&meter, driver);
+        if let Some(tls) = tls {
+            register_certificate_expiry(&meter, tls);
+        }
+        raft::count_leader_changes(&meter, driver)
+    });
+    let pages = listener.map(|listener| serve_endpoints(driver, registry, listener));
+    let driver = driver.clone();
+    Ok(async move {
+        let work = async {
+            tokio::join!(
+                async {
+                    if let Some(pages) = pages {
+                        pages.await
+                    }
+                },
+                async {
+                    if let Some(leaders) = leaders {
+                        leaders.await
+                    }
+                },
+                driver.lifecycle().stopped(),
+            )
+        };
+        work.await;
+        let ended = match sends {
+            // Blocks until the remaining metrics are sent.
+            true => tokio::task::spawn_blocking(move || provider.shutdown()).await,
+            // Does not block. A separate thread would make the simulation nondeterministic.
+            false => Ok(provider.shutdown()),
+        };
+        if let Ok(Err(e)) = ended {
+            tracing::warn!(error = %e, "failed to flush metrics");
+        }
+    })
+}
+
+/// Serves `/metrics`, `/healthz` and `/readyz`.
+fn serve_endpoints(
+    driver: &Arc<Driver>,
+    registry: Registry,
+    connections: MetricsConnections,
+) -> impl Future<Output = ()> + Send + use<> {
+    let (probed, stop) = (driver.clone(), driver.clone());
+    let app = Router::new()
+        .route("/metrics", get(move || async move { scrape(&registry) }))
+        .route("/healthz", get(|| async { "ok\n" }))
+        .route(
+            "/readyz",
+            get(move || async move {
+                match probed.not_ready_reason() {
+                    None => (StatusCode::OK, "ready\n".to_owned()),
+                    Some(why) => (
+                        StatusCode::SERVICE_UNAVAILABLE,
+                        format!("not ready: {why}\n"),
+                    ),
+                }
+            }),
+        );
+    async move {
+        let stopped = async move { stop.lifecycle().stopped().await };
+        let response_limit = PerAddressLimit::new(METRICS_CONNECTIONS_MAX);
+        serve_http(Routes::from(app), connections, response_limit, stopped).await;
+    }
+}
+
+/// Incoming connections on the metrics port.
+pub type MetricsConnections = BoxStream<'static, ClientConnection>;
+/// Maximum concurrent connections on the metrics port. One address gets half.
+pub const METRICS_CONNECTIONS_MAX: usize = 200;
+
+/// Registers the gauge for certificate expiry.
+fn register_certificate_expiry(meter: &Meter, tls: Arc<Tls>) {
+    meter
+        .f64_observable_gauge("meridian_certificate_left")
+        .with_unit("s")
+        .with_description("Time until the node's certificate or its CA expires.")
+        .with_callback(move |o| {
+            o.observe(tls.expires_in().as_secs_f64(), &[]);
+            if let Some(left) = tls.public_expires_in() {
+                o.observe(
+                    left.as_secs_f64(),
+                    &[KeyValue::new("certificate", "public")],
+                );
+            }
+        })
+        .build();
+}
+
+/// A callback that reports one value with its labels.
+type EmitSample<'a> = &'a mut dyn FnMut(f64, &[KeyValue]);
+
+/// Name, UCUM unit and description of a metric.
+type MetricInfo = (&'static str, &'static str, &'static str);
+
+/// A metric and the function that reads its value from a `T`.
+type MetricReader<T, V> = (MetricInfo, fn(&T) -> V);
+
+/// Registers a gauge that is read on each scrape. Series that are not reported disappear.
+fn register_gauge(
+    meter: &Meter,
+    driver: &Arc<Driver>,
+    (name, unit, about): MetricInfo,
+    read: impl Fn(&Driver, EmitSample<'_>) + Send + Sync + 'static,
+) {
+    let driver = driver.clone();
+    meter
+        .f64_observable_gauge(name)
+        .with_unit(unit)
+        .with_description(about)
+        .with_callback(move |o| read(&driver, &mut |value, labels| o.observe(value, labels)))
+        .build();
+}
+
+/// Registers a counter that is read on each scrape.
+fn register_counter(
+    meter: &Meter,
+    driver: &Arc<Driver>,
+    (name, unit, about): MetricInfo,
+    read: impl Fn(&Driver, EmitSample<'_>) + Send + Sync + 'static,
+) {
+    let driver = driver.clone();
+    meter
+        .f64_observable_counter(name)
+        .with_unit(unit)
+        .with_description(about)
+        .with_callback(move |o| read(&driver, &mut |value, labels| o.observe(value, labels)))
+        .build();
+}
+
+fn scrape(registry: &Registry) -> Result<Vec<u8>, StatusCode> {
+    let mut page = Vec::new();
+    let encoded = TextEncoder::new().encode(&registry.gather(), &mut page);
+    encoded
+        .map(|()| page)
+        .map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)
+}

@@ -1,0 +1,186 @@
+//! Assembles the services and middleware of the client port.
+
+use std::sync::{Arc, LazyLock};
+
+use axum::middleware::{from_fn, from_fn_with_state};
+use axum::response::Response;
+use futures::stream::BoxStream;
+use meridian_proto::livechat::v1::access_service_server::{self, AccessServiceServer};
+use meridian_proto::livechat::v1::admin_service_server::{self, AdminServiceServer};
+use meridian_proto::livechat::v1::agent_service_server::{self, AgentServiceServer};
+use meridian_proto::livechat::v1::conversation_service_server::{self, ConversationServiceServer};
+use meridian_proto::livechat::v1::file_service_server::{self, FileServiceServer};
+use meridian_proto::livechat::v1::page_service_server::{self, PageServiceServer};
+use meridian_proto::livechat::v1::privacy_service_server::{self, PrivacyServiceServer};
+use meridian_proto::livechat::v1::supervisor_service_server::{self, SupervisorServiceServer};
+use meridian_proto::livechat::v1::visitor_service_server::{self, VisitorServiceServer};
+use tonic::body::Body;
+use tonic::codegen::http;
+use tonic::service::Routes;
+use tonic_health::ServingStatus;
+use tonic_health::server::HealthReporter;
+use tower::ServiceBuilder;
+
+use crate::admission::access::{AccessControl, check_access};
+use crate::admission::ingress::PerAddressLimit;
+use crate::admission::ingress::calls::CallLimitLayer;
+use crate::admission::ingress::connection_limiter::ClientConnection;
+use crate::admission::ingress::serve::serve_http;
+use crate::api::services::{self, admin, agent, conversation, supervisor, visitor};
+use crate::api::web::pages::{PageServer, serve_pages};
+use crate::api::web::{self, WebLayer};
+use crate::base::metrics;
+use crate::base::protocol::{
+    ADMIN_BYTES_MAX, CONVERSATION_BYTES_MAX, MESSAGE_BYTES_MAX, STALE_HEADER,
+};
+use crate::engine::driver::Driver;
+
+/// Adds [`STALE_HEADER`] to the responses of an isolated node.
+fn add_stale_header(driver: Arc<Driver>) -> impl Fn(Response) -> Response + Clone {
+    move |mut response| {
+        if let Some(since) = driver.lifecycle().isolated_since() {
+            let ms = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
+            response.headers_mut().insert(STALE_HEADER, ms.into());
+        }
+        response
+    }
+}
+
+/// Keeps the gRPC health status of each service up to date. Runs until the node stops.
+async fn report_health(driver: Arc<Driver>, health: HealthReporter) {
+    // Operators create and inspect a cluster through nodes that are not ready yet.
+    let early = [admin_service_server::SERVICE_NAME];
+    let late = [
+        access_service_server::SERVICE_NAME,
+        privacy_service_server::SERVICE_NAME,
+        // The node as a whole.
+        "",
+        agent_service_server::SERVICE_NAME,
+        conversation_service_server::SERVICE_NAME,
+        file_service_server::SERVICE_NAME,
+        page_service_server::SERVICE_NAME,
+        supervisor_service_server::SERVICE_NAME,
+        visitor_service_server::SERVICE_NAME,
+    ];
+    let (mut ready, mut drained) = (driver.lifecycle().readiness(), driver.drain_deadline());
+    loop {
+        let mut stops = false;
+        let not_drained = drained.borrow_and_update().is_none();
+        let serving = *ready.borrow_and_update() && not_drained;
+        for (names, serving) in [(&early[..], true), (&late[..], serving)] {
+            let status = if serving {
+                ServingStatus::Serving
+            } else {
+                ServingStatus::NotServing
+            };
+            for name in names {
+                health.set_service_status(*name, status).await;
+            }
+        }
+        tokio::select! {
+            changed = ready.changed() => if changed.is_err() { return },
+            changed = drained.changed() => if changed.is_err() { return },
+            () = driver.lifecycle().stopped() => stops = true,
+        }
+        if stops {
+            for name in early.iter().chain(&late) {
+                let status = ServingStatus::NotServing;
+                health.set_service_status(*name, status).await;
+            }
+            return;
+        }
+    }
+}
+
+/// Reflection (v1 and v1alpha) of the public API and health.
+///
+/// Built once per process: parsing descriptors dominates startup, and simulated nodes start often.
+static REFLECTION: LazyLock<Result<Routes, tonic_reflection::server::Error>> =
+    LazyLock::new(|| {
+        let described = || {
+            tonic_reflection::server::Builder::configure()
+                .register_encoded_file_descriptor_set(meridian_proto::FILE_DESCRIPTOR_SET)
+                .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+        };
+        Ok(Routes::new(described().build_v1()?).add_service(described().build_v1alpha()?))
+    });
+
+pub(super) async fn serve_clients(
+    driver: Arc<Driver>,
+    (admins, visitors, conversations, files): (
+        admin::AdminHandler,
+        visitor::VisitorHandler,
+        conversation::ConversationHandler,
+        Arc<services::files::FileHandler>,
+    ),
+    (connections, response_limit): (BoxStream<'static, ClientConnection>, PerAddressLimit),
+    (pages, web, call_limits, access): (PageServer, WebLayer, CallLimitLayer, Arc<AccessControl>),
+) {
+    let (health, health_service) = tonic_health::server::health_reporter();
+    let reflection = match &*REFLECTION {
+        Ok(reflection) => reflection.clone(),
+        Err(e) => return tracing::error!(error = %e, "the descriptors in this program are broken"),
+    };
+    let healthy = report_health(driver.clone(), health);
+    let services = reflection
+        .add_service(health_service)
+        .add_service(
+            FileServiceServer::from_arc(files.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
+        .add_service(
+            ConversationServiceServer::new(conversations)
+                .max_decoding_message_size(CONVERSATION_BYTES_MAX),
+        )
+        .add_service(
+            VisitorServiceServer::new(visitors).max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
+        .add_service(
+            AgentServiceServer::new(agent::AgentHandler::new(driver.clone()))
+                .max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
+        .add_service(
+            SupervisorServiceServer::new(supervisor::SupervisorHandler::new(driver.clone()))
+                .max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
+        .add_service(
+            AccessServiceServer::new(services::access::AccessHandler::new(driver.clone()))
+                .max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
+        .add_service(
+            PageServiceServer::new(services::pages::PageHandler::new(driver.clone()))
+                .max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
+        .add_service(
+            PrivacyServiceServer::new(services::privacy::PrivacyHandler::new(
+                driver.clone(),
+                files.clone(),
+            ))
+            .max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
+        .add_service(
+            AdminServiceServer::new(admins)
+                .max_decoding_message_size(ADMIN_BYTES_MAX)
+                .max_encoding_message_size(ADMIN_BYTES_MAX),
+        );
+    // Requests pass through the layers from top to bottom.
+    let stack = ServiceBuilder::new()
+        .map_request(|request: http::Request<Body>| request.map(axum::body::Body::new))
+        .map_response(|response: Response| response.map(Body::new))
+        .layer(from_fn_with_state(Arc::new(pages), serve_pages))
+        .map_request(|request: axum::extract::Request| request.map(Body::new))
+        .layer(web)
+        .layer(call_limits)
+        .map_request(web::transcode_request)
+        // The layers below use the body type of axum.
+        .map_request(|request: http::Request<Body>| request.map(axum::body::Body::new))
+        .map_response(|response: Response| response.map(Body::new))
+        .layer(from_fn(metrics::measure_call))
+        .map_response(add_stale_header(driver.clone()))
+        .layer(from_fn_with_state(access, check_access))
+        .service(files.add_routes(services.prepare().into_axum_router()));
+    let stopped = async move { driver.lifecycle().stopped().await };
+    tokio::join!(
+        serve_http(stack, connections, response_limit, stopped),
+        healthy
+    );
+}

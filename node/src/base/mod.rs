@@ -1,0 +1,15 @@
+//! Settings and helpers that every layer may use.
+
+pub mod apply_observer;
+pub mod credentials;
+pub mod dial;
+pub mod env;
+pub mod logging;
+pub mod metrics;
+pub mod otlp;
+pub(crate) mod protocol;
+pub mod settings;
+pub(crate) mod status;
+pub(crate) mod tasks;
+pub mod telemetry;
+pub mod tls;

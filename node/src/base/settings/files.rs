@@ -1,0 +1,78 @@
+//! Settings for attachments and email.
+
+use std::path::PathBuf;
+
+use clap::{Args, value_parser};
+use lettre::message::Mailbox;
+
+use crate::base::protocol::ATTACHMENT_BYTES_MAX;
+
+/// Attachments.
+#[derive(Clone, Debug, Args)]
+pub struct AttachmentSettings {
+    /// Store attachments in this directory, which all nodes must mount, or in s3://BUCKET/PREFIX.
+    /// Off by default.
+    #[arg(long, env = "MERIDIAN_ATTACHMENTS", value_name = "LOCATION")]
+    pub attachments: Option<PathBuf>,
+    /// Maximum size of an attachment. The default is also the upper limit.
+    #[arg(long, env = "MERIDIAN_ATTACHMENT_BYTES_MAX", default_value_t = ATTACHMENT_BYTES_MAX, value_parser = value_parser!(u32).range(1..=i64::from(ATTACHMENT_BYTES_MAX)))]
+    pub attachment_bytes_max: u32,
+    /// Maximum stored files per chat, for the visitor and for the staff each.
+    #[arg(long, env = "MERIDIAN_ATTACHMENTS_PER_CHAT", default_value_t = 20)]
+    pub attachments_per_chat: usize,
+    /// Allowed file name extensions. Repeatable.
+    #[arg(long, env = "MERIDIAN_ATTACHMENT_TYPES", value_name = "EXTENSION", value_delimiter = ',', value_parser = parse_extension, default_value = "png,jpg,jpeg,gif,webp,heic,pdf,txt,log,csv,docx,xlsx,mp4,mov")]
+    pub attachment_types: Vec<String>,
+    /// Scan each upload with this command, such as 'clamdscan --stream -'. It gets the file on
+    /// standard input. Exit status 0 accepts it, 1 blocks it, and any other fails the upload.
+    #[arg(
+        long,
+        env = "MERIDIAN_ATTACHMENT_SCANNER",
+        value_name = "COMMAND",
+        requires = "attachments"
+    )]
+    pub attachment_scanner: Option<String>,
+    /// Seconds between sweeps, which delete unsent uploads and the files of deleted chats.
+    #[arg(long, env = "MERIDIAN_ATTACHMENT_SWEEP_SECONDS", default_value_t = 86_400, value_parser = value_parser!(u64).range(1..=86_400))]
+    pub attachment_sweep_seconds: u64,
+}
+
+/// Email to visitors.
+#[derive(Clone, Debug, Args)]
+pub struct EmailSettings {
+    /// Send email through smtps://HOST (TLS, port 465) or smtp://HOST (STARTTLS, port 587). A port
+    /// may follow. Only a server on this machine may lack TLS. Off by default.
+    #[arg(long, env = "MERIDIAN_SMTP", value_name = "URL", requires_all = ["email_from", "public_url"])]
+    pub smtp: Option<String>,
+    /// File with the SMTP user name on its first line and the password on its second. It is read
+    /// for every email.
+    #[arg(
+        long,
+        env = "MERIDIAN_SMTP_CREDENTIALS",
+        value_name = "FILE",
+        requires = "smtp"
+    )]
+    pub smtp_credentials: Option<PathBuf>,
+    /// CA certificates to trust for the SMTP server, in addition to those of the system.
+    #[arg(long, env = "MERIDIAN_SMTP_CA", value_name = "FILE", requires = "smtp")]
+    pub smtp_ca: Option<PathBuf>,
+    /// Sender of email, such as `Acme <help@example.com>`.
+    #[arg(
+        long,
+        env = "MERIDIAN_EMAIL_FROM",
+        value_name = "MAILBOX",
+        requires = "smtp"
+    )]
+    pub email_from: Option<Mailbox>,
+}
+
+/// Normalizes an extension to lower case with a leading dot.
+fn parse_extension(text: &str) -> Result<String, String> {
+    let bare = text.trim_start_matches('.');
+    if bare.is_empty() || !bare.chars().all(|c| c.is_ascii_alphanumeric()) {
+        return Err(format!(
+            "'{text}' is not a file name extension, such as pdf"
+        ));
+    }
+    Ok(format!(".{}", bare.to_ascii_lowercase()))
+}

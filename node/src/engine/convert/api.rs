@@ -1,0 +1,230 @@
+//! Validates configuration from the public API and converts it to and from the core's types.
+
+mod schedule;
+
+use meridian_calendar as calendar;
+use meridian_proto::livechat::v1 as api;
+use meridian_routing::command::{ConfigChange, TransferTo};
+use meridian_routing::effect::Reject;
+use meridian_routing::ids::*;
+use meridian_routing::limits;
+use meridian_routing::model::*;
+
+pub use schedule::resolve_schedule;
+pub(crate) use schedule::schedule_to_api;
+
+use super::config::{ConfigValue as _, read_from_api};
+use crate::base::credentials::visitor_jwt::parse_public_key;
+use crate::base::settings::web::normalize_origin;
+use meridian_language::LanguageError;
+use meridian_routing::language::UNDETERMINED;
+
+/// Number of days for which schedules are resolved.
+pub const HORIZON_DAYS: u32 = 366;
+/// A schedule is resolved again when fewer days than this remain before its horizon.
+pub const HORIZON_DAYS_LEFT: u32 = 350;
+
+pub(crate) fn invalid(field: &str, problem: impl Into<String>, fix: impl Into<String>) -> Reject {
+    Reject::Invalid {
+        field: field.to_owned(),
+        problem: problem.into(),
+        fix: fix.into(),
+    }
+}
+
+/// Returns a language tag in canonical form, or an error that names the field.
+pub fn parse_tag(field: &str, text: &str) -> Result<Language, Reject> {
+    if text.len() > limits::LANGUAGE_BYTES_MAX {
+        return Err(invalid(
+            field,
+            format!("has {} bytes", text.len()),
+            format!("give 2 to {}", limits::LANGUAGE_BYTES_MAX),
+        ));
+    }
+    let tag = meridian_language::canonical(text).map_err(|e| tag_error(field, &e))?;
+    Ok(Language::from(tag))
+}
+
+fn tag_error(field: &str, error: &LanguageError) -> Reject {
+    let text = error.to_string();
+    let (problem, fix) = text
+        .split_once("; ")
+        .unwrap_or((&text, "use BCP-47, such as pt-BR"));
+    invalid(field, problem, fix)
+}
+
+/// Returns language tags in canonical form, keeping their order.
+pub fn parse_tags(field: &str, texts: &[String]) -> Result<Vec<Language>, Reject> {
+    texts
+        .iter()
+        .enumerate()
+        .map(|(i, text)| parse_tag(&format!("{field}[{i}]"), text))
+        .collect()
+}
+
+/// Converts skills to the core's type.
+pub fn skills_from_api(skills: &[api::SkillLevel]) -> Vec<SkillLevel> {
+    skills
+        .iter()
+        .map(|s| SkillLevel {
+            skill: SkillId::from(s.skill.clone()),
+            level: s.level,
+        })
+        .collect()
+}
+
+/// Parses a visitor's languages from either an ordered list or an Accept-Language value.
+///
+/// Skips invalid entries. An Accept-Language value without a valid entry matches any language.
+///
+/// # Errors
+/// Both forms are given, or no entry of `languages` is valid.
+pub fn parse_visitor_languages(
+    languages: &[String],
+    accept_language: &str,
+) -> Result<Vec<WantedLanguage>, Reject> {
+    if !(accept_language.is_empty() || languages.is_empty()) {
+        let problem = "cannot be combined with languages";
+        return Err(invalid("accept_language", problem, "give one of the two"));
+    }
+    let mut list = match accept_language {
+        "" => meridian_language::visitor_languages(&languages.join(",")),
+        weighted => meridian_language::visitor_languages(weighted),
+    };
+    if list.is_empty() {
+        // Report the first invalid entry.
+        parse_tags("languages", languages)?;
+        if !accept_language.is_empty() {
+            list.push((UNDETERMINED.to_owned(), 1_000));
+        }
+    }
+    // Round up to tenths, so that visitors with nearly equal weights share a chat group.
+    let tenths = |weight: u16| u32::from(weight).div_ceil(100) * 100;
+    Ok(list
+        .into_iter()
+        .map(|(tag, weight)| WantedLanguage {
+            language: Language::from(tag),
+            weight: tenths(weight),
+        })
+        .collect())
+}
+
+/// Converts each object of a configuration to a change, in order. Resolves schedules as of `now`.
+///
+/// # Errors
+/// Reports the first invalid field by its path in the configuration.
+pub fn changes_from_api(
+    config: &api::Configuration,
+    now: Millis,
+) -> Result<Vec<ConfigChange>, Reject> {
+    let mut out = Vec::new();
+    if let Some(w) = &config.workspace {
+        out.push(ConfigChange::PutWorkspace(workspace_from_api(w)?));
+    }
+    for (i, s) in config.schedules.iter().enumerate() {
+        out.push(ConfigChange::PutSchedule(resolve_schedule(
+            &format!("schedules[{i}]"),
+            s,
+            now,
+        )?));
+    }
+    for (i, r) in config.regions.iter().enumerate() {
+        calendar::zone(&r.zone)
+            .map_err(|e| schedule::calendar_error(&format!("regions[{i}]"), &e))?;
+    }
+    let regions: Vec<Region> = read_from_api(&config.regions, "regions")?;
+    out.extend(regions.into_iter().map(ConfigChange::PutRegion));
+    let queues: Vec<Queue> = read_from_api(&config.queues, "queues")?;
+    out.extend(queues.into_iter().map(ConfigChange::PutQueue));
+    let agents: Vec<Agent> = read_from_api(&config.agents, "agents")?;
+    out.extend(agents.into_iter().map(ConfigChange::PutAgent));
+    Ok(out)
+}
+
+/// Converts the destination of a transfer.
+///
+/// # Errors
+/// The destination is missing.
+pub fn destination_from_api(to: Option<&api::Destination>) -> Result<TransferTo, Reject> {
+    use api::destination::To;
+    Ok(match to.and_then(|d| d.to.as_ref()) {
+        Some(To::QueueId(queue)) => TransferTo::Queue(QueueId::from(queue.clone())),
+        Some(To::AgentId(agent)) => TransferTo::Agent(AgentId::from(agent.clone())),
+        Some(To::Skills(set)) => TransferTo::Skills(skills_from_api(&set.skills)),
+        Some(To::Region(region)) => TransferTo::Region(target_region_from_api(region)),
+        None => {
+            let fix = "name a queue, an agent, skills or a region";
+            return Err(invalid("to", "is missing", fix));
+        }
+    })
+}
+
+/// Converts a target region. The hold time defaults to one minute.
+pub fn target_region_from_api(to: &api::ToRegion) -> RegionHold {
+    RegionHold {
+        region: RegionId::from(to.region_id.clone()),
+        hold_ms: if to.hold_ms == 0 { 60_000 } else { to.hold_ms },
+    }
+}
+
+/// Returns the current configuration as an API message.
+pub fn configuration_to_api(state: &meridian_routing::state::State) -> api::Configuration {
+    let workspace = state.workspace();
+    api::Configuration {
+        workspace: (!workspace.name.is_empty()).then(|| workspace_to_api(workspace)),
+        regions: state.regions().values().map(region_to_api).collect(),
+        schedules: state.schedules().values().map(schedule_to_api).collect(),
+        queues: state.queues().values().map(queue_to_api).collect(),
+        agents: state
+            .agents()
+            .values()
+            .map(|a| agent_to_api(&a.config))
+            .collect(),
+    }
+}
+
+/// Converts a workspace. Normalizes the widgets' origins and checks their keys.
+fn workspace_from_api(proto: &api::Workspace) -> Result<Workspace, Reject> {
+    let mut workspace: Workspace = read_from_api(proto, "workspace")?;
+    for (i, widget) in workspace.widgets.iter_mut().enumerate() {
+        for (j, origin) in widget.origins.iter_mut().enumerate() {
+            *origin = normalize_origin(origin).map_err(|_| {
+                let fix = "give a URL without a path or wildcard, such as https://shop.example";
+                invalid(
+                    &format!("workspace.widgets[{i}].origins[{j}]"),
+                    "is not an origin",
+                    fix,
+                )
+            })?;
+        }
+        if let Some(j) = widget
+            .public_keys
+            .iter()
+            .position(|pem| parse_public_key(pem).is_none())
+        {
+            let field = format!("workspace.widgets[{i}].public_keys[{j}]");
+            return Err(invalid(
+                &field,
+                "is not a P-256 public key",
+                "give the output of `openssl pkey -pubout`",
+            ));
+        }
+    }
+    Ok(workspace)
+}
+
+pub(crate) fn workspace_to_api(workspace: &Workspace) -> api::Workspace {
+    workspace.to_proto()
+}
+
+pub(crate) fn region_to_api(region: &Region) -> api::Region {
+    region.to_proto()
+}
+
+pub(crate) fn queue_to_api(queue: &Queue) -> api::Queue {
+    queue.to_proto()
+}
+
+pub(crate) fn agent_to_api(agent: &Agent) -> api::Agent {
+    agent.to_proto()
+}

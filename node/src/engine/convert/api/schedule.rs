@@ -1,0 +1,290 @@
+//! Resolves schedules from the public API to UTC spans, and converts them back.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::civil::{Date, DateTime, Time, Weekday};
+use meridian_calendar::{
+    self as calendar, CalendarError, ClosedPeriod, WeeklyPlan, WeeklyShift, WorkingHours,
+};
+use meridian_proto::livechat::v1 as api;
+use meridian_routing::effect::Reject;
+use meridian_routing::ids::*;
+use meridian_routing::limits;
+use meridian_routing::model::*;
+use prost::Message as _;
+
+use super::{HORIZON_DAYS, invalid};
+
+pub(super) fn calendar_error(at: &str, error: &CalendarError) -> Reject {
+    let (field, rest) = error.field_and_problem();
+    let (problem, fix) = rest.split_once("; ").unwrap_or((&rest, "correct it"));
+    invalid(&format!("{at}.{field}"), problem, fix)
+}
+
+/// Resolves a schedule to UTC spans, starting a week before `now`. The result includes its source.
+///
+/// # Errors
+/// Reports the first invalid field.
+pub fn resolve_schedule(at: &str, s: &api::Schedule, now: Millis) -> Result<Schedule, Reject> {
+    if !s.spans.is_empty() {
+        return schedule_from_spans(at, s);
+    }
+    let (week, shifts) = expand_weekly(&format!("{at}.week"), &s.week)?;
+    let (breaks, pauses) = expand_weekly(&format!("{at}.breaks"), &s.breaks)?;
+    let hours = WorkingHours {
+        plan: parse_plan(at, s, week)?,
+        breaks,
+        closures: parse_closures(at, s)?,
+    };
+    let from = now - 7 * Millis::from(limits::DAY_MS);
+    let spans = hours
+        .resolve(from, HORIZON_DAYS)
+        .map_err(|e| calendar_error(at, &e.with_entry_indices(&shifts, &pauses)))?;
+    Ok(Schedule {
+        id: ScheduleId::from(s.id.clone()),
+        spans,
+        horizon: from + Millis::from(HORIZON_DAYS) * Millis::from(limits::DAY_MS),
+        zone_data: calendar::zone_data_version().to_owned(),
+        source: s.encode_to_vec(),
+        last_offer_ms: s.last_offer_ms,
+        handover_ms: s.handover_ms,
+        handover_to_line: s.handover_to_line,
+    })
+}
+
+/// Builds a schedule from explicit spans. Such a schedule is never resolved again.
+fn schedule_from_spans(at: &str, s: &api::Schedule) -> Result<Schedule, Reject> {
+    let no_plan = s.week.is_empty() && s.holidays.is_empty() && s.exceptions.is_empty();
+    if !(no_plan && s.breaks.is_empty() && s.closures.is_empty()) {
+        return Err(invalid(
+            &format!("{at}.spans"),
+            "cannot be combined with week, holidays, exceptions, breaks or closures",
+            "give one or the other",
+        ));
+    }
+    if !s.zone.is_empty() {
+        calendar::zone(&s.zone).map_err(|e| calendar_error(at, &e))?;
+    }
+    let mut spans = Vec::with_capacity(s.spans.len());
+    for (i, span) in s.spans.iter().enumerate() {
+        let at = format!("{at}.spans[{i}]");
+        spans.push(Span {
+            start: check_timestamp(&format!("{at}.from"), span.from_ms)?,
+            end: check_timestamp(&format!("{at}.to"), span.to_ms)?,
+        });
+    }
+    // Omit the spans from the source: the core already stores and limits them.
+    let source = api::Schedule {
+        id: s.id.clone(),
+        zone: s.zone.clone(),
+        last_offer_ms: s.last_offer_ms,
+        handover_ms: s.handover_ms,
+        handover_to_line: s.handover_to_line,
+        ..Default::default()
+    }
+    .encode_to_vec();
+    Ok(Schedule {
+        id: ScheduleId::from(s.id.clone()),
+        spans,
+        horizon: Millis::MAX,
+        zone_data: String::new(),
+        source,
+        last_offer_ms: s.last_offer_ms,
+        handover_ms: s.handover_ms,
+        handover_to_line: s.handover_to_line,
+    })
+}
+
+/// Rejects a timestamp outside the range that the log supports.
+fn check_timestamp(field: &str, at: Millis) -> Result<Millis, Reject> {
+    if (0..=limits::TIME_MAX).contains(&at) {
+        return Ok(at);
+    }
+    Err(invalid(
+        field,
+        format!("{at} ms is out of bounds"),
+        format!(
+            "give 0 to {} ms, which is 1970 to the end of 9999",
+            limits::TIME_MAX
+        ),
+    ))
+}
+
+/// Expands shifts or breaks to one item per day, in input order. Also returns each item's input
+/// index.
+fn expand_weekly(
+    at: &str,
+    list: &[api::WeeklyShift],
+) -> Result<(Vec<WeeklyShift>, Vec<usize>), Reject> {
+    let (mut week, mut entries) = (Vec::new(), Vec::new());
+    for (i, shift) in list.iter().enumerate() {
+        let at = format!("{at}[{i}]");
+        if shift.days.is_empty() {
+            return Err(invalid(
+                &format!("{at}.days"),
+                "is empty",
+                "name the days: mon to sun",
+            ));
+        }
+        let (start, until) = (
+            parse_time_of_day(&format!("{at}.from"), &shift.from)?,
+            parse_end_time(&format!("{at}.to"), &shift.to)?,
+        );
+        for (d, text) in shift.days.iter().enumerate() {
+            let at = format!("{at}.days[{d}]");
+            if shift.days[..d].contains(text) {
+                return Err(invalid(
+                    &at,
+                    format!("'{text}' is named twice"),
+                    "remove one",
+                ));
+            }
+            week.push(WeeklyShift {
+                day: parse_weekday(&at, text)?,
+                start,
+                end: until,
+            });
+            entries.push(i);
+        }
+    }
+    Ok((week, entries))
+}
+
+fn parse_closures(at: &str, s: &api::Schedule) -> Result<Vec<ClosedPeriod>, Reject> {
+    let mut closures = Vec::with_capacity(s.closures.len());
+    for (i, c) in s.closures.iter().enumerate() {
+        let at = format!("{at}.closures[{i}]");
+        closures.push(ClosedPeriod {
+            from: parse_local_datetime(&format!("{at}.from"), &c.from)?,
+            to: parse_local_datetime(&format!("{at}.to"), &c.to)?,
+            reason: c.reason.clone(),
+        });
+    }
+    Ok(closures)
+}
+
+fn parse_plan(at: &str, s: &api::Schedule, week: Vec<WeeklyShift>) -> Result<WeeklyPlan, Reject> {
+    let mut holidays = BTreeSet::new();
+    for (i, text) in s.holidays.iter().enumerate() {
+        holidays.insert(parse_date(&format!("{at}.holidays[{i}]"), text)?);
+    }
+    let mut exceptions = BTreeMap::new();
+    for (i, e) in s.exceptions.iter().enumerate() {
+        let at = format!("{at}.exceptions[{i}]");
+        let mut hours = Vec::new();
+        for (h, span) in e.hours.iter().enumerate() {
+            hours.push((
+                parse_time_of_day(&format!("{at}.hours[{h}].from"), &span.from)?,
+                parse_end_time(&format!("{at}.hours[{h}].to"), &span.to)?,
+            ));
+        }
+        if exceptions
+            .insert(parse_date(&format!("{at}.date"), &e.date)?, hours)
+            .is_some()
+        {
+            return Err(invalid(
+                &format!("{at}.date"),
+                format!("'{}' is named twice", e.date),
+                "merge its hours into one entry",
+            ));
+        }
+    }
+    Ok(WeeklyPlan {
+        zone: s.zone.clone(),
+        week,
+        holidays,
+        exceptions,
+    })
+}
+
+fn parse_weekday(field: &str, text: &str) -> Result<Weekday, Reject> {
+    Ok(match text {
+        "mon" => Weekday::Monday,
+        "tue" => Weekday::Tuesday,
+        "wed" => Weekday::Wednesday,
+        "thu" => Weekday::Thursday,
+        "fri" => Weekday::Friday,
+        "sat" => Weekday::Saturday,
+        "sun" => Weekday::Sunday,
+        _ => {
+            return Err(invalid(
+                field,
+                format!("'{text}' is not a weekday"),
+                "use mon, tue, wed, thu, fri, sat or sun",
+            ));
+        }
+    })
+}
+
+/// Parses the end of a shift: a time of day, or `24:00`.
+fn parse_end_time(field: &str, text: &str) -> Result<Time, Reject> {
+    if text == "24:00" {
+        return Ok(Time::midnight());
+    }
+    parse_time_of_day(field, text)
+}
+
+fn parse_time_of_day(field: &str, text: &str) -> Result<Time, Reject> {
+    let parsed = text
+        .split_once(':')
+        .filter(|(h, m)| h.len() == 2 && m.len() == 2);
+    let number = |t: &str| {
+        t.bytes()
+            .all(|b| b.is_ascii_digit())
+            .then(|| t.parse::<i8>().ok())
+            .flatten()
+    };
+    parsed
+        .and_then(|(h, m)| Time::new(number(h)?, number(m)?, 0, 0).ok())
+        .ok_or_else(|| {
+            invalid(
+                field,
+                format!("'{text}' is not a time of day"),
+                "use HH:MM, such as 09:30",
+            )
+        })
+}
+
+fn parse_date(field: &str, text: &str) -> Result<Date, Reject> {
+    let plain = text.len() == 10;
+    let parsed = plain.then(|| text.parse::<Date>().ok()).flatten();
+    parsed.ok_or_else(|| invalid(field, format!("'{text}' is not a date"), "use YYYY-MM-DD"))
+}
+
+/// Parses a local date and time.
+fn parse_local_datetime(field: &str, text: &str) -> Result<DateTime, Reject> {
+    let parts = text.split_once('T');
+    let both = parts.and_then(|(day, at)| {
+        Some((
+            parse_date(field, day).ok()?,
+            parse_time_of_day(field, at).ok()?,
+        ))
+    });
+    both.map(|(day, at)| day.to_datetime(at)).ok_or_else(|| {
+        let problem = format!("'{text}' is not a local time");
+        invalid(
+            field,
+            problem,
+            "use YYYY-MM-DDTHH:MM, such as 2026-12-24T14:00",
+        )
+    })
+}
+
+pub(crate) fn schedule_to_api(s: &Schedule) -> api::Schedule {
+    // `resolve_schedule` wrote the source. If it does not decode, still return the id.
+    let mut message = api::Schedule::decode(&s.source[..]).unwrap_or_else(|_| api::Schedule {
+        id: s.id.to_string(),
+        ..Default::default()
+    });
+    if s.horizon == Millis::MAX {
+        message.spans = s
+            .spans
+            .iter()
+            .map(|span| api::UtcSpan {
+                from_ms: span.start,
+                to_ms: span.end,
+            })
+            .collect();
+    }
+    message
+}

@@ -1,0 +1,187 @@
+//! Errors of writes and reads, and their gRPC statuses for clients and peers.
+
+use meridian_raft::{MemberError, NodeId, ProposeError, ReadError};
+use meridian_routing::effect::Reject;
+use tonic::Status;
+
+use crate::base::status::{StatusReason, conflict, reject_status, status_with_reason};
+
+/// Metadata key for a follower's leader hint.
+const LEADER: &str = "meridian-leader";
+/// Metadata key that marks a temporary rejection.
+const NOT_YET: &str = "meridian-retryable";
+/// Metadata key that marks a permanent rejection.
+const REJECTED: &str = "meridian-rejected";
+/// Metadata key that marks an internal error of the responding node.
+const FAULT: &str = "meridian-internal-error";
+
+/// An error of a write or a linearizable read.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum WriteError {
+    /// The routing core rejected the command. Nothing changed.
+    #[error("{0}")]
+    Rejected(Reject),
+    /// Too many writes are in flight or queued.
+    #[error("this node has too many writes waiting; try again shortly, or another node")]
+    Busy,
+    /// No leader responded in time. The write may still take effect: retry with the same request id
+    /// to learn the result.
+    #[error("the cluster did not answer in time: {0}; retry with the same request id")]
+    NoLeader(String),
+    /// This node has not joined its cluster yet, or has lost contact with it.
+    #[error("this node is starting or joining the cluster; try again shortly, or another node")]
+    Starting,
+    /// This node is shutting down. A write may have taken effect: retry with the same request id.
+    #[error("this node is shutting down; retry on another node with the same request id")]
+    Stopping,
+    /// This node is drained.
+    #[error("this node is drained; use another node")]
+    Drained,
+    /// The write is committed, but this replica did not apply it in time.
+    #[error("this replica lags behind; retry with the same request id, or use another node")]
+    Lagging,
+    /// A cluster change is not possible yet. Nothing changed.
+    #[error("{0}")]
+    NotYet(String),
+    /// A cluster change or an oversized proposal was rejected. Nothing changed.
+    #[error("{0}")]
+    ChangeRejected(String),
+    /// An internal error.
+    #[error("{0}")]
+    Internal(String),
+}
+
+impl WriteError {
+    /// Creates an internal error.
+    pub fn internal(fault: impl std::fmt::Display) -> Self {
+        Self::Internal(fault.to_string())
+    }
+}
+
+/// Converts the error of a write or a linearizable read.
+pub(crate) fn driver_status(error: &WriteError) -> Status {
+    let reason = match error {
+        WriteError::Rejected(reject) => return reject_status(reject),
+        WriteError::Busy => StatusReason::Overloaded,
+        WriteError::NoLeader(_) => StatusReason::NoLeader,
+        WriteError::Starting => StatusReason::Starting,
+        WriteError::Stopping | WriteError::Drained => StatusReason::Stopping,
+        WriteError::Lagging => StatusReason::ReplicaLags,
+        WriteError::NotYet(_) => StatusReason::Lagging,
+        WriteError::ChangeRejected(reason) => return conflict(reason),
+        WriteError::Internal(_) => StatusReason::Internal,
+    };
+    status_with_reason(reason, error.to_string())
+}
+
+/// An error of one attempt on the leader.
+#[derive(Debug)]
+pub(super) enum AttemptError {
+    /// The node is not the leader. Holds a leader hint, if known.
+    NotLeader(Option<NodeId>),
+    /// A transient failure.
+    Retryable(String),
+    /// The leader is overloaded. The client must back off; this node does not retry.
+    Busy,
+    /// Rejected for now. The client may retry later.
+    NotYet(String),
+    /// Rejected permanently.
+    Rejected(String),
+    /// An internal error.
+    Internal(String),
+}
+
+pub(super) fn retryable(error: WriteError) -> AttemptError {
+    AttemptError::Retryable(error.to_string())
+}
+
+impl From<ProposeError> for AttemptError {
+    fn from(error: ProposeError) -> Self {
+        match error {
+            // The outcome is unknown. The request id resolves it on the next attempt.
+            ProposeError::NotLeader { leader } | ProposeError::Unknown { leader } => {
+                Self::NotLeader(leader.map(|(id, _)| id))
+            }
+            ProposeError::TooLarge { .. } => Self::Rejected(error.to_string()),
+            ProposeError::Busy { .. } => Self::Busy,
+            ProposeError::NoQuorum | ProposeError::Stopped(_) => Self::Retryable(error.to_string()),
+        }
+    }
+}
+
+impl From<ReadError> for AttemptError {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::NotLeader { leader } => Self::NotLeader(leader.map(|(id, _)| id)),
+            other => Self::Retryable(other.to_string()),
+        }
+    }
+}
+
+impl From<MemberError> for AttemptError {
+    fn from(error: MemberError) -> Self {
+        match error {
+            MemberError::NotLeader { leader } => Self::NotLeader(leader.map(|(id, _)| id)),
+            MemberError::Stopped(_) => Self::Retryable(error.to_string()),
+            MemberError::Lagging { .. }
+            | MemberError::Unresponsive { .. }
+            | MemberError::WouldLoseQuorum { .. }
+            | MemberError::Stalled { .. } => Self::NotYet(error.to_string()),
+            refused => Self::Rejected(refused.to_string()),
+        }
+    }
+}
+
+impl AttemptError {
+    pub(super) fn from_status(status: &Status) -> Self {
+        match status.code() {
+            tonic::Code::FailedPrecondition if status.metadata().get(NOT_YET).is_some() => {
+                Self::NotYet(status.message().to_owned())
+            }
+            tonic::Code::FailedPrecondition if status.metadata().get(REJECTED).is_some() => {
+                Self::Rejected(status.message().to_owned())
+            }
+            tonic::Code::FailedPrecondition => {
+                let leader = status
+                    .metadata()
+                    .get(LEADER)
+                    .and_then(|v| v.to_str().ok()?.parse().ok());
+                Self::NotLeader(leader)
+            }
+            tonic::Code::ResourceExhausted => Self::Busy,
+            tonic::Code::InvalidArgument | tonic::Code::PermissionDenied => {
+                Self::Internal(status.message().to_owned())
+            }
+            // Broken connections also have this code. Only marked errors come from the peer.
+            tonic::Code::Internal if status.metadata().get(FAULT).is_some() => {
+                Self::Internal(status.message().to_owned())
+            }
+            _ => Self::Retryable(status.message().to_owned()),
+        }
+    }
+}
+
+fn mark_status(mut status: Status, mark: &'static str) -> Status {
+    let one = tonic::metadata::MetadataValue::from_static("1");
+    status.metadata_mut().insert(mark, one);
+    status
+}
+
+pub(super) fn to_peer_status(error: AttemptError) -> Status {
+    match error {
+        AttemptError::NotLeader(leader) => {
+            let mut status = Status::failed_precondition("this node is not the leader");
+            if let Some(value) = leader.and_then(|l| l.to_string().parse().ok()) {
+                status.metadata_mut().insert(LEADER, value);
+            }
+            status
+        }
+        AttemptError::Retryable(text) => Status::unavailable(text),
+        AttemptError::Busy => {
+            Status::resource_exhausted("the leader has too many writes in flight")
+        }
+        AttemptError::NotYet(text) => mark_status(Status::failed_precondition(text), NOT_YET),
+        AttemptError::Rejected(text) => mark_status(Status::failed_precondition(text), REJECTED),
+        AttemptError::Internal(text) => mark_status(Status::internal(text), FAULT),
+    }
+}

@@ -1,0 +1,141 @@
+//! Reads closed chats from rows and archive files. Erased and expired chats are hidden at once,
+//! although the next archive run deletes them.
+
+use std::collections::BTreeSet;
+
+use meridian_raft::state_machine::HistoryView;
+use meridian_routing::ids::ChatId;
+use meridian_routing::retention::day_of;
+use meridian_routing::state::Chat;
+use meridian_runtime::blocking::spawn_blocking;
+use meridian_storage::StorageError;
+
+use super::{HistoryReader, WriteError};
+use crate::engine::convert::archive::{
+    TOMBSTONE_PREFIX, chat_of_key, digest_visitor, parse_chat_id, tombstone_key, visitor_prefix,
+};
+use crate::engine::convert::history;
+
+impl HistoryReader {
+    /// Reads a closed chat from this replica's history.
+    ///
+    /// # Errors
+    /// [`WriteError::Internal`] if reading or decoding fails, or an archive file is missing.
+    pub async fn read_closed_chat(&self, id: &ChatId) -> Result<Option<Chat>, WriteError> {
+        let mut found = self
+            .read_chat_records(id, std::iter::once(history::chat_key(id)))
+            .await?;
+        let chat = found.pop().map(|bytes| history::decode_chat(&bytes));
+        let chat = chat.transpose().map_err(WriteError::internal)?;
+        let state = self.replica.lock_state();
+        Ok(chat.filter(|chat| {
+            !state
+                .meta()
+                .archive
+                .is_expired(&chat.queue, day_of(chat.closed))
+        }))
+    }
+
+    /// Reads up to `max` closed chats of a visitor, newest first.
+    ///
+    /// # Errors
+    /// [`WriteError::Internal`] if reading or decoding fails.
+    pub async fn read_visitor_chats(
+        &self,
+        visitor: &str,
+        max: usize,
+    ) -> Result<Vec<Chat>, WriteError> {
+        // Chat ids sort by the time of their creation.
+        let mut ids = self.list_closed_chats(visitor).await?;
+        let mut chats = Vec::new();
+        while chats.len() < max
+            && let Some(id) = ids.pop_last()
+        {
+            chats.extend(self.read_closed_chat(&id).await?);
+        }
+        Ok(chats)
+    }
+
+    /// Returns the ids of a visitor's closed chats that are stored and not erased.
+    pub(crate) async fn list_closed_chats(
+        &self,
+        visitor: &str,
+    ) -> Result<BTreeSet<ChatId>, WriteError> {
+        let (prefix, owner) = (visitor_prefix(visitor), digest_visitor(visitor));
+        let listed = self.with_history_view(move |view| {
+            let (rows, packed) = (
+                view.read_rows(&prefix, &[], usize::MAX)?,
+                view.list_owned(&owner)?,
+            );
+            let unpacked = rows.keys().filter_map(|key| chat_of_key(key));
+            let mut ids = BTreeSet::new();
+            for id in unpacked.chain(packed.iter().map(|id| parse_chat_id(id))) {
+                if view.read_row(&tombstone_key(&id))?.is_none() {
+                    ids.insert(id);
+                }
+            }
+            Ok(ids)
+        });
+        listed.await
+    }
+
+    /// Returns up to `max` erased chats whose ids sort after `after`.
+    pub(crate) async fn list_erased_chats(
+        &self,
+        after: &ChatId,
+        max: usize,
+    ) -> Result<Vec<ChatId>, WriteError> {
+        let after = tombstone_key(after);
+        let rows =
+            self.with_history_view(move |view| view.read_rows(&[TOMBSTONE_PREFIX], &after, max));
+        Ok(rows
+            .await?
+            .keys()
+            .map(|key| parse_chat_id(&key[1..]))
+            .collect())
+    }
+
+    /// True if the chat was erased.
+    pub(crate) async fn is_erased(&self, id: &ChatId) -> Result<bool, WriteError> {
+        let key = tombstone_key(id);
+        self.with_history_view(move |view| Ok(view.read_row(&key)?.is_some()))
+            .await
+    }
+
+    /// Reads one chat's records by ascending keys. Stops at the first key that is not stored.
+    pub(super) async fn read_chat_records(
+        &self,
+        id: &ChatId,
+        keys: impl DoubleEndedIterator<Item = Vec<u8>> + Clone + Send + 'static,
+    ) -> Result<Vec<Vec<u8>>, WriteError> {
+        let (Some(first), Some(last)) = (keys.clone().next(), keys.clone().next_back()) else {
+            return Ok(Vec::new());
+        };
+        let id = id.clone();
+        let read = self.with_history_view(move |view| {
+            if view.read_row(&tombstone_key(&id))?.is_some() {
+                return Ok(Vec::new());
+            }
+            let mut packed = view.read_packed(id.as_str().as_bytes(), &first[..]..=&last[..])?;
+            keys.map_while(|key| {
+                view.read_row(&key)
+                    .transpose()
+                    .or_else(|| packed.remove(&key).map(Ok))
+            })
+            .collect()
+        });
+        read.await
+    }
+
+    /// Runs `read` on a blocking thread, with a history at least as new as the state.
+    async fn with_history_view<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&HistoryView) -> Result<T, StorageError> + Send + 'static,
+    ) -> Result<T, WriteError> {
+        self.replica.wait_history().await?;
+        let reader = self.replica.require_group()?.state_reader().clone();
+        let read = spawn_blocking(move || read(&reader.view_history()?)).await;
+        read.map_err(WriteError::internal)?
+            .map_err(WriteError::internal)
+    }
+}

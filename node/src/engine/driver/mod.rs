@@ -1,0 +1,174 @@
+//! The path of writes and linearizable reads.
+//!
+//! A write becomes a command and reaches the leader in one hop. It is stamped, committed and
+//! applied once. A linearizable read waits until this replica has applied every write acknowledged
+//! before it.
+
+pub mod adaptive_limit;
+mod error;
+mod forward;
+mod history;
+mod leader;
+mod lifecycle;
+mod local_replica;
+mod read;
+mod readiness;
+mod time;
+mod typing;
+mod write;
+pub mod write_queue;
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use meridian_raft::{NodeId, RaftGroup, RaftRole, Timing};
+use meridian_routing::state::State;
+use parking_lot::RwLockReadGuard;
+use tokio::sync::watch;
+
+use crate::base::env::Environment;
+use crate::engine::cluster_time::ClusterTime;
+use crate::engine::driver::local_replica::LocalReplica;
+use crate::engine::driver::write_queue::FairWriteQueue;
+use crate::engine::leadership::LeadershipTracker;
+use crate::engine::replica::{ReplicaProgress, SharedState};
+use crate::engine::sessions::Sessions;
+use crate::engine::subscriptions::Subscriptions;
+
+pub use self::error::WriteError;
+pub(crate) use self::error::driver_status;
+pub use self::history::HistoryReader;
+pub use self::leader::ForwardHandler;
+pub use self::lifecycle::Lifecycle;
+pub use self::write::{CallSource, WriteOrigin, WriteOutcome};
+
+/// Timeout for getting a write permit, and again for the write itself, including leader changes.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
+/// The shorter timeout on an isolated node, which has had no leader for longer than an election
+/// takes.
+pub(crate) const ISOLATED_TIMEOUT: Duration = Duration::from_millis(500);
+/// Bounds for the limit on writes in flight. The minimum allows for a busy machine; the maximum
+/// bounds memory.
+const IN_FLIGHT_BOUNDS: (usize, usize) = (64, 2_048);
+/// Maximum queued writes, for visitors and for staff each. Beyond it, the source with the longest
+/// queue is rejected.
+const WAITING_MAX: usize = 4_096;
+
+/// Executes the writes and linearizable reads of one group on one node.
+pub struct Driver {
+    node: NodeId,
+    env: Environment,
+    replica: Arc<LocalReplica>,
+    history: HistoryReader,
+    lifecycle: Lifecycle,
+    progress: watch::Receiver<ReplicaProgress>,
+    subscriptions: Arc<Subscriptions>,
+    writes: FairWriteQueue,
+    time: ClusterTime,
+    leadership: LeadershipTracker,
+    sessions: Arc<Sessions>,
+}
+
+impl Driver {
+    /// Creates a driver without a group. See [`Driver::attach_group`].
+    pub fn new(
+        node: NodeId,
+        env: Environment,
+        shared: SharedState,
+        progress: watch::Receiver<ReplicaProgress>,
+        subscriptions: Arc<Subscriptions>,
+        leadership: LeadershipTracker,
+        timing: &Timing,
+    ) -> Arc<Self> {
+        let replica = Arc::new(LocalReplica {
+            state: shared,
+            group: OnceLock::new(),
+        });
+        Arc::new(Self {
+            node,
+            env,
+            history: HistoryReader {
+                replica: replica.clone(),
+            },
+            replica,
+            lifecycle: Lifecycle::default(),
+            progress,
+            subscriptions,
+            writes: FairWriteQueue::new(
+                timing.write_latency_target(),
+                IN_FLIGHT_BOUNDS,
+                WAITING_MAX,
+            ),
+            time: ClusterTime::default(),
+            leadership,
+            sessions: Arc::default(),
+        })
+    }
+
+    /// Attaches the Raft group. Call it once, right after the group starts. Peers may call earlier.
+    pub fn attach_group(&self, group: RaftGroup) {
+        // A second call would be a bug. The first group stays.
+        drop(self.replica.group.set(group));
+    }
+
+    /// Returns the Raft group.
+    ///
+    /// # Errors
+    /// [`WriteError::Starting`] until the group is attached.
+    pub fn group(&self) -> Result<&RaftGroup, WriteError> {
+        self.replica.require_group()
+    }
+
+    /// Returns true if this node believes that it leads.
+    pub fn is_leader(&self) -> bool {
+        // Read the watch channel, which may lag behind Raft. Callers wait on that channel, and
+        // would spin if the two disagreed.
+        self.group()
+            .is_ok_and(|g| g.watch_status().borrow().role == RaftRole::Leader)
+    }
+
+    /// Returns the id of this node.
+    pub fn node_id(&self) -> NodeId {
+        self.node
+    }
+
+    /// Locks this replica's state for reading. Hold the guard briefly: it blocks applying commands.
+    pub fn state(&self) -> RwLockReadGuard<'_, State> {
+        self.replica.lock_state()
+    }
+
+    /// Returns the reader for closed chats, messages and other stored records.
+    pub fn history(&self) -> &HistoryReader {
+        &self.history
+    }
+
+    /// Returns the signals for readiness, isolation and shutdown.
+    pub fn lifecycle(&self) -> &Lifecycle {
+        &self.lifecycle
+    }
+
+    /// Returns the statistics for leader placement.
+    pub fn leadership(&self) -> &LeadershipTracker {
+        &self.leadership
+    }
+
+    /// Returns the subscriptions on this node.
+    pub fn subscriptions(&self) -> &Subscriptions {
+        &self.subscriptions
+    }
+
+    /// Agents' sessions with a stream on this node.
+    pub fn sessions(&self) -> &Arc<Sessions> {
+        &self.sessions
+    }
+
+    /// Watches the progress of the state machine.
+    pub fn progress(&self) -> watch::Receiver<ReplicaProgress> {
+        self.progress.clone()
+    }
+
+    /// A new id for an object.
+    pub fn new_id(&self) -> String {
+        self.env.new_id()
+    }
+}

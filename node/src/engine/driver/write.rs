@@ -1,0 +1,191 @@
+//! Executes writes: validates and queues a command, sends it to the leader, and awaits its result.
+
+use std::net::IpAddr;
+
+use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
+use meridian_routing::command::Command;
+use meridian_routing::effect::Answer;
+use tokio::time::{Instant, timeout};
+use tracing::{Instrument as _, Span};
+
+use super::error::WriteError;
+use super::{Driver, WRITE_TIMEOUT};
+use crate::base::metrics;
+use crate::base::telemetry;
+use crate::engine::card_numbers;
+use crate::engine::convert::command::{self, RequestKey};
+use crate::engine::driver::write_queue::{QueueFull, WritePriority};
+use crate::engine::language;
+
+/// The address and connection of a call.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct CallSource {
+    /// The client's address, reduced by [`crate::base::env::client_prefix`]. `None` on a network
+    /// without addresses, as in the simulation.
+    pub address: Option<IpAddr>,
+    /// The connection's number on this node.
+    pub connection: u64,
+}
+
+/// The origin of a write.
+#[derive(Clone, Debug, Default)]
+pub struct WriteOrigin {
+    /// The key for fair queueing. `None` for the node's own writes, which skip the queue.
+    pub source: Option<CallSource>,
+    /// True for visitors, who are served after staff.
+    pub visitor: bool,
+    /// The caller's W3C trace context, or empty.
+    pub traceparent: String,
+}
+
+/// The result of a successful write.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WriteOutcome {
+    /// Its log index; this replica has applied it.
+    pub index: u64,
+    /// The routing core's answer.
+    pub answer: Answer,
+}
+
+impl Driver {
+    /// Executes a client's write at most once. Retries across leader changes with the same request
+    /// id, which the replicated state deduplicates.
+    ///
+    /// # Errors
+    /// [`WriteError`]. Oversized commands are never proposed.
+    pub async fn write(
+        &self,
+        mut request: RequestKey,
+        actor: String,
+        origin: WriteOrigin,
+        command: Command,
+    ) -> Result<WriteOutcome, WriteError> {
+        // Erasure cannot reach logs and traces, so they never name a visitor.
+        let traced_actor = if actor.starts_with("visitor:") {
+            "visitor"
+        } else {
+            &actor
+        };
+        let span = tracing::info_span!(
+            "write",
+            request_id = request.id,
+            actor = traced_actor,
+            command = command.name()
+        );
+        telemetry::set_parent(&span, &origin.traceparent);
+        let began = Instant::now();
+        let mut command = language::attach_resolved_tags(&self.state(), command);
+        if let Some(digest) = card_numbers::mask_command(&mut command, || self.state()) {
+            // A digest of the original request would reveal the number to a brute-force search.
+            request.digest = digest;
+        }
+        // Boxed to keep the caller's future small: there is one per stream.
+        let written = Box::pin(self.write_traced(&request, &actor, &origin, &command));
+        let written = written.instrument(span).await;
+        let result = match &written {
+            Ok(_) => "done",
+            Err(
+                WriteError::Rejected(_) | WriteError::NotYet(_) | WriteError::ChangeRejected(_),
+            ) => "rejected",
+            Err(WriteError::Busy) => "busy",
+            Err(WriteError::Internal(_)) => "fault",
+            Err(_) => "unavailable",
+        };
+        metrics::observe_write(command.name(), result, began.elapsed());
+        written
+    }
+
+    async fn write_traced(
+        &self,
+        request: &RequestKey,
+        actor: &str,
+        origin: &WriteOrigin,
+        command: &Command,
+    ) -> Result<WriteOutcome, WriteError> {
+        command.validate().map_err(WriteError::Rejected)?;
+        let _permit = match origin.source {
+            Some(source) => {
+                let priority = match command {
+                    Command::SendMessages(_) => WritePriority::Message,
+                    _ if origin.visitor => WritePriority::Visitor,
+                    _ => WritePriority::Staff,
+                };
+                let permit = self.writes.acquire(source, priority);
+                tokio::select! {
+                    biased;
+                    permit = timeout(WRITE_TIMEOUT, permit) => match permit {
+                        Ok(Ok(permit)) => permit,
+                        Ok(Err(QueueFull)) | Err(_) => return Err(WriteError::Busy),
+                    },
+                    // Fail all queued writes together. Otherwise each would wait for the earlier
+                    // ones to time out.
+                    () = self.lifecycle.wait_isolated() => {
+                        return Err(self.no_leader_error("earlier writes are waiting for a leader".to_owned()));
+                    }
+                }
+            }
+            None => self.writes.acquire_unqueued(),
+        };
+        // Start the timeout after queueing. With only the remainder, the leader would appear slow.
+        let until = self.request_deadline();
+        // The entry carries this span's context, so that every replica's work joins the trace.
+        let traceparent = telemetry::traceparent(&Span::current());
+        let bytes = command::encode(0, request, actor, &traceparent, command);
+        let done = self
+            .send_to_leader(LeaderRequest::Command(bytes), until)
+            .await?;
+        // A commit proves contact with a majority. Other responses do not: the leader may be
+        // isolated too.
+        self.lifecycle.set_isolated_since(None);
+        let index = done.index;
+        let answer = command::decode_reply(&done.reply).map_err(WriteError::internal)?;
+        // The caller must be able to read its write here, and local streams must see it.
+        self.replica.wait_applied(index).await?;
+        answer
+            .map(|answer| WriteOutcome { index, answer })
+            .map_err(WriteError::Rejected)
+    }
+
+    /// Executes a write of the node itself, with a new request id.
+    ///
+    /// # Errors
+    /// [`WriteError`].
+    pub async fn write_as_node(&self, command: Command) -> Result<WriteOutcome, WriteError> {
+        let (id, actor) = (self.new_id().into(), format!("node:{}", self.node));
+        self.write(id, actor, WriteOrigin::default(), command).await
+    }
+
+    /// Proposes a command without forwarding or retrying. For tasks that only the leader runs.
+    ///
+    /// # Errors
+    /// [`WriteError`], immediately if this node is not the leader.
+    pub async fn propose_as_leader(&self, command: Command) -> Result<WriteOutcome, WriteError> {
+        // No request id: the command is never retried, so it needs no deduplication.
+        let (request, actor) = (RequestKey::default(), format!("node:{}", self.node));
+        let bytes = command::encode(0, &request, &actor, "", &command);
+        let done = self
+            .propose(&bytes, Span::none())
+            .await
+            .map_err(|e| WriteError::NoLeader(format!("{e:?}")))?;
+        let index = done.index;
+        let answer = command::decode_reply(&done.reply).map_err(WriteError::internal)?;
+        answer
+            .map(|answer| WriteOutcome { index, answer })
+            .map_err(WriteError::Rejected)
+    }
+
+    /// Returns the number of writes in flight.
+    pub fn writes_in_flight(&self) -> usize {
+        self.writes.in_flight()
+    }
+
+    /// Returns the number of queued writes.
+    pub fn writes_waiting(&self) -> usize {
+        self.writes.waiting()
+    }
+
+    /// Waits until no write is in flight.
+    pub async fn wait_idle(&self) {
+        self.writes.wait_idle().await;
+    }
+}

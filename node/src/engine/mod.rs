@@ -1,0 +1,14 @@
+//! Runs the replicated state: writes, reads and notifications.
+
+pub mod card_numbers;
+pub mod cluster_time;
+pub mod convert;
+pub mod driver;
+pub mod grants;
+pub mod language;
+pub mod leadership;
+pub mod membership;
+pub mod replica;
+pub mod sessions;
+pub mod subscriptions;
+pub mod typing;

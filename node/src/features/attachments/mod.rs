@@ -1,0 +1,225 @@
+//! Stores attachments outside the log, in a store that all nodes share.
+//!
+//! | key | content |
+//! |---|---|
+//! | `chats/CHAT/ID` | a file; only the conversation's entry has its name |
+//! | `clusters/CLUSTER/NODE` | an empty marker of each node that uses the store |
+
+pub mod file_type;
+mod scanner;
+mod sweep;
+
+use std::fmt::Display;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use axum::body::BodyDataStream;
+use futures::StreamExt as _;
+use meridian_blob_store::{BackupStoreError, BlobStore, BlobStream};
+use meridian_routing::conversation::{Attachment, Person, ScanVerdict};
+use meridian_routing::effect::Reject;
+use meridian_routing::ids::ChatId;
+use meridian_runtime::blocking::block_in_place;
+use sha2::{Digest as _, Sha256};
+use tokio::fs::File;
+use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _, AsyncWriteExt as _};
+use tokio::sync::Semaphore;
+use tonic::Status;
+
+use self::file_type::{check_file_name, detect_media_type};
+use crate::base::metrics::files::count_attachment;
+use crate::base::settings::NodeSettings;
+use crate::base::settings::files::AttachmentSettings;
+use crate::base::status::{StatusReason, invalid, reject_status, status_with_reason};
+use crate::engine::driver::Driver;
+use crate::engine::grants::UploadScope;
+
+pub use self::sweep::SharingProblem;
+
+const CHATS_FOLDER: &str = "chats";
+/// Number of received uploads that are scanned and stored at once. Only these are in memory.
+const STORING_MAX: usize = 4;
+
+/// The attachment store with its limits and its scanner.
+pub struct AttachmentStore {
+    driver: Arc<Driver>,
+    blobs: BlobStore,
+    settings: AttachmentSettings,
+    /// The directory for the unnamed files of uploads in progress.
+    spool: PathBuf,
+    storing: Semaphore,
+}
+
+impl AttachmentStore {
+    /// Opens the configured store, if any. It does no I/O, so a broken store cannot stop routing.
+    ///
+    /// # Errors
+    /// The location or the S3 variables are invalid.
+    pub fn open(
+        driver: &Arc<Driver>,
+        settings: &NodeSettings,
+    ) -> Result<Option<Arc<Self>>, BackupStoreError> {
+        let Some(location) = &settings.files.attachments else {
+            return Ok(None);
+        };
+        Ok(Some(Arc::new(Self {
+            driver: driver.clone(),
+            blobs: BlobStore::new(location)?,
+            settings: settings.files.clone(),
+            spool: settings.data.clone(),
+            storing: Semaphore::new(STORING_MAX),
+        })))
+    }
+
+    pub(crate) fn settings(&self) -> &AttachmentSettings {
+        &self.settings
+    }
+
+    /// Receives, scans and stores a file of `length` bytes. A blocked file is described but not
+    /// stored.
+    pub(crate) async fn store_upload(
+        &self,
+        scope: UploadScope<'_>,
+        name: String,
+        length: u64,
+        body: BodyDataStream,
+    ) -> Result<Attachment, Status> {
+        check_file_name(&name, &self.settings.attachment_types)?;
+        let max = self.settings.attachment_bytes_max;
+        if !(1..=u64::from(max)).contains(&length) {
+            return Err(invalid(
+                "file",
+                &format!("has {length} bytes; send 1 to {max}"),
+            ));
+        }
+        let mut file = self.spool_body(length, body).await?;
+        let _permit = self.storing.acquire().await;
+        let id = self.allocate_id(scope).await?;
+        let mut content = Vec::with_capacity(length as usize);
+        file.rewind().await.map_err(store_failure)?;
+        file.read_to_end(&mut content)
+            .await
+            .map_err(store_failure)?;
+        let attachment = Attachment {
+            id,
+            size: length as u32,
+            media_type: detect_media_type(&name, &content).to_owned(),
+            sha256: block_in_place(|| Sha256::digest(&content).into()),
+            verdict: self.scan_upload(file).await?,
+            name,
+        };
+        if attachment.verdict == ScanVerdict::Blocked {
+            count_attachment("blocked");
+        } else {
+            let key = file_key(scope.chat, &attachment.id);
+            self.blobs
+                .put_blob(&key, content)
+                .await
+                .map_err(store_failure)?;
+            count_attachment("stored");
+        }
+        Ok(attachment)
+    }
+
+    /// Writes a body to disk, so that slow uploads hold no memory.
+    async fn spool_body(&self, length: u64, mut body: BodyDataStream) -> Result<File, Status> {
+        let file = block_in_place(|| tempfile::tempfile_in(&self.spool));
+        let (mut file, mut received) = (File::from_std(file.map_err(store_failure)?), 0);
+        while received <= length
+            && let Some(Ok(chunk)) = body.next().await
+        {
+            received += chunk.len() as u64;
+            file.write_all(&chunk).await.map_err(store_failure)?;
+        }
+        if received != length {
+            let problem = format!("{received} of {length} bytes arrived in time; upload it again");
+            return Err(invalid("file", &problem));
+        }
+        file.flush().await.map_err(store_failure)?;
+        Ok(file)
+    }
+
+    /// Returns a new file id if the uploader's side is below its limit. Each side has its own,
+    /// because a shared limit would reveal the files of notes.
+    async fn allocate_id(&self, scope: UploadScope<'_>) -> Result<String, Status> {
+        let side = match scope.person {
+            Person::Visitor => "visitor-",
+            _ => "staff-",
+        };
+        let stored = self.blobs.list_folder(&chat_folder(scope.chat)).await;
+        let (stored, max) = (
+            stored.map_err(store_failure)?,
+            self.settings.attachments_per_chat,
+        );
+        if stored.iter().filter(|id| id.starts_with(side)).count() >= max {
+            return Err(reject_status(&Reject::Full {
+                field: "attachments".into(),
+                limit: max as u64,
+                retry_ms: 0,
+            }));
+        }
+        Ok(format!("{side}{}", self.driver.new_id()))
+    }
+
+    async fn scan_upload(&self, mut file: File) -> Result<ScanVerdict, Status> {
+        let Some(command) = &self.settings.attachment_scanner else {
+            return Ok(ScanVerdict::Unscanned);
+        };
+        file.rewind().await.map_err(store_failure)?;
+        let verdict = scanner::scan_file(command, file.into_std().await).await;
+        verdict.map_err(|error| {
+            tracing::warn!(
+                error,
+                "the attachment scanner failed; check --attachment-scanner"
+            );
+            count_attachment("scanner_failed");
+            status_with_reason(
+                StatusReason::FilesUnavailable,
+                "the file cannot be scanned now; retry later",
+            )
+        })
+    }
+
+    /// Opens a file. Returns `None` if it was blocked or deleted.
+    pub(crate) async fn open_file(
+        &self,
+        chat: &ChatId,
+        file: &Attachment,
+    ) -> Result<Option<BlobStream>, Status> {
+        self.blobs
+            .open_blob(&file_key(chat, &file.id))
+            .await
+            .map_err(store_failure)
+    }
+
+    /// Deletes the file of a removed message. After a failure, a sweep deletes it.
+    pub(crate) async fn delete_file(&self, chat: &ChatId, id: &str) {
+        match self.blobs.delete_blob(&file_key(chat, id)).await {
+            Ok(()) => count_attachment("deleted"),
+            Err(error) => record_store_failure(error),
+        }
+    }
+}
+
+/// Returns the key of a chat's folder. Nodes generate chat ids, so they are safe in a path.
+fn chat_folder(chat: &ChatId) -> String {
+    format!("{CHATS_FOLDER}/{chat}")
+}
+
+fn file_key(chat: &ChatId, id: &str) -> String {
+    format!("{}/{id}", chat_folder(chat))
+}
+
+fn record_store_failure(error: impl Display) {
+    tracing::warn!(%error, "the attachment store failed");
+    count_attachment("store_failed");
+}
+
+/// Records a failure and returns a status that hides the store's location.
+fn store_failure(error: impl Display) -> Status {
+    record_store_failure(error);
+    status_with_reason(
+        StatusReason::FilesUnavailable,
+        "the attachment store is unavailable; retry later",
+    )
+}

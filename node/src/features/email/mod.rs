@@ -1,0 +1,182 @@
+//! Composes the emails of the outbox and sends them by SMTP.
+
+mod smtp;
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use lettre::message::Mailbox;
+use lettre::message::header::{ContentType, HeaderName, HeaderValue};
+use lettre::{Address, Message};
+use meridian_routing::ids::Millis;
+use meridian_routing::outbox::{EmailId, EmailKind, PendingEmail};
+
+use self::smtp::SmtpRelay;
+use crate::base::env::Network;
+use crate::base::settings::NodeSettings;
+use crate::engine::driver::{Driver, WriteError};
+use crate::engine::grants::{LINK_LIFETIME_MS, TranscriptLink, disguise_email_id};
+use crate::features::transcript::{TranscriptReader, is_by_visitor};
+
+/// An email ends with the page that reaches this size. Its link leads to the rest.
+const BODY_BYTES: usize = 256 << 10;
+/// The longest address that SMTP carries.
+const ADDRESS_BYTES_MAX: usize = 254;
+
+/// The reason an email was not sent. It never contains the recipient.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DeliveryError {
+    /// A retry may succeed.
+    #[error("{0}")]
+    Transient(String),
+    /// The recipient or the content is not accepted.
+    #[error("{0}")]
+    Permanent(String),
+}
+
+impl From<WriteError> for DeliveryError {
+    fn from(error: WriteError) -> Self {
+        Self::Transient(error.to_string())
+    }
+}
+
+/// Parses one ordinary address. Rejects quoting, source routes, IP addresses and local host names,
+/// which could direct the SMTP server elsewhere.
+pub fn parse_recipient(text: &str) -> Option<Address> {
+    let is_plain = |c: char| c.is_alphanumeric() || "@.-_+'=&".contains(c);
+    if text.len() > ADDRESS_BYTES_MAX || !text.chars().all(is_plain) {
+        return None;
+    }
+    let address: Address = text.parse().ok()?;
+    let (_, top_level) = address.domain().rsplit_once('.')?;
+    top_level
+        .starts_with(char::is_alphabetic)
+        .then_some(address)
+}
+
+/// Composes and sends email.
+pub(crate) struct Mailer {
+    pub(crate) relay: SmtpRelay,
+    from: Mailbox,
+    public_url: String,
+}
+
+impl Mailer {
+    /// Creates the mailer if an SMTP server is configured. The error names the wrong flag.
+    pub(crate) async fn open(
+        settings: &NodeSettings,
+        network: &dyn Network,
+    ) -> Result<Option<Self>, String> {
+        let (Some(url), Some(from)) = (&settings.email.smtp, &settings.email.email_from) else {
+            return Ok(None);
+        };
+        Ok(Some(Self {
+            relay: SmtpRelay::open(url, &settings.email, network).await?,
+            from: from.clone(),
+            public_url: settings.web.public_url.clone().unwrap_or_default(),
+        }))
+    }
+
+    /// Composes an email. Returns `None` if its messages are read, removed or erased.
+    pub(crate) async fn compose_email(
+        &self,
+        driver: &Driver,
+        id: &EmailId,
+        email: &PendingEmail,
+    ) -> Result<Option<Message>, DeliveryError> {
+        let to = parse_recipient(&email.address);
+        let to = to.ok_or_else(|| DeliveryError::Permanent("the address is invalid".into()))?;
+        let Some(text) = read_text(driver, id, email).await? else {
+            return Ok(None);
+        };
+        let until = driver.now() + Millis::from(LINK_LIFETIME_MS);
+        let link = TranscriptLink {
+            chat: id.chat.clone(),
+            last_number: email.last_number,
+        };
+        let (signed, organisation) = {
+            let state = driver.state();
+            let url = link.sign_url(&state, &self.public_url, until);
+            (
+                url.zip(disguise_email_id(&state, id)),
+                state.workspace().name.clone(),
+            )
+        };
+        let (link, name) = signed.ok_or(WriteError::Starting)?;
+        let subject = match email.kind {
+            EmailKind::Transcript => format!("Your chat with {organisation}"),
+            EmailKind::Unread => format!("New messages from {organisation}"),
+        };
+        let message_id = format!("<{name}@{}>", self.from.email.domain());
+        // Suppresses out-of-office replies (RFC 3834).
+        let automatic = HeaderName::new_from_ascii_str("Auto-Submitted");
+        let message = Message::builder()
+            .from(self.from.clone())
+            .to(to.into())
+            .subject(subject)
+            .message_id(Some(message_id))
+            .date(UNIX_EPOCH + Duration::from_millis(email.due.unsigned_abs()))
+            .raw_header(HeaderValue::new(automatic, "auto-generated".into()))
+            .header(ContentType::TEXT_PLAIN)
+            .body(format!(
+                "{text}\nThe whole conversation, for seven days:\n{link}\n"
+            ));
+        message
+            .map(Some)
+            .map_err(|error| DeliveryError::Permanent(error.to_string()))
+    }
+}
+
+/// Formats the entries of an email. Returns `None` if there is nothing to send.
+async fn read_text(
+    driver: &Driver,
+    id: &EmailId,
+    email: &PendingEmail,
+) -> Result<Option<String>, WriteError> {
+    let Some(chat) = driver.history().find_chat(&id.chat).await? else {
+        return Ok(None);
+    };
+    let (first, replies_only) = match email.kind {
+        EmailKind::Unread => (
+            email.first_number.max(chat.conversation.visitor_read + 1),
+            true,
+        ),
+        // An anonymous visitor must not be able to send their own text to a stranger.
+        EmailKind::Transcript => (email.first_number, chat.visitor.is_empty()),
+    };
+    let mut reader = TranscriptReader::for_visitor(chat, first..=email.last_number);
+    let mut text = String::new();
+    while !reader.is_finished() && text.len() < BODY_BYTES {
+        let mut page = reader.read_page(driver).await?;
+        if replies_only {
+            page.retain(|line| line.entry.content.is_some() && !is_by_visitor(&line.entry));
+        }
+        text += &reader.format_page(&page);
+    }
+    if !reader.is_finished() {
+        text += "[shortened]\n";
+    }
+    let wanted = email.kind == EmailKind::Transcript || !text.is_empty();
+    Ok(wanted.then(|| reader.format_heading() + &text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn accepts_only_one_ordinary_address() {
+        for address in ["o'neil+shop@example.co.uk", "kari@blåbær.no"] {
+            assert!(parse_recipient(address).is_some(), "{address}");
+        }
+        for address in [
+            "a@example.com,b@example.com",
+            "a@example.com\r\nBcc: b@example.com",
+            "Buy now <a@example.com>",
+            "a%inner.example@example.com",
+            "root@localhost",
+            "root@10.0.0.1",
+        ] {
+            assert_eq!(parse_recipient(address), None, "{address}");
+        }
+    }
+}

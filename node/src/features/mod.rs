@@ -1,0 +1,6 @@
+//! Chat features that need more than the replicated state.
+
+pub mod attachments;
+pub mod email;
+pub mod transcript;
+pub mod visitor_presence;

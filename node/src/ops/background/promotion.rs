@@ -1,0 +1,91 @@
+//! Adds new nodes to the cluster.
+//!
+//! A node started with `--join` sends a join request ([`super::join_request`]) and catches up as a
+//! learner. If it is invited ([`meridian_routing::nodes`]), the leader promotes it when
+//! [`crate::engine::membership`] allows.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use meridian_raft::{NodeId, RaftGroup, RaftRole, RaftStatus};
+use meridian_routing::command::Command;
+use meridian_routing::ids::Millis;
+use meridian_routing::nodes::Invitation;
+use tokio::time::sleep;
+
+use crate::engine::driver::Driver;
+use crate::engine::membership::membership_view;
+
+/// Interval at which the leader checks invitations and joining nodes poll their status.
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Promotes invited nodes while this node is the leader. Runs until the node stops.
+pub async fn run_promotions(driver: Arc<Driver>) {
+    loop {
+        tokio::select! {
+            () = sleep(CHECK_INTERVAL) => {}
+            () = driver.lifecycle().stopped() => return,
+        }
+        let Ok(group) = driver.group() else { continue };
+        let status = group.status();
+        if status.role == RaftRole::Leader && !status.joint {
+            reconcile_members(&driver, group, &status).await;
+        }
+    }
+}
+
+/// Removes obsolete drains and invitations, then makes the next promotion, if any.
+async fn reconcile_members(driver: &Driver, group: &RaftGroup, status: &RaftStatus) {
+    let (invited, drains) = {
+        let state = driver.state();
+        (state.meta().invited.clone(), state.meta().drains.clone())
+    };
+    // Clear the drains of removed nodes.
+    let gone = drains
+        .into_keys()
+        .filter(|id| !status.members.contains_key(id));
+    let nodes: Vec<_> = gone.collect();
+    if !nodes.is_empty() {
+        let within_ms = None;
+        try_propose(driver, Command::DrainNodes { nodes, within_ms }).await;
+    }
+    for (node, invitation) in &invited {
+        if let Some(reason) = invitation_end_reason(status, *node, invitation, driver.now()) {
+            tracing::info!(node, reason, "invitation ended");
+            let (node, why) = (*node, reason.to_owned());
+            try_propose(driver, Command::EndInvitation { node, why }).await;
+        }
+    }
+    if invited.is_empty() {
+        return;
+    }
+    let (step, _) = membership_view(driver.state(), group, status).plan_promotion();
+    let Some(step) = step else { return };
+    let (votes, instead_of) = (&step.ids, step.replaces);
+    match group.promote_voters(votes, instead_of).await {
+        Ok(()) => tracing::info!(?votes, instead_of, "promoted invited nodes to voters"),
+        // The next check retries.
+        Err(error) => tracing::debug!(?votes, %error, "cannot promote invited nodes yet"),
+    }
+}
+
+async fn try_propose(driver: &Driver, command: Command) {
+    if let Err(error) = driver.propose_as_leader(command).await {
+        tracing::debug!(%error, "proposal failed; will retry");
+    }
+}
+
+/// Returns the reason to end an invitation, if there is one.
+fn invitation_end_reason(
+    status: &RaftStatus,
+    node: NodeId,
+    invitation: &Invitation,
+    now: Millis,
+) -> Option<&'static str> {
+    let votes = |id: NodeId| status.members.get(&id).map(|member| member.voter);
+    match votes(node) {
+        Some(true) if invitation.replaces.and_then(votes) != Some(true) => Some("it is a voter"),
+        None if invitation.until <= now => Some("it did not join in time"),
+        _ => None,
+    }
+}
