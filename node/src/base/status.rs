@@ -262,46 +262,7 @@ pub(crate) fn permission_denied(message: impl Into<String>) -> Status {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::driver::{WriteError, driver_status};
-
-    fn reason(status: &Status) -> String {
-        let info = status.get_error_details();
-        info.error_info().expect("a reason").reason.clone()
-    }
-
-    #[test]
-    fn unavailable_errors_have_distinct_reasons() {
-        let reasons = [
-            WriteError::NoLeader("no leader is known".into()),
-            WriteError::Starting,
-            WriteError::Stopping,
-            WriteError::Lagging,
-        ]
-        .map(|error| {
-            let status = driver_status(&error);
-            assert_eq!(status.code(), Code::Unavailable);
-            // Clients should try another node instead of one that is stopping.
-            let again = status.get_error_details().retry_info().is_some();
-            assert_eq!(again, error != WriteError::Stopping);
-            reason(&status)
-        });
-        assert_eq!(
-            reasons,
-            ["NO_LEADER", "STARTING", "STOPPING", "REPLICA_LAGGING"]
-        );
-    }
-
-    #[test]
-    fn lagging_is_retryable_and_conflict_is_not() {
-        let status = driver_status(&WriteError::NotYet("node 3 lags behind".into()));
-        assert_eq!(reason(&status), "MEMBER_LAGGING");
-        assert!(status.get_error_details().retry_info().is_some());
-        let status = driver_status(&WriteError::ChangeRejected(
-            "node 3 is the only voter".into(),
-        ));
-        assert_eq!(reason(&status), "CONFLICT");
-        assert!(status.get_error_details().retry_info().is_none());
-    }
+    use crate::engine::driver::WriteError;
 
     #[test]
     fn details_include_epoch_and_resource() {

@@ -13,7 +13,7 @@ use tonic::Status;
 use super::{Principal, Scope};
 use crate::base::credentials::AccessRole;
 use crate::base::status::{invalid, not_found, permission_denied, reject_status, unauthenticated};
-use crate::engine::driver::{Driver, driver_status};
+use crate::engine::driver::Driver;
 
 /// Precedes a supervisor's name in their actor.
 const SUPERVISOR_PREFIX: &str = "supervisor:";
@@ -200,7 +200,7 @@ impl ChatCaller {
             driver.wait_linearizable().await?;
             driver.history().find_chat(id).await
         });
-        match found.await.map_err(|e| driver_status(&e))? {
+        match found.await? {
             Some(chat) if chat.assist.is_none() => check(&driver.state(), &chat).map(|()| chat),
             _ if self.is_unrestricted() => Err(not_found("chat_id", "chat", id.as_str())),
             _ if matches!(self.principal.scope, Scope::Chat(_)) => Err(expired_token()),

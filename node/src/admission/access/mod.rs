@@ -36,7 +36,7 @@ use crate::base::credentials::tokens::{self, Credential};
 use crate::base::metrics;
 use crate::base::settings::access::AccessSettings;
 use crate::base::status::{overloaded, permission_denied, starting_with_message, unauthenticated};
-use crate::engine::driver::{CallSource, Driver, WriteError, driver_status};
+use crate::engine::driver::{CallSource, Driver, WriteError};
 
 /// Multiplies the rate limit for operators and for gateways, which serve many people.
 const GATEWAY_RATE_FACTOR: u32 = 100;
@@ -301,7 +301,7 @@ impl AccessControl {
                 .ok_or_else(|| {
                     if !self.driver.lifecycle().is_ready() {
                         // This replica may not have the newest keys yet.
-                        return driver_status(&WriteError::Starting);
+                        return WriteError::Starting.into();
                     }
                     metrics::observe_rejection("call", "unknown");
                     self.log_rejection("invalid, deleted or expired token".to_owned());

@@ -11,7 +11,7 @@ use crate::base::credentials::tokens::{self, Credential};
 use crate::base::credentials::visitor_jwt::verify_visitor;
 use crate::base::metrics;
 use crate::base::status::{invalid, not_found, unauthenticated};
-use crate::engine::driver::{Driver, WriteError, driver_status};
+use crate::engine::driver::{Driver, WriteError};
 
 /// Returns a widget's settings.
 pub(crate) fn find_widget(driver: &Driver, id: &str) -> Result<Widget, Status> {
@@ -24,7 +24,7 @@ pub(crate) fn find_widget(driver: &Driver, id: &str) -> Result<Widget, Status> {
         .cloned();
     found.ok_or_else(|| match driver.lifecycle().is_ready() {
         true => not_found("data-widget", "widget", id),
-        false => driver_status(&WriteError::Starting),
+        false => WriteError::Starting.into(),
     })
 }
 
@@ -94,10 +94,7 @@ impl WidgetVisit {
             return Ok(None);
         };
         // A lagging replica would miss a new chat, or resume one that has ended.
-        driver
-            .wait_linearizable()
-            .await
-            .map_err(|e| driver_status(&e))?;
+        driver.wait_linearizable().await?;
         Ok(driver
             .state()
             .chats()

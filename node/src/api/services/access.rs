@@ -13,7 +13,7 @@ use super::{audit_actor, origin_of, parse_digest, principal_of, request_key};
 use crate::base::credentials::AccessRole;
 use crate::base::status::invalid;
 use crate::engine::convert::view;
-use crate::engine::driver::{Driver, driver_status};
+use crate::engine::driver::Driver;
 
 /// Default and maximum number of audit records per page.
 const AUDIT_PAGE_SIZES: (u32, u32) = (100, 1_000);
@@ -70,10 +70,8 @@ impl AccessService for AccessHandler {
         let key = new_key(&request)?;
         let (id, name) = (request_key(&request.request_id, &request)?, key.id.clone());
         let command = Command::PutApiKey(key);
-        let written =
-            self.driver
-                .write(id, audit_actor(&principal, request.actor)?, origin, command);
-        written.await.map_err(|e| driver_status(&e))?;
+        let actor = audit_actor(&principal, request.actor)?;
+        self.driver.write(id, actor, origin, command).await?;
         let state = self.driver.state();
         Ok(Response::new(CreateApiKeyResponse {
             // The key may have been deleted in the meantime.
@@ -85,10 +83,7 @@ impl AccessService for AccessHandler {
         &self,
         _: Request<ListApiKeysRequest>,
     ) -> Result<Response<ListApiKeysResponse>, Status> {
-        self.driver
-            .wait_linearizable()
-            .await
-            .map_err(|e| driver_status(&e))?;
+        self.driver.wait_linearizable().await?;
         let state = self.driver.state();
         Ok(Response::new(ListApiKeysResponse {
             api_keys: state.api_keys().values().map(view::key_to_api).collect(),
@@ -105,10 +100,8 @@ impl AccessService for AccessHandler {
         let command = Command::RemoveApiKey {
             id: request.api_key_id,
         };
-        let written =
-            self.driver
-                .write(id, audit_actor(&principal, request.actor)?, origin, command);
-        written.await.map_err(|e| driver_status(&e))?;
+        let actor = audit_actor(&principal, request.actor)?;
+        self.driver.write(id, actor, origin, command).await?;
         Ok(Response::new(DeleteApiKeyResponse {}))
     }
 
@@ -123,10 +116,8 @@ impl AccessService for AccessHandler {
             secret: Secret(rand::random()),
             replace: true,
         };
-        let written =
-            self.driver
-                .write(id, audit_actor(&principal, request.actor)?, origin, command);
-        written.await.map_err(|e| driver_status(&e))?;
+        let actor = audit_actor(&principal, request.actor)?;
+        self.driver.write(id, actor, origin, command).await?;
         Ok(Response::new(RevokeTokensResponse {}))
     }
 
@@ -145,18 +136,15 @@ impl AccessService for AccessHandler {
                 return Err(invalid("page_size", &problem));
             }
         };
-        self.driver
-            .wait_linearizable()
-            .await
-            .map_err(|e| driver_status(&e))?;
+        self.driver.wait_linearizable().await?;
         // Read the end of the chain first. Newer records are left for the next call.
         let end = self.driver.state().meta().audit;
         let records = self
             .driver
             .history()
             .read_audit_records(ask.from_number, size.into())
-            .await;
-        let records = records.map_err(|e| driver_status(&e))?.into_iter();
+            .await?
+            .into_iter();
         Ok(Response::new(ListAuditRecordsResponse {
             records: records
                 .filter(|record| record.number <= end.records)

@@ -11,7 +11,7 @@ use super::format_actor;
 use crate::base::status::{invalid, reject_status};
 use crate::engine::convert::api;
 use crate::engine::convert::command::RequestKey;
-use crate::engine::driver::{Driver, WriteOrigin, driver_status};
+use crate::engine::driver::{Driver, WriteOrigin};
 
 /// Default time until an escalated chat is due, in ms: one day.
 const DEFAULT_ESCALATION_DUE_MS: u32 = 86_400_000;
@@ -150,14 +150,14 @@ pub(super) async fn execute_action(
     if matches!(command, Command::CloseTracked { .. }) {
         // Supervisors also use this command, so it has no session for the core to check.
         // Boxed to keep every session's future small.
-        let current = Box::pin(driver.wait_linearizable()).await;
-        current.map_err(|e| driver_status(&e))?;
+        Box::pin(driver.wait_linearizable()).await?;
         let session = driver.state().check_session(agent, epoch);
         session.map_err(|r| reject_status(&r))?;
     }
     let origin = with_chat_trace(driver, &command, origin);
-    let written = driver.write(id, session_actor(agent, epoch), origin, command);
-    Ok(written.await.map_err(|e| driver_status(&e))?.index)
+    let actor = session_actor(agent, epoch);
+    let written = driver.write(id, actor, origin, command).await?;
+    Ok(written.index)
 }
 
 /// Returns the actor of a session. Request ids are scoped to it, so each session can restart its

@@ -33,7 +33,7 @@ use crate::base::status::{
     StatusReason, conflict, invalid, not_found, reject_status, status_with_reason,
 };
 use crate::engine::convert::{api, view};
-use crate::engine::driver::{Driver, WriteError, WriteOrigin, driver_status};
+use crate::engine::driver::{Driver, WriteError, WriteOrigin};
 use crate::engine::membership;
 use crate::ops::replay::{ReplayPoint, check_replay};
 
@@ -89,14 +89,18 @@ impl AdminHandler {
         if let Some(known) = known.filter(|known| known.meta().version == version) {
             return Ok(known);
         }
-        let then = self.driver.history().configuration_at(version).await;
-        let then = then.map_err(|e| driver_status(&e))?.ok_or_else(|| {
-            not_found(
-                "version",
-                "version of the configuration",
-                &version.to_string(),
-            )
-        })?;
+        let then = self
+            .driver
+            .history()
+            .configuration_at(version)
+            .await?
+            .ok_or_else(|| {
+                not_found(
+                    "version",
+                    "version of the configuration",
+                    &version.to_string(),
+                )
+            })?;
         let then = Arc::new(then);
         *self.cached_configuration.lock() = Some(then.clone());
         Ok(then)
@@ -105,11 +109,8 @@ impl AdminHandler {
     /// Returns the Raft status after a linearizable read, because membership changes also go
     /// through the log.
     async fn linearizable_status(&self) -> Result<RaftStatus, Status> {
-        self.driver
-            .wait_linearizable()
-            .await
-            .map_err(|e| driver_status(&e))?;
-        Ok(self.driver.group().map_err(|e| driver_status(&e))?.status())
+        self.driver.wait_linearizable().await?;
+        Ok(self.driver.group()?.status())
     }
 
     /// Returns the current Raft status, or NOT_FOUND if `id` is not a member.
@@ -158,10 +159,7 @@ impl AdminHandler {
             forwarded_request::Request::Remove(id) => format!("removed node {id}"),
             _ => "changed the membership".to_owned(),
         };
-        self.driver
-            .change_cluster(change)
-            .await
-            .map_err(|e| driver_status(&e))?;
+        self.driver.change_cluster(change).await?;
         self.record_audit(principal, what);
         let status = self.linearizable_status().await?;
         Ok(Response::new(MembershipResponse {
@@ -195,10 +193,7 @@ impl AdminService for AdminHandler {
         let request = request.into_inner();
         let id = request_key(&request.request_id, &request)?;
         let actor = audit_actor(&principal, request.actor.clone())?;
-        self.driver
-            .wait_linearizable()
-            .await
-            .map_err(|e| driver_status(&e))?;
+        self.driver.wait_linearizable().await?;
         let now = self.driver.now();
         let plan = {
             let state = self.driver.state();
@@ -235,8 +230,7 @@ impl AdminService for AdminHandler {
                 origin,
                 Command::Configure(plan.changes),
             )
-            .await
-            .map_err(|e| driver_status(&e))?;
+            .await?;
         // The same request may have been in flight twice. Only the first takes effect.
         let first = self
             .driver
@@ -292,11 +286,7 @@ impl AdminService for AdminHandler {
             until,
             why: request.reason,
         };
-        let written = self
-            .driver
-            .write(id, actor, origin, command)
-            .await
-            .map_err(|e| driver_status(&e))?;
+        let written = self.driver.write(id, actor, origin, command).await?;
         Ok(Response::new(SetEmergencyCloseResponse {
             emergency_closes: view::emergency_closes_to_api(&self.driver.state()),
             log_index: written.index,
@@ -308,10 +298,7 @@ impl AdminService for AdminHandler {
         request: Request<ListEmergencyClosesRequest>,
     ) -> Result<Response<ListEmergencyClosesResponse>, Status> {
         if is_linearizable(request.into_inner().consistency)? {
-            self.driver
-                .wait_linearizable()
-                .await
-                .map_err(|e| driver_status(&e))?;
+            self.driver.wait_linearizable().await?;
         }
         let state = self.driver.state();
         Ok(Response::new(ListEmergencyClosesResponse {
@@ -326,10 +313,7 @@ impl AdminService for AdminHandler {
     ) -> Result<Response<GetConfigurationResponse>, Status> {
         let ask = request.into_inner();
         if is_linearizable(ask.consistency)? {
-            self.driver
-                .wait_linearizable()
-                .await
-                .map_err(|e| driver_status(&e))?;
+            self.driver.wait_linearizable().await?;
         }
         let whole = ask.page_size == 0 && ask.page_token.is_empty();
         let show = |state: &State| {
@@ -343,10 +327,7 @@ impl AdminService for AdminHandler {
         let newest = self.driver.state().meta().version;
         if ask.version.is_some_and(|version| version > newest) {
             // The caller may have seen this version on a node that is further ahead.
-            self.driver
-                .wait_linearizable()
-                .await
-                .map_err(|e| driver_status(&e))?;
+            self.driver.wait_linearizable().await?;
         }
         let former = {
             let state = self.driver.state();
@@ -382,10 +363,7 @@ impl AdminService for AdminHandler {
         let ask = request.into_inner();
         let paginator = Paginator::new("versions", &[], ask.page_size, &ask.page_token)?;
         if is_linearizable(ask.consistency)? {
-            self.driver
-                .wait_linearizable()
-                .await
-                .map_err(|e| driver_status(&e))?;
+            self.driver.wait_linearizable().await?;
         }
         let newest = self.driver.state().meta().version;
         let after = paginator
@@ -400,7 +378,7 @@ impl AdminService for AdminHandler {
                 .history()
                 .read_version(number, VERSION_OBJECTS_MAX)
                 .await;
-            if let Some((version, changed)) = found.map_err(|e| driver_status(&e))? {
+            if let Some((version, changed)) = found? {
                 versions.push((number.to_string(), view::version_to_api(&version, changed)));
             }
         }
@@ -415,7 +393,7 @@ impl AdminService for AdminHandler {
         &self,
         _: Request<ClusterStatusRequest>,
     ) -> Result<Response<ClusterStatusResponse>, Status> {
-        let group = self.driver.group().map_err(|e| driver_status(&e))?;
+        let group = self.driver.group()?;
         let status = group.status();
         let (applied_index, state_hash) = block_in_place(|| group.state_hash());
         let mut waits = membership::promotion_blockers(self.driver.state(), group, &status);
@@ -427,12 +405,7 @@ impl AdminService for AdminHandler {
             });
             (state.meta().feature_level, invited.collect())
         };
-        let foundings = self
-            .driver
-            .history()
-            .read_cluster_origins()
-            .await
-            .map_err(|e| driver_status(&e))?;
+        let foundings = self.driver.history().read_cluster_origins().await?;
         Ok(Response::new(ClusterStatusResponse {
             cluster_id: self.cluster_id.clone(),
             group_id: 1,
@@ -481,8 +454,7 @@ impl AdminService for AdminHandler {
         let status = self.linearizable_status().await?;
         let is_retry = self.driver.state().cached_request(&actor, &id.id).is_some();
         let command = nodes::invite_command(&request, &status, is_retry)?;
-        let written = self.driver.write(id, actor, origin, command).await;
-        let log_index = written.map_err(|e| driver_status(&e))?.index;
+        let log_index = self.driver.write(id, actor, origin, command).await?.index;
         Ok(Response::new(InviteNodeResponse { log_index }))
     }
 
@@ -515,7 +487,7 @@ impl AdminService for AdminHandler {
         let principal = principal_of(&request);
         let member = request.into_inner().member.unwrap_or_default();
         let node = members::validate_member(&self.dial, "member", &member)?;
-        let group = self.driver.group().map_err(|e| driver_status(&e))?;
+        let group = self.driver.group()?;
         members::check_address_free(group, member.node_id, &node.address)?;
         let node = forwarded_request::Node {
             id: member.node_id,
@@ -546,7 +518,7 @@ impl AdminService for AdminHandler {
         if id == 0 {
             return Err(invalid("node_id", "is 0; give the id of a member"));
         }
-        let status = self.driver.group().map_err(|e| driver_status(&e))?.status();
+        let status = self.driver.group()?.status();
         leadership::check_removable(self.driver.state().meta().pin.as_ref(), &status, id)?;
         self.change_membership(&principal, forwarded_request::Request::Remove(id))
             .await
@@ -560,7 +532,7 @@ impl AdminService for AdminHandler {
         let to = request.into_inner().node_id;
         let status = self.require_member(to).await?;
         leadership::check_transfer_target(self.driver.state().meta(), &status, to)?;
-        let group = self.driver.group().map_err(|e| driver_status(&e))?;
+        let group = self.driver.group()?;
         if group.skewed_clocks().contains(&to) {
             let problem = format!(
                 "node {to}'s clock is far off, so it would give up leadership immediately; fix \
@@ -571,8 +543,7 @@ impl AdminService for AdminHandler {
         let began = Instant::now();
         self.driver
             .change_cluster(forwarded_request::Request::TransferLeader(to))
-            .await
-            .map_err(|e| driver_status(&e))?;
+            .await?;
         self.record_audit(&principal, format!("transferred leadership to node {to}"));
         // The new leader's first commit ends the gap.
         let leader = self.linearizable_status().await?.leader;
@@ -599,8 +570,7 @@ impl AdminService for AdminHandler {
         let id = request_key(&request.request_id, &request)?;
         let actor = audit_actor(&principal, request.actor.clone())?;
         let command = leadership::pin_command(&request, &self.linearizable_status().await?)?;
-        let written = self.driver.write(id, actor, origin, command).await;
-        let log_index = written.map_err(|e| driver_status(&e))?.index;
+        let log_index = self.driver.write(id, actor, origin, command).await?.index;
         let leadership = Some(leadership::fetch_leadership(&self.driver).await?);
         Ok(Response::new(PinLeaderResponse {
             leadership,
@@ -616,11 +586,10 @@ impl AdminService for AdminHandler {
         let request = request.into_inner();
         let id = request_key(&request.request_id, &request)?;
         let actor = audit_actor(&principal, request.actor.clone())?;
-        let group = self.driver.group().map_err(|e| driver_status(&e))?;
+        let group = self.driver.group()?;
         let command = time::set_time_command(&request, group.agreed_time())?;
         let before_ms = self.driver.now();
-        let written = self.driver.write(id, actor, origin, command).await;
-        let log_index = written.map_err(|e| driver_status(&e))?.index;
+        let log_index = self.driver.write(id, actor, origin, command).await?.index;
         Ok(Response::new(SetTimeResponse {
             before_ms,
             now_ms: self.driver.now(),
@@ -672,7 +641,7 @@ impl AdminService for AdminHandler {
         &self,
         _: Request<DiagnoseRequest>,
     ) -> Result<Response<DiagnoseResponse>, Status> {
-        let group = self.driver.group().map_err(|e| driver_status(&e))?;
+        let group = self.driver.group()?;
         let (now_ms, began) = (self.driver.wall_clock(), Instant::now());
         let guard = self.diagnostics_lock.clone().lock_owned().await;
         let files = self.files.collect_facts().await;
@@ -731,11 +700,11 @@ impl AdminService for AdminHandler {
         &self,
         _: Request<SnapshotRequest>,
     ) -> Result<Response<SnapshotResponse>, Status> {
-        let group = self.driver.group().map_err(|e| driver_status(&e))?;
+        let group = self.driver.group()?;
         match timeout(SNAPSHOT_WAIT, group.take_snapshot()).await {
             Ok(Ok(log_index)) => Ok(Response::new(SnapshotResponse { log_index })),
-            Ok(Err(SnapshotError::Stopped(_))) => Err(driver_status(&WriteError::Stopping)),
-            Ok(Err(error)) => Err(driver_status(&WriteError::internal(error))),
+            Ok(Err(SnapshotError::Stopped(_))) => Err(WriteError::Stopping.into()),
+            Ok(Err(error)) => Err(WriteError::internal(error).into()),
             Err(_) => Err(status_with_reason(
                 StatusReason::InProgress,
                 "the snapshot is still running after a minute; retry to keep waiting",

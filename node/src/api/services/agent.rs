@@ -29,7 +29,7 @@ use crate::base::status::{invalid, stream_ended};
 use crate::base::telemetry;
 use crate::engine::convert::command::RequestKey;
 use crate::engine::convert::view;
-use crate::engine::driver::{CallSource, Driver, WriteError, WriteOrigin, driver_status};
+use crate::engine::driver::{CallSource, Driver, WriteError, WriteOrigin};
 use crate::engine::subscriptions::ChangeSignal;
 use crate::ops::background::drain::DrainTimer;
 
@@ -122,10 +122,10 @@ impl AgentHandler {
         messages: AgentMessageStream,
     ) -> Result<Response<ServerMessageStream>, Status> {
         if !self.driver.lifecycle().is_ready() {
-            return Err(driver_status(&WriteError::Starting));
+            return Err(WriteError::Starting.into());
         }
         if self.driver.drain_deadline().borrow().is_some() {
-            return Err(driver_status(&WriteError::Drained));
+            return Err(WriteError::Drained.into());
         }
         principal.check_agent(&hello.agent_id)?;
         let (out, receive) = mpsc::channel(CHANNEL_CAPACITY);
@@ -190,7 +190,7 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
             return drop(opening.opened.send(Err(fault)));
         }
         // The write may still commit. That session has no stream, so it is later marked lost.
-        Err(e) => return drop(opening.opened.send(Err(driver_status(&e)))),
+        Err(e) => return drop(opening.opened.send(Err(e.into()))),
     };
     let held = driver.sessions().register(agent.clone(), epoch);
     // If the client has disconnected, the session finds its stream closed.

@@ -12,7 +12,7 @@ use tonic::Status;
 
 use super::{UnboxingStream, unbox_stream};
 use crate::base::status::{not_found, reject_status, stream_ended};
-use crate::engine::driver::{Driver, WriteError, driver_status};
+use crate::engine::driver::{Driver, WriteError};
 use crate::features::visitor_presence::VisitorPresence;
 use crate::ops::background::drain::DrainTimer;
 
@@ -65,11 +65,7 @@ async fn find_in_state_or_history<T>(
     if let Some(now) = find_in_state(driver, id, show) {
         return Ok(now);
     }
-    let past = driver
-        .history()
-        .read_closed_chat(id)
-        .await
-        .map_err(|e| driver_status(&e))?;
+    let past = driver.history().read_closed_chat(id).await?;
     let past = past.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))?;
     Ok(ChatStreamItem::new(&driver.state(), &past, show))
 }
@@ -108,21 +104,18 @@ where
     let named = Command::LeaveChat { chat: id.clone() };
     named.validate().map_err(|r| reject_status(&r))?;
     if driver.drain_deadline().borrow().is_some() {
-        return Err(driver_status(&WriteError::Drained));
+        return Err(WriteError::Drained.into());
     }
     // Subscribe before the first read, so that no change is missed.
     let wake = driver.subscriptions().subscribe_chat(id.clone());
     if !driver.state().chats().contains_key(&id) {
         // This replica may lag behind the one that accepted the chat.
-        driver
-            .wait_linearizable()
-            .await
-            .map_err(|e| driver_status(&e))?;
+        driver.wait_linearizable().await?;
     }
     let first = find_in_state_or_history(driver, &id, show).await?;
     let is_visitor = presence.is_some();
     if is_visitor && !first.closed && !driver.lifecycle().is_ready() {
-        return Err(driver_status(&WriteError::Starting));
+        return Err(WriteError::Starting.into());
     }
     let pages = presence.filter(|_| first.live);
     let page = pages.map(|pages| pages.register_page(driver, id.clone()));

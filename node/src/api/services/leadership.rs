@@ -12,19 +12,16 @@ use meridian_routing::state::Meta;
 use tonic::Status;
 
 use crate::base::status::invalid;
-use crate::engine::driver::{Driver, driver_status};
+use crate::engine::driver::Driver;
 
 /// Returns the leader and its placement statistics, as reported by the leader.
 ///
 /// # Errors
 /// The known leader does not respond in time.
 pub(super) async fn fetch_leadership(driver: &Driver) -> Result<Leadership, Status> {
-    let group = driver.group().map_err(|e| driver_status(&e))?;
+    let group = driver.group()?;
     let report = match group.status().leader {
-        Some(_) => driver
-            .fetch_leadership()
-            .await
-            .map_err(|e| driver_status(&e))?,
+        Some(_) => driver.fetch_leadership().await?,
         None => None,
     };
     let pin = driver.state().meta().pin.clone();

@@ -13,7 +13,7 @@ use tonic::{Request, Status};
 use crate::base::dial::PeerDialer;
 use crate::base::status::{StatusReason, conflict, invalid, status_with_reason};
 use crate::engine::convert::view;
-use crate::engine::driver::{Driver, WriteError, driver_status};
+use crate::engine::driver::{Driver, WriteError};
 use crate::engine::replica;
 
 /// Maximum wait for a leader, regardless of the caller's deadline.
@@ -33,7 +33,7 @@ pub(super) async fn bootstrap_cluster(
     (cluster_id, dial): (&str, &PeerDialer),
     request: Request<InitializeClusterRequest>,
 ) -> Result<InitializeClusterResponse, Status> {
-    let group = driver.group().map_err(|e| driver_status(&e))?;
+    let group = driver.group()?;
     // Leave a quarter of the time for the round trip.
     let patience = grpc_timeout(&request).map(|patience| (patience * 3 / 4).min(LEADER_WAIT_MAX));
     let until = Instant::now() + patience.unwrap_or(group.timing().failover_bound());
@@ -87,7 +87,7 @@ pub(super) async fn bootstrap_cluster(
                 ));
             }
         }
-        Err(other) => return Err(driver_status(&WriteError::Internal(other.to_string()))),
+        Err(other) => return Err(WriteError::internal(other).into()),
     }
     // The first entry holds the membership, and the leader writes the second. Once that is applied,
     // a majority follows and this node knows both members and leader.

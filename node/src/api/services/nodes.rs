@@ -17,7 +17,7 @@ use super::{audit_actor, origin_of, parse_digest, principal_of, request_key};
 use crate::admission::access::Principal;
 use crate::base::dial::PeerDialer;
 use crate::base::status::{conflict, invalid, not_found, reject_status};
-use crate::engine::driver::{Driver, driver_status};
+use crate::engine::driver::Driver;
 
 /// Default duration of a drain, in ms.
 const DEFAULT_DRAIN_MS: u32 = 300_000;
@@ -81,7 +81,7 @@ pub(super) fn validate_join(
     let node = validate_member(dial, "member", &member)?;
     let id = member.node_id;
     principal.check_node(id)?;
-    let group = driver.group().map_err(|e| driver_status(&e))?;
+    let group = driver.group()?;
     let clocks = group.agreed_time();
     let clocks = clocks.unwrap_or(ClockReading::exact(driver.wall_clock()));
     let off = clocks
@@ -134,11 +134,8 @@ pub(super) async fn handle_drain(
         request_key(&request.request_id, &request)?,
         audit_actor(&principal, request.actor)?,
     );
-    driver
-        .wait_linearizable()
-        .await
-        .map_err(|e| driver_status(&e))?;
-    let group = driver.group().map_err(|e| driver_status(&e))?;
+    driver.wait_linearizable().await?;
+    let group = driver.group()?;
     let nodes = select_members(&group.status(), request.target)?;
     let within_ms = match request.within_ms {
         0 => DEFAULT_DRAIN_MS,
@@ -155,17 +152,11 @@ pub(super) async fn handle_drain(
         let drained: BTreeSet<_> = driver.state().meta().drains.keys().copied().collect();
         let nodes = (&nodes | &drained).into_iter().collect();
         let spare = peer::forwarded_request::Request::CheckQuorumWithout(peer::Nodes { nodes });
-        driver
-            .change_cluster(spare)
-            .await
-            .map_err(|e| driver_status(&e))?;
+        driver.change_cluster(spare).await?;
     }
     let log_index = match request.dry_run {
         true => 0,
-        false => {
-            let written = driver.write(id, actor, origin, command).await;
-            written.map_err(|e| driver_status(&e))?.index
-        }
+        false => driver.write(id, actor, origin, command).await?.index,
     };
     let mut members = members::members_to_api(driver, &group.status());
     members.retain(|member| nodes.contains(&member.node_id));

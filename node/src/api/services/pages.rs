@@ -18,7 +18,7 @@ use crate::admission::access::widget::WidgetVisit;
 use crate::base::credentials::AccessRole;
 use crate::base::status::{conflict, not_found};
 use crate::engine::convert::view;
-use crate::engine::driver::{Driver, driver_status};
+use crate::engine::driver::Driver;
 
 const COLLEAGUES_MAX: usize = 100;
 const EARLIER_CHATS_MAX: usize = 10;
@@ -213,10 +213,7 @@ impl PageService for PageHandler {
         };
         let caller = ChatCaller::identify(principal, Some(staff))?;
         // The offer or the wrap-up may come from a node that is ahead of this one.
-        self.driver
-            .wait_linearizable()
-            .await
-            .map_err(|e| driver_status(&e))?;
+        self.driver.wait_linearizable().await?;
         let id = ChatId::from(request.chat_id);
         let named = self.driver.state().chats().get(&id).cloned();
         let assist = named.as_ref().and_then(|chat| chat.assist.as_ref());
@@ -229,8 +226,8 @@ impl PageService for PageHandler {
         let earlier = self
             .driver
             .history()
-            .read_visitor_chats(&visitor_id, EARLIER_CHATS_MAX);
-        let earlier = earlier.await.map_err(|e| driver_status(&e))?;
+            .read_visitor_chats(&visitor_id, EARLIER_CHATS_MAX)
+            .await?;
         let (offer, now_ms) = (explain_offer(&chat, &request.agent_id), self.driver.now());
         let state = self.driver.state();
         Ok(Response::new(GetChatContextResponse {

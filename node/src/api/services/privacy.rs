@@ -18,7 +18,7 @@ use super::{UnboxingStream, audit_actor, origin_of, principal_of, unbox_stream};
 use crate::base::status::{invalid, not_found};
 use crate::engine::convert::entry_view::entry_to_api;
 use crate::engine::convert::view;
-use crate::engine::driver::{Driver, WriteError, WriteOrigin, driver_status};
+use crate::engine::driver::{Driver, WriteError, WriteOrigin};
 
 /// Entries in one part of an export. The longest ones still fit into a gRPC message.
 const PART_ENTRIES: u32 = 100;
@@ -47,11 +47,10 @@ impl PrivacyHandler {
         visitor: String,
         chat: ChatId,
     ) -> Result<(Vec<ChatId>, String), Status> {
-        let failed = |error| driver_status(&error);
         if visitor.is_empty() == chat.as_str().is_empty() {
             return Err(invalid("visitor_id", "give either visitor_id or chat_id"));
         }
-        self.driver.wait_linearizable().await.map_err(failed)?;
+        self.driver.wait_linearizable().await?;
         if !visitor.is_empty() {
             // The state comes first, because chats move from there to the history.
             let mut ids: BTreeSet<ChatId> = {
@@ -62,32 +61,12 @@ impl PrivacyHandler {
                     .filter(|c| c.visitor == visitor && c.assist.is_none());
                 own.map(|chat| chat.id.clone()).collect()
             };
-            ids.extend(
-                self.driver
-                    .history()
-                    .list_closed_chats(&visitor)
-                    .await
-                    .map_err(failed)?,
-            );
+            ids.extend(self.driver.history().list_closed_chats(&visitor).await?);
             return Ok((ids.into_iter().collect(), visitor));
         }
-        match self
-            .driver
-            .history()
-            .find_chat(&chat)
-            .await
-            .map_err(failed)?
-        {
+        match self.driver.history().find_chat(&chat).await? {
             Some(found) => Ok((vec![chat], found.visitor.clone())),
-            None if self
-                .driver
-                .history()
-                .is_erased(&chat)
-                .await
-                .map_err(failed)? =>
-            {
-                Ok((Vec::new(), visitor))
-            }
+            None if self.driver.history().is_erased(&chat).await? => Ok((Vec::new(), visitor)),
             None => Err(not_found("chat_id", "chat", chat.as_str())),
         }
     }
@@ -99,11 +78,10 @@ impl PrivacyHandler {
         command: Command,
     ) -> Result<(), Status> {
         let id = self.driver.new_id().into();
-        let written = self
-            .driver
+        self.driver
             .write(id, actor.to_owned(), origin.clone(), command)
-            .await;
-        written.map(drop).map_err(|error| driver_status(&error))
+            .await?;
+        Ok(())
     }
 
     /// Sends the parts of `chats` until the client disconnects.
@@ -182,7 +160,7 @@ impl PrivacyService for PrivacyHandler {
         tokio::spawn(async move {
             if let Err(error) = handler.send_chats(chats, &send).await {
                 // The client may have disconnected.
-                let _ = send.send(Box::new(Err(driver_status(&error)))).await;
+                let _ = send.send(Box::new(Err(error.into()))).await;
             }
         });
         Ok(Response::new(unbox_stream(receive)))
@@ -220,12 +198,11 @@ impl PrivacyService for PrivacyHandler {
         request: Request<ListErasedChatsRequest>,
     ) -> Result<Response<ListErasedChatsResponse>, Status> {
         let after = ChatId::from(request.into_inner().after_chat_id);
-        let listed = self
+        let ids = self
             .driver
             .history()
             .list_erased_chats(&after, ERASED_PAGE_CHATS)
-            .await;
-        let ids = listed.map_err(|error| driver_status(&error))?;
+            .await?;
         Ok(Response::new(ListErasedChatsResponse {
             chat_ids: ids.into_iter().map(String::from).collect(),
         }))

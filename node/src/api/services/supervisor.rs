@@ -28,7 +28,7 @@ use crate::base::status::{
 use crate::engine::card_numbers::mask_command;
 use crate::engine::convert::command::RequestKey;
 use crate::engine::convert::{api, view};
-use crate::engine::driver::{Driver, WriteOrigin, driver_status};
+use crate::engine::driver::{Driver, WriteOrigin};
 use crate::ops::replay::{ReplayPoint, inspect_state_at};
 
 /// Minimum interval between updates to watchers of queues and agents.
@@ -97,10 +97,7 @@ impl SupervisorHandler {
 
     async fn ensure_consistency(&self, consistency: i32) -> Result<(), Status> {
         if is_linearizable(consistency)? {
-            self.driver
-                .wait_linearizable()
-                .await
-                .map_err(|e| driver_status(&e))?;
+            self.driver.wait_linearizable().await?;
         }
         Ok(())
     }
@@ -123,8 +120,7 @@ impl SupervisorHandler {
         }
         let actor = format_actor("supervisor", supervisor);
         if !self.is_foreign_chat(principal, supervisor, &chat).await? {
-            let written = self.driver.write(id, actor, origin, command).await;
-            written.map_err(|e| driver_status(&e))?;
+            self.driver.write(id, actor, origin, command).await?;
         } else if !self.is_completed(&actor, &id, command) {
             return Err(permission_denied("you do not supervise this chat's queue"));
         }
@@ -169,12 +165,7 @@ impl SupervisorHandler {
 
     /// Returns an open or closed chat.
     async fn find_chat(&self, id: &ChatId) -> Result<Arc<meridian_routing::state::Chat>, Status> {
-        let found = self
-            .driver
-            .history()
-            .find_chat(id)
-            .await
-            .map_err(|e| driver_status(&e))?;
+        let found = self.driver.history().find_chat(id).await?;
         found.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))
     }
 

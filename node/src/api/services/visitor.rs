@@ -25,7 +25,7 @@ use crate::base::metrics;
 use crate::base::status::{conflict, invalid, overloaded, permission_denied, reject_status};
 use crate::engine::convert::command::RequestKey;
 use crate::engine::convert::{api, view};
-use crate::engine::driver::{Driver, WriteError, WriteOrigin, driver_status};
+use crate::engine::driver::{Driver, WriteError, WriteOrigin};
 use crate::engine::language;
 use crate::features::visitor_presence::VisitorPresence;
 
@@ -325,8 +325,7 @@ impl VisitorService for VisitorHandler {
         };
         self.driver
             .write(id, format_actor("chat", chat.as_str()), origin, command)
-            .await
-            .map_err(|e| driver_status(&e))?;
+            .await?;
         Ok(Response::new(LeaveMessageResponse {
             chat: Some(self.load_visitor_chat(&chat).await?),
         }))
@@ -363,8 +362,7 @@ impl VisitorService for VisitorHandler {
                 origin,
                 Command::StartChat(new),
             )
-            .await
-            .map_err(|e| driver_status(&e))?;
+            .await?;
         let Answer::Chat { chat, ignored, .. } = written.answer else {
             return Err(Status::internal("a chat was started without an id"));
         };
@@ -374,9 +372,7 @@ impl VisitorService for VisitorHandler {
         let visitor_chat = self.load_visitor_chat(&chat).await?;
         let mut token = tokens::issue_chat_token(&chat, &self.driver.state());
         if let Some(visit) = visit {
-            let token = token
-                .take()
-                .ok_or_else(|| driver_status(&WriteError::Starting))?;
+            let token = token.take().ok_or(WriteError::Starting)?;
             visit.new_token.get_or_init(|| token);
         }
         Ok(Response::new(StartChatResponse {
@@ -422,8 +418,7 @@ impl VisitorService for VisitorHandler {
                 origin,
                 Command::LeaveChat { chat: chat.clone() },
             )
-            .await
-            .map_err(|e| driver_status(&e))?;
+            .await?;
         Ok(Response::new(LeaveChatResponse {
             chat: Some(self.load_visitor_chat(&chat).await?),
         }))
@@ -444,10 +439,7 @@ impl VisitorService for VisitorHandler {
             stars: request.stars,
             comment: request.comment,
         };
-        self.driver
-            .write(id, actor, origin, command)
-            .await
-            .map_err(|e| driver_status(&e))?;
+        self.driver.write(id, actor, origin, command).await?;
         Ok(Response::new(RateChatResponse {
             chat: Some(self.load_visitor_chat(&chat).await?),
         }))
@@ -467,7 +459,7 @@ impl VisitorService for VisitorHandler {
             ));
         }
         let issued = tokens::issue_chat_token(&chat, &self.driver.state());
-        let token = issued.ok_or_else(|| driver_status(&WriteError::Starting))?;
+        let token = issued.ok_or(WriteError::Starting)?;
         Ok(Response::new(IssueTokenResponse { token }))
     }
 }

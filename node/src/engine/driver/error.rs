@@ -58,20 +58,21 @@ impl WriteError {
     }
 }
 
-/// Converts the error of a write or a linearizable read.
-pub(crate) fn driver_status(error: &WriteError) -> Status {
-    let reason = match error {
-        WriteError::Rejected(reject) => return reject_status(reject),
-        WriteError::Busy => StatusReason::Overloaded,
-        WriteError::NoLeader(_) => StatusReason::NoLeader,
-        WriteError::Starting => StatusReason::Starting,
-        WriteError::Stopping | WriteError::Drained => StatusReason::Stopping,
-        WriteError::Lagging => StatusReason::ReplicaLags,
-        WriteError::NotYet(_) => StatusReason::Lagging,
-        WriteError::ChangeRejected(reason) => return conflict(reason),
-        WriteError::Internal(_) => StatusReason::Internal,
-    };
-    status_with_reason(reason, error.to_string())
+impl From<WriteError> for Status {
+    fn from(error: WriteError) -> Self {
+        let reason = match &error {
+            WriteError::Rejected(reject) => return reject_status(reject),
+            WriteError::Busy => StatusReason::Overloaded,
+            WriteError::NoLeader(_) => StatusReason::NoLeader,
+            WriteError::Starting => StatusReason::Starting,
+            WriteError::Stopping | WriteError::Drained => StatusReason::Stopping,
+            WriteError::Lagging => StatusReason::ReplicaLags,
+            WriteError::NotYet(_) => StatusReason::Lagging,
+            WriteError::ChangeRejected(reason) => return conflict(reason),
+            WriteError::Internal(_) => StatusReason::Internal,
+        };
+        status_with_reason(reason, error.to_string())
+    }
 }
 
 /// An error of one attempt on the leader.
@@ -183,5 +184,52 @@ pub(super) fn to_peer_status(error: AttemptError) -> Status {
         AttemptError::NotYet(text) => mark_status(Status::failed_precondition(text), NOT_YET),
         AttemptError::Rejected(text) => mark_status(Status::failed_precondition(text), REJECTED),
         AttemptError::Internal(text) => mark_status(Status::internal(text), FAULT),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tonic::Code;
+    use tonic_types::StatusExt as _;
+
+    use super::*;
+
+    fn reason(status: &Status) -> String {
+        let info = status.get_error_details();
+        info.error_info().expect("a reason").reason.clone()
+    }
+
+    #[test]
+    fn unavailable_errors_have_distinct_reasons() {
+        let reasons = [
+            WriteError::NoLeader("no leader is known".into()),
+            WriteError::Starting,
+            WriteError::Stopping,
+            WriteError::Lagging,
+        ]
+        .map(|error| {
+            let status = Status::from(error.clone());
+            assert_eq!(status.code(), Code::Unavailable);
+            // Clients should try another node instead of one that is stopping.
+            let again = status.get_error_details().retry_info().is_some();
+            assert_eq!(again, error != WriteError::Stopping);
+            reason(&status)
+        });
+        assert_eq!(
+            reasons,
+            ["NO_LEADER", "STARTING", "STOPPING", "REPLICA_LAGGING"]
+        );
+    }
+
+    #[test]
+    fn lagging_is_retryable_and_conflict_is_not() {
+        let status = Status::from(WriteError::NotYet("node 3 lags behind".into()));
+        assert_eq!(reason(&status), "MEMBER_LAGGING");
+        assert!(status.get_error_details().retry_info().is_some());
+        let status = Status::from(WriteError::ChangeRejected(
+            "node 3 is the only voter".into(),
+        ));
+        assert_eq!(reason(&status), "CONFLICT");
+        assert!(status.get_error_details().retry_info().is_none());
     }
 }

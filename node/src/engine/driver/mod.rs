@@ -36,7 +36,6 @@ use crate::engine::sessions::Sessions;
 use crate::engine::subscriptions::Subscriptions;
 
 pub use self::error::WriteError;
-pub(crate) use self::error::driver_status;
 pub use self::history::HistoryReader;
 pub use self::leader::ForwardHandler;
 pub use self::lifecycle::Lifecycle;

@@ -13,7 +13,7 @@ use tonic::Status;
 
 use crate::base::tasks::Tasks;
 use crate::engine::convert::command::RequestKey;
-use crate::engine::driver::{Driver, WriteError, WriteOrigin, driver_status};
+use crate::engine::driver::{Driver, WriteError, WriteOrigin};
 use crate::engine::typing::TypingNotice;
 
 /// Minimum time between two batches, unless the first was full.
@@ -61,7 +61,7 @@ impl ActivityBatcher {
             Ok(()) => result.await.unwrap_or(Err(WriteError::Stopping)),
             Err(_) => Err(WriteError::Busy),
         };
-        stored.map_err(|e| driver_status(&e))
+        Ok(stored?)
     }
 
     /// Shows a participant as typing on all nodes.

@@ -18,7 +18,7 @@ use crate::api::services::chat_stream::POSITION_POLL_INTERVAL;
 use crate::base::status::not_found;
 use crate::engine::convert::entry_view::author_to_api;
 use crate::engine::convert::view;
-use crate::engine::driver::{Driver, driver_status};
+use crate::engine::driver::Driver;
 
 /// Longest time between two updates of a chat. Clients expect one within 15 s.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(14);
@@ -143,9 +143,7 @@ impl ChatFollower {
             }
         }
         // Boxed to keep every stream's future small.
-        let closed = Box::pin(driver.history().find_chat(&self.id))
-            .await
-            .map_err(|e| driver_status(&e))?;
+        let closed = Box::pin(driver.history().find_chat(&self.id)).await?;
         let chat = closed.ok_or_else(|| not_found("chat_id", "chat", self.id.as_str()))?;
         self.build_view(driver, caller, &driver.state(), &chat)
     }

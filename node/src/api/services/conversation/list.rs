@@ -12,7 +12,7 @@ use tonic::Status;
 use crate::admission::access::chats::ChatCaller;
 use crate::base::status::{invalid, not_found};
 use crate::engine::convert::entry_view::entry_to_api;
-use crate::engine::driver::{Driver, driver_status};
+use crate::engine::driver::Driver;
 
 /// Default entries per page.
 pub(super) const PAGE_SIZE: u32 = 50;
@@ -79,15 +79,8 @@ pub(super) async fn catch_up(
     if wanted <= newest || chat.is_closed() {
         return Ok(newest);
     }
-    driver
-        .wait_linearizable()
-        .await
-        .map_err(|e| driver_status(&e))?;
-    let current = driver
-        .history()
-        .find_chat(&chat.id)
-        .await
-        .map_err(|e| driver_status(&e))?;
+    driver.wait_linearizable().await?;
+    let current = driver.history().find_chat(&chat.id).await?;
     Ok(current.map_or(newest, |chat| chat.conversation.newest_number(list)))
 }
 
@@ -119,9 +112,7 @@ pub(super) async fn read_page(
         {
             Some(entries) => entries,
             // Boxed to keep every stream's future small.
-            None => Box::pin(driver.history().read_entries(chat, list, part.clone()))
-                .await
-                .map_err(|e| driver_status(&e))?,
+            None => Box::pin(driver.history().read_entries(chat, list, part.clone())).await?,
         };
         if entries.len() < part.count() {
             return Err(not_found("chat_id", "chat", chat.as_str()));

@@ -15,7 +15,7 @@ use crate::api::services::format_actor;
 use crate::base::metrics;
 use crate::base::status::{invalid, rate_limited, reject_status};
 use crate::engine::convert::command::RequestKey;
-use crate::engine::driver::{Driver, WriteOrigin, driver_status};
+use crate::engine::driver::{Driver, WriteOrigin};
 use crate::engine::grants::UploadScope;
 
 impl ConversationHandler {
@@ -69,8 +69,9 @@ impl ConversationHandler {
         }
         let written = self
             .driver
-            .write(RequestKey::default(), String::new(), origin, command);
-        match written.await.map_err(|e| driver_status(&e))?.answer {
+            .write(RequestKey::default(), String::new(), origin, command)
+            .await?;
+        match written.answer {
             Answer::Sent(receipt) => Ok(receipt),
             _ => Err(Status::internal("messages were stored without a receipt")),
         }
@@ -87,11 +88,11 @@ impl ConversationHandler {
         let list = EntryList::from_internal(request.internal);
         let chat = caller.authorize_read(driver, &id, list).await?;
         catch_up(driver, &chat, list, number).await?;
-        let stored = driver
+        let mut stored = driver
             .history()
             .read_entries(&id, list, number..=number)
-            .await;
-        let Some(mut entry) = stored.map_err(|e| driver_status(&e))?.pop() else {
+            .await?;
+        let Some(mut entry) = stored.pop() else {
             let problem = format!("entry {number} does not exist; give the number of a message");
             return Err(invalid("number", &problem));
         };
@@ -111,8 +112,7 @@ impl ConversationHandler {
                     entry,
                 }),
             };
-            let written = driver.write(key, actor, origin, command).await;
-            written.map_err(|e| driver_status(&e))?;
+            driver.write(key, actor, origin, command).await?;
             if let (Some(store), Some(file)) = (&self.attachments, file) {
                 store.delete_file(&chat.id, &file.id).await;
             }

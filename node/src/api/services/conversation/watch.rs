@@ -22,7 +22,7 @@ use super::follow::{ChatDelta, ChatFollower};
 use super::list::catch_up;
 use crate::admission::access::chats::ChatCaller;
 use crate::base::status::{invalid, stream_ended};
-use crate::engine::driver::{Driver, WriteError, driver_status};
+use crate::engine::driver::{Driver, WriteError};
 use crate::engine::subscriptions::ChangeSignal;
 use crate::ops::background::drain::DrainTimer;
 
@@ -122,14 +122,14 @@ async fn check_cursor(
     cursor: &ConversationCursor,
 ) -> Result<Arc<Chat>, Status> {
     if driver.drain_deadline().borrow().is_some() {
-        return Err(driver_status(&WriteError::Drained));
+        return Err(WriteError::Drained.into());
     }
     let id = ChatId::from(cursor.chat_id.as_str());
     let chat = caller
         .authorize_read(driver, &id, EntryList::Public)
         .await?;
     if !chat.is_closed() && !driver.lifecycle().is_ready() {
-        return Err(driver_status(&WriteError::Starting));
+        return Err(WriteError::Starting.into());
     }
     for (field, list, after) in [
         ("after_number", EntryList::Public, cursor.after_number),

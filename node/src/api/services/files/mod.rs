@@ -20,7 +20,7 @@ use crate::api::diagnostics::FileFacts;
 use crate::base::settings::NodeSettings;
 use crate::base::status::{conflict, invalid};
 use crate::engine::convert::entry_view::entry_to_api;
-use crate::engine::driver::{Driver, WriteError, WriteOrigin, driver_status};
+use crate::engine::driver::{Driver, WriteError, WriteOrigin};
 use crate::engine::grants::{LINK_LIFETIME_MS, TranscriptLink};
 use crate::features::attachments::AttachmentStore;
 use crate::features::email::parse_recipient;
@@ -85,10 +85,7 @@ impl FileHandler {
         id: &str,
         list: EntryList,
     ) -> Result<Arc<Chat>, Status> {
-        self.driver
-            .wait_linearizable()
-            .await
-            .map_err(|e| driver_status(&e))?;
+        self.driver.wait_linearizable().await?;
         caller.authorize_read(&self.driver, &id.into(), list).await
     }
 }
@@ -121,8 +118,7 @@ impl FileService for FileHandler {
         })?;
         let chat = self.read_fresh_chat(&caller, &request.chat_id, EntryList::Internal);
         let mut reader = TranscriptReader::for_staff(chat.await?, cursor);
-        let page = reader.read_page(&self.driver).await;
-        let page = page.map_err(|e| driver_status(&e))?;
+        let page = reader.read_page(&self.driver).await?;
         let mut response = GetTranscriptResponse::default();
         if request.page_token.is_empty() {
             response.text = reader.format_heading();
@@ -166,7 +162,7 @@ impl FileService for FileHandler {
         };
         let expires_ms = self.driver.now() + Millis::from(lifetime_ms);
         let url = link.sign_url(&self.driver.state(), &self.public_url, expires_ms);
-        let url = url.ok_or_else(|| driver_status(&WriteError::Starting))?;
+        let url = url.ok_or(WriteError::Starting)?;
         Ok(Response::new(CreateTranscriptLinkResponse {
             url,
             expires_ms,
@@ -207,8 +203,7 @@ impl FileService for FileHandler {
         };
         let actor = format_actor("chat", chat.as_str());
         let command = Command::EmailTranscript { chat, address };
-        let written = self.driver.write(key, actor, origin, command).await;
-        written.map_err(|e| driver_status(&e))?;
+        self.driver.write(key, actor, origin, command).await?;
         Ok(Response::new(EmailTranscriptResponse {}))
     }
 }

@@ -28,7 +28,7 @@ use crate::base::metrics;
 use crate::base::protocol::{ATTACHMENTS_PATH, TRANSCRIPT_PATH};
 use crate::base::status::{conflict, invalid, not_found, overloaded, unauthenticated};
 use crate::engine::convert::entry_view::attachment_to_api;
-use crate::engine::driver::{CallSource, WriteError, driver_status};
+use crate::engine::driver::{CallSource, WriteError};
 use crate::engine::grants::{TranscriptLink, UploadScope};
 use crate::features::attachments::AttachmentStore;
 use crate::features::attachments::file_type::format_disposition;
@@ -78,7 +78,7 @@ impl FileHandler {
             .store_upload(scope, query.name, length, body.into_data_stream())
             .await?;
         let receipt = scope.sign_receipt(&self.driver.state(), &file);
-        let receipt = receipt.ok_or_else(|| driver_status(&WriteError::Starting))?;
+        let receipt = receipt.ok_or(WriteError::Starting)?;
         Ok((
             [(header::CONTENT_TYPE, "application/json")],
             format_upload(&receipt, file),
@@ -93,11 +93,12 @@ impl FileHandler {
         let chat = self.read_fresh_chat(&caller, &query.chat_id, list).await?;
         let permit = acquire_transfer(&self.downloads, &head)?;
         let missing = || not_found("number", "attachment", &number.to_string());
-        let entries = self
+        let entry = self
             .driver
             .history()
-            .read_entries(&chat.id, list, number..=number);
-        let entry = entries.await.map_err(|e| driver_status(&e))?.pop();
+            .read_entries(&chat.id, list, number..=number)
+            .await?
+            .pop();
         let file = entry
             .and_then(|entry| entry.content?.attachment)
             .ok_or_else(missing)?;
@@ -125,12 +126,12 @@ impl FileHandler {
         let now = driver.now();
         let link = TranscriptLink::from_query(&driver.state(), query, now).ok_or_else(expired)?;
         let permit = acquire_transfer(&self.downloads, &head)?;
-        driver
-            .wait_linearizable()
-            .await
-            .map_err(|e| driver_status(&e))?;
-        let chat = driver.history().find_chat(&link.chat).await;
-        let chat = chat.map_err(|e| driver_status(&e))?.ok_or_else(expired)?;
+        driver.wait_linearizable().await?;
+        let chat = driver
+            .history()
+            .find_chat(&link.chat)
+            .await?
+            .ok_or_else(expired)?;
         let reader = TranscriptReader::for_visitor(chat, 1..=link.last_number);
         let heading = stream::iter([Ok(reader.format_heading())]);
         let pages = stream::try_unfold((reader, driver), |(mut reader, driver)| async move {
