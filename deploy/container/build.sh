@@ -4,7 +4,7 @@
 # defaults to meridian:VERSION. Uses the binaries in MERIDIAN_BIN, or those from `make release`.
 set -euo pipefail
 
-bin="$(realpath "${MERIDIAN_BIN:-${CARGO_TARGET_DIR:-$HOME/.cache/meridian-target}/release}")"
+bin="$(realpath "${MERIDIAN_BIN:-${CARGO_TARGET_DIR:-$(dirname "$0")/../../target}/release}")"
 [ -x "$bin/meridian" ] && [ -x "$bin/meridian-node" ] || {
   echo "container: $bin lacks meridian or meridian-node; make release builds them" >&2
   exit 1

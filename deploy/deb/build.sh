@@ -4,7 +4,7 @@
 # MERIDIAN_BIN, or those from `make release`. Needs only the dpkg tools, and no root.
 set -euo pipefail
 
-bin="$(realpath "${MERIDIAN_BIN:-${CARGO_TARGET_DIR:-$HOME/.cache/meridian-target}/release}")"
+bin="$(realpath "${MERIDIAN_BIN:-${CARGO_TARGET_DIR:-$(dirname "$0")/../../target}/release}")"
 out="$(realpath "${1:-$bin}")"
 cd "$(dirname "$0")/../.."
 for program in meridian meridian-node; do

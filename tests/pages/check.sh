@@ -3,7 +3,7 @@
 # REWRITE=1 formats the sources and copies the vendored files from their packages.
 set -euo pipefail
 cd "$(dirname "$0")"
-bash ../../deploy/pages.sh
+bash ../scripts/install-tools.sh pages
 PATH="$PWD/node_modules/.bin:$PATH"
 
 mode=--check

@@ -326,7 +326,13 @@ impl PageHarness {
         }
         let transcript = std::fs::read_to_string(log).unwrap();
         let from = transcript.rfind("\n$ ").unwrap_or(0);
-        Err(format!("{ended:?}{}", &transcript[from..]))
+        let failure = &transcript[from..];
+        if failure.contains("command not found") {
+            return Err(format!(
+                "{failure}A tool is missing: run `make setup-tests`"
+            ));
+        }
+        Err(format!("{ended:?}{failure}"))
     }
 }
 

@@ -15,7 +15,7 @@ fn faketime_library() -> String {
     let path = format!("/usr/lib/{arch}-linux-gnu/faketime/libfaketimeMT.so.1");
     assert!(
         Path::new(&path).is_file(),
-        "{path} is missing: run `make setup`"
+        "{path} is missing: run `make setup-tests`"
     );
     path
 }

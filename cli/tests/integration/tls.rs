@@ -806,7 +806,9 @@ async fn fetch_openapi(host: &str, node: &TlsTestNode, ca: &Path) -> Result<Stri
         .args(["--resolve", &format!("{host}:{port}:127.0.0.1")])
         .arg(format!("https://{host}:{port}/openapi.json"))
         .output();
-    let result = result.await.expect("curl");
+    let result = result
+        .await
+        .expect("curl is missing: run `make setup-tests`");
     match result.status.success() {
         true => Ok(out(&result)),
         false => Err(err(&result)),

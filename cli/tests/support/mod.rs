@@ -27,9 +27,11 @@ pub fn command(args: &[&str]) -> Command {
 
 /// Runs the command to completion without blocking the test's mock nodes.
 pub async fn run(mut command: Command) -> Output {
-    tokio::task::spawn_blocking(move || command.output().unwrap())
-        .await
+    let program = command.get_program().to_owned();
+    let output = tokio::task::spawn_blocking(move || command.output()).await;
+    output
         .unwrap()
+        .unwrap_or_else(|error| panic!("cannot start {program:?}: {error}; run `make setup-tests`"))
 }
 
 /// Runs `meridian` with these arguments.

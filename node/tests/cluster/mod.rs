@@ -136,7 +136,7 @@ fn fake_clock_environment(name: &'static str, value: String) -> Vec<(&'static st
     );
     assert!(
         Path::new(&library).is_file(),
-        "{library} is missing: run `make setup`"
+        "{library} is missing: run `make setup-tests`"
     );
     vec![
         ("LD_PRELOAD", library),

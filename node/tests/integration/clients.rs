@@ -14,15 +14,15 @@ fn project(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
 }
 
-/// Returns a path in the tools directory that deploy/clients.sh installs.
+/// Returns a path in the tools directory that `make setup-tests` installs.
 fn tools(path: &str) -> PathBuf {
     let target = Path::new(env!("CARGO_BIN_EXE_meridian-node"))
         .ancestors()
         .nth(2);
     let tools = target.expect("a target directory").join("tools/clients");
     assert!(
-        tools.join("brought").is_file(),
-        "{} is missing: run `bash deploy/clients.sh` first, as `make test` does",
+        tools.join("installed").is_file(),
+        "{} is missing: run `make setup-tests`",
         tools.display()
     );
     tools.join(path)
@@ -37,6 +37,8 @@ async fn shell(dir: &Path, script: &str) -> String {
     let ran = ran.kill_on_drop(true).output().await.expect("bash");
     let [out, err] =
         [&ran.stdout, &ran.stderr].map(|output| String::from_utf8_lossy(output).into_owned());
+    let is_tool_missing = err.contains("command not found");
+    assert!(!is_tool_missing, "{err}run `make setup-tests`");
     assert!(ran.status.success(), "{script}\n{out}{err}");
     out
 }

@@ -25,7 +25,9 @@ pub async fn curl(arguments: &[&str]) -> CurlResponse {
         .args(arguments)
         .kill_on_drop(true)
         .output();
-    let output = output.await.expect("curl is installed");
+    let output = output
+        .await
+        .expect("curl is missing: run `make setup-tests`");
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{arguments:?}: {stderr}");
     let all = String::from_utf8(output.stdout).expect("text");

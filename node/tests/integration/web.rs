@@ -136,7 +136,7 @@ impl CurlSession {
             .stdout(Stdio::piped())
             .kill_on_drop(true)
             .spawn()
-            .expect("curl is installed");
+            .expect("curl is missing: run `make setup-tests`");
         let events = BufReader::new(curl.stdout.take().expect("what it prints"));
         Self {
             events,

@@ -118,7 +118,7 @@ fn run_chaos(
         .iter()
         .map(|dir| library(dir))
         .find(|path| path.is_file());
-    let clocks = clocks.context("libfaketime is not installed: run make setup")?;
+    let clocks = clocks.context("libfaketime is not installed: run make setup-tests")?;
     let temporary;
     let dir = match &options.keep {
         Some(dir) => {

@@ -74,19 +74,11 @@ pub fn enter_namespaces() -> anyhow::Result<SandboxKind> {
         run_command("mount", &["-t", "tmpfs", "tmpfs", "/dev/shm"])?;
         return Ok(SandboxKind::Namespaces);
     }
-    let unshare = || {
-        let mut unshare = Command::new("unshare");
-        unshare.args(["--net", "--mount", "--pid", "--fork", "--kill-child"]);
-        if !rustix::process::geteuid().is_root() {
-            unshare.arg("--map-root-user");
-        }
-        unshare.arg("--");
-        unshare
-    };
-    let tried = unshare()
+
+    let tried = unshare_command()
         .args(["ip", "tuntap", "add", "dev", "tried", "mode", "tun"])
         .output();
-    let tried = tried.context("cannot run unshare; install the Debian package util-linux")?;
+    let tried = tried.context("unshare is missing: run `make setup-tests`")?;
     if !tried.status.success() {
         let why = String::from_utf8_lossy(&tried.stderr);
         let why = why.trim();
@@ -96,7 +88,7 @@ pub fn enter_namespaces() -> anyhow::Result<SandboxKind> {
         return Ok(SandboxKind::Loopback);
     }
     let itself = std::env::current_exe().context("cannot locate this program")?;
-    let mut inside = unshare();
+    let mut inside = unshare_command();
     inside.arg(itself).args(std::env::args_os().skip(1));
     Err(inside.env(INSIDE, "1").exec()).context("unshare")
 }
@@ -263,7 +255,7 @@ impl Sandbox {
         let mut restore = Command::new("nsenter");
         restore.arg(format!("--net=/run/netns/{}", namespace_name(node)));
         restore.args(["--", "iptables-restore", "--wait", "--noflush"]);
-        let describe = || format!("iptables of node {node}: is it installed (make setup)?");
+        let describe = || format!("iptables of node {node}: is it installed (make setup-tests)?");
         let mut child = restore
             .stdin(Stdio::piped())
             .spawn()
@@ -287,6 +279,22 @@ pub fn unmount_disks(kind: SandboxKind, dir: &Path) {
     }
 }
 
+/// Returns a command that runs its further arguments in new namespaces.
+fn unshare_command() -> Command {
+    // `ip` and `iptables` are in sbin, which an ordinary user's PATH lacks.
+    let mut path = std::env::var_os("PATH").unwrap_or_default();
+    path.push(":/usr/sbin:/sbin");
+
+    let mut unshare = Command::new("unshare");
+    unshare.env("PATH", path);
+    unshare.args(["--net", "--mount", "--pid", "--fork", "--kill-child"]);
+    if !rustix::process::geteuid().is_root() {
+        unshare.arg("--map-root-user");
+    }
+    unshare.arg("--");
+    unshare
+}
+
 fn namespace_name(node: u64) -> String {
     format!("n{node}")
 }
@@ -295,7 +303,7 @@ fn run_command(program: &str, arguments: &[&str]) -> anyhow::Result<()> {
     let describe = || format!("{program} {}", arguments.join(" "));
     let output = Command::new(program).args(arguments).output();
     let output =
-        output.with_context(|| format!("{}: is it installed (make setup)?", describe()))?;
+        output.with_context(|| format!("{}: is it installed (make setup-tests)?", describe()))?;
     if !output.status.success() {
         let why = String::from_utf8_lossy(&output.stderr);
         bail!("{}: {}", describe(), why.trim());

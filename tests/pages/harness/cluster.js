@@ -3,15 +3,17 @@ import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { request } from "node:https";
-import { homedir, tmpdir } from "node:os";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { json } from "node:stream/consumers";
+import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { Forwarder } from "./forwarder.js";
 import { TIMEOUT_MS, eventually } from "./wait.js";
 
-export const TARGET = process.env.CARGO_TARGET_DIR ?? join(homedir(), ".cache/meridian-target");
+const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
+export const TARGET = process.env.CARGO_TARGET_DIR ?? join(ROOT, "target");
 export const BINARIES = process.env.MERIDIAN_BIN ?? join(TARGET, "debug");
 const REGIONS = ["eu", "us", "ap"];
 

@@ -77,6 +77,6 @@ impl SmtpServer {
         let next = self.running.as_mut().unwrap().1.next_line();
         let line = tokio::time::timeout(Duration::from_secs(90), next).await;
         let line = line.expect("an email in time").unwrap();
-        serde_json::from_str(&line.expect("aiosmtpd runs; `make setup` installs it")).unwrap()
+        serde_json::from_str(&line.expect("aiosmtpd is missing: run `make setup-tests`")).unwrap()
     }
 }

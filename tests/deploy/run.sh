@@ -2,9 +2,8 @@
 # Runs the quick start and the runbooks verbatim, on clean machines with the Debian package. Uses
 # the binaries in MERIDIAN_BIN, or those from `make release`. Needs root.
 set -euo pipefail
-cd "$(dirname "$0")/../.."
-export PATH="$PATH:/usr/sbin:/sbin"
-cache="${CARGO_TARGET_DIR:-$HOME/.cache/meridian-target}"
+. "$(dirname "$0")/../scripts/common.sh"
+cd "$ROOT"
 
 [ "$(id -u)" = 0 ] || {
   echo "test-deploy: only root can boot machines" >&2
@@ -17,18 +16,18 @@ command -v dpkg-shlibdeps >/dev/null || need+=(dpkg-dev)
 command -v podman >/dev/null || need+=(podman)
 command -v runc >/dev/null || need+=(runc)
 [ -x /usr/lib/podman/aardvark-dns ] || need+=(netavark aardvark-dns)
-bash deploy/install.sh "${need[@]}"
-PATH="$(bash deploy/test/tools.sh):$PATH"
+install_packages "${need[@]}"
+PATH="$(bash tests/deploy/tools.sh):$PATH"
 
 # Build the base image once, from the OS release on which the binaries were linked.
 suite="$(. /etc/os-release && echo "$VERSION_CODENAME")"
-clean="$cache/tools/clean-$suite"
-mkdir -p "$cache/tools" "$cache/tmp"
+clean="$TOOLS/clean-$suite"
+mkdir -p "$TOOLS" "$TARGET/tmp"
 if [ ! -d "$clean" ]; then
   echo "test-deploy: making a clean $suite in $clean"
   rm -rf "$clean.new"
-  debootstrap --variant=minbase --include=systemd-sysv,dbus,iproute2,openssh-server,ca-certificates "$suite" "$clean.new" >"$cache/tmp/debootstrap.log" || {
-    tail -n 5 "$cache/tmp/debootstrap.log" >&2
+  debootstrap --variant=minbase --include=systemd-sysv,dbus,iproute2,openssh-server,ca-certificates "$suite" "$clean.new" >"$TARGET/tmp/debootstrap.log" || {
+    tail -n 5 "$TARGET/tmp/debootstrap.log" >&2
     exit 1
   }
   # Allow SSH logins between the machines.
@@ -39,7 +38,7 @@ if [ ! -d "$clean" ]; then
   mv "$clean.new" "$clean"
 fi
 
-dir="$(mktemp -d -p "$cache/tmp" deploy.XXXXXX)"
+dir="$(mktemp -d -p "$TARGET/tmp" deploy.XXXXXX)"
 trap 'rm -rf --one-file-system "$dir"' EXIT
 mkdir "$dir/new" "$dir/old"
 bash deploy/deb/build.sh "$dir/new"
@@ -56,6 +55,6 @@ run_isolated() { # COMMAND...
     exit 1
   }
 }
-run_isolated deploy/test/machines.sh "$clean" "$dir"
+run_isolated tests/deploy/machines.sh "$clean" "$dir"
 mkdir "$dir/containers"
-run_isolated deploy/test/containers.sh "$dir/containers"
+run_isolated tests/deploy/containers.sh "$dir/containers"

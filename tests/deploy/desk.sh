@@ -4,7 +4,7 @@
 set -euo pipefail
 cd /root
 docs=/meridian/docs
-. /meridian/deploy/test/pages.sh
+. /meridian/tests/deploy/pages.sh
 
 # Starts chats continuously. The cluster must accept every one.
 visitors() {

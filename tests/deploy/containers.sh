@@ -5,7 +5,7 @@
 set -euo pipefail
 dir="$1"
 docs="$PWD/docs"
-. deploy/test/pages.sh
+. tests/deploy/pages.sh
 
 mount -t tmpfs tmpfs /run
 mount -t tmpfs tmpfs /dev/shm

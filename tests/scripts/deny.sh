@@ -3,13 +3,14 @@
 # advisories if their database is reachable. Installs a pinned cargo-deny into the target directory.
 # Safe to run again.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+. "$(dirname "$0")/common.sh"
+cd "$ROOT"
 
-version=0.20.2
-tools="${CARGO_TARGET_DIR:-$HOME/.cache/meridian-target}/tools/cargo-deny-$version"
+version=0.19.0
+tools="$TOOLS/cargo-deny-$version"
 deny="$tools/bin/cargo-deny"
-if [ ! -x "$deny" ]; then
-  echo "deny: building cargo-deny $version into $tools (first run only; takes a few minutes)"
+if [ ! -x "$deny" ] && ! try_install_from_conda "$tools" "cargo-deny=$version"; then
+  echo "deny: compiling cargo-deny into $tools. With micromamba or conda, it is downloaded."
   CARGO_PROFILE_DEV_DEBUG=0 cargo install --quiet --locked --debug --root "$tools" --target-dir "$tools/build" "cargo-deny@$version"
   rm -r "$tools/build"
 fi

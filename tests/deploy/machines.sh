@@ -37,4 +37,4 @@ for n in 1 2 3 4; do
 done
 # The workstation only runs commands, so it does not need systemd.
 (machine desk 10.0.0.100 --as-pid2 --pipe --bind-ro="$PWD:/meridian" --bind-ro="$dir/old:/old" --bind-ro="$dir/new:/new" \
-  bash /meridian/deploy/test/desk.sh </dev/null)
+  bash /meridian/tests/deploy/desk.sh </dev/null)

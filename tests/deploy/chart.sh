@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # Lints the chart and validates it against the oldest and newest supported Kubernetes schemas.
-# Checks that deploy/kubernetes matches the chart's default output. `check.sh write` regenerates it
+# Checks that deploy/kubernetes matches the chart's default output. `chart.sh write` regenerates it
 # instead.
 set -euo pipefail
-cd "$(dirname "$0")/.."
-PATH="$(bash test/tools.sh):$PATH"
+cd "$(dirname "$0")/../../deploy"
+PATH="$(bash ../tests/deploy/tools.sh):$PATH"
 
 made="$(mktemp)"
 trap 'rm -f "$made"' EXIT

@@ -1,0 +1,115 @@
+#!/usr/bin/env bash
+# Usage: install-tools.sh GROUP...
+# Installs the tools of tests, lints and benchmarks. Each group is a function below. Pinned tools go
+# into the target directory. Starts no services. Safe to run again.
+set -euo pipefail
+. "$(dirname "$0")/common.sh"
+
+# Installs the system packages that `cargo test` uses.
+install_system() {
+  local packages=()
+  # The example clients and the docs' commands.
+  has_command npm || packages+=(npm)
+  has_command curl || packages+=(curl)
+  has_command jq || packages+=(jq)
+  python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
+  # A real SMTP server.
+  /usr/bin/python3 -c 'import aiosmtpd' 2>/dev/null || packages+=(python3-aiosmtpd)
+  # Signals, network namespaces and skewed clocks.
+  type -P kill >/dev/null || packages+=(procps)
+  has_command unshare || packages+=(util-linux)
+  has_command ip || packages+=(iproute2)
+  has_command iptables || packages+=(iptables)
+  compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1' >/dev/null || packages+=(libfaketime)
+
+  install_packages "${packages[@]}"
+}
+
+# Unpacks Prometheus and promtool from Debian's package, for the tests of deploy/observe.
+install_prometheus() (
+  local tools="$TOOLS/prometheus"
+  [ -x "$tools/usr/bin/promtool" ] && return
+  has_command apt-get || {
+    echo "setup: put prometheus and promtool into $tools/usr/bin" >&2
+    exit 1
+  }
+
+  echo "setup: unpacking Prometheus into $tools"
+  download="$(mktemp -d)"
+  trap 'rm -rf "$download"' EXIT
+  cd "$download"
+  # The package lists may be stale or missing.
+  apt-get download prometheus &>/dev/null || {
+    run_as_root apt-get update -qq || echo "setup: as root, run: apt-get update" >&2
+    apt-get download prometheus >/dev/null
+  }
+  dpkg-deb --extract prometheus_*.deb unpacked
+
+  # Move the complete directory, so that a partial installation is never visible.
+  rm -rf "$tools" && mkdir -p "$TOOLS" && mv unpacked "$tools"
+)
+
+# Installs the pinned dependencies of docs/clients, and the OpenAPI validator.
+install_clients() {
+  local clients="$ROOT/docs/clients" tools="$TOOLS/clients" validator=openapi-spec-validator==0.9.0
+  local wanted
+  wanted="$validator $(cat "$clients/python/requirements.txt" "$clients/typescript/package.json")"
+  [ "$(cat "$tools/installed" 2>/dev/null)" = "$wanted" ] && return
+
+  echo "setup: installing the packages of docs/clients into $tools"
+  rm -rf "$tools" && mkdir -p "$tools/typescript"
+  python3 -m venv "$tools/python"
+  "$tools/python/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: \
+    -r "$clients/python/requirements.txt" "$validator"
+  cp "$clients/typescript/package.json" "$tools/typescript"
+  install_npm_packages "$tools/typescript"
+
+  # Write the marker last, so that a partial installation does not count as complete.
+  echo "$wanted" >"$tools/installed"
+}
+
+# Installs the pinned packages of tests/pages. They include buf, prettier and TypeScript.
+install_pages() {
+  local pages="$ROOT/tests/pages" tools="$TOOLS/pages"
+  has_command npm || install_packages npm
+
+  if ! cmp -s "$pages/package.json" "$tools/installed"; then
+    echo "setup: installing the packages of tests/pages into $tools"
+    mkdir -p "$tools" && cp "$pages/package.json" "$tools"
+    install_npm_packages "$tools"
+    cp "$pages/package.json" "$tools/installed"
+  fi
+  ln -sfn "$tools/node_modules" "$pages/node_modules"
+}
+
+# Installs Chromium, its fonts and HAProxy, for the browser tests.
+install_browser() {
+  local packages=() fonts
+  has_command chromium || packages+=(chromium chromium-sandbox)
+  has_command haproxy || packages+=(haproxy)
+  # The tests show Arabic, Hebrew and Japanese. Other systems than Debian use their own fonts.
+  for fonts in fonts-noto-core fonts-noto-cjk; do
+    ! has_command dpkg || dpkg -s "$fonts" &>/dev/null || packages+=("$fonts")
+  done
+
+  install_packages "${packages[@]}"
+}
+
+# Installs the systems that the benchmarks compare against, and valgrind to count instructions.
+install_benchmarks() {
+  local packages=()
+  has_command etcd || packages+=(etcd-server)
+  [ -x /usr/lib/rabbitmq/bin/rabbitmq-server ] || packages+=(rabbitmq-server)
+  compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || packages+=(postgresql)
+  has_command valgrind || packages+=(valgrind)
+
+  install_packages "${packages[@]}"
+}
+
+install_npm_packages() { # DIRECTORY
+  npm install --prefix "$1" --ignore-scripts --no-audit --no-fund --loglevel error >/dev/null
+}
+
+for group in "$@"; do
+  "install_$group"
+done
