@@ -43,9 +43,9 @@ pub enum ValueFormat {
     EndTime,
     Weekday,
     Percent,
-    /// A `uint32` with `_ms` in its name.
+    /// A `google.protobuf.Duration`, or a `uint32` with `_ms` in its name.
     Duration,
-    /// An `int64` with `_ms` in its name.
+    /// A `google.protobuf.Timestamp`, or an `int64` with `_ms` in its name.
     Timestamp,
 }
 
@@ -94,7 +94,7 @@ pub struct Setting {
     pub required: bool,
     /// The default number, enum value or number of entries.
     pub default: u32,
-    /// Inclusive bounds of a number, or of a text's length in bytes.
+    /// Inclusive bounds of a number, a duration in milliseconds, or a text's length in bytes.
     pub range: Option<(u32, u32)>,
     /// Inclusive bounds of a list's length.
     pub entries: Option<(u32, u32)>,
@@ -119,6 +119,14 @@ fn find_option(options: &DynamicMessage, extension: &str, path: &str) -> Option<
     Some(value.clone())
 }
 
+/// Converts the `google.protobuf.Duration` of an option.
+fn duration_to_millis(duration: &DynamicMessage) -> Option<u32> {
+    let seconds = duration.get_field_by_name("seconds")?.as_i64()?;
+    let nanos = duration.get_field_by_name("nanos")?.as_i32()?;
+
+    u32::try_from(seconds * 1_000 + i64::from(nanos / 1_000_000)).ok()
+}
+
 impl Setting {
     fn new(field: FieldDescriptor) -> Self {
         let options = field.options();
@@ -128,6 +136,7 @@ impl Setting {
         let number = |value: Option<Value>| match value? {
             Value::U64(number) => u32::try_from(number).ok(),
             Value::EnumNumber(number) => u32::try_from(number).ok(),
+            Value::Message(duration) => duration_to_millis(&duration),
             other => other.as_u32(),
         };
         let bounds = |rules: &str, names: [&str; 2]| {
@@ -145,6 +154,12 @@ impl Setting {
         Self {
             name: field.name().replace("_ms", ""),
             format: match field.kind() {
+                Kind::Message(m) if m.full_name() == "google.protobuf.Duration" => {
+                    ValueFormat::Duration
+                }
+                Kind::Message(m) if m.full_name() == "google.protobuf.Timestamp" => {
+                    ValueFormat::Timestamp
+                }
                 Kind::Uint32 if field.name().contains("_ms") => ValueFormat::Duration,
                 Kind::Int64 if field.name().contains("_ms") => ValueFormat::Timestamp,
                 _ => ValueFormat::from_number(number(option("format")).unwrap_or(0) as usize),
@@ -155,6 +170,7 @@ impl Setting {
                 _ => number(option("default_value")).unwrap_or(0),
             },
             range: bounds(&format!("{item}uint32"), ["gte", "lte"])
+                .or_else(|| bounds("duration", ["gte", "lte"]))
                 .or_else(|| bounds(&format!("{item}string"), ["min_bytes", "max_bytes"])),
             entries,
             unique: is_true(rule("repeated.unique")),
@@ -165,8 +181,17 @@ impl Setting {
         }
     }
 
-    /// Returns the settings of the nested message; none for a scalar.
+    /// Returns true for a duration or a timestamp.
+    pub fn is_time(&self) -> bool {
+        matches!(self.format, ValueFormat::Duration | ValueFormat::Timestamp)
+    }
+
+    /// Returns the settings of the nested message; none for a scalar or a time.
     pub fn children(&self) -> &'static [Setting] {
+        if self.is_time() {
+            return &[];
+        }
+
         self.field.kind().as_message().map_or(&[], list_settings)
     }
 

@@ -5,7 +5,7 @@ mod rules;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use meridian_schema::{Setting, ValueFormat, list_settings};
+use meridian_schema::{Setting, ValueFormat, format_duration, list_settings};
 use prost_reflect::{EnumDescriptor, Kind, MessageDescriptor, MethodDescriptor};
 use serde_json::{Map, Value, json};
 use tonic::Code;
@@ -15,7 +15,8 @@ use super::errors::connect_code;
 
 const ABOUT: &str = "The Meridian API as JSON over HTTP. Each call maps to a gRPC method. Send requests with \
      POST. Watch methods also accept GET, for a browser's EventSource. Responses encode 64-bit \
-     integers as strings. Omitted fields have their default value. AgentService.Work is a \
+     integers as strings. Timestamps follow RFC 3339, and durations are seconds, such as `1.5s`. \
+     Omitted fields have their default value. AgentService.Work is a \
      bidirectional stream and requires gRPC; over HTTP, use AgentService.Subscribe and \
      AgentService.PerformAction.";
 
@@ -224,7 +225,7 @@ impl Schemas {
         if setting.unique {
             schema["uniqueItems"] = true.into();
         }
-        let rules = setting.describe_rules(|millis| format!("{millis} ms"));
+        let rules = setting.describe_rules(format_duration);
         schema["description"] = (proto_comment(&field.parent_file(), field.path()) + &rules).into();
         schema
     }
@@ -232,7 +233,13 @@ impl Schemas {
     /// Returns the schema of a type in the protobuf JSON mapping.
     fn kind_schema(&mut self, kind: &Kind, side: SchemaUse) -> Value {
         match kind {
-            Kind::Message(message) => self.message_schema(message, side),
+            Kind::Message(message) => match message.full_name() {
+                "google.protobuf.Timestamp" => json!({"type": "string", "format": "date-time"}),
+                "google.protobuf.Duration" => {
+                    json!({"type": "string", "pattern": r"^[0-9]{1,12}(\.[0-9]{1,9})?s$"})
+                }
+                _ => self.message_schema(message, side),
+            },
             Kind::Enum(choices) => self.enum_schema(choices),
             Kind::Bool => json!({"type": "boolean"}),
             Kind::String => json!({"type": "string"}),
@@ -258,6 +265,10 @@ impl Schemas {
 /// overflow.
 fn find_request_pattern(setting: &Setting) -> Option<&'static str> {
     Some(match setting.field.kind() {
+        Kind::Message(_) if setting.format == ValueFormat::Timestamp => "^(19[7-9]|[2-9])",
+        Kind::Message(_) if setting.format == ValueFormat::Duration => {
+            r"^[0-9]{1,7}(\.[0-9]{1,9})?s$"
+        }
         Kind::Int64 if setting.format == ValueFormat::Timestamp => {
             "^([0-9]{1,14}|253402300799999)$"
         }
@@ -286,6 +297,10 @@ fn add_value_rules(schema: &mut Value, setting: &Setting) {
         Kind::Uint32 => ("minimum", "maximum", json!(0)),
         // JSON Schema counts characters, so these bounds are exact only for ASCII.
         Kind::String => ("minLength", "maxLength", json!("")),
+        Kind::Message(_) if setting.format == ValueFormat::Duration && setting.default != 0 => {
+            schema["default"] = format!("{}s", f64::from(setting.default) / 1e3).into();
+            return;
+        }
         Kind::Enum(choices) if setting.required => {
             schema["not"] = json!({"const": choices.default_value().name()});
             return;

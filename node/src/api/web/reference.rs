@@ -1,5 +1,6 @@
 //! Generates docs/reference/api.md from the protos and checks that it is current.
 
+use meridian_schema::format_duration;
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
 
 use super::api::{PACKAGE, descriptors, method_path, proto_comment};
@@ -10,6 +11,7 @@ const HEAD: &str = "# API reference
 
 Every call, message and field of `livechat.v1` (`proto/proto/livechat/v1`), by its gRPC name.
 JSON responses write `queue_id` as `queueId`; requests may use either.
+JSON writes a Timestamp in RFC 3339, as `2026-11-26T12:00:00Z`, and a Duration in seconds, as `1.5s`.
 See [web.md](../guides/web.md) for browsers and curl, and [security.md](../operate/security.md) for roles.
 
 Generated from the protos by `REWRITE=1 cargo test --workspace --lib reference`.
@@ -79,7 +81,7 @@ fn render_message(message: &MessageDescriptor) -> String {
         });
         let about = proto_comment(&field.parent_file(), field.path())
             + if setting.required { " Required." } else { "" }
-            + &setting.describe_rules(|millis| format!("{millis} ms"));
+            + &setting.describe_rules(format_duration);
         text += &format!(
             "| `{}` | {} | {one_of}{} |\n",
             field.name(),
@@ -92,6 +94,7 @@ fn render_message(message: &MessageDescriptor) -> String {
 
 fn render_type(field: &FieldDescriptor) -> String {
     let name = match field.kind() {
+        Kind::Message(message) if message.package_name() != PACKAGE => message.name().to_owned(),
         Kind::Message(message) => link(message.name()),
         Kind::Enum(choices) => link(choices.name()),
         plain => format!("{plain:?}"),
