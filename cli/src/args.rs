@@ -8,7 +8,7 @@ pub enum RoleArg {
     /// Start and watch chats for visitors
     Visitor,
     /// Watch the wallboard
-    Board,
+    Wallboard,
     /// Answer chats
     Agent,
     /// Read configuration, state and the audit log
@@ -24,7 +24,7 @@ impl RoleArg {
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Visitor => "visitor",
-            Self::Board => "board",
+            Self::Wallboard => "wallboard",
             Self::Agent => "agent",
             Self::Auditor => "auditor",
             Self::Supervisor => "supervisor",

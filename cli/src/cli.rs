@@ -6,7 +6,7 @@ use crate::commands::Context;
 use crate::commands::chats_and_agents::{agents, chats, emergency_close, queues, top};
 use crate::commands::cluster::{self, backup, wait};
 use crate::commands::command_line::{completion, context, man};
-use crate::commands::configuration::{apply, config, hours, sun};
+use crate::commands::configuration::{apply, config, coverage, schedules};
 use crate::commands::security::{audit, certs, keys, visitors};
 use crate::commands::testing::{demo, drill, load, trial};
 use crate::commands::troubleshooting::{doctor, support};
@@ -83,10 +83,10 @@ pub enum CliCommand {
     Config(config::ConfigCommand),
     /// Check, preview and import working hours (offline)
     #[command(subcommand)]
-    Hours(hours::HoursCommand),
-    /// Show follow-the-sun language coverage and find gaps
+    Schedules(schedules::SchedulesCommand),
+    /// Show language coverage and find gaps
     #[command(subcommand)]
-    Sun(sun::SunCommand),
+    Coverage(coverage::CoverageCommand),
     /// Create a private CA and issue node and client certificates
     #[command(subcommand)]
     Certs(certs::CertsCommand),
@@ -127,9 +127,9 @@ impl CliCommand {
     pub fn is_local(&self) -> bool {
         match self {
             Self::Completion(_) | Self::Man(_) | Self::Context(_) | Self::Try(_) => true,
-            Self::Demo(_) | Self::Hours(_) | Self::Certs(_) | Self::Options => true,
+            Self::Demo(_) | Self::Schedules(_) | Self::Certs(_) | Self::Options => true,
             // With `--file`, the configuration does not come from a cluster.
-            Self::Sun(command) => command.config_path().is_some(),
+            Self::Coverage(command) => command.config_path().is_some(),
             _ => false,
         }
     }
@@ -152,9 +152,9 @@ pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
             // The demo starts its own cluster.
             CliCommand::Demo(command) => demo::run(&output, command).await,
             CliCommand::Try(command) => trial::run(&output, &command).await,
-            CliCommand::Hours(command) => hours::run(&output, command),
+            CliCommand::Schedules(command) => schedules::run(&output, command),
             CliCommand::Certs(command) => certs::run(&output, command),
-            CliCommand::Sun(command) => sun::run_file(&output, &command),
+            CliCommand::Coverage(command) => coverage::run_file(&output, &command),
             _ => Ok(()),
         };
     }
@@ -175,7 +175,7 @@ pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
         CliCommand::Chats(command) => chats::run(&context, command).await,
         CliCommand::Emergency(command) => emergency_close::run(&context, command).await,
         CliCommand::Apply(command) => apply::run(&context, command).await,
-        CliCommand::Sun(command) => sun::run(&context, &command).await,
+        CliCommand::Coverage(command) => coverage::run(&context, &command).await,
         CliCommand::Config(command) => config::run(&context, command).await,
         CliCommand::Load(command) => load::run(&context, command).await,
         CliCommand::Keys(command) => keys::run(&context, command).await,
@@ -186,9 +186,10 @@ pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
         | CliCommand::Man(_)
         | CliCommand::Context(_)
         | CliCommand::Try(_) => Ok(()),
-        CliCommand::Demo(_) | CliCommand::Hours(_) | CliCommand::Certs(_) | CliCommand::Options => {
-            Ok(())
-        }
+        CliCommand::Demo(_)
+        | CliCommand::Schedules(_)
+        | CliCommand::Certs(_)
+        | CliCommand::Options => Ok(()),
     }
 }
 

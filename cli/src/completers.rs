@@ -88,7 +88,9 @@ pub fn chat_ids() -> ArgValueCandidates {
 pub fn region_ids() -> ArgValueCandidates {
     complete_from_cluster(async |cluster| {
         let regions = fetch_first_config_page(&cluster).await?.regions.into_iter();
-        Ok(regions.map(|r| candidate_with_help(r.id, r.zone)).collect())
+        Ok(regions
+            .map(|r| candidate_with_help(r.id, r.time_zone))
+            .collect())
     })
 }
 

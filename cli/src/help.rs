@@ -23,7 +23,10 @@ const GROUPS: [(&str, &[&str]); 7] = [
         "Chats and agents",
         &["top", "chats", "agents", "queues", "emergency"],
     ),
-    ("Configuration", &["apply", "config", "hours", "sun"]),
+    (
+        "Configuration",
+        &["apply", "config", "schedules", "coverage"],
+    ),
     ("Cluster", &["cluster", "backup", "wait"]),
     ("Troubleshooting", &["doctor", "support-bundle"]),
     ("Security", &["certs", "keys", "audit", "visitors"]),

@@ -135,7 +135,7 @@ pub struct DisplayClock {
     /// Now, in UTC milliseconds.
     pub now_ms: i64,
     /// The user's zone.
-    pub zone: TimeZone,
+    pub time_zone: TimeZone,
 }
 
 impl DisplayClock {
@@ -143,7 +143,7 @@ impl DisplayClock {
     pub fn system() -> Self {
         Self {
             now_ms: crate::time::now_ms(),
-            zone: TimeZone::system(),
+            time_zone: TimeZone::system(),
         }
     }
 
@@ -157,7 +157,7 @@ impl DisplayClock {
 
     /// Formats a time as RFC 3339 in the user's zone, or `-` if it is unset.
     pub fn format_local(&self, at_ms: i64) -> String {
-        crate::time::format_local(at_ms, &self.zone)
+        crate::time::format_local(at_ms, &self.time_zone)
     }
 }
 

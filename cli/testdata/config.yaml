@@ -6,12 +6,12 @@ workspace:
     - {language: no, accept: [da, sv]}
 
 regions:
-  - {id: eu-west, zone: Europe/Lisbon, schedule: lisbon-day}
-  - {id: sa-east, zone: America/Sao_Paulo, schedule: sao-paulo-day}
+  - {id: eu-west, time_zone: Europe/Lisbon, schedule: lisbon-day}
+  - {id: sa-east, time_zone: America/Sao_Paulo, schedule: sao-paulo-day}
 
 schedules:
   - id: lisbon-day
-    zone: Europe/Lisbon
+    time_zone: Europe/Lisbon
     week:
       - {days: [mon, tue, wed, thu, fri], from: "09:00", to: "13:00"}
       - {days: [mon, tue, wed, thu, fri], from: 14:00, to: 18:00}
@@ -20,7 +20,7 @@ schedules:
       - {date: "2026-12-24", hours: [{from: "09:00", to: "12:00"}]}
       - {date: "2026-12-26", hours: []}
   - id: sao-paulo-day
-    zone: America/Sao_Paulo
+    time_zone: America/Sao_Paulo
     week:
       - {days: [mon, tue, wed, thu, fri, sat], from: "22:00", to: "06:00"}
 
@@ -29,14 +29,14 @@ queues:
     schedule: lisbon-day
     steps:
       - {after: 0s, language_level: native}
-      - {after: 45s, language_level: fluent, skill_levels_off: 2, regions: [eu-west, sa-east]}
-      - {after: 2m40s, language_level: translated, fallback_languages: true, skill_levels_off: 10}
+      - {after: 45s, language_level: fluent, lower_skills_by: 2, regions: [eu-west, sa-east]}
+      - {after: 2m40s, language_level: translated, fallback_languages: true, lower_skills_by: 10}
     offer_timeout: 20s
     wrap_up: 30s
-    wait_max: 10m
-    waiting_max: 10000
+    max_wait: 10m
+    max_size: 10000
     ageing: 60s
-    answer_target: 46s
+    service_level_threshold: 46s
     overflow: {after: 1m, queue: support}
     sticky: 24h
   - id: support

@@ -1,5 +1,5 @@
 # A follow-the-sun support team in three regions. The shifts cover English at every hour of the
-# year. `meridian sun show --file` displays the coverage.
+# year. `meridian coverage show --file` displays the coverage.
 # docs/reference/settings.md describes every field, and policy.yaml in this directory uses them all.
 workspace:
   name: First cluster
@@ -11,19 +11,19 @@ workspace:
     - {language: zh, accept: [en]}
 
 regions:
-  - {id: eu, zone: Europe/Berlin, schedule: eu-day, neighbours: [us, ap]}
-  - {id: us, zone: America/New_York, schedule: us-day, neighbours: [eu, ap]}
-  - {id: ap, zone: Asia/Singapore, schedule: ap-day, neighbours: [eu, us]}
+  - {id: eu, time_zone: Europe/Berlin, schedule: eu-day, neighbours: [us, ap]}
+  - {id: us, time_zone: America/New_York, schedule: us-day, neighbours: [eu, ap]}
+  - {id: ap, time_zone: Asia/Singapore, schedule: ap-day, neighbours: [eu, us]}
 
 schedules:
   - id: eu-day
-    zone: Europe/Berlin
+    time_zone: Europe/Berlin
     week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: "08:00", to: "17:00"}]
   - id: us-day
-    zone: America/New_York
+    time_zone: America/New_York
     week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: "10:00", to: "19:00"}]
   - id: ap-day
-    zone: Asia/Singapore
+    time_zone: Asia/Singapore
     week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: "07:00", to: "16:00"}]
 
 queues:

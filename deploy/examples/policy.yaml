@@ -3,7 +3,7 @@ workspace:
   name: Acme
   fallbacks: [{language: ca, accept: [es]}]
   order: deadline
-  loads:
+  capacity_costs:
     - {channel: chat, weight: 1}
     - {channel: chat, kind: sales, weight: 2}
     - {channel: sms, weight: 1, interrupting: true}
@@ -25,20 +25,20 @@ workspace:
   saved_replies: [{name: hello, text: "Hello! How can I help?"}]
 
 regions:
-  - {id: eu, zone: Europe/Berlin, schedule: day, neighbours: [us]}
-  - {id: us, zone: America/New_York, schedule: day}
+  - {id: eu, time_zone: Europe/Berlin, schedule: day, neighbours: [us]}
+  - {id: us, time_zone: America/New_York, schedule: day}
 
 schedules:
   - id: day
-    zone: Etc/UTC
+    time_zone: Etc/UTC
     week: [{days: [mon, tue, wed, thu, fri], from: "08:00", to: "16:00"}]
     holidays: ["2026-12-25"]
     exceptions: [{date: "2026-12-31", hours: [{from: "08:00", to: "13:00"}]}]
     breaks: [{days: [mon, tue, wed, thu, fri], from: "12:00", to: "12:30"}]
     closures: [{from: "2026-12-23T14:00", to: "2026-12-27T00:00", reason: stocktaking}]
-    last_offer: 15m
+    offer_cutoff: 15m
     handover: 10m
-    handover_to_line: true
+    requeue_on_timeout: true
   # Planned elsewhere, span by span.
   - id: rota
     spans: [{from: 2026-12-01T08:00:00Z, to: 2026-12-01T12:00:00Z}, {from: 2026-12-02T08:00:00Z, to: 2026-12-02T16:00:00Z}]
@@ -47,34 +47,34 @@ queues:
   - id: sales
     schedule: day
     steps:
-      - {after: 0s, language_level: fluent, near: 0, rank_max: 1, skip_if_nobody: true}
+      - {after: 0s, language_level: fluent, nearest_regions: 0, rank_max: 1, skip_if_unstaffed: true}
       - after: 20s
         language_level: working
-        language_reach: far
+        language_match: far
         language_weight: 50
-        skill_levels_off: 2
-        skills_off: [billing]
+        lower_skills_by: 2
+        drop_skills: [billing]
         regions: [eu, us]
         prefer_regions: [eu]
         prefer_skills: [{skill: tax, level: 4}]
       - {after: 2m, language_level: translated, fallback_languages: true}
     offer_timeout: 20s
-    offer_to: 3
+    simultaneous_offers: 3
     decline_reasons: [busy, wrong language]
-    refusal: 0s
-    ignored_max: 2
+    reoffer_after: 0s
+    max_missed_offers: 2
     wrap_up: 30s
-    wait_max: 10m
-    waiting_max: 500
+    max_wait: 10m
+    max_size: 500
     ageing: 1m
     priority: 2
     vip_priority: 3
-    answer_target: 40s
+    service_level_threshold: 40s
     service_level: 80%
     strategy: round_robin
     sticky: 1h
-    hold_agent: 30s
-    hold_team: 1m
+    preferred_agent_timeout: 30s
+    preferred_team_timeout: 1m
     staff_min: 1
     retention_days: 365
     idle_warning: 3m
@@ -96,7 +96,7 @@ agents:
     skills: [{skill: tax, level: 7}]
     queues: [{queue: sales, rank: 2, chats_max: 1}, support]
     capacity: 3
-    extra: 1
+    interrupt_capacity: 1
     ramp_up: [{until: 2026-12-01T09:00:00Z, capacity: 1}]
     team: red
     share: 150

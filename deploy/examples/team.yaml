@@ -3,23 +3,23 @@
 workspace: {name: Acme}
 
 regions:
-  - {id: eu, zone: Europe/Lisbon, schedule: eu-day, neighbours: [us, ap]}
-  - {id: us, zone: America/Denver, schedule: us-day, neighbours: [ap, eu]}
-  - {id: ap, zone: Asia/Tokyo, schedule: ap-day, neighbours: [eu, us]}
+  - {id: eu, time_zone: Europe/Lisbon, schedule: eu-day, neighbours: [us, ap]}
+  - {id: us, time_zone: America/Denver, schedule: us-day, neighbours: [ap, eu]}
+  - {id: ap, time_zone: Asia/Tokyo, schedule: ap-day, neighbours: [eu, us]}
 
 schedules:
   - id: eu-day
-    zone: Europe/Lisbon
+    time_zone: Europe/Lisbon
     week: [{days: [mon, tue, wed, thu, fri], from: 08:00, to: 16:00}]
-    last_offer: 10m
+    offer_cutoff: 10m
   - id: us-day
-    zone: America/Denver
+    time_zone: America/Denver
     week: [{days: [mon, tue, wed, thu, fri], from: 08:00, to: 18:00}]
-    last_offer: 10m
+    offer_cutoff: 10m
   - id: ap-day
-    zone: Asia/Tokyo
+    time_zone: Asia/Tokyo
     week: [{days: [mon, tue, wed, thu, fri], from: 09:00, to: 17:00}]
-    last_offer: 10m
+    offer_cutoff: 10m
 
 queues:
   - {id: sales, priority: 1}

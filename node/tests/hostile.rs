@@ -526,7 +526,7 @@ async fn check_dead_client(nodes: &[Process]) {
 
     let vanished = link.blackhole();
     wait_until("the session is lost", async || {
-        anna_state(&nodes[1]).await.presence == i32::from(Presence::Lost)
+        anna_state(&nodes[1]).await.presence == i32::from(Presence::Disconnected)
     })
     .await;
     wait_until("the calls are released", async || {

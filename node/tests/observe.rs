@@ -39,14 +39,14 @@ impl SingleNodeFixture {
             node_id: 1,
             region: "eu".into(),
             cluster: "test".into(),
-            data: dir.path().join("data"),
+            data_dir: dir.path().join("data"),
             listen: "127.0.0.1:0".parse().expect("an address"),
             peer_listen: "127.0.0.1:0".parse().expect("an address"),
             metrics_listen: Some("127.0.0.1:0".parse().expect("an address")),
             ..<NodeSettings as clap::Parser>::parse_from([
                 "meridian-node",
                 "--node-id=1",
-                "--data=.",
+                "--data-dir=.",
             ])
         };
         let node = Node::start(&settings, Environment::real())
@@ -110,7 +110,7 @@ fn minimal_config() -> Configuration {
         }),
         schedules: vec![Schedule {
             id: "always".into(),
-            zone: "Etc/UTC".into(),
+            time_zone: "Etc/UTC".into(),
             week: vec![WeeklyShift {
                 days: ["mon", "tue", "wed", "thu", "fri", "sat", "sun"]
                     .map(str::to_owned)
@@ -122,7 +122,7 @@ fn minimal_config() -> Configuration {
         }],
         regions: vec![Region {
             id: "eu".into(),
-            zone: "Europe/Berlin".into(),
+            time_zone: "Europe/Berlin".into(),
             schedule: "always".into(),
             ..Default::default()
         }],
@@ -214,7 +214,7 @@ async fn exports_the_metrics_that_dashboards_use() {
     let node_labels = r#"meridian_cluster="test",meridian_node="1",meridian_region="eu"}"#;
     for line in [
         r#"meridian_chats{phase="waiting",queue="q",} 1"#,
-        r#"meridian_chats{phase="tracked",queue="q",} 0"#,
+        r#"meridian_chats{phase="escalated",queue="q",} 0"#,
         r#"meridian_queue_language_waiting{language="en",queue="q",} 1"#,
         r#"meridian_queue_language_uncovered{language="en",queue="q",} 1"#,
         r#"meridian_queue_recent_abandoned{queue="q",} 1"#,

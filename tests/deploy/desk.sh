@@ -53,7 +53,7 @@ grep -q "exposure level of $figure " "$docs/operate/deployment.md" || fail "docs
 for example in /usr/share/meridian/examples/*/*.env; do
   code=0
   # shellcheck disable=SC2046
-  env -u MERIDIAN_CA -u MERIDIAN_CERT -u MERIDIAN_KEY $(grep -v '^#' "$example") meridian-node --data nowhere 2>/dev/null || code=$?
+  env -u MERIDIAN_CA -u MERIDIAN_CERT -u MERIDIAN_KEY $(grep -v '^#' "$example") meridian-node --data-dir nowhere 2>/dev/null || code=$?
   [ "$code" = 1 ] || fail "$example: the node exited with $code"
 done
 

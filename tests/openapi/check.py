@@ -35,7 +35,7 @@ KNOWN = {
     "nodeId": "1",
     "origins": "https://shop.example",
     "schedule": "eu-day",
-    "zone": "Asia/Tokyo",
+    "timeZone": "Asia/Tokyo",
 }
 
 
@@ -51,7 +51,7 @@ def run_node():
     with tempfile.TemporaryDirectory() as data:
         flags = f"--node-id 1 --region eu --listen {client} --peer-listen {peer} --calls-per-second 10000"
         quiet = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
-        node = subprocess.Popen(["meridian-node", "--data", data, *flags.split()], **quiet)
+        node = subprocess.Popen(["meridian-node", "--data-dir", data, *flags.split()], **quiet)
         try:
             cli = ["meridian", "--quiet", "--endpoint", client, "--timeout", f"{TIMEOUT_S}s"]
             for command in (

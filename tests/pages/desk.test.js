@@ -48,7 +48,7 @@ describe("the desk", () => {
     await visitor.waitForText("seen");
     await eventually(async () => {
       await visitor.field.press("x");
-      await page.getByText("is writing").waitFor({ timeout: 1000 });
+      await page.getByText("is typing").waitFor({ timeout: 1000 });
     });
     await desk.click("Note");
     await desk.say(note);
@@ -137,7 +137,7 @@ describe("the desk", () => {
     const known = {
       visitorId: "Ana Lima",
       languages: ["pt-BR", "en"],
-      zone: "America/Sao_Paulo",
+      time_zone: "America/Sao_Paulo",
       pageUrl: "https://acme.example/bills",
     };
     const earlier = await office.addChat("How do I change my card?", known);
@@ -171,7 +171,7 @@ describe("the desk", () => {
       assert.match(names.join(), /^Jörg Heim,Ana Lima,Visitor \w+$/);
       assert.equal(await page.title(), "1 unread · Meridian");
     });
-    await office.addChat("We need our VAT number on the invoices", { zone: "Europe/Dublin" });
+    await office.addChat("We need our VAT number on the invoices", { time_zone: "Europe/Dublin" });
     await desk.offer.waitFor();
     await desk.waitForText("You spoke with this visitor last");
     await desk.waitForText(/\d:\d\d, Sao Paulo/);
@@ -196,7 +196,7 @@ describe("the desk", () => {
   });
 
   it("works by keyboard alone", async (test) => {
-    const queue = { wrap_up: "10m", refusal: "1h", decline_reasons: ["Too busy", "Wrong topic"] };
+    const queue = { wrap_up: "10m", reoffer_after: "1h", decline_reasons: ["Too busy", "Wrong topic"] };
     const [agent] = await office.hire("keys", ["Kim"], { queue });
     const desk = await office.signIn(test, agent);
     const { page } = desk;
@@ -232,7 +232,7 @@ describe("the desk", () => {
     await desk.press("Escape", "b");
     await desk.waitForPresence("BREAK");
     await desk.press("e", "Enter");
-    await desk.waitForText("To write up");
+    await desk.waitForText("Wrap-up");
     await desk.dialog.waitFor({ state: "detached" });
     await desk.press("?");
     await inspect(page, "desk-keys");
@@ -287,7 +287,7 @@ describe("the desk", () => {
     assert.equal(await ines.field.isEditable(), false);
 
     await mei.say("Replaced");
-    await mei.click("Hand over");
+    await mei.click("Transfer");
     await mei.pick("Ines");
     await mei.dialog.getByLabel("I leave now").check();
     await mei.submit();
@@ -305,7 +305,7 @@ describe("the desk", () => {
   });
 
   it("rings for an offer, and explains that it ran out", async (test) => {
-    const queue = { offer_timeout: "5s", ignored_max: 1, refusal: "1h" };
+    const queue = { offer_timeout: "5s", max_missed_offers: 1, reoffer_after: "1h" };
     const [agent] = await office.hire("missed", ["Otto"], { queue });
     const desk = await office.signIn(test, agent);
     // A headless browser always has the focus, and shows no notifications.
@@ -346,7 +346,7 @@ describe("the desk", () => {
     await desk.waitForPresence("BREAK");
   });
 
-  for (const [locale, direction, takeIt, question] of [
+  for (const [locale, direction, accept, question] of [
     ["ar-EG", "rtl", "قبول", "أين طلبي AC-4471؟"],
     ["de-DE", "ltr", "Annehmen", "Wo bleibt meine Bestellung?"],
     ["ja-JP", "ltr", "対応する", "注文した商品が届きません"],
@@ -354,11 +354,11 @@ describe("the desk", () => {
     it(`speaks ${locale}`, async (test) => {
       const [agent] = await office.hire(locale.toLowerCase(), ["Sam"], planShift("mid", -2, 6));
       const desk = await office.startWork(test, agent, { locale });
-      await office.addChat(question, { zone: "Africa/Cairo" });
+      await office.addChat(question, { time_zone: "Africa/Cairo" });
       await desk.accept(question);
       await desk.say("It ships today!");
-      await office.addChat("איפה ההזמנה שלי?", { zone: "Asia/Jerusalem" });
-      await desk.waitForText(takeIt, desk.offer);
+      await office.addChat("איפה ההזמנה שלי?", { time_zone: "Asia/Jerusalem" });
+      await desk.waitForText(accept, desk.offer);
       await desk.waitForThread([question, "It ships today!"]);
       assert.equal(
         await desk.page.locator(`.bubble p:dir(${direction})`).first().textContent(),

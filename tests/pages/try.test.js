@@ -42,7 +42,7 @@ describe("meridian try", () => {
     await desk.getByRole("button", { name: "Start work" }).click();
     const visitor = await Visitor.openWidget(website);
     await visitor.say("Hello");
-    await desk.getByRole("button", { name: "Take it" }).click();
+    await desk.getByRole("button", { name: "Accept" }).click();
     await desk.locator("textarea").fill("Welcome");
     await desk.keyboard.press("Enter");
     await visitor.waitForThread(["Hello", "Welcome"]);
@@ -51,7 +51,7 @@ describe("meridian try", () => {
   });
 
   it("checks access, and leaves nothing behind", async () => {
-    const board = new URL("/livechat.v1.PageService/WatchBoard", findAddress("supervisor"));
+    const board = new URL("/livechat.v1.PageService/WatchWallboard", findAddress("supervisor"));
     assert.equal((await fetch(board)).status, 401);
     program.kill("SIGINT");
     await exited;

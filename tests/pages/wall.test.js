@@ -33,12 +33,12 @@ const week = [
 ];
 const CONFIGURATION = {
   workspace: { name: "Acme Support" },
-  schedules: Object.entries(ZONES).map(([id, zone]) => ({ id, zone, week })),
-  regions: Object.entries(ZONES).map(([id, zone]) => ({ id, zone, schedule: id })),
+  schedules: Object.entries(ZONES).map(([id, zone]) => ({ id, time_zone: zone, week })),
+  regions: Object.entries(ZONES).map(([id, zone]) => ({ id, time_zone: zone, schedule: id })),
   queues: [
     { id: "support", auto_accept: true, service_level: 90 },
-    { id: "accounts", answer_target: "10m" },
-    { id: "billing", answer_target: "1s" },
+    { id: "accounts", service_level_threshold: "10m" },
+    { id: "billing", service_level_threshold: "1s" },
     { id: "sales" },
   ],
   agents: STAFFED.map((region, index) => ({
@@ -59,7 +59,7 @@ describe("the wallboard", () => {
     browser = await launchBrowser(cluster);
     await cluster.apply(CONFIGURATION);
     await cluster.call("AdminService/SetEmergencyClose", { requestId: "1", queueId: "sales" });
-    key = await cluster.createKey("wall", "board");
+    key = await cluster.createKey("wall", "wallboard");
     for (const { id } of CONFIGURATION.agents) await ScriptedAgent.signOn(cluster, id);
   });
   after(() => Promise.all([browser?.close(), cluster?.stop()]));
@@ -100,7 +100,7 @@ describe("the wallboard", () => {
     assert.equal(page.url(), `${cluster.origin}/wall`);
     for (let count = 0; count < 9; count++)
       await startChat({ queueId: count < 7 ? "billing" : "accounts", regionId: "us" });
-    for (const zone of VISITORS) await startChat({ queueId: "support", zone });
+    for (const zone of VISITORS) await startChat({ queueId: "support", timeZone: zone });
     await eventually(async () => {
       assert.match((await page.locator("dd").allTextContents()).join(), /^9,\d+:\d\d,100%,6 \/ 7$/);
       assert.equal(await page.locator("tbody th").first().textContent(), "▲ Billing");
@@ -152,7 +152,7 @@ describe("the wallboard", () => {
     await showBoard(page);
     assert.ok(missing < 0);
 
-    await page.route("**/WatchBoard", (route) =>
+    await page.route("**/WatchWallboard", (route) =>
       route.fulfill({ headers: { "meridian-pages": "newer" } }),
     );
     cluster.network.cut();

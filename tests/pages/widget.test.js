@@ -30,11 +30,11 @@ describe("the widget", () => {
     ];
     await visitor.say(texts[0]);
     await visitor.waitForText("You are next");
-    const { chatId, zone, pageUrl } = await bruno.accept();
-    assert.deepEqual([zone, pageUrl], ["Europe/Berlin", visitor.page.url()]);
+    const { chatId, timeZone, pageUrl } = await bruno.accept();
+    assert.deepEqual([timeZone, pageUrl], ["Europe/Berlin", visitor.page.url()]);
     await eventually(async () => {
       await bruno.converse("SetTyping");
-      await frame.getByText("Bruno is writing").waitFor({ timeout: 4000 });
+      await frame.getByText("Bruno is typing").waitFor({ timeout: 4000 });
     });
     await bruno.say("An internal note", { internal: true });
     await bruno.say(texts[1]);
@@ -100,11 +100,11 @@ describe("the widget", () => {
       escalate: { chatId: agent.chatId, channel: "phone", reference: "1", dueInMs: HOUR_MS },
     });
     await visitor.waitForText("We will follow up outside this chat");
-    await inspect(visitor.frame, "widget-tracked");
+    await inspect(visitor.frame, "widget-escalated");
   });
 
   it("shows the place in line, and keeps the text if the line is full", async (test) => {
-    await shop.openQueue({ queue: { waiting_max: 3 } });
+    await shop.openQueue({ queue: { max_size: 3 } });
     for (let count = 0; count < 3; count++) await addChat();
     const visitor = await shop.visit(test);
     await visitor.say("My invoice shows two charges for May");
@@ -129,7 +129,7 @@ describe("the widget", () => {
     const date = new Date(opens).toISOString().slice(0, 10);
     const schedule = {
       id: "later",
-      zone: "UTC",
+      time_zone: "UTC",
       exceptions: [{ date, hours: [{ from: "00:00", to: "08:00" }] }],
     };
     await shop.openQueue({ queue: { schedule: "later" }, schedules: [schedule] });

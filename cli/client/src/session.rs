@@ -1,7 +1,7 @@
 //! An agent's session, resumed across connections.
 
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
 use meridian_proto::livechat::v1::server_message::Event;
 use tokio::sync::mpsc;
@@ -23,7 +23,7 @@ pub struct SessionClient {
 
 /// One stream of a session.
 pub struct SessionConnection {
-    actions: mpsc::Sender<api::AgentMessage>,
+    actions: mpsc::Sender<api::AgentAction>,
     events: Streaming<api::ServerMessage>,
 }
 
@@ -51,9 +51,9 @@ impl SessionClient {
     }
 
     /// Gives an action a new request id.
-    pub fn build_message(&mut self, action: Action) -> api::AgentMessage {
+    pub fn build_message(&mut self, action: Action) -> api::AgentAction {
         self.requests += 1;
-        api::AgentMessage {
+        api::AgentAction {
             request_id: format!("{}-{}", self.request_prefix, self.requests),
             action: Some(action),
         }
@@ -102,7 +102,7 @@ impl SessionClient {
 
 impl SessionConnection {
     /// Sends an action. Returns false if the stream has ended.
-    pub async fn send_action(&mut self, message: api::AgentMessage) -> bool {
+    pub async fn send_action(&mut self, message: api::AgentAction) -> bool {
         self.actions.send(message).await.is_ok()
     }
 }

@@ -19,7 +19,7 @@ const OFFER_TIMEOUT_MS_MIN: u32 = 3_000;
 
 /// Returns the open hours of a schedule as wall-clock spans, with margins around the run.
 pub fn spans(schedule: &OrgSchedule, time_scale: &TimeScale) -> Vec<api::UtcSpan> {
-    let Ok(zone) = TimeZoneDatabase::bundled().get(&schedule.zone) else {
+    let Ok(zone) = TimeZoneDatabase::bundled().get(&schedule.time_zone) else {
         return Vec::new();
     };
     let mut spans: Vec<api::UtcSpan> = Vec::new();
@@ -51,7 +51,7 @@ pub fn build_configuration(
     };
     let region = |r: &organisation::OrgRegion| api::Region {
         id: r.id.to_string(),
-        zone: r.zone.clone(),
+        time_zone: r.time_zone.clone(),
         schedule: r.schedule.clone(),
         ..Default::default()
     };
@@ -84,7 +84,7 @@ pub fn schedules(
 ) -> Vec<api::Schedule> {
     let schedule = |s: &OrgSchedule| api::Schedule {
         id: s.id.clone(),
-        zone: s.zone.clone(),
+        time_zone: s.time_zone.clone(),
         spans: spans(s),
         ..Default::default()
     };
@@ -101,9 +101,9 @@ fn convert_queue(q: &organisation::OrgQueue, speedup: f64) -> api::Queue {
     let step = |s: &organisation::OrgStep| api::RelaxationStep {
         after_ms: scale(&s.after),
         language_level: convert_level(s.language_level).into(),
-        language_reach: api::LanguageReach::Near.into(),
+        language_match: api::LanguageMatch::Near.into(),
         fallback_languages: s.fallback_languages,
-        skill_levels_off: s.skill_levels_off,
+        lower_skills_by: s.lower_skills_by,
         regions: s.regions.iter().map(ToString::to_string).collect(),
         ..Default::default()
     };
@@ -118,10 +118,10 @@ fn convert_queue(q: &organisation::OrgQueue, speedup: f64) -> api::Queue {
         steps: q.steps.iter().map(step).collect(),
         offer_timeout_ms: scale(&q.offer_timeout).max(OFFER_TIMEOUT_MS_MIN),
         wrap_up_ms: scale(&q.wrap_up),
-        wait_ms_max: scale(&q.wait_max).max(1_000),
-        waiting_max: q.waiting_max,
+        max_wait_ms: scale(&q.max_wait).max(1_000),
+        max_size: q.max_size,
         ageing_ms: scale(&q.ageing),
-        answer_target_ms: scale(&q.answer_target),
+        service_level_threshold_ms: scale(&q.service_level_threshold),
         overflow: q.overflow.iter().map(overflow).collect(),
         sticky_ms: scale(&q.sticky),
         ..Default::default()

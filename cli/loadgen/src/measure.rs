@@ -143,7 +143,7 @@ pub struct LoadMeasurements {
 pub struct LoadRecorder {
     /// The end of the warm-up. Earlier operations are not counted.
     warm_up_end: Instant,
-    /// The answer target of each queue.
+    /// The service level threshold of each queue.
     targets: BTreeMap<String, Duration>,
     /// The region of each agent.
     regions: HashMap<String, String>,
@@ -401,7 +401,7 @@ impl ClientRecorder for LoadRecorder {
             return;
         };
         state.deferred -= usize::from(live.deferred);
-        match chat.closed() {
+        match chat.close_reason() {
             _ if live.answered.is_some() => {}
             // The chat was answered and ended between two updates of the watch.
             api::CloseReason::Answered => {

@@ -202,17 +202,24 @@ impl LoadPlan {
         (load, capacity.sum())
     }
 
-    /// Returns the answer target of each queue after speedup.
-    pub fn answer_targets(&self) -> std::collections::BTreeMap<String, std::time::Duration> {
+    /// Returns the service level threshold of each queue after speedup.
+    pub fn service_level_thresholds(
+        &self,
+    ) -> std::collections::BTreeMap<String, std::time::Duration> {
         let queues = self
             .organisation
             .queues
             .iter()
-            .filter(|q| q.answer_target.ms > 0);
+            .filter(|q| q.service_level_threshold.ms > 0);
         let target = |ms: u32| std::time::Duration::from_millis(ms.into());
         let speedup = self.scenario.time.client_speed;
         queues
-            .map(|q| (q.id.clone(), target(scaled_ms(q.answer_target, speedup))))
+            .map(|q| {
+                (
+                    q.id.clone(),
+                    target(scaled_ms(q.service_level_threshold, speedup)),
+                )
+            })
             .collect()
     }
 }

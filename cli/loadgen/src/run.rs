@@ -109,7 +109,11 @@ pub async fn run(
         .agents()
         .map(|(_, a)| (a.id.clone(), a.region.to_string()));
     let regions: HashMap<String, String> = homes.collect();
-    let recorder = Arc::new(LoadRecorder::new(warm, plan.answer_targets(), regions));
+    let recorder = Arc::new(LoadRecorder::new(
+        warm,
+        plan.service_level_thresholds(),
+        regions,
+    ));
     // Request ids must be unique across runs.
     let run = uuid::Uuid::now_v7().simple().to_string();
     let play = LoadRun {

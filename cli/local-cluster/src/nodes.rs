@@ -124,7 +124,10 @@ impl LocalCluster {
             for (flag, value) in [
                 ("--node-id", id.to_string()),
                 ("--region", placement.region.clone()),
-                ("--data", dir.join(&placement.name).display().to_string()),
+                (
+                    "--data-dir",
+                    dir.join(&placement.name).display().to_string(),
+                ),
                 ("--listen", clients[i].to_string()),
                 ("--peer-listen", peers[i].to_string()),
             ] {

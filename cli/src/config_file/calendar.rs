@@ -36,7 +36,7 @@ pub fn parse_schedule(schedule: &api::Schedule) -> Result<ParsedSchedule, CliErr
     let (week, shifts) = expand_week(&schedule.week)?;
     let (pauses, breaks) = expand_week(&schedule.breaks)?;
     let mut plan = WeeklyPlan {
-        zone: schedule.zone.clone(),
+        time_zone: schedule.time_zone.clone(),
         week,
         ..WeeklyPlan::default()
     };
@@ -145,7 +145,7 @@ pub fn to_schedule(id: &str, hours: &WorkingHours) -> api::Schedule {
     };
     api::Schedule {
         id: id.to_owned(),
-        zone: plan.zone.clone(),
+        time_zone: plan.time_zone.clone(),
         week: group_shifts(&plan.week),
         holidays: plan.holidays.iter().map(Date::to_string).collect(),
         exceptions: plan.exceptions.iter().map(exception).collect(),

@@ -174,11 +174,11 @@ mod tests {
         let day = &apply_changes(&format!("schedules: [{{id: day, spans: {spans}}}]")).schedules[0];
         assert_eq!((day.spans.len(), day.week.len()), (1, 0));
         assert_eq!(
-            day.last_offer_ms,
-            current_config().schedules[0].last_offer_ms
+            day.offer_cutoff_ms,
+            current_config().schedules[0].offer_cutoff_ms
         );
         let week = "[{days: [mon], from: '08:00', to: '09:00'}]";
-        let rota = format!("schedules: [{{id: rota, zone: Etc/UTC, week: {week}}}]");
+        let rota = format!("schedules: [{{id: rota, time_zone: Etc/UTC, week: {week}}}]");
         let rota = &apply_changes(&rota).schedules[0];
         assert_eq!((rota.spans.len(), rota.week.len()), (0, 1));
     }

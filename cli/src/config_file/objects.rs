@@ -173,7 +173,11 @@ impl ObjectReader<'_> {
 
 /// Returns true if a file must set the field. Timestamps and zones have no useful default.
 pub fn is_required(setting: &Setting) -> bool {
-    setting.required || matches!(setting.format, ValueFormat::Timestamp | ValueFormat::Zone)
+    setting.required
+        || matches!(
+            setting.format,
+            ValueFormat::Timestamp | ValueFormat::TimeZone
+        )
 }
 
 /// Returns a key in lower case, because language tags are case-insensitive.

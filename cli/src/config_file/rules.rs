@@ -18,7 +18,7 @@ pub fn to_typed<T: Message + Default>(message: &DynamicMessage) -> T {
 
 /// Returns true if a required field may be omitted in this object: UTC spans need no zone.
 pub fn is_waived(setting: &Setting, object: &YamlObject<'_>) -> bool {
-    setting.format == ValueFormat::Zone && object.field("spans").node.is_some()
+    setting.format == ValueFormat::TimeZone && object.field("spans").node.is_some()
 }
 
 /// Checks an object whose fields are each valid, so that its lists match the file entry by entry.

@@ -78,7 +78,7 @@ fn read_calendar_text(
     field: &YamlField<'_>,
 ) -> Option<String> {
     let (noun, example) = match format {
-        ValueFormat::Zone => ("an IANA time zone", "Europe/Lisbon"),
+        ValueFormat::TimeZone => ("an IANA time zone", "Europe/Lisbon"),
         ValueFormat::Date => ("a date", "2026-12-25"),
         ValueFormat::DateTime => ("a local time", "2026-12-24T14:00"),
         ValueFormat::Weekday => ("a day", "mon"),
@@ -88,7 +88,7 @@ fn read_calendar_text(
     let days = DAYS.map(|(name, _)| name);
     let fix = match format {
         // Use the bundled zone data, as the node does. The host may know other zones.
-        ValueFormat::Zone
+        ValueFormat::TimeZone
             if !text.is_empty() && TimeZoneDatabase::bundled().get(&text).is_err() =>
         {
             format!("use a name such as {example}")

@@ -89,10 +89,10 @@ const POLICY: &str = include_str!("../../../deploy/examples/policy.yaml");
 fn policy_round_trips() {
     let file = ConfigFile::parse("policy.yaml", POLICY).unwrap();
     let (queue, agent) = (&file.configuration.queues[0], &file.configuration.agents[0]);
-    assert_eq!((queue.service_level, queue.refusal_ms), (80, Some(0)));
+    assert_eq!((queue.service_level, queue.reoffer_after_ms), (80, Some(0)));
     assert_eq!(queue.strategy, api::Strategy::RoundRobin as i32);
     assert_eq!(queue.overflow[1].service_level_below, 70);
-    assert_eq!(queue.steps[0].near, Some(0));
+    assert_eq!(queue.steps[0].nearest_regions, Some(0));
     assert_eq!(agent.queues, ["sales", "support"]);
     assert_eq!(agent.served.len(), 1, "only what is not usual");
     let shown = crate::output::encode_yaml(&ConfigYaml::from(file.configuration.clone())).unwrap();
@@ -120,13 +120,13 @@ fn rejects_invalid_policies() {
              weighted or most_skilled",
         ),
         (
-            "offer_to: 3",
-            "offer_to: 3\n    auto_accept: true",
-            "cannot be combined with offer_to above 1; leave one out",
+            "simultaneous_offers: 3",
+            "simultaneous_offers: 3\n    auto_accept: true",
+            "cannot be combined with simultaneous_offers above 1; leave one out",
         ),
         (
-            "near: 0",
-            "near: 0, regions: [eu]",
+            "nearest_regions: 0",
+            "nearest_regions: 0, regions: [eu]",
             "cannot be combined with regions; give one of the two",
         ),
         (
@@ -188,9 +188,9 @@ fn bounds_are_checked() {
         "agents[0].skills[0].level: 11 is out of bounds; give 1 to 10",
     );
     assert_error(
-        "waiting_max: 10000",
-        "waiting_max: «0",
-        "queues[0].waiting_max: 0 is out of bounds; give 1 to 1000000",
+        "max_size: 10000",
+        "max_size: «0",
+        "queues[0].max_size: 0 is out of bounds; give 1 to 1000000",
     );
     assert_error(
         "queues: [support]",
@@ -253,7 +253,7 @@ fn validates_names_and_types() {
     assert_error(
         "capacity: 3",
         "capacity: 3\n    kapacity: «4",
-        "agents[0].kapacity: is not a field; the fields are id, name, region, schedule, languages, skills, queues, capacity, extra, ramp_up, team, share, bot",
+        "agents[0].kapacity: is not a field; the fields are id, name, region, schedule, languages, skills, queues, capacity, interrupt_capacity, ramp_up, team, share, bot",
     );
     assert_error(
         "workspace:",
@@ -456,9 +456,9 @@ fn working_hours_are_checked() {
         "schedules[0].holidays[1]: '2027-02-30' is not a date; write it like 2026-12-25",
     );
     assert_error(
-        "zone: Europe/Lisbon, ",
-        "zone: «Europe/Lissabon, ",
-        "regions[0].zone: 'Europe/Lissabon' is not an IANA time zone; use a name such as Europe/Lisbon",
+        "time_zone: Europe/Lisbon, ",
+        "time_zone: «Europe/Lissabon, ",
+        "regions[0].time_zone: 'Europe/Lissabon' is not an IANA time zone; use a name such as Europe/Lisbon",
     );
 }
 

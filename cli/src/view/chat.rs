@@ -3,7 +3,9 @@
 use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
-use super::{WaitView, closed_word, non_empty, or_dash, phase_word, purpose_word, watch_word};
+use super::{
+    WaitView, closed_word, non_empty, or_dash, phase_word, purpose_word, supervision_word,
+};
 use crate::output::{DisplayClock, Painter, TableCell, Tabular, Tone, pluralize, printable};
 use crate::time::{format_millis, rfc3339};
 
@@ -43,7 +45,7 @@ struct ChatExtras {
     #[serde(skip_serializing_if = "Option::is_none")]
     via_queue_id: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    owner_agent_id: Option<String>,
+    preferred_agent_id: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     expected_wait: Option<WaitView>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -51,9 +53,9 @@ struct ChatExtras {
     #[serde(skip_serializing_if = "Option::is_none")]
     purpose: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    companions: Vec<String>,
+    assists: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    watchers: Vec<String>,
+    supervisions: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     lease_ends_at: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -63,13 +65,13 @@ struct ChatExtras {
     #[serde(skip_serializing_if = "Option::is_none")]
     call_back_at: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    tracked: Option<String>,
+    escalated: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     topic: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     note: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    zone: Option<String>,
+    time_zone: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     page_url: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -123,7 +125,7 @@ impl ChatExtras {
         let take = |text: &mut String| non_empty(std::mem::take(text));
         // A single offer is already shown in the agent field.
         let offered_to = std::mem::take(&mut c.offered_to);
-        let companion = |p: &api::Companion| {
+        let assist = |p: &api::Assist| {
             let who = if p.agent_id.is_empty() {
                 "nobody yet"
             } else {
@@ -131,7 +133,8 @@ impl ChatExtras {
             };
             format!("{who} ({}, {})", purpose_word(p.purpose), p.assist_chat_id)
         };
-        let watcher = |w: &api::Watcher| format!("{} ({})", w.actor, watch_word(w.mode));
+        let supervision =
+            |w: &api::Supervision| format!("{} ({})", w.actor, supervision_word(w.mode));
         Self {
             vip: c.vip,
             channel: take(&mut c.channel).filter(|c| c != "chat"),
@@ -142,21 +145,21 @@ impl ChatExtras {
                 Vec::new()
             },
             via_queue_id: take(&mut c.via_queue_id).filter(|via| *via != c.queue_id),
-            owner_agent_id: take(&mut c.owner_agent_id),
+            preferred_agent_id: take(&mut c.preferred_agent_id),
             expected_wait: c.expected_wait.map(WaitView::from),
             purpose: (c.purpose != 0).then(|| purpose_word(c.purpose)),
             assist_of: take(&mut c.assist_of),
-            companions: c.companions.iter().map(companion).collect(),
-            watchers: c.watchers.iter().map(watcher).collect(),
+            assists: c.assists.iter().map(assist).collect(),
+            supervisions: c.supervisions.iter().map(supervision).collect(),
             lease_ends_at: rfc3339(c.lease_ends_ms),
             message: take(&mut c.message),
             contact: take(&mut c.contact),
             call_back_at: rfc3339(c.call_back_ms),
-            tracked: take(&mut c.tracked_channel)
-                .map(|channel| format!("{channel} {}", c.tracked_reference)),
+            escalated: take(&mut c.escalation_channel)
+                .map(|channel| format!("{channel} {}", c.escalation_reference)),
             topic: take(&mut c.topic),
             note: take(&mut c.note),
-            zone: take(&mut c.zone),
+            time_zone: take(&mut c.time_zone),
             page_url: take(&mut c.page_url),
             previous_chat_id: take(&mut c.previous_chat_id),
             response_times: c.response_times.map(ResponseTimesView::from),
@@ -170,20 +173,20 @@ impl ChatExtras {
             ("kind", self.kind.clone()),
             ("offered to", join_non_empty(&self.offered_to)),
             ("via", self.via_queue_id.clone()),
-            ("owner", self.owner_agent_id.clone()),
+            ("preferred agent", self.preferred_agent_id.clone()),
             ("wait", self.expected_wait.map(|w| w.format_range())),
             ("assists", self.assist_of.clone()),
             ("purpose", self.purpose.clone()),
-            ("with", join_non_empty(&self.companions)),
-            ("watched by", join_non_empty(&self.watchers)),
+            ("with", join_non_empty(&self.assists)),
+            ("watched by", join_non_empty(&self.supervisions)),
             ("lease ends", self.lease_ends_at.clone()),
             ("message", self.message.clone()),
             ("contact", self.contact.clone()),
             ("call back", self.call_back_at.clone()),
-            ("tracked", self.tracked.clone()),
+            ("escalated", self.escalated.clone()),
             ("topic", self.topic.clone()),
             ("note", self.note.clone()),
-            ("zone", self.zone.clone()),
+            ("time zone", self.time_zone.clone()),
             ("page", self.page_url.clone()),
             ("continues", self.previous_chat_id.clone()),
             (
@@ -216,7 +219,7 @@ impl From<api::Chat> for ChatView {
             agent_id: non_empty(c.agent_id),
             position: (c.position != 0).then_some(c.position),
             due_at: rfc3339(c.due_ms),
-            close_reason: (c.closed != 0).then(|| closed_word(c.closed)),
+            close_reason: (c.close_reason != 0).then(|| closed_word(c.close_reason)),
             log_index: c.log_index,
             arrived_ms: c.arrived_ms,
             due_ms: c.due_ms,
@@ -236,7 +239,8 @@ impl Tabular for ChatView {
         "position",
         "due",
     ];
-    const WIDE_HEADER: &'static [&'static str] = &["channel", "kind", "owner", "via", "log index"];
+    const WIDE_HEADER: &'static [&'static str] =
+        &["channel", "kind", "preferred agent", "via", "log index"];
 
     fn id(&self) -> String {
         self.chat_id.clone()
@@ -262,7 +266,7 @@ impl Tabular for ChatView {
         vec![
             TableCell::from(more.channel.as_deref().unwrap_or("chat")),
             TableCell::from(or_dash(more.kind.as_deref())),
-            TableCell::from(or_dash(more.owner_agent_id.as_deref())),
+            TableCell::from(or_dash(more.preferred_agent_id.as_deref())),
             TableCell::from(or_dash(more.via_queue_id.as_deref())),
             TableCell::from(self.log_index),
         ]
@@ -290,7 +294,7 @@ impl ChatView {
     fn tone(&self) -> Tone {
         match self.phase.as_str() {
             "active" | "wrap_up" => Tone::Good,
-            "waiting" | "deferred" | "tracked" => Tone::Warn,
+            "waiting" | "deferred" | "escalated" => Tone::Warn,
             _ => Tone::Plain,
         }
     }
@@ -453,7 +457,7 @@ pub(super) mod tests {
         assert_eq!(json["phase"], "waiting");
         let clock = DisplayClock {
             now_ms: 1_000_000,
-            zone: TimeZone::UTC,
+            time_zone: TimeZone::UTC,
         };
         let row: Vec<_> = view.row(&clock).into_iter().map(|f| f.0).collect();
         assert_eq!(

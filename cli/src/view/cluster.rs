@@ -7,9 +7,9 @@ use super::{ClusterMemberView, NodeStatus};
 use crate::output::printable;
 use crate::time::rfc3339;
 
-/// A pending invitation of a node.
+/// A pending join token of a node.
 #[derive(Clone, Debug, Serialize)]
-struct InvitationView {
+struct JoinTokenView {
     node_id: u64,
     replaces_node_id: Option<u64>,
     until: Option<String>,
@@ -17,8 +17,8 @@ struct InvitationView {
     pending_reason: Option<String>,
 }
 
-impl From<api::Invitation> for InvitationView {
-    fn from(i: api::Invitation) -> Self {
+impl From<api::JoinToken> for JoinTokenView {
+    fn from(i: api::JoinToken) -> Self {
         Self {
             node_id: i.node_id,
             replaces_node_id: (i.replaces_node_id != 0).then_some(i.replaces_node_id),
@@ -29,9 +29,9 @@ impl From<api::Invitation> for InvitationView {
     }
 }
 
-impl InvitationView {
+impl JoinTokenView {
     /// Returns a one-line description.
-    fn describe_invitation(&self) -> String {
+    fn describe_join_token(&self) -> String {
         let place = self
             .replaces_node_id
             .map(|id| format!(" in place of node {id}"));
@@ -124,7 +124,7 @@ pub struct ClusterStatusView {
     problems: Vec<String>,
     nodes: Vec<NodeStatus>,
     members: Vec<ClusterMemberView>,
-    invited: Vec<InvitationView>,
+    invited: Vec<JoinTokenView>,
     cluster_uuid: String,
     origins: Vec<ClusterOriginView>,
 }
@@ -147,7 +147,7 @@ impl ClusterStatusView {
             .invited
             .iter()
             .cloned()
-            .map(InvitationView::from)
+            .map(JoinTokenView::from)
             .collect();
         let mut problems = Vec::new();
         for (endpoint, answer) in &answers {
@@ -209,7 +209,7 @@ impl ClusterStatusView {
             text.push_str(&format!("\n{}\n", output.format_table(&self.members)));
         }
         for invited in &self.invited {
-            text.push_str(&format!("\n{}\n", invited.describe_invitation()));
+            text.push_str(&format!("\n{}\n", invited.describe_join_token()));
         }
         // Newest first.
         let foundings: Vec<_> = self
@@ -369,25 +369,25 @@ mod tests {
     }
 
     #[test]
-    fn invitation_status_comes_from_the_leader() {
+    fn join_token_status_comes_from_the_leader() {
         let mut answers: Vec<EndpointStatusResult> = (1..=2)
             .map(|id| (format!("n{id}"), Ok(healthy_status(id))))
             .collect();
-        let invitation = |waits_for: &str| api::Invitation {
+        let join_token = |waits_for: &str| api::JoinToken {
             node_id: 4,
             replaces_node_id: 3,
             by: "operator:ann".to_owned(),
             pending_reason: waits_for.to_owned(),
             ..Default::default()
         };
-        response_mut(&mut answers, 0).invited = vec![invitation("it lags")];
+        response_mut(&mut answers, 0).invited = vec![join_token("it lags")];
         let second = response_mut(&mut answers, 1);
-        (second.applied_index, second.invited) = (10, vec![invitation("")]);
+        (second.applied_index, second.invited) = (10, vec![join_token("")]);
         let status = ClusterStatusView::new(answers).expect("they answered");
         let words: Vec<_> = status
             .invited
             .iter()
-            .map(InvitationView::describe_invitation)
+            .map(JoinTokenView::describe_join_token)
             .collect();
         assert_eq!(
             words,

@@ -112,7 +112,7 @@ mod tests {
     fn shows_wait_range_and_local_opening_time() {
         let clock = DisplayClock {
             now_ms: 0,
-            zone: TimeZone::UTC,
+            time_zone: TimeZone::UTC,
         };
         let busy = AvailabilityView::from(api::EstimateWaitResponse {
             availability: api::Availability::Busy.into(),

@@ -307,7 +307,7 @@ mod tests {
         let explanation = ExplanationView::new(response, false);
         let clock = DisplayClock {
             now_ms: 1_000_000,
-            zone: TimeZone::UTC,
+            time_zone: TimeZone::UTC,
         };
         let paint = Painter::new(crate::output::ColorMode::Never, false);
         assert_eq!(

@@ -42,7 +42,7 @@ words!(phase_word, api::ChatPhase, "CHAT_PHASE_");
 words!(closed_word, api::CloseReason, "CLOSE_REASON_");
 words!(chance_word, api::Availability, "AVAILABILITY_");
 words!(purpose_word, api::Purpose, "PURPOSE_");
-words!(watch_word, api::WatchMode, "WATCH_MODE_");
+words!(supervision_word, api::SupervisionMode, "SUPERVISION_MODE_");
 words!(entry_word, api::EntryKind, "ENTRY_KIND_");
 words!(role_word, api::AuthorRole, "AUTHOR_ROLE_");
 words!(change_word, api::ChangeKind, "CHANGE_KIND_");

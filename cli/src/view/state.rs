@@ -25,7 +25,7 @@ pub struct AgentStateView {
     #[serde(skip_serializing_if = "Option::is_none")]
     team: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    extra: Option<u32>,
+    interrupt_capacity: Option<u32>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     bot: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -54,7 +54,7 @@ impl From<api::AgentState> for AgentStateView {
             shift_edge_at: rfc3339(a.shift_edge_ms),
             log_index: a.log_index,
             team: non_empty(a.team),
-            extra: (a.extra != 0).then_some(a.extra),
+            interrupt_capacity: (a.interrupt_capacity != 0).then_some(a.interrupt_capacity),
             bot: a.bot,
             break_due_at: rfc3339(a.break_due_ms),
             break_due: a.break_due,
@@ -75,7 +75,8 @@ impl Tabular for AgentStateView {
         "node",
         "shift change",
     ];
-    const WIDE_HEADER: &'static [&'static str] = &["team", "session", "extra", "break due"];
+    const WIDE_HEADER: &'static [&'static str] =
+        &["team", "session", "interrupt capacity", "break due"];
 
     fn id(&self) -> String {
         self.agent_id.clone()
@@ -88,7 +89,7 @@ impl Tabular for AgentStateView {
     fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
         let tone = match self.presence.as_str() {
             "available" => Tone::Good,
-            "not_responding" | "lost" => Tone::Bad,
+            "not_responding" | "disconnected" => Tone::Bad,
             "break" | "draining" => Tone::Warn,
             _ => Tone::Plain,
         };
@@ -116,7 +117,7 @@ impl Tabular for AgentStateView {
         vec![
             TableCell::from(or_dash(self.team.as_deref())),
             TableCell::from(self.session_epoch),
-            TableCell::from(self.extra.unwrap_or(0)),
+            TableCell::from(self.interrupt_capacity.unwrap_or(0)),
             TableCell::from(or_dash(self.break_due_at.as_deref())),
         ]
     }
@@ -135,7 +136,7 @@ pub struct QueueStateView {
     oldest_arrival_at: Option<String>,
     agents_ready: u32,
     agents_at_work: u32,
-    tracked: u32,
+    escalated: u32,
     /// Service level over the last 30 minutes, in percent.
     service_level: Option<u32>,
     service_level_target: Option<u32>,
@@ -170,7 +171,7 @@ impl From<api::QueueState> for QueueStateView {
             oldest_arrival_at: rfc3339(q.oldest_arrival_ms),
             agents_ready: q.agents_ready,
             agents_at_work: q.agents_at_work,
-            tracked: q.tracked,
+            escalated: q.escalated,
             service_level: q.service_level,
             service_level_target: (q.service_level_target != 0).then_some(q.service_level_target),
             accepted: q.accepted,
@@ -205,7 +206,7 @@ impl Tabular for QueueStateView {
     ];
     const WIDE_HEADER: &'static [&'static str] = &[
         "at work",
-        "tracked",
+        "escalated",
         "accepted",
         "answered",
         "abandoned",
@@ -263,7 +264,7 @@ impl Tabular for QueueStateView {
         };
         vec![
             TableCell::from(self.agents_at_work),
-            TableCell::from(self.tracked),
+            TableCell::from(self.escalated),
             TableCell::from(self.accepted),
             TableCell::from(self.answered),
             TableCell::from(self.abandoned),
@@ -307,7 +308,7 @@ mod tests {
     fn clock() -> DisplayClock {
         DisplayClock {
             now_ms: 1_000_000,
-            zone: TimeZone::UTC,
+            time_zone: TimeZone::UTC,
         }
     }
 

@@ -86,7 +86,7 @@ async fn restores_a_cluster_from_s3() {
     let data = dir.path().join("2");
     let data_given = data.display().to_string();
     let first = [
-        "--data",
+        "--data-dir",
         &data_given,
         "--node-id",
         "2",

@@ -92,8 +92,8 @@ const COMMANDS_TESTED_ELSEWHERE: &[(&str, &str)] = &[
 /// Commands whose exit code 1 reports findings, not a failure.
 const REPORT_FINDINGS: [&str; 3] = [
     "meridian doctor",
-    "meridian sun gaps",
-    "meridian hours lint",
+    "meridian coverage gaps",
+    "meridian schedules lint",
 ];
 /// Commands that prompt for confirmation.
 const NEED_CONFIRMATION: [&str; 5] = [

@@ -8,15 +8,15 @@ mod support;
 
 mod backup_store;
 mod commands;
+mod coverage;
 mod docs;
 mod files;
-mod hours;
 mod load;
 mod output;
 mod real_nodes;
 mod restore;
+mod schedules;
 mod settings;
-mod sun;
 mod talk;
 mod tls;
 mod top;

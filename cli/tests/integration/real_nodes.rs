@@ -146,9 +146,9 @@ async fn applies_config_and_explains_a_chat() {
     assert!(renamed.starts_with(only), "{renamed}");
     let fields = [
         "priority: 3",
-        "waiting_max: 77",
+        "max_size: 77",
         "sticky: 1h",
-        "offer_to: 2",
+        "simultaneous_offers: 2",
     ];
     let files = fields.map(|field| write(field, &format!("queues: [{{id: support, {field}}}]\n")));
     let [a, b, c, d] = files.each_ref().map(|file| ["apply", "-f", file]);

@@ -68,7 +68,7 @@ async fn recovery_needs_confirmation_and_keeps_chats() {
     let recover = [
         ["cluster", "recover"],
         ["--from", &from],
-        ["--data", &to],
+        ["--data-dir", &to],
         ["--node-id", "7"],
         ["--region", "eu-west"],
         ["--peer-address", "127.0.0.1:7101"],
@@ -135,7 +135,7 @@ async fn recovery_needs_confirmation_and_keeps_chats() {
     let restore = [
         ["backup", "restore"],
         ["--from", &backup],
-        ["--data", &to],
+        ["--data-dir", &to],
         ["--node-id", "8"],
         ["--region", "eu-west"],
         ["--peer-address", "127.0.0.1:7101"],
@@ -147,7 +147,7 @@ async fn recovery_needs_confirmation_and_keeps_chats() {
     assert_eq!(restored.status.code(), Some(0), "{}", err(&restored));
     let printed = parse_json(&out(&restored));
     assert_eq!(
-        (&printed["node_id"], &printed["data"]),
+        (&printed["node_id"], &printed["data_dir"]),
         (&8.into(), &to.into()),
         "{printed}"
     );

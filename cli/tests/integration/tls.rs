@@ -124,7 +124,7 @@ impl TlsTestNode {
             .args(["--node-id", &id.to_string(), "--region", "eu-west"])
             .args(["--listen", &ports[0].to_string()])
             .args(["--peer-listen", &ports[1].to_string()])
-            .arg("--data")
+            .arg("--data-dir")
             .arg(data.path())
             .args(arguments)
             .stdin(Stdio::null())
@@ -610,7 +610,7 @@ async fn plaintext_is_limited_to_loopback() {
         let data = tempfile::tempdir().unwrap();
         let mut node = std::process::Command::new(node_binary());
         node.args(["--node-id", "7", flag, "0.0.0.0:0"])
-            .arg("--data")
+            .arg("--data-dir")
             .arg(data.path());
         let rejected = support::run(node).await;
         assert_eq!(rejected.status.code(), Some(1));
@@ -855,8 +855,8 @@ async fn browsers_see_a_public_certificate_and_the_cluster_its_own() {
     let invited = certs.run_cli(&url, &["cluster", "invite", "2", "-q"]).await;
     assert_eq!(invited.status.code(), Some(0), "{}", err(&invited));
     let (token, join) = (out(&invited), format!("localhost:{}", node.client.port()));
-    let invitation = ["--join", &join, "--join-token", token.trim()];
-    let second = TlsTestNode::with_tls(2, &certs, &invitation);
+    let join_token = ["--join", &join, "--join-token", token.trim()];
+    let second = TlsTestNode::with_tls(2, &certs, &join_token);
     second.wait_for_log(0, &["join request accepted"]).await;
 
     let before = node.log.borrow().len();

@@ -87,7 +87,7 @@ async fn erased_chats_stay_erased_after_a_restore_and_backups_expire() {
     run_line(
         &node,
         &format!(
-            "backup restore --from {from} --data {} {seed}",
+            "backup restore --from {from} --data-dir {} {seed}",
             data.display()
         ),
     )

@@ -68,7 +68,7 @@ impl RealNode {
             .args(["--node-id", &id.to_string(), "--region", region])
             .args(["--listen", &client.to_string()])
             .args(["--peer-listen", &peer.to_string()])
-            .arg("--data")
+            .arg("--data-dir")
             .arg(data)
             .stdin(Stdio::null())
             .stdout(Stdio::null())

@@ -156,7 +156,7 @@ pub struct Arrival {
     /// ISO 3166 code of the visitor's territory.
     pub territory: String,
     /// IANA name of the territory's main time zone.
-    pub zone: String,
+    pub time_zone: String,
     /// The cluster region the visitor connects to.
     pub region: RegionId,
     /// Canonical tags, best first, 1..=[`LANGUAGES_MAX`].
@@ -343,7 +343,7 @@ impl Iterator for Arrivals<'_> {
         Some(Arrival {
             at_ms,
             territory: home.code.clone(),
-            zone: home.zone_name.clone(),
+            time_zone: home.zone_name.clone(),
             region: home.region,
             queue: topic.queue.to_owned(),
             skills: skills.collect(),
@@ -442,7 +442,7 @@ fn cumulative_intensity(world: &Demographics, p: &ArrivalParameters) -> Vec<f64>
 fn weights(world: &Demographics, p: &ArrivalParameters, start_ms: i64) -> Vec<f64> {
     let middle = Timestamp::from_millisecond(start_ms + BIN_MS / 2).unwrap_or(Timestamp::MAX);
     let hour = |territory: &Territory| {
-        let local = territory.zone.to_datetime(middle);
+        let local = territory.time_zone.to_datetime(middle);
         let minute = local.hour() as u32 * 60 + local.minute() as u32;
         let day_off = territory.is_day_off(local.date());
         diurnal(minute) * if day_off { DAY_OFF_FACTOR } else { 1.0 }

@@ -13,12 +13,12 @@ use crate::organisation::{OrgSchedule, Organisation};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CoverageError {
     /// A schedule's zone is not in the zone data.
-    #[error("schedules[{schedule}].zone: '{zone}' is not an IANA time zone")]
+    #[error("schedules[{schedule}].time_zone: '{zone}' is not an IANA time zone")]
     UnknownZone {
         /// The schedule.
         schedule: String,
         /// Its zone.
-        zone: String,
+        time_zone: String,
     },
     /// A time is outside the supported range.
     #[error("the span leaves the calendar's range (years -9999 to 9999)")]
@@ -62,9 +62,9 @@ pub fn coverage(
     for schedule in &organisation.schedules {
         let unknown = || CoverageError::UnknownZone {
             schedule: schedule.id.clone(),
-            zone: schedule.zone.clone(),
+            time_zone: schedule.time_zone.clone(),
         };
-        let zone = zones.get(&schedule.zone).map_err(|_| unknown())?;
+        let zone = zones.get(&schedule.time_zone).map_err(|_| unknown())?;
         let hours: Vec<bool> = times.iter().map(|t| is_open(schedule, &zone, *t)).collect();
         open.insert(schedule.id.as_str(), hours);
     }

@@ -230,7 +230,7 @@ impl LocalShift {
         let closed = home.holidays.iter().filter(|_| closes);
         OrgSchedule {
             id: format!("{}-{name}", home.code.to_lowercase()),
-            zone: home.zone_name.clone(),
+            time_zone: home.zone_name.clone(),
             week,
             holidays: closed.copied().collect(),
             exceptions: if matches!(self, Self::Day) {
@@ -367,14 +367,14 @@ fn regions() -> Vec<(OrgRegion, OrgSchedule)> {
     let one = |(id, zone): (RegionId, &str)| {
         let schedule = OrgSchedule {
             id: format!("region-{id}"),
-            zone: zone.to_owned(),
+            time_zone: zone.to_owned(),
             week: vec![shift(Day::ALL.to_vec(), 8, 20)],
             holidays: Vec::new(),
             exceptions: Vec::new(),
         };
         let region = OrgRegion {
             id,
-            zone: zone.to_owned(),
+            time_zone: zone.to_owned(),
             schedule: schedule.id.clone(),
         };
         (region, schedule)
@@ -387,7 +387,7 @@ fn billing_hours() -> OrgSchedule {
     let days = rotate_days(&Day::ALL[..6], 0);
     OrgSchedule {
         id: "billing-hours".to_owned(),
-        zone: "Europe/London".to_owned(),
+        time_zone: "Europe/London".to_owned(),
         week: vec![shift(days, 0, 0)],
         holidays: Vec::new(),
         exceptions: Vec::new(),
@@ -395,11 +395,11 @@ fn billing_hours() -> OrgSchedule {
 }
 
 fn queues() -> Vec<OrgQueue> {
-    let step = |after, language_level, fallback_languages, skill_levels_off| OrgStep {
+    let step = |after, language_level, fallback_languages, lower_skills_by| OrgStep {
         after: Duration::secs(after),
         language_level,
         fallback_languages,
-        skill_levels_off,
+        lower_skills_by,
         regions: Vec::new(),
     };
     let queue = |id: &str, steps| OrgQueue {
@@ -408,10 +408,10 @@ fn queues() -> Vec<OrgQueue> {
         steps,
         offer_timeout: Duration::secs(20),
         wrap_up: Duration::secs(30),
-        wait_max: Duration::secs(600),
-        waiting_max: 10_000,
+        max_wait: Duration::secs(600),
+        max_size: 10_000,
         ageing: Duration::secs(60),
-        answer_target: Duration::secs(46),
+        service_level_threshold: Duration::secs(46),
         overflow: None,
         sticky: Duration::ZERO,
     };
@@ -478,7 +478,7 @@ mod tests {
             for hour in 0..168 {
                 let at = jiff::Timestamp::from_millisecond(begin + hour * 3_600_000 + 1_800_000);
                 let at = at.expect("an instant");
-                let works = |s: &OrgSchedule| is_open(s, &home.zone, at);
+                let works = |s: &OrgSchedule| is_open(s, &home.time_zone, at);
                 assert!(crew.iter().any(works), "{}: no agent at {at}", home.code);
             }
         }

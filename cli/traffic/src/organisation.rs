@@ -56,7 +56,7 @@ pub struct OrgRegion {
     /// Id.
     pub id: RegionId,
     /// IANA zone.
-    pub zone: String,
+    pub time_zone: String,
     /// ID of the schedule with the region's working hours.
     pub schedule: String,
 }
@@ -68,7 +68,7 @@ pub struct OrgSchedule {
     /// Id.
     pub id: String,
     /// IANA zone.
-    pub zone: String,
+    pub time_zone: String,
     /// Weekly shifts. Several on one day form a split shift.
     pub week: Vec<OrgShift>,
     /// Local dates on which no shift begins.
@@ -127,13 +127,13 @@ pub struct OrgQueue {
     /// Time until wrap-up ends automatically; at most 1 h.
     pub wrap_up: Duration,
     /// Wait after which a chat gets the out-of-hours answer; 1 s to 24 h.
-    pub wait_max: Duration,
+    pub max_wait: Duration,
     /// Maximum number of waiting chats; 1..=1,000,000.
-    pub waiting_max: u32,
+    pub max_size: u32,
     /// Waiting time that gains one point of priority; 0 = none.
     pub ageing: Duration,
     /// Target time to the first answer.
-    pub answer_target: Duration,
+    pub service_level_threshold: Duration,
     /// Additional queue for unanswered chats.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overflow: Option<OrgOverflow>,
@@ -152,7 +152,7 @@ pub struct OrgStep {
     /// True if the visitor's other languages and the workspace's fallbacks count.
     pub fallback_languages: bool,
     /// Amount subtracted from each required skill level.
-    pub skill_levels_off: u32,
+    pub lower_skills_by: u32,
     /// Regions whose agents may take the chat; empty = all.
     #[serde(default)]
     pub regions: Vec<RegionId>,
@@ -291,14 +291,18 @@ impl Organisation {
             let field = |f| format!("regions[{}].{f}", region.id);
             check_reference(field("schedule"), "schedule", &schedules, &region.schedule)?;
             check_rule(
-                field("zone"),
-                zones.get(&region.zone).is_ok(),
+                field("time_zone"),
+                zones.get(&region.time_zone).is_ok(),
                 "an IANA zone",
             )?;
         }
         for schedule in &self.schedules {
-            let field = format!("schedules[{}].zone", schedule.id);
-            check_rule(field, zones.get(&schedule.zone).is_ok(), "an IANA zone")?;
+            let field = format!("schedules[{}].time_zone", schedule.id);
+            check_rule(
+                field,
+                zones.get(&schedule.time_zone).is_ok(),
+                "an IANA zone",
+            )?;
         }
         for queue in &self.queues {
             queue.check(&schedules, &queues, &regions)?;
@@ -345,12 +349,12 @@ impl OrgQueue {
         )?;
         check_rule(field("wrap_up"), self.wrap_up <= hour, "at most 1h")?;
         check_rule(
-            field("wait_max"),
-            within(self.wait_max, 86_400),
+            field("max_wait"),
+            within(self.max_wait, 86_400),
             "1s to 24h",
         )?;
-        let most = (1..=1_000_000).contains(&self.waiting_max);
-        check_rule(field("waiting_max"), most, "1 to 1,000,000")
+        let most = (1..=1_000_000).contains(&self.max_size);
+        check_rule(field("max_size"), most, "1 to 1,000,000")
     }
 }
 

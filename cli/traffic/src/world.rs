@@ -30,7 +30,7 @@ pub struct Territory {
     /// The geographically nearest cluster region.
     pub region: RegionId,
     /// Main time zone.
-    pub zone: TimeZone,
+    pub time_zone: TimeZone,
     /// The zone's IANA name.
     pub zone_name: String,
     /// Weekend days, one or two.
@@ -195,7 +195,7 @@ fn parse_territory(
         code: f[0].to_owned(),
         name: f[1].to_owned(),
         region: parse(f[2])?,
-        zone: zones.get(f[3]).map_err(|e| e.to_string())?,
+        time_zone: zones.get(f[3]).map_err(|e| e.to_string())?,
         zone_name: f[3].to_owned(),
         weekend: weekend(f[4])?,
         population: parse(f[5])?,

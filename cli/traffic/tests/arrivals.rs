@@ -117,7 +117,7 @@ fn the_peak_follows_the_sun() {
     let all = arrivals(ArrivalParameters::day(11, TUESDAY_MS, 200_000));
     let mut peaks = Vec::new();
     for code in ["JP", "DE", "BR"] {
-        let zone = &world.territory(code).expect("a territory").zone;
+        let zone = &world.territory(code).expect("a territory").time_zone;
         let (mut local, mut utc) = ([0; 24], [0u32; 24]);
         for arrival in all.iter().filter(|a| a.territory == code) {
             let at = jiff::Timestamp::from_millisecond(arrival.at_ms).expect("a time");

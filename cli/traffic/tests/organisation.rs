@@ -42,7 +42,7 @@ fn yaml_round_trips_and_rejects_unknown_fields() {
         "offer_timeout: 20s",
         "from: 06:00",
         "level: native",
-        "skill_levels_off: 0",
+        "lower_skills_by: 0",
     ] {
         assert!(
             text.contains(line) || text.contains(&line.replace("06:00", "\"06:00\"")),
@@ -118,7 +118,11 @@ fn zones_resolve_and_languages_are_canonical() {
     let organisation = organisation(OrganisationParameters::default());
     let zones = TimeZoneDatabase::bundled();
     for schedule in &organisation.schedules {
-        assert!(zones.get(&schedule.zone).is_ok(), "{}", schedule.zone);
+        assert!(
+            zones.get(&schedule.time_zone).is_ok(),
+            "{}",
+            schedule.time_zone
+        );
     }
     let spoken = organisation.agents.iter().flat_map(|a| &a.languages);
     let mut tags: BTreeSet<String> = spoken.map(|l| l.language.clone()).collect();

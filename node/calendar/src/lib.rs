@@ -68,7 +68,7 @@ impl WeeklyShift {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WeeklyPlan {
     /// IANA zone, such as `Europe/Lisbon`.
-    pub zone: String,
+    pub time_zone: String,
     /// Weekly shifts, which must not overlap. Several on one day form a split shift.
     pub week: Vec<WeeklyShift>,
     /// Local dates on which no shift begins. A shift begun the evening before still ends in the
@@ -82,7 +82,7 @@ pub struct WeeklyPlan {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CalendarError {
     /// The zone is not in the zone data.
-    #[error("zone: '{0}' is not an IANA time zone; use a name such as Europe/Lisbon")]
+    #[error("time_zone: '{0}' is not an IANA time zone; use a name such as Europe/Lisbon")]
     UnknownZone(String),
     /// Two shifts cover the same local time.
     #[error("{field}: overlaps {other}; merge the two or move one")]
@@ -128,7 +128,7 @@ impl CalendarError {
     pub fn field_and_problem(&self) -> (String, String) {
         let text = self.to_string();
         // Every message begins with its field.
-        let (field, problem) = text.split_once(": ").unwrap_or(("zone", &text));
+        let (field, problem) = text.split_once(": ").unwrap_or(("time_zone", &text));
         (field.to_owned(), problem.to_owned())
     }
 
@@ -201,7 +201,7 @@ impl WeeklyPlan {
     /// # Errors
     /// The first field that is wrong; see [`CalendarError`].
     pub fn validate(&self) -> Result<TimeZone, CalendarError> {
-        let zone = zone(&self.zone)?;
+        let zone = zone(&self.time_zone)?;
         check_bounds("week", self.week.len() as u64, 0, SHIFTS_MAX as u64)?;
         let dates = self.holidays.len() + self.exceptions.len();
         check_bounds("exceptions", dates as u64, 0, EXCEPTIONS_MAX as u64)?;

@@ -90,7 +90,7 @@ pub fn lint(hours: &WorkingHours, today: Date) -> Vec<LintFinding> {
         let closed = hours.closed_spans(&zone)?;
         let linter = PlanLinter {
             hours,
-            zone,
+            time_zone: zone,
             closed,
             today,
             end: add_days(today, HORIZON_DAYS_MAX.into())?,
@@ -111,7 +111,7 @@ fn long_shift_finding(at: &str, (start, end): (Time, Time)) -> Option<LintFindin
 
 struct PlanLinter<'a> {
     hours: &'a WorkingHours,
-    zone: TimeZone,
+    time_zone: TimeZone,
     closed: Vec<Span>,
     today: Date,
     end: Date,
@@ -161,7 +161,7 @@ impl PlanLinter<'_> {
                     continue;
                 }
                 let hours = (shift.start, shift.end);
-                let spans = spans_on_date(&self.zone, *date, vec![hours])?;
+                let spans = spans_on_date(&self.time_zone, *date, vec![hours])?;
                 happens |= !subtract_spans(&spans, &self.closed).is_empty();
                 found.extend(self.check_clock_changes(&at, *date, hours)?);
             }
@@ -187,13 +187,13 @@ impl PlanLinter<'_> {
         for (day, time, word) in [(date, start, "starts"), (last, end, "ends")] {
             let local = day.to_datetime(time);
             let time_text = time.strftime("%H:%M");
-            let problem = match self.zone.to_ambiguous_timestamp(local).offset() {
+            let problem = match self.time_zone.to_ambiguous_timestamp(local).offset() {
                 AmbiguousOffset::Unambiguous { .. } => continue,
                 AmbiguousOffset::Gap { .. } => {
-                    let moved = local_to_millis(&self.zone, day, time)?;
+                    let moved = local_to_millis(&self.time_zone, day, time)?;
                     let moved = jiff::Timestamp::from_millisecond(moved)
                         .map_err(|_| CalendarError::OutOfRange)?
-                        .to_zoned_datetime(self.zone.clone())
+                        .to_zoned_datetime(self.time_zone.clone())
                         .datetime();
                     let moved = moved.strftime("%Y-%m-%d %H:%M");
                     format!("{word} at {time_text} on {day}, which the clock skips: it is {moved}")
@@ -205,7 +205,7 @@ impl PlanLinter<'_> {
             let fix = "add an exception for that date if this is not intended";
             found.push(LintFinding::new(at, problem, fix));
         }
-        if spans_on_date(&self.zone, date, vec![(start, end)])?.is_empty() {
+        if spans_on_date(&self.time_zone, date, vec![(start, end)])?.is_empty() {
             found.push(LintFinding::new(
                 at,
                 format!("does not happen on {date}: the clock skips it"),
@@ -309,7 +309,7 @@ impl PlanLinter<'_> {
         }
         let mut shifts = Vec::new();
         for date in self.days()? {
-            shifts.extend(self.hours.plan.spans_starting_on(&self.zone, date)?);
+            shifts.extend(self.hours.plan.spans_starting_on(&self.time_zone, date)?);
         }
         let shifts = merge_spans(shifts);
         if !shifts.is_empty() && subtract_spans(&shifts, &self.closed).is_empty() {
@@ -328,7 +328,7 @@ impl PlanLinter<'_> {
                     closures: vec![closure.clone()],
                     ..WorkingHours::default()
                 };
-                if subtract_spans(&shifts, &only.closed_spans(&self.zone)?) == shifts {
+                if subtract_spans(&shifts, &only.closed_spans(&self.time_zone)?) == shifts {
                     found.push(LintFinding::new(
                         at,
                         "has no effect: it overlaps no shift",

@@ -105,7 +105,7 @@ pub fn import(text: &str, zone: &str, context: &OsmContext) -> Result<WeeklyPlan
         context,
     };
     let mut plan = WeeklyPlan {
-        zone: zone.to_owned(),
+        time_zone: zone.to_owned(),
         ..WeeklyPlan::default()
     };
     for (number, (_, day)) in DAYS.into_iter().enumerate() {

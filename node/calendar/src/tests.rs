@@ -26,7 +26,7 @@ fn daily(zone: &str, start: &str, end: &str) -> WeeklyPlan {
         day = day.next();
     }
     WeeklyPlan {
-        zone: zone.into(),
+        time_zone: zone.into(),
         week,
         holidays: BTreeSet::new(),
         exceptions: BTreeMap::new(),

@@ -17,11 +17,11 @@ import { Thread, nameActor } from "./thread.js";
 const { a, aside, bdi, button, dd, div, dl, dt, h1, h2, li, main, ol, p, section, span } = tags;
 
 /** Shows the time in a zone, or only the zone if the browser does not know it. */
-export function LocalTime({ zone = "" }) {
+export function LocalTime({ timeZone = "" }) {
   try {
-    return `${formatTime(now.value, zone)}, ${zone.split("/").at(-1)?.replaceAll("_", " ")}`;
+    return `${formatTime(now.value, timeZone)}, ${timeZone.split("/").at(-1)?.replaceAll("_", " ")}`;
   } catch {
-    return zone;
+    return timeZone;
   }
 }
 
@@ -75,9 +75,9 @@ function renderPage(href) {
 }
 
 /** @param {Api.Chat} chat */
-function renderVisitor({ zone, languages, pageUrl, contact, callBackMs, message }) {
+function renderVisitor({ timeZone, languages, pageUrl, contact, callBackMs, message }) {
   return renderFacts([
-    [t("localTime"), zone && h(LocalTime, { zone })],
+    [t("localTime"), timeZone && h(LocalTime, { timeZone })],
     [t("speaks"), languages?.map(formatLanguage).join(", ")],
     [t("onPage"), pageUrl && renderPage(pageUrl)],
     [t("contact"), contact],
@@ -111,13 +111,13 @@ function renderWaitReasons({ rules = [], nextStep, nextShiftMs, summary }) {
 }
 
 /** @param {Api.Chat} chat */
-function renderParticipants({ companions = [], watchers = [] }) {
+function renderParticipants({ assists = [], supervisions = [] }) {
   return renderFacts([
-    ...companions.map(({ agentId, purpose = "" }) => [
+    ...assists.map(({ agentId, purpose = "" }) => [
       translateName(purpose),
       agentId ? findAgentName(agentId) : t("asked"),
     ]),
-    ...watchers.map(({ actor, mode = "" }) => [translateName(mode), nameActor(actor)]),
+    ...supervisions.map(({ actor, mode = "" }) => [translateName(mode), nameActor(actor)]),
   ]);
 }
 

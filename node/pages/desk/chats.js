@@ -75,19 +75,19 @@ export class DeskChat {
     return this.group === "yours" && !this.state.value.assistOf;
   }
 
-  get watchMode() {
-    return this.state.value.watchers?.find(({ actor }) => actor === me.value.actor)?.mode;
+  get supervisionMode() {
+    return this.state.value.supervisions?.find(({ actor }) => actor === me.value.actor)?.mode;
   }
 
   get mayWriteNotes() {
     if (this.group !== "supervised") return !this.gone.value;
-    return hasAgent(this.state.value) && /WHISPER|BARGE/.test(this.watchMode ?? "");
+    return hasAgent(this.state.value) && /WHISPER|BARGE/.test(this.supervisionMode ?? "");
   }
 
   get mayReply() {
     const { phase, purpose } = this.state.value;
     if (phase !== "CHAT_PHASE_ACTIVE" || purpose === "PURPOSE_CONSULT") return false;
-    return this.group === "supervised" ? this.watchMode === "WATCH_MODE_BARGE" : !this.gone.value;
+    return this.group === "supervised" ? this.supervisionMode === "SUPERVISION_MODE_BARGE" : !this.gone.value;
   }
 
   get hasUnsentWords() {

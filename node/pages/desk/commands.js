@@ -28,8 +28,8 @@ export function listOfferCommands(offer) {
   if (!offer) return [];
   const [accept, decline] = offer === firstOffer.value ? "AD" : "";
   return [
-    { label: t("takeIt"), key: accept, run: () => work.acceptOffer(offer) },
-    { label: t("notNow"), key: decline, run: () => dialogs.openDecline(offer) },
+    { label: t("accept"), key: accept, run: () => work.acceptOffer(offer) },
+    { label: t("decline"), key: decline, run: () => dialogs.openDecline(offer) },
   ];
 }
 
@@ -47,7 +47,7 @@ export function listChatCommands(chat) {
     return [{ label: t("leave"), key: "E", run }];
   }
   return [
-    { label: t("handOver"), key: "H", run: () => dialogs.openHandOver(chat) },
+    { label: t("transfer"), key: "H", run: () => dialogs.openTransfer(chat) },
     { label: t("askColleague"), key: "C", run: () => dialogs.openAskColleague(chat) },
     { label: t("end"), key: "E", run: () => dialogs.openEnd(chat) },
   ];
@@ -56,9 +56,9 @@ export function listChatCommands(chat) {
 /** @param {DeskChat} chat @returns {Command[]} */
 function listSupervisorCommands(chat) {
   const modes = /** @type {const} */ (["MONITOR", "WHISPER", "BARGE"]).map((mode) => ({
-    label: t(`WATCH_MODE_${mode}`),
-    pressed: chat.watchMode === `WATCH_MODE_${mode}`,
-    run: () => supervise(chat.id, `WATCH_MODE_${mode}`),
+    label: t(`SUPERVISION_MODE_${mode}`),
+    pressed: chat.supervisionMode === `SUPERVISION_MODE_${mode}`,
+    run: () => supervise(chat.id, `SUPERVISION_MODE_${mode}`),
   }));
   return [
     ...(hasAgent(chat.state.value) ? modes : []),
@@ -130,20 +130,20 @@ function listCommands() {
 export function openPalette() {
   // The list is fixed, so that a new offer cannot slip under the Enter key.
   const commands = [...listOfferCommands(firstOffer.value), ...listCommands()];
-  openPicker(t("doAnything"), { list: () => commands });
+  openPicker(t("commands"), { list: () => commands });
 }
 
 function openHelp() {
   const keys = {
-    "Ctrl K": t("doAnything"),
+    "Ctrl K": t("commands"),
     "Alt ↑ ↓": t("nextChat"),
     Esc: t("leaveField"),
     R: t("reply"),
-    A: t("takeIt"),
-    D: t("notNow"),
+    A: t("accept"),
+    D: t("decline"),
     "/": t("savedReplies"),
     "#": t("note"),
-    H: t("handOver"),
+    H: t("transfer"),
     C: t("askColleague"),
     E: t("end"),
     B: t("takeBreak"),

@@ -59,14 +59,14 @@ function pickDestination(title, onPick) {
 }
 
 /** @param {DeskChat} chat */
-export function openHandOver(chat) {
-  pickDestination(t("handOver"), (to, title) =>
+export function openTransfer(chat) {
+  pickDestination(t("transfer"), (to, title) =>
     openForm(title, {
       fields: [
         renderNoteField(),
-        renderChoices("when", { accepted: t("handOverWarm"), now: t("handOverCold") }),
+        renderChoices("when", { accepted: t("transferWarm"), now: t("transferCold") }),
       ],
-      action: t("handOver"),
+      action: t("transfer"),
       submit: ({ note, when }) =>
         when === "now"
           ? leaveChat(chat, { transferChat: { chatId: chat.id, note, takeBack: true, ...to } })
@@ -116,7 +116,7 @@ export function openDecline(offer) {
   const reasons = findQueue(offer.chat.queueId)?.declineReasons;
   if (!reasons) return declineOffer(offer);
   const list = () => reasons.map((label) => ({ label, run: () => declineOffer(offer, label) }));
-  openPicker(t("notNow"), { list });
+  openPicker(t("decline"), { list });
 }
 
 /** @param {DeskChat} chat @param {string | undefined} chatId This chat or an earlier one. */

@@ -48,7 +48,7 @@ function renderWork() {
   return [
     button(
       { "aria-haspopup": "dialog", onClick },
-      renderPresence(brokenAt.value ? "PRESENCE_LOST" : presence),
+      renderPresence(brokenAt.value ? "PRESENCE_DISCONNECTED" : presence),
     ),
     span({ class: "soft" }, t("load", { load, capacity })),
     h(Shift, {}),
@@ -108,7 +108,7 @@ export function Header() {
       { class: "bar row" },
       strong({ class: "brand row" }, icon(SUN), bdi({}, workspaceName)),
       renderWork(),
-      button({ class: "quiet far", onClick: openPalette }, t("doAnything"), kbd({}, "Ctrl K")),
+      button({ class: "quiet far", onClick: openPalette }, t("commands"), kbd({}, "Ctrl K")),
       button({ class: "account", "aria-haspopup": "dialog", onClick: openAccount }, bdi({}, name)),
     ),
     h(Notices, {}),

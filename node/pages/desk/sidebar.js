@@ -43,7 +43,7 @@ function renderRing({ chat, untilMs }) {
 
 /** @param {{ offer: DeskOffer }} props */
 function OfferCard({ offer }) {
-  const { topic, message, note, queueId, languages = [], zone, arrivedMs, answeredMs } = offer.chat;
+  const { topic, message, note, queueId, languages = [], timeZone, arrivedMs, answeredMs } = offer.chat;
   const [accept, decline] = listOfferCommands(offer);
   const wait = t("waits", { time: formatTimer(now.value - Number(arrivedMs)) });
   return article(
@@ -59,7 +59,7 @@ function OfferCard({ offer }) {
     div(
       { class: "soft" },
       p({}, joinParts(offer.chat.vip && "VIP", queueId, formatLanguage(languages[0]))),
-      zone && h(LocalTime, { zone }),
+      timeZone && h(LocalTime, { timeZone }),
     ),
     div({ class: "row" }, renderButton(accept, "primary"), renderButton(decline)),
   );

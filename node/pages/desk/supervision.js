@@ -75,7 +75,7 @@ async function explainChat(chat) {
 /** Puts the chats from before a reload back on the desk. @param {Api.Chat[]} chats */
 function restoreSupervised(chats) {
   for (const chat of chats) {
-    const isSupervised = chat.watchers?.some(({ actor }) => actor === me.value.actor);
+    const isSupervised = chat.supervisions?.some(({ actor }) => actor === me.value.actor);
     if (isSupervised && !findChat(chat.chatId)) supervisorFeed.put(chat);
   }
 }
@@ -100,7 +100,7 @@ export async function pollTeam() {
   if (poll === newestPoll) pollTimer = setTimeout(pollTeam, POLL_MS);
 }
 
-/** Sets the mode, or stops supervising. @param {string} chatId @param {Api.WatchMode} [mode] */
+/** Sets the mode, or stops supervising. @param {string} chatId @param {Api.SupervisionMode} [mode] */
 export async function supervise(chatId, mode) {
   const known = findChat(chatId);
   await known?.conversation.flush();
@@ -116,7 +116,7 @@ export async function supervise(chatId, mode) {
 
 /** Opens a chat as a monitor, which its agent and the audit log can see. */
 export async function openChat(chatId = "") {
-  if (findChat(chatId)?.gone.value ?? true) await supervise(chatId, "WATCH_MODE_MONITOR");
+  if (findChat(chatId)?.gone.value ?? true) await supervise(chatId, "SUPERVISION_MODE_MONITOR");
   selectedId.value = chatId;
 }
 

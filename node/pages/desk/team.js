@@ -135,7 +135,7 @@ export function Team() {
     { class: "team" },
     title,
     renderTable(t("queues"), {
-      columns: ["queue", "state", "CHAT_PHASE_WAITING", "longest", "inTime", "free", "action"],
+      columns: ["queue", "state", "CHAT_PHASE_WAITING", "longest", "serviceLevel", "free", "action"],
       rows: queues.map(buildQueueRow),
     }),
     renderTable(t("chats"), {

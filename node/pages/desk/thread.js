@@ -47,7 +47,7 @@ function renderAttachment(chat, chatId, { entry = {}, internal = false }) {
 /** @param {DeskChat} chat @param {Api.TranscriptLine} line */
 function renderRemoveButton(chat, { entry = {}, internal }) {
   const moderates =
-    chat.isOwned || chat.group === "wrapUp" || chat.watchMode === "WATCH_MODE_BARGE";
+    chat.isOwned || chat.group === "wrapUp" || chat.supervisionMode === "SUPERVISION_MODE_BARGE";
   if (entry.removed || !chat.mayWriteNotes || !(moderates || isMe(entry.author))) return;
   return renderIconButton(CROSS, t("remove"), () =>
     openForm(t("removeQuestion"), {

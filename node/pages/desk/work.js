@@ -208,7 +208,7 @@ function removeOffer(offer) {
   offers.value = offers.value.filter((other) => other !== offer);
 }
 
-/** @param {Api.AgentMessage} action */
+/** @param {Api.AgentAction} action */
 export function perform(action) {
   return sendCommand((requestId) =>
     call("AgentService/PerformAction", { ...getSession(), message: { requestId, ...action } }),
@@ -218,7 +218,7 @@ export function perform(action) {
 /**
  * Performs an action that may take a chat off the desk.
  * @param {DeskChat} chat
- * @param {Api.AgentMessage} action
+ * @param {Api.AgentAction} action
  */
 export async function leaveChat(chat, action) {
   if (chat.leaving) return;
@@ -239,7 +239,7 @@ export function setPresence(presence, overtime = false) {
 }
 
 /** Sends an answer once, even after a double click. @param {DeskOffer} offer */
-async function answerOffer(offer, /** @type {Api.AgentMessage} */ answer) {
+async function answerOffer(offer, /** @type {Api.AgentAction} */ answer) {
   if (isAnswered(offer)) return;
   answered.add(offer);
   try {

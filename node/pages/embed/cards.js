@@ -130,7 +130,7 @@ function drawRating() {
       {},
       input({
         type: "radio",
-        name: "stars",
+        name: "rating",
         value,
         required: true,
         "aria-label": t("stars", { value }),
@@ -140,8 +140,8 @@ function drawRating() {
   );
   return drawForm(
     "rate",
-    ({ stars, comment }) =>
-      changeChat("RateChat", { stars: Number(stars.value), comment: comment.value }),
+    ({ rating, comment }) =>
+      changeChat("RateChat", { rating: Number(rating.value), comment: comment.value }),
     div({ class: "stars", role: "radiogroup", "aria-label": t("rate") }, stars),
     label({}, t("comment"), textarea({ name: "comment", dir: "auto", maxLength: 1000 })),
   );
@@ -161,13 +161,13 @@ function drawTranscriptLink(style) {
 }
 
 export function drawState() {
-  const { phase, position, expectedWait, dueMs, opensMs, contact, stars, closed } = chat.value;
+  const { phase, position, expectedWait, dueMs, opensMs, contact, rating, closeReason } = chat.value;
   if (firstTexts.value.length || phase === "CHAT_PHASE_ACTIVE") return;
   if (!phase) return drawOutlook();
-  if (/ABANDONED|EXPIRED/.test(closed ?? "")) return drawCard(p({}, t("unanswered")));
+  if (/ABANDONED|EXPIRED/.test(closeReason ?? "")) return drawCard(p({}, t("unanswered")));
   if (ended.value)
-    return [stars ? drawCard(h2({}, t("thanks"))) : drawRating(), drawTranscriptLink("plain")];
-  if (phase === "CHAT_PHASE_TRACKED") return drawCard(p({}, t("tracked")));
+    return [rating ? drawCard(h2({}, t("thanks"))) : drawRating(), drawTranscriptLink("plain")];
+  if (phase === "CHAT_PHASE_ESCALATED") return drawCard(p({}, t("escalated")));
   if (phase === "CHAT_PHASE_DEFERRED" || contact) return drawClosed(opensMs ?? dueMs);
   return drawCard(
     position

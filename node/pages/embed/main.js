@@ -130,7 +130,7 @@ function Composer() {
 }
 
 function Widget() {
-  useLayoutEffect(focusField, [open.value, view.value, chat.value.stars]);
+  useLayoutEffect(focusField, [open.value, view.value, chat.value.rating]);
   const chatting = view.value === "chat";
   return [
     drawHeader(),

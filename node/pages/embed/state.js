@@ -9,7 +9,7 @@ import { formatDuration, loadWords } from "../shared/words.js";
 export const t = await loadWords("embed");
 export const LEASE_MS = 300_000;
 
-export const panel = signal(/** @type {Api.GetPanelResponse | null} */ (null));
+export const panel = signal(/** @type {Api.GetWidgetResponse | null} */ (null));
 export const outlook = signal(/** @type {Api.EstimateWaitResponse} */ ({}));
 export const files = signal(/** @type {Api.GetFileOptionsResponse} */ ({}));
 export const chat = signal(/** @type {Api.VisitorChat} */ ({}));
@@ -86,7 +86,7 @@ function describeChat() {
   return {
     queueId: findQueue()?.queueId,
     languages: [...navigator.languages],
-    zone: Intl.DateTimeFormat().resolvedOptions().timeZone,
+    timeZone: Intl.DateTimeFormat().resolvedOptions().timeZone,
     pageUrl: context.pageUrl,
     leaseMs: LEASE_MS,
   };
@@ -133,7 +133,7 @@ async function identify() {
   if (context.visitor) headers["meridian-visitor"] = context.visitor;
   else delete headers["meridian-visitor"];
   const known = chat.value.chatId;
-  const found = await callPatiently("PageService/GetPanel", {});
+  const found = await callPatiently("PageService/GetWidget", {});
   clockOffset = Number(found.nowMs) - Date.now();
   // The answer is outdated if a chat has started meanwhile.
   if (known === chat.value.chatId) follow(found.chat);
@@ -188,7 +188,7 @@ export async function changeChat(method, fields) {
   const request = { ...fields, requestId: crypto.randomUUID(), chatId: chat.value.chatId };
   const response = await callPatiently(`VisitorService/${method}`, request);
   // The stream of a closed chat has ended, so it cannot report the rating.
-  if (ended.value) chat.value = { ...chat.value, stars: response.chat?.stars };
+  if (ended.value) chat.value = { ...chat.value, rating: response.chat?.rating };
 }
 
 export async function forgetChat() {

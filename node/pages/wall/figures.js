@@ -18,18 +18,18 @@ import {
 const { bdi, dd, div, dl, dt, section, small, span, table, tbody, td, th, thead, tr } = tags;
 const ROTA_ROWS_MAX = 8;
 
-/** @param {Api.Board} board @param {string} [arrivalMs] */
+/** @param {Api.Wallboard} board @param {string} [arrivalMs] */
 function measureWait({ nowMs }, arrivalMs = nowMs) {
   return Math.max(0, Number(nowMs) - Number(arrivalMs));
 }
 
-/** @param {Api.Board} board @param {Api.BoardQueue} [queue] @returns {Urgency} */
-function rateWait(board, { state, answerTargetMs = Infinity } = {}) {
-  const share = measureWait(board, state?.oldestArrivalMs) / answerTargetMs;
+/** @param {Api.Wallboard} board @param {Api.WallboardQueue} [queue] @returns {Urgency} */
+function rateWait(board, { state, serviceLevelThresholdMs = Infinity } = {}) {
+  const share = measureWait(board, state?.oldestArrivalMs) / serviceLevelThresholdMs;
   return share > 1 ? "now" : share > 0.75 ? "soon" : "";
 }
 
-/** @param {Api.Board | Api.QueueState} figures @returns {Urgency} */
+/** @param {Api.Wallboard | Api.QueueState} figures @returns {Urgency} */
 function rateServiceLevel({ serviceLevel = 100, serviceLevelTarget = 0 }) {
   return serviceLevel < serviceLevelTarget ? "soon" : "";
 }
@@ -46,12 +46,12 @@ function drawFigure(value, label, urgency = "") {
   return div({ class: urgency }, dt({}, drawMark(urgency), label), dd({}, bdi({}, value)));
 }
 
-/** @param {Api.Board} board */
+/** @param {Api.Wallboard} board */
 export function drawFigures(board) {
   const { oldestQueueId, serviceLevelTarget } = board;
   const oldest = board.queues?.find(({ state }) => state?.queueId === oldestQueueId);
   const promise =
-    serviceLevelTarget && t("promised", { percent: formatPercent(serviceLevelTarget) });
+    serviceLevelTarget && t("target", { percent: formatPercent(serviceLevelTarget) });
   const join = (/** @type {unknown[]} */ ...parts) => parts.filter(Boolean).join(" · ");
   return dl(
     { class: "figures" },
@@ -63,7 +63,7 @@ export function drawFigures(board) {
     ),
     drawFigure(
       formatPercent(board.serviceLevel),
-      join(t("inTime"), promise),
+      join(t("serviceLevel"), promise),
       rateServiceLevel(board),
     ),
     drawFigure(
@@ -82,7 +82,7 @@ function drawTable(name, columns, rows) {
   );
 }
 
-/** @param {Api.Board} board */
+/** @param {Api.Wallboard} board */
 export function drawQueues(board) {
   const { queues = [] } = board;
   const most = Math.max(10, ...queues.map(({ state }) => state?.waiting ?? 0));
@@ -106,14 +106,14 @@ export function drawQueues(board) {
   });
   return drawTable(
     queues.length > 5 ? "queues dense" : "queues",
-    ["queue", "waiting", "longest", "inTime", "free"],
+    ["queue", "waiting", "longest", "serviceLevel", "free"],
     rows,
   );
 }
 
 /**
  * Returns the position of a time in the viewer's day, from 0 to 1.
- * @param {Api.Board} board
+ * @param {Api.Wallboard} board
  * @param {string | undefined} ms
  */
 function locateInDay(board, ms) {
@@ -123,7 +123,7 @@ function locateInDay(board, ms) {
   return Math.min(1, Math.max(0, (toShownTime(ms) - start) / (end - start)));
 }
 
-/** @param {Api.Board} board @param {Api.BoardRegion} region */
+/** @param {Api.Wallboard} board @param {Api.WallboardRegion} region */
 function listShiftsToday(board, { rota = [] }) {
   return rota
     .map((shift) => ({
@@ -134,7 +134,7 @@ function listShiftsToday(board, { rota = [] }) {
     .filter(({ from, to }) => from < to);
 }
 
-/** @param {Api.Board} board */
+/** @param {Api.Wallboard} board */
 export function drawRota(board) {
   const now = locateInDay(board, board.nowMs);
   const rows = [...(board.regions ?? [])]
@@ -158,7 +158,7 @@ export function drawRota(board) {
   );
 }
 
-/** Shows the content of map and rota as text. @param {Api.Board} board */
+/** Shows the content of map and rota as text. @param {Api.Wallboard} board */
 export function drawRegionTable(board) {
   const rows = board.regions?.map((region) => {
     const { tone, text } = describeRegion(board, region);
@@ -167,9 +167,9 @@ export function drawRegionTable(board) {
     );
     const flows = board.flows
       ?.filter((flow) => flow.regionId === region.regionId)
-      .map((flow) => `${formatId(flow.zone?.split("/").pop())} ${formatCount(flow.chats)}`);
+      .map((flow) => `${formatId(flow.timeZone?.split("/").pop())} ${formatCount(flow.chats)}`);
     const cells = [
-      formatClock(board.nowMs, region.zone),
+      formatClock(board.nowMs, region.timeZone),
       text,
       formatCount(region.waiting),
       [...new Set(shifts)].join(", "),

@@ -15,24 +15,24 @@ export function toShownTime(ms) {
   return speed ? from + (Number(ms) - began) * speed : Number(ms);
 }
 
-/** @param {string | undefined} ms @param {string} [zone] */
-export function formatClock(ms, zone) {
+/** @param {string | undefined} ms @param {string} [timeZone] */
+export function formatClock(ms, timeZone) {
   try {
-    return formatTime(toShownTime(ms), zone);
+    return formatTime(toShownTime(ms), timeZone);
   } catch {
     // The browser's zone database is older than the node's.
     return "–";
   }
 }
 
-/** @param {Api.Board} board @param {string} ms @param {string} [zone] */
-export function formatOpening(board, ms, zone) {
+/** @param {Api.Wallboard} board @param {string} ms @param {string} [timeZone] */
+export function formatOpening(board, ms, timeZone) {
   const soon = toShownTime(ms) - toShownTime(board.nowMs) < 86_400_000;
   const date = new Date(toShownTime(ms)).toLocaleDateString(locale, {
     month: "short",
     day: "numeric",
   });
-  return t("opens", { time: soon ? formatClock(ms, zone) : date });
+  return t("opens", { time: soon ? formatClock(ms, timeZone) : date });
 }
 
 export function formatCount(count = 0, minimumIntegerDigits = 1) {
@@ -56,8 +56,8 @@ export function formatId(id = "") {
   return id.replace(/[-_]/g, " ").replace(/\b\w/g, (letter) => letter.toUpperCase());
 }
 
-/** @param {Api.Board} board @param {Api.BoardRegion} region */
-export function describeRegion(board, { regionId, closed, agentsAtWork = 0, opensMs, zone }) {
+/** @param {Api.Wallboard} board @param {Api.WallboardRegion} region */
+export function describeRegion(board, { regionId, closed, agentsAtWork = 0, opensMs, timeZone }) {
   const nodes = board.nodes?.filter((node) => node.regionId === regionId) ?? [];
   const staff = t("atWork", { count: agentsAtWork });
   if (nodes.length && nodes.every((node) => node.unreachable)) {
@@ -65,5 +65,5 @@ export function describeRegion(board, { regionId, closed, agentsAtWork = 0, open
   }
   if (closed) return { tone: "now", text: `▲ ${t("closed")}` };
   if (agentsAtWork) return { tone: "", text: staff };
-  return { tone: "soft", text: opensMs ? formatOpening(board, opensMs, zone) : staff };
+  return { tone: "soft", text: opensMs ? formatOpening(board, opensMs, timeZone) : staff };
 }

@@ -12,14 +12,14 @@ const { a, b, bdi, button, code, form, h1, header, input, label, main, p } = tag
 /** Figures arrive once a second, and count as stale after this time. */
 const STALE_MS = 5000;
 
-const latest = signal(/** @type {Api.Board | undefined} */ (undefined));
+const latest = signal(/** @type {Api.Wallboard | undefined} */ (undefined));
 const stream = signal(/** @type {ReturnType<typeof watch> | undefined} */ (undefined));
 const signInError = signal("");
 const asTable = signal(false);
 
 function followBoard() {
   stream.value = watch(
-    "PageService/WatchBoard",
+    "PageService/WatchWallboard",
     () => ({}),
     (board) => (latest.value = board),
     {
@@ -49,7 +49,7 @@ function drawSignIn() {
     p(
       { class: "soft" },
       t("keyHelp"),
-      code({ dir: "ltr" }, "meridian keys create wall --role board"),
+      code({ dir: "ltr" }, "meridian keys create wall --role wallboard"),
     ),
     p({ role: "alert", class: "now" }, signInError.value),
     button({ class: "primary" }, t("signIn")),
@@ -57,7 +57,7 @@ function drawSignIn() {
   );
 }
 
-/** @param {Api.Board} board */
+/** @param {Api.Wallboard} board */
 function drawCluster({ nodes = [] }) {
   const reachable = nodes.filter((node) => !node.unreachable).length;
   const leader = nodes.find((node) => node.leader);

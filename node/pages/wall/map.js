@@ -84,10 +84,10 @@ function placeLabel(marker, lines, taken) {
   return best;
 }
 
-/** @param {Api.Board} board @param {Box & Api.BoardRegion} region @param {Box[]} taken */
+/** @param {Api.Wallboard} board @param {Box & Api.WallboardRegion} region @param {Box[]} taken */
 function drawRegion(board, region, taken) {
   const { tone, text: detail } = describeRegion(board, region);
-  const title = `${formatId(region.regionId)} ${formatClock(board.nowMs, region.zone)}`;
+  const title = `${formatId(region.regionId)} ${formatClock(board.nowMs, region.timeZone)}`;
   const { x, y, width, height } = placeLabel(region, [title, detail], taken);
   return g(
     { class: `region ${tone}` },
@@ -100,13 +100,13 @@ function drawRegion(board, region, taken) {
   );
 }
 
-/** @param {{ board: Api.Board }} props */
+/** @param {{ board: Api.Wallboard }} props */
 function Land({ board }) {
   const minute = Math.floor(toShownTime(board.nowMs) / 60_000);
   return useMemo(() => drawLand(minute * 60_000), [minute]);
 }
 
-/** @param {Api.Board} board */
+/** @param {Api.Wallboard} board */
 export function drawMap(board) {
   const regions = (board.regions ?? []).flatMap((region) => {
     const forAgents = 14 + 4 * Math.log2(1 + (region.agentsAtWork ?? 0));

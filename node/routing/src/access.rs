@@ -26,7 +26,7 @@ pub struct ApiKey {
     /// The role that the key grants, as nodes name it; 1..=`limits::ROLE_BYTES_MAX` bytes.
     pub role: String,
     /// The only agent or supervisor that the key may act for; empty = any.
-    pub acts_for: String,
+    pub subject: String,
     /// The only queues whose chats the key may access; empty = all.
     pub queues: Vec<QueueId>,
     /// Digest of the secret. The secret itself is not stored.

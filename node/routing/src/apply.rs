@@ -78,9 +78,9 @@ impl State {
             Command::LeaveChat { chat } => self.leave_chat(chat),
             Command::RateChat {
                 chat,
-                stars,
+                rating,
                 comment,
-            } => self.rate_chat(chat, *stars, comment),
+            } => self.rate_chat(chat, *rating, comment),
             Command::OpenSession {
                 agent,
                 node,
@@ -151,10 +151,10 @@ impl State {
                 agent,
                 epoch,
                 chat,
-                track,
-            } => self.escalate(agent, *epoch, chat, track),
-            Command::CloseTracked { chat, outcome } => {
-                self.close_tracked(chat, outcome, &stamped.actor)
+                escalation,
+            } => self.escalate(agent, *epoch, chat, escalation),
+            Command::ResolveEscalation { chat, outcome } => {
+                self.resolve_escalation(chat, outcome, &stamped.actor)
             }
             Command::EmergencyClose {
                 target: what,
@@ -182,10 +182,10 @@ impl State {
             Command::DrainNodes { nodes, within_ms } => {
                 self.drain_nodes(nodes, *within_ms, &stamped.actor)
             }
-            Command::InviteNode { node, invitation } => {
-                self.invite_node(*node, invitation, &stamped.actor)
+            Command::InviteNode { node, join_token } => {
+                self.invite_node(*node, join_token, &stamped.actor)
             }
-            Command::EndInvitation { node, .. } => self.end_invitation(*node),
+            Command::DeleteJoinToken { node, .. } => self.delete_join_token(*node),
             Command::SetTime { to } => self.set_time(*to),
             // `apply` writes the audit record.
             Command::Record { .. } => Ok(Answer::Done),
@@ -216,19 +216,19 @@ impl State {
                 Deadline::Offer(chat) => self.expire_offer(chat),
                 Deadline::WrapUp(chat) => self.complete_wrap_up(chat),
                 Deadline::Due(chat) => self.on_deferral_due(chat, overdue),
-                Deadline::NextStep(chat) | Deadline::Refusal(chat) => {
+                Deadline::NextStep(chat) | Deadline::Reoffer(chat) => {
                     // A waiting chat has no holder, so no agent's load changes.
                     self.unindex_chat(chat);
                     self.index_chat(chat);
                 }
-                Deadline::WaitMax(chat) => self.on_max_wait(chat),
+                Deadline::MaxWait(chat) => self.on_max_wait(chat),
                 Deadline::Evict(chat) => self.evict_chat(chat),
                 Deadline::Visitor(visitor) => self.set_last_agent(visitor.clone(), None),
                 Deadline::Lease(chat) if overdue => self.restart_lease(chat),
                 Deadline::Lease(chat) => self.expire_lease(chat),
                 Deadline::Idle(chat) if overdue => self.restart_idle_time(chat),
                 Deadline::Idle(chat) => self.on_idle_deadline(chat),
-                Deadline::Tracked(chat) => self.requeue_overdue(chat),
+                Deadline::Escalated(chat) => self.requeue_overdue(chat),
                 Deadline::Reopen(what) => self.reopen(what),
                 Deadline::Break(agent) => self.mark_break_due(agent),
                 Deadline::Ramp(agent) => self.ramp_up(agent),
@@ -319,7 +319,7 @@ impl State {
     }
 
     /// Returns the agent's load above their limit. The limit is the capacity for ordinary chats,
-    /// and capacity plus extra units for all chats.
+    /// and capacity plus interrupt capacity for all chats.
     pub(crate) fn excess_load(&self, id: &AgentId) -> u32 {
         let Some(agent) = self.agents.get(id) else {
             return 0;
@@ -327,7 +327,9 @@ impl State {
         let capacity = agent.config.capacity_at(self.meta.now);
         let ordinary = self.held_chats(id).filter(|c| !c.interrupting);
         let ordinary: u32 = ordinary.map(|c| c.weight).sum();
-        let above = self.load(id).saturating_sub(capacity + agent.config.extra);
+        let above = self
+            .load(id)
+            .saturating_sub(capacity + agent.config.interrupt_capacity);
         above.max(ordinary.saturating_sub(capacity))
     }
 

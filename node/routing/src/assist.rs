@@ -28,7 +28,12 @@ pub(crate) struct AssistParams<'a> {
 
 impl Purpose {
     /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 4] = [Self::Handover, Self::Consult, Self::Join, Self::Relief];
+    pub const ALL: [Self; 4] = [
+        Self::Handover,
+        Self::Consult,
+        Self::Join,
+        Self::ShiftHandover,
+    ];
 
     /// Returns the phrase that follows "asked" in a timeline.
     fn description(self) -> &'static str {
@@ -36,13 +41,13 @@ impl Purpose {
             Self::Handover => "to hand over",
             Self::Consult => "for advice",
             Self::Join => "to join",
-            Self::Relief => "for relief at the end of the shift",
+            Self::ShiftHandover => "to take over at the end of the shift",
         }
     }
 
     /// Returns true if the assisting agent becomes the owner.
     pub(crate) fn takes_over(self) -> bool {
-        matches!(self, Self::Handover | Self::Relief)
+        matches!(self, Self::Handover | Self::ShiftHandover)
     }
 }
 
@@ -137,7 +142,7 @@ impl State {
             id: id.clone(),
             phase: Phase::Waiting,
             visitor: String::new(),
-            owner: None,
+            preferred_agent: None,
             last_agent: None,
             people_only: chat.people_only || bot,
             assist: Some((params.chat.clone(), params.purpose)),
@@ -146,13 +151,13 @@ impl State {
                 given => given,
             },
             assist_count: 0,
-            watchers: Vec::new(),
+            supervisions: Vec::new(),
             estimate_ms: None,
             note: params.note.to_owned(),
             since: now,
             assignment: 0,
             deferrals: 0,
-            refusals: there.collect(),
+            exclusions: there.collect(),
             answered: 0,
             answered_by: None,
             conversation: Conversation::default(),
@@ -161,7 +166,7 @@ impl State {
             ..Chat::clone(chat)
         };
         if let TransferTo::Agent(agent) = params.to {
-            assist.owner = Some(agent.clone());
+            assist.preferred_agent = Some(agent.clone());
         }
         // The visitor's lease applies only to the parent chat.
         assist.make_asynchronous();
@@ -229,8 +234,8 @@ impl State {
             self.announce_assist(&chat, EntryKind::Left, agent, purpose);
         }
         self.reset_idle_time(assistant.as_ref());
-        if assistant.is_none() && purpose == Purpose::Relief {
-            self.on_relief_failed(&chat);
+        if assistant.is_none() && purpose == Purpose::ShiftHandover {
+            self.on_shift_handover_failed(&chat);
         }
     }
 
@@ -238,7 +243,7 @@ impl State {
     pub(crate) fn end_all_assists(&mut self, chat: &ChatId, why: &str) {
         let ids: Vec<ChatId> = self.assists_of(chat).map(|c| c.id.clone()).collect();
         for id in ids {
-            // Skip the handling of a failed relief: the chat is leaving its agent anyway.
+            // Skip the handling of a failed shift handover: the chat is leaving its agent anyway.
             if let Some(assist) = self.chats.get(&id)
                 && !matches!(assist.phase, Phase::Active { .. })
             {
@@ -314,7 +319,7 @@ impl State {
                 .collect();
             for chat in held {
                 if !self.handover_pending(&chat) {
-                    self.request_relief(&agent, &chat, patience_ms);
+                    self.request_shift_handover(&agent, &chat, patience_ms);
                 }
             }
         }
@@ -324,7 +329,7 @@ impl State {
     ///
     /// The assist is held for the first working region in sun order for half of `patience_ms`. If
     /// no region is working, it is held for the agent's own: colleagues may have a later shift.
-    fn request_relief(&mut self, agent: &AgentId, chat: &ChatId, patience_ms: u32) {
+    fn request_shift_handover(&mut self, agent: &AgentId, chat: &ChatId, patience_ms: u32) {
         let order = self.sun_order().into_iter();
         let at_work = order.filter(|(region, _)| self.region_at_work(region));
         let next = at_work.min_by_key(|(_, place)| *place);
@@ -338,13 +343,15 @@ impl State {
         };
         let params = AssistParams {
             chat,
-            purpose: Purpose::Relief,
+            purpose: Purpose::ShiftHandover,
             to: &to,
             patience_ms,
             note: "",
         };
         match self.resolve_target(chat, &to, Some(agent)) {
-            Ok(ResolvedTarget::Queue { place: None }) | Err(_) => self.on_relief_failed(chat),
+            Ok(ResolvedTarget::Queue { place: None }) | Err(_) => {
+                self.on_shift_handover_failed(chat)
+            }
             Ok(destination) => {
                 self.start_assist(&params, destination, agent);
             }
@@ -352,14 +359,14 @@ impl State {
     }
 
     /// Requeues a chat after a failed end-of-shift handover, if the schedule requires that.
-    fn on_relief_failed(&mut self, chat: &ChatId) {
+    fn on_shift_handover_failed(&mut self, chat: &ChatId) {
         let Phase::Active { agent } = self.chats[chat].phase.clone() else {
             return;
         };
         let agent_state = self.agents.get(&agent);
         let schedule = agent_state.and_then(|a| a.config.schedule.as_ref());
         let schedule = schedule.and_then(|s| self.schedules.get(s));
-        if !schedule.is_some_and(|s| s.handover_to_line) {
+        if !schedule.is_some_and(|s| s.requeue_on_timeout) {
             return;
         }
         self.end_all_assists(chat, "the chat went back to the line");

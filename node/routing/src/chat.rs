@@ -45,7 +45,7 @@ impl State {
             .ok_or_else(|| unknown_object("queue_id", "queue", new.queue.as_str()))?;
         let Preferences {
             region,
-            owner,
+            preferred_agent,
             skills,
             ignored,
         } = self.resolve_preferences(new, queue);
@@ -76,7 +76,7 @@ impl State {
             kind: new.kind.clone(),
             weight,
             interrupting,
-            owner,
+            preferred_agent,
             last_agent: self.last_agent(queue, &new.visitor),
             region_hold: None,
             people_only: false,
@@ -91,7 +91,7 @@ impl State {
             message: String::new(),
             contact: String::new(),
             call_back: 0,
-            watchers: Vec::new(),
+            supervisions: Vec::new(),
             via: QueueId::default(),
             estimate_ms: None,
             topic: new.topic.clone(),
@@ -100,12 +100,12 @@ impl State {
             since: now,
             assignment: 0,
             deferrals: 0,
-            refusals: Vec::new(),
+            exclusions: Vec::new(),
             transferred_by: None,
             answered: 0,
             answered_by: None,
             closed: 0,
-            stars: 0,
+            rating: 0,
             comment: String::new(),
             visit: new.visit.clone(),
             conversation: Conversation::default(),
@@ -179,7 +179,7 @@ impl State {
             Phase::Offered { .. }
             | Phase::Waiting
             | Phase::Deferred { .. }
-            | Phase::Tracked { .. } => {
+            | Phase::Escalated { .. } => {
                 self.withdraw_all(id, EventKind::OfferWithdrawn, detail, false);
                 // Once an agent has answered, leaving is an end, not an abandon.
                 if self.chats[id].answered > 0 {
@@ -266,7 +266,11 @@ impl State {
     /// Returns a chat's weight and whether it is interrupting, from the most specific matching
     /// load. A nonzero `requested` overrides the weight.
     fn load_of(&self, channel: &str, kind: &str, requested: u32) -> (u32, bool) {
-        let of_channel = self.workspace.loads.iter().filter(|l| l.channel == channel);
+        let of_channel = self
+            .workspace
+            .capacity_costs
+            .iter()
+            .filter(|l| l.channel == channel);
         let fits = of_channel.filter(|l| l.kind.is_empty() || l.kind == kind);
         let load = fits.max_by_key(|l| !l.kind.is_empty());
         let (weight, interrupting) = load.map_or((1, false), |l| (l.weight, l.interrupting));
@@ -293,8 +297,8 @@ impl State {
         self.edit_chat(id, |c| {
             c.phase = Phase::Closed(how);
             c.closed = now;
-            c.refusals.clear();
-            c.watchers.clear();
+            c.exclusions.clear();
+            c.supervisions.clear();
         });
         self.announce(id, EntryKind::Closed, None);
         self.work.history.insert(id.clone(), self.chats[id].clone());
@@ -367,7 +371,7 @@ impl State {
     pub(crate) fn rate_chat(
         &mut self,
         id: &ChatId,
-        stars: u32,
+        rating: u32,
         comment: &str,
     ) -> Result<Answer, Reject> {
         self.check_visitor_chat(id)?;
@@ -388,12 +392,12 @@ impl State {
                 "chat '{id}' is not over; rate it once it has ended"
             )));
         }
-        if chat.stars > 0 {
+        if chat.rating > 0 {
             return Err(Reject::Conflict(format!("chat '{id}' is rated already")));
         }
-        let event = self.new_event(EventKind::Rated, None, &format!("{stars} of 5"));
+        let event = self.new_event(EventKind::Rated, None, &format!("{rating} of 5"));
         self.edit_chat(id, |c| {
-            c.stars = stars;
+            c.rating = rating;
             c.comment = comment.to_owned();
             c.push_event(event);
         });

@@ -76,8 +76,8 @@ impl State {
     }
 
     /// Returns the wait after which a chat is deferred or an assist is cancelled.
-    pub(crate) fn wait_max(&self, chat: &Chat) -> Millis {
-        let queue = self.queues.get(&chat.queue).map_or(0, |q| q.wait_ms_max);
+    pub(crate) fn max_wait(&self, chat: &Chat) -> Millis {
+        let queue = self.queues.get(&chat.queue).map_or(0, |q| q.max_wait_ms);
         let patience = match chat.patience_ms {
             0 => queue,
             patience => patience,
@@ -95,12 +95,12 @@ impl State {
         let (now, chat) = (self.meta.now, &self.chats[id]);
         let (since, arrived, order) = (chat.since, chat.arrived, self.sort_key(chat));
         let (queue, key) = (chat.queue.clone(), self.chat_group_key(chat));
-        let refused = chat.refusals.iter().chain(&chat.transferred_by);
+        let refused = chat.exclusions.iter().chain(&chat.transferred_by);
         let refused = refused.filter(|(_, until)| *until > now);
-        deadlines.extend(refused.map(|(_, until)| (*until, Deadline::Refusal(id.clone()))));
+        deadlines.extend(refused.map(|(_, until)| (*until, Deadline::Reoffer(id.clone()))));
         let waits = chat.phase == Phase::Waiting;
         if waits {
-            deadlines.push((since + self.wait_max(chat), Deadline::WaitMax(id.clone())));
+            deadlines.push((since + self.max_wait(chat), Deadline::MaxWait(id.clone())));
         }
         let at = self.intern_chat_group(key);
         let index = &mut self.index;

@@ -416,8 +416,8 @@ impl<'a> PendingConfig<'a> {
 
 fn check_schedule(schedule: &Schedule, at: &str) -> CheckResult {
     check_id(&format!("{at}.id"), schedule.id.as_str())?;
-    let last = schedule.last_offer_ms.into();
-    check_range(&format!("{at}.last_offer"), last, 0, DAY_MS.into())?;
+    let last = schedule.offer_cutoff_ms.into();
+    check_range(&format!("{at}.offer_cutoff"), last, 0, DAY_MS.into())?;
     let handover = schedule.handover_ms.into();
     check_range(&format!("{at}.handover"), handover, 0, DAY_MS.into())?;
     check_range(

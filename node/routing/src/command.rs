@@ -6,7 +6,7 @@ pub use crate::emergency_close::CloseTarget;
 use crate::ids::*;
 use crate::language::ResolvedLanguage;
 use crate::model::*;
-use crate::nodes::Invitation;
+use crate::nodes::JoinToken;
 use crate::outbox::EmailId;
 
 /// A committed command with its log index, the leader's timestamp and request metadata.
@@ -47,7 +47,7 @@ pub enum Command {
         /// The chat.
         chat: ChatId,
         /// 1 (bad) to 5 (good).
-        stars: u32,
+        rating: u32,
         /// The visitor's comment; may be empty.
         comment: String,
     },
@@ -162,7 +162,7 @@ pub enum Command {
         epoch: Epoch,
         /// The owned chat.
         chat: ChatId,
-        /// The purpose; must not be `Relief`.
+        /// The purpose; must not be `ShiftHandover`.
         purpose: Purpose,
         /// The target of the request.
         to: TransferTo,
@@ -196,7 +196,7 @@ pub enum Command {
         /// When to call back; 0 = as soon as possible.
         at: Millis,
     },
-    /// The owner continues on an external channel. The chat is tracked until it is closed.
+    /// The owner continues on an external channel. The chat stays open until it is resolved.
     Escalate {
         /// The agent.
         agent: AgentId,
@@ -205,10 +205,10 @@ pub enum Command {
         /// The owned chat.
         chat: ChatId,
         /// The external channel, reference and deadline.
-        track: Tracking,
+        escalation: Escalation,
     },
-    /// An agent, a supervisor or the external system closes a tracked chat.
-    CloseTracked {
+    /// An agent, a supervisor or the external system resolves an escalated chat.
+    ResolveEscalation {
         /// The chat.
         chat: ChatId,
         /// The outcome, at most `limits::TEXT_BYTES_MAX`.
@@ -313,11 +313,11 @@ pub enum Command {
     InviteNode {
         /// The new node. It must not reuse the id of a lost node.
         node: NodeId,
-        /// The invitation. `by` and `at` are ignored.
-        invitation: Invitation,
+        /// The join token. `by` and `at` are ignored.
+        join_token: JoinToken,
     },
-    /// Ends an invitation.
-    EndInvitation {
+    /// Deletes a join token.
+    DeleteJoinToken {
         /// The invited node.
         node: NodeId,
         /// The reason, 1..=`limits::REASON_BYTES_MAX` bytes.
@@ -354,7 +354,7 @@ impl Command {
             Self::VisitorGone { .. } => "visitor_gone",
             Self::LeaveMessage { .. } => "leave_message",
             Self::Escalate { .. } => "escalate",
-            Self::CloseTracked { .. } => "close_tracked",
+            Self::ResolveEscalation { .. } => "resolve_escalation",
             Self::EmergencyClose { .. } => "set_emergency_close",
             Self::Supervise { .. } => "supervise",
             Self::MoveChat { .. } => "move_chat",
@@ -374,7 +374,7 @@ impl Command {
             Self::Record { .. } => "record_audit",
             Self::DrainNodes { .. } => "drain_nodes",
             Self::InviteNode { .. } => "invite_node",
-            Self::EndInvitation { .. } => "end_invitation",
+            Self::DeleteJoinToken { .. } => "delete_join_token",
             Self::SetTime { .. } => "set_time",
         }
     }
@@ -447,10 +447,10 @@ pub struct NewChat {
     pub channel: String,
     /// Kind; may be empty.
     pub kind: String,
-    /// Capacity units the chat takes, 1..=100; 0 = use the workspace's loads.
+    /// Capacity units the chat takes, 1..=100; 0 = use the workspace's capacity costs.
     pub weight: u32,
     /// The agent it belongs to; offered to them first.
-    pub owner: Option<AgentId>,
+    pub preferred_agent: Option<AgentId>,
     /// First message or topic, at most `limits::TEXT_BYTES_MAX`.
     pub topic: String,
     /// Information from the visitor's page.

@@ -42,11 +42,11 @@ impl Command {
             }
             Self::RateChat {
                 chat,
-                stars,
+                rating,
                 comment,
             } => {
                 chat_id(chat)?;
-                check_range("stars", (*stars).into(), 1, 5)?;
+                check_range("rating", (*rating).into(), 1, 5)?;
                 check_length("comment", comment, 0, TEXT_BYTES_MAX)
             }
             Self::OpenSession {
@@ -102,10 +102,10 @@ impl Command {
             } => {
                 id("agent_id", agent.as_str())?;
                 chat_id(chat)?;
-                if *purpose == Purpose::Relief {
+                if *purpose == Purpose::ShiftHandover {
                     return Err(Reject::Invalid {
                         field: "purpose".into(),
-                        problem: "relief is automatic at the end of a shift".into(),
+                        problem: "a shift handover is automatic".into(),
                         fix: "request a handover".into(),
                     });
                 }
@@ -132,18 +132,21 @@ impl Command {
                 check_length("contact", contact, 1, CONTACT_BYTES_MAX)
             }
             Self::Escalate {
-                agent, chat, track, ..
+                agent,
+                chat,
+                escalation,
+                ..
             } => {
                 id("agent_id", agent.as_str())?;
                 chat_id(chat)?;
-                check_id("channel", &track.channel)?;
-                check_length("reference", &track.reference, 1, CONTACT_BYTES_MAX)?;
-                let (least, most) = TRACKED_MS;
-                let due = track.due_ms.into();
+                check_id("channel", &escalation.channel)?;
+                check_length("reference", &escalation.reference, 1, CONTACT_BYTES_MAX)?;
+                let (least, most) = ESCALATION_MS;
+                let due = escalation.due_ms.into();
                 check_range("due_ms", due, least.into(), most.into())?;
-                check_length("note", &track.note, 0, TEXT_BYTES_MAX)
+                check_length("note", &escalation.note, 0, TEXT_BYTES_MAX)
             }
-            Self::CloseTracked { chat, outcome } => {
+            Self::ResolveEscalation { chat, outcome } => {
                 chat_id(chat)?;
                 check_length("outcome", outcome, 0, TEXT_BYTES_MAX)
             }
@@ -206,7 +209,7 @@ impl Command {
                 for queue in &key.queues {
                     check_id("queue_ids", queue.as_str())?;
                 }
-                check_length("acts_for", &key.acts_for, 0, NAME_BYTES_MAX)
+                check_length("subject", &key.subject, 0, NAME_BYTES_MAX)
             }
             Self::RemoveApiKey { id: key } => id("id", key),
             Self::Record { what } => check_length("action", what, 1, AUDIT_BYTES_MAX),
@@ -217,11 +220,11 @@ impl Command {
                 let within = within_ms.unwrap_or(least).into();
                 check_range("within_ms", within, least.into(), most.into())
             }
-            Self::InviteNode { node, invitation } => {
+            Self::InviteNode { node, join_token } => {
                 node_id(*node)?;
-                invitation.replaces.map_or(Ok(()), node_id)
+                join_token.replaces.map_or(Ok(()), node_id)
             }
-            Self::EndInvitation { node, why } => {
+            Self::DeleteJoinToken { node, why } => {
                 node_id(*node)?;
                 check_length("reason", why, 1, REASON_BYTES_MAX)
             }
@@ -279,8 +282,8 @@ impl NewChat {
                 check_id(field, word)?;
             }
         }
-        if let Some(owner) = &self.owner {
-            check_length("owner_agent_id", owner.as_str(), 1, ID_BYTES_MAX)?;
+        if let Some(owner) = &self.preferred_agent {
+            check_length("preferred_agent_id", owner.as_str(), 1, ID_BYTES_MAX)?;
         }
         if self.lease_ms != 0 {
             let (least, most) = LEASE_MS;

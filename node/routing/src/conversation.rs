@@ -341,7 +341,7 @@ impl Conversation {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VisitContext {
     /// The visitor's IANA time zone; empty = unknown.
-    pub zone: String,
+    pub time_zone: String,
     /// The page on which the chat started; may be empty.
     pub page_url: String,
     /// The closed chat that this one continues. It is unverified and grants no access.

@@ -137,12 +137,12 @@ impl State {
     /// Rejects a new chat if the queue is full. Deferred chats count.
     pub(crate) fn check_full(&self, queue: &Queue) -> Result<(), Reject> {
         let counts = self.queue_counts(&queue.id);
-        if counts.waiting + counts.deferred < queue.waiting_max {
+        if counts.waiting + counts.deferred < queue.max_size {
             return Ok(());
         }
         Err(Reject::Full {
-            field: format!("queues[{}].waiting_max", queue.id),
-            limit: queue.waiting_max.into(),
+            field: format!("queues[{}].max_size", queue.id),
+            limit: queue.max_size.into(),
             retry_ms: queue.offer_timeout_ms,
         })
     }
@@ -229,11 +229,11 @@ impl State {
         next
     }
 
-    /// Returns when a deferred or tracked chat is expected to be served or to return to the line,
+    /// Returns when a deferred or escalated chat is expected to be served or to return to the line,
     /// if that is known.
     pub fn expected_return(&self, chat: &Chat) -> Option<Millis> {
         let (due, why) = match chat.phase {
-            Phase::Tracked { due, .. } => return Some(due),
+            Phase::Escalated { due, .. } => return Some(due),
             Phase::Deferred { due, why } => (due, why),
             _ => return None,
         };

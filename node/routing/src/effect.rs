@@ -100,7 +100,7 @@ pub enum Reject {
     Unknown {
         /// Field that named it.
         field: String,
-        /// `chat`, `agent`, `queue`, `region`, `schedule`, `API key`, `invitation`.
+        /// `chat`, `agent`, `queue`, `region`, `schedule`, `API key`, `join token`.
         kind: &'static str,
         /// The id.
         id: String,

@@ -14,7 +14,7 @@ pub(crate) struct AgentGroup {
     pub bot: bool,
     /// Current capacity, which is lower during ramp-up.
     pub capacity: u32,
-    pub extra: u32,
+    pub interrupt_capacity: u32,
     pub queues: Vec<QueueAssignment>,
     pub languages: Vec<(Language, Level)>,
     pub skills: Vec<(SkillId, u32)>,
@@ -186,7 +186,7 @@ impl AgentGroup {
             team: agent.team.clone(),
             bot: agent.bot,
             capacity: agent.capacity_at(now),
-            extra: agent.extra,
+            interrupt_capacity: agent.interrupt_capacity,
             queues: agent.queues.clone(),
             languages: agent
                 .languages
@@ -210,21 +210,21 @@ impl AgentGroup {
         self.queues.iter().find(|s| s.queue == *queue)
     }
 
-    /// Returns the load limit for a chat. Interrupting chats may also use the extra units.
+    /// Returns the load limit for a chat. Interrupting chats may also use the interrupt capacity.
     pub(crate) fn load_limit(&self, interrupting: bool) -> u32 {
-        load_limit(self.capacity, self.extra, interrupting)
+        load_limit(self.capacity, self.interrupt_capacity, interrupting)
     }
 }
 
-fn load_limit(capacity: u32, extra: u32, interrupting: bool) -> u32 {
+fn load_limit(capacity: u32, interrupt_capacity: u32, interrupting: bool) -> u32 {
     let more = u32::from(mutants::is(Mutant::OverCapacity));
-    capacity + more + if interrupting { extra } else { 0 }
+    capacity + more + if interrupting { interrupt_capacity } else { 0 }
 }
 
 impl Agent {
     /// Returns the [`AgentGroup::load_limit`] of the agent's group at `now`.
     pub(crate) fn load_limit_at(&self, now: Millis, interrupting: bool) -> u32 {
-        load_limit(self.capacity_at(now), self.extra, interrupting)
+        load_limit(self.capacity_at(now), self.interrupt_capacity, interrupting)
     }
 
     /// Returns the capacity at `now`, which is lower during ramp-up.

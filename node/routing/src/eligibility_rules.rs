@@ -16,10 +16,11 @@ use crate::state::{Chat, State};
 impl State {
     pub(crate) fn chat_group_key(&self, chat: &Chat) -> ChatGroup {
         let queue = self.queues.get(&chat.queue);
-        let by_region = queue.is_some_and(|q| q.steps.iter().any(|s| s.near.is_some()));
-        let holds = queue.is_some_and(|q| q.hold_agent_ms > 0 || q.hold_team_ms > 0);
+        let by_region = queue.is_some_and(|q| q.steps.iter().any(|s| s.nearest_regions.is_some()));
+        let holds = queue
+            .is_some_and(|q| q.preferred_agent_timeout_ms > 0 || q.preferred_team_timeout_ms > 0);
         let toward = chat.region_hold.clone().filter(|t| t.hold_ms > 0);
-        let owner = chat.preferred_agent().filter(|_| holds).cloned();
+        let owner = chat.first_choice_agent().filter(|_| holds).cloned();
         let held = match toward {
             Some(toward) => Some(HoldTarget::Region(toward)),
             None => owner.map(HoldTarget::Agent),
@@ -128,8 +129,8 @@ impl State {
             has.map_or(0, |(_, level)| *level)
         };
         let skilled = chat_group.skills.iter().all(|(skill, wanted)| {
-            let wanted = wanted.saturating_sub(step.skill_levels_off);
-            step.skills_off.contains(skill) || level(skill) >= wanted
+            let wanted = wanted.saturating_sub(step.lower_skills_by);
+            step.drop_skills.contains(skill) || level(skill) >= wanted
         });
         if !skilled {
             return Err(Ineligibility::Skill);
@@ -173,7 +174,7 @@ impl State {
         chat_group: &ChatGroup,
         region: &RegionId,
     ) -> bool {
-        let Some(near) = step.near else {
+        let Some(near) = step.nearest_regions else {
             return step.regions.is_empty() || step.regions.contains(region);
         };
         let Some(own) = &chat_group.region else {

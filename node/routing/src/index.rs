@@ -30,9 +30,9 @@ pub(crate) enum Deadline {
     /// A waiting chat reaches its next step.
     NextStep(ChatId),
     /// A chat may be offered again to an agent who declined it.
-    Refusal(ChatId),
+    Reoffer(ChatId),
     /// A chat reaches its maximum wait.
-    WaitMax(ChatId),
+    MaxWait(ChatId),
     /// A closed chat leaves the state.
     Evict(ChatId),
     /// A visitor's last agent is no longer preferred.
@@ -45,8 +45,8 @@ pub(crate) enum Deadline {
     Lease(ChatId),
     /// The visitor has not answered for too long.
     Idle(ChatId),
-    /// A tracked chat was not closed in time.
-    Tracked(ChatId),
+    /// An escalated chat was not resolved in time.
+    Escalated(ChatId),
     /// An emergency close ends.
     Reopen(CloseTarget),
     /// An agent is to be reminded of a break.
@@ -185,8 +185,8 @@ pub struct QueueCounts {
     pub wrap_up: u32,
     /// Deferred.
     pub deferred: u32,
-    /// Tracked on an external channel.
-    pub tracked: u32,
+    /// Escalated to an external channel.
+    pub escalated: u32,
 }
 
 impl Index {
@@ -262,11 +262,11 @@ impl Deadline {
             | Self::WrapUp(c)
             | Self::Due(c)
             | Self::NextStep(c)
-            | Self::Refusal(c)
-            | Self::WaitMax(c)
+            | Self::Reoffer(c)
+            | Self::MaxWait(c)
             | Self::Lease(c)
             | Self::Idle(c)
-            | Self::Tracked(c)
+            | Self::Escalated(c)
             | Self::Evict(c) => c == id,
             Self::Shift(_)
             | Self::Grace(_)

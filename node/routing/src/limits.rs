@@ -58,7 +58,7 @@ pub const AUDIT_OBJECTS_MAX: usize = 10;
 /// Maximum length of a free-form audit record in bytes. Records are kept forever.
 pub const AUDIT_BYTES_MAX: usize = 512;
 
-/// Maximum concurrent drains, and maximum invitations. Exceeds any cluster size; bounded because
+/// Maximum concurrent drains, and maximum join tokens. Exceeds any cluster size; bounded because
 /// every command persists them.
 pub const NODES_MAX: usize = 64;
 /// Range of the drain time. The minimum allows answering an offer; within an hour, clients move
@@ -87,13 +87,13 @@ pub const PATIENCE_DEFAULT_MS: u32 = 120_000;
 pub const LEASE_MS: (u32, u32) = (5_000, 600_000);
 /// Maximum lead time of a call back: two weeks, the maximum age of a chat.
 pub const CALLBACK_MS_MAX: Millis = 1_209_600_000;
-/// Range of the time allowed for closing a tracked chat: a minute to 30 days. Older work is
+/// Range of the time allowed for resolving an escalated chat: a minute to 30 days. Older work is
 /// effectively abandoned.
-pub const TRACKED_MS: (u32, u32) = (60_000, 2_592_000_000);
+pub const ESCALATION_MS: (u32, u32) = (60_000, 2_592_000_000);
 /// Longest contact or reference, in bytes: the longest e-mail address has 254.
 pub const CONTACT_BYTES_MAX: usize = 256;
 /// Maximum supervisors per chat. The list is sent to every agent client of the chat.
-pub const WATCHERS_MAX: usize = 8;
+pub const SUPERVISIONS_MAX: usize = 8;
 /// Longest id of a chat, in bytes: an assist's is its chat's with a number.
 pub const CHAT_ID_BYTES_MAX: usize = 80;
 /// Maximum hops on an overflow path. Agents farther away would not know the subject.
@@ -120,7 +120,7 @@ pub const GRACE_MS: (u32, u32) = (1_000, 600_000);
 
 /// Default number of consecutive ignored offers that marks an agent as not responding. One or two
 /// may be accidental.
-pub const IGNORED_MAX_DEFAULT: u32 = 3;
+pub const MAX_MISSED_OFFERS_DEFAULT: u32 = 3;
 /// A deadline that fires later than this was missed for lack of a leader. Client timeouts then
 /// restart.
 pub const OVERDUE_MS: Millis = 2_000;
@@ -129,9 +129,9 @@ pub const HEAVY_WAITS_MS: Millis = 30_000;
 /// Latest time a leader may stamp: the end of the year 9999. Later ones count as this.
 pub const TIME_MAX: Millis = 253_402_300_799_999;
 /// Default time for which an agent is excluded from a chat they declined, ignored or transferred.
-pub const REFUSAL_MS: u32 = 60_000;
+pub const REOFFER_AFTER_MS: u32 = 60_000;
 /// Maximum exclusions per chat; the oldest is dropped first. They are scanned for every offer.
-pub const REFUSALS_MAX: usize = 32;
+pub const EXCLUSIONS_MAX: usize = 32;
 /// Deferral time if agents are on shift but busy. Grows linearly with each deferral, up to
 /// [`DEFER_BUSY_TIMES_MAX`] times.
 pub const DEFER_BUSY_MS: Millis = 900_000;

@@ -4,7 +4,7 @@
 //! eligible agent group. Each lookup is O(log n).
 //!
 //! The only scans skip excluded pairs, and they are bounded. A chat keeps at most
-//! [`crate::limits::REFUSALS_MAX`] exclusions, and an agent can decline only what was offered.
+//! [`crate::limits::EXCLUSIONS_MAX`] exclusions, and an agent can decline only what was offered.
 
 use std::collections::BTreeSet;
 
@@ -138,7 +138,7 @@ impl State {
         sun: &SunOrder,
     ) -> Vec<AgentRank> {
         let queue = self.queues.get(&context.chat.queue);
-        let many = queue.map_or(1, |q| q.offer_to as usize);
+        let many = queue.map_or(1, |q| q.simultaneous_offers as usize);
         let mut to = vec![chosen];
         while to.len() < many {
             match self.find_best_agent(context, sun, &to) {
@@ -188,7 +188,7 @@ impl State {
     /// Returns true if the chat must not be offered to the agent now.
     pub(crate) fn is_excluded(&self, chat: &Chat, agent: &AgentId) -> bool {
         let is_it = |(who, until): &(AgentId, Millis)| who == agent && *until > self.meta.now;
-        chat.refusals.iter().any(is_it)
+        chat.exclusions.iter().any(is_it)
             || (chat.transferred_by.iter().any(is_it) && self.others_at_work(chat, agent))
             || self.takes_part_in_parent(chat, agent)
     }
@@ -201,7 +201,7 @@ impl State {
             return true;
         };
         let refused = chat
-            .refusals
+            .exclusions
             .iter()
             .filter(|(_, until)| *until > self.meta.now);
         let mut without: BTreeSet<&AgentId> = refused.map(|(who, _)| who).collect();
@@ -230,7 +230,7 @@ impl State {
     ) -> MatchResult {
         let conditions = &context.conditions;
         if taken.is_empty()
-            && let Some(agent) = context.chat.preferred_agent()
+            && let Some(agent) = context.chat.first_choice_agent()
             && let Some(agent_group) = self.index.agent_group_of(agent)
         {
             for row in context.routes_of(agent_group) {

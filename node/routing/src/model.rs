@@ -8,11 +8,11 @@ include!(concat!(env!("OUT_DIR"), "/config_types.rs"));
 impl RelaxationStep {
     /// Returns the maximum distance between an agent's language and an accepted one.
     pub fn language_distance_max(&self) -> u32 {
-        match self.language_reach {
-            LanguageReach::Exact => 0,
-            LanguageReach::Near => crate::limits::LANGUAGE_FORM_MAX,
-            LanguageReach::Far => crate::limits::LANGUAGE_READABLE_MAX,
-            LanguageReach::Script => crate::limits::LANGUAGE_DISTANCE_MAX,
+        match self.language_match {
+            LanguageMatch::Exact => 0,
+            LanguageMatch::Near => crate::limits::LANGUAGE_FORM_MAX,
+            LanguageMatch::Far => crate::limits::LANGUAGE_READABLE_MAX,
+            LanguageMatch::Script => crate::limits::LANGUAGE_DISTANCE_MAX,
         }
     }
 
@@ -59,12 +59,12 @@ pub struct Schedule {
     /// again.
     pub source: Vec<u8>,
     /// Offers stop this long before the working day ends, so that agents can finish; at most a day.
-    pub last_offer_ms: u32,
+    pub offer_cutoff_ms: u32,
     /// Maximum wait for a handover of active chats at the end of the working day. The agent keeps
     /// them meanwhile. 0 = no handover; at most a day.
     pub handover_ms: u32,
     /// True if a chat is requeued when its handover times out. Otherwise it stays with the agent.
-    pub handover_to_line: bool,
+    pub requeue_on_timeout: bool,
 }
 
 impl From<&str> for QueueAssignment {
@@ -90,7 +90,7 @@ pub enum Presence {
     /// Connected, but ignored offers in a row; back with `SetPresence(Available)`.
     NotResponding,
     /// The session is lost and its grace runs.
-    Lost,
+    Disconnected,
 }
 
 /// The reason a chat was closed.
@@ -114,7 +114,7 @@ pub enum Purpose {
     /// Joins the conversation.
     Join = 3,
     /// An automatic handover at the end of the agent's working day.
-    Relief = 4,
+    ShiftHandover = 4,
 }
 
 /// A supervisor's mode of participation in a chat.
@@ -130,7 +130,7 @@ pub enum SupervisionMode {
 
 /// A supervisor who takes part in a chat.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Watcher {
+pub struct Supervision {
     /// The supervisor's actor name; 1..=192 bytes.
     pub who: String,
     /// The mode.
@@ -151,12 +151,12 @@ pub enum PageState {
 
 /// The details of an escalation to an external channel.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Tracking {
+pub struct Escalation {
     /// The channel, such as `e-mail` or `phone`; a plain id.
     pub channel: String,
     /// External reference, such as a ticket number; at most `limits::CONTACT_BYTES_MAX` bytes.
     pub reference: String,
-    /// Time allowed for closing the chat, in ms, within `limits::TRACKED_MS`.
+    /// Time allowed for closing the chat, in ms, within `limits::ESCALATION_MS`.
     pub due_ms: u32,
     /// A note for the next agent; empty keeps the previous note.
     pub note: String,
@@ -232,7 +232,7 @@ pub enum Phase {
         why: DeferralReason,
     },
     /// Continues on an external channel and must be closed by `due`.
-    Tracked {
+    Escalated {
         /// The external channel.
         channel: String,
         /// The external reference.

@@ -1,4 +1,4 @@
-//! Node drains and invitations.
+//! Node drains and join tokens.
 //!
 //! The core only replicates them so that they survive leader changes; nodes act on them. They are
 //! not configuration: applying a file leaves them unchanged.
@@ -19,14 +19,14 @@ pub struct NodeDrain {
 
 /// Permits a new node to join, and to become a voter once it is ready.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Invitation {
+pub struct JoinToken {
     /// Digest of the join secret. The secret itself is not stored.
     pub secret: Digest,
     /// Expiry time.
     pub until: Millis,
     /// The member that the new node replaces, if any.
     pub replaces: Option<NodeId>,
-    /// The actor that created the invitation.
+    /// The actor that created the join token.
     pub by: String,
     /// Time of the command.
     pub at: Millis,

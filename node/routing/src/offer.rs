@@ -104,7 +104,7 @@ impl State {
     /// Returns the time for which a chat is not offered again to an agent who declined it.
     pub(crate) fn exclusion_period(&self, chat: &Chat) -> Millis {
         let queue = self.queues.get(&chat.queue);
-        Millis::from(queue.map_or(REFUSAL_MS, |q| q.refusal_ms))
+        Millis::from(queue.map_or(REOFFER_AFTER_MS, |q| q.reoffer_after_ms))
     }
 
     /// Restarts the timeout of an offer that expired while there was no leader.
@@ -161,12 +161,12 @@ impl State {
         let (now, period) = (self.meta.now, self.exclusion_period(c));
         self.edit_chat(chat, |c| {
             c.phase = phase;
-            c.refusals
+            c.exclusions
                 .retain(|(who, until)| *until > now && who != agent);
             if exclude && period > 0 {
-                c.refusals.push((agent.clone(), now + period));
-                if c.refusals.len() > REFUSALS_MAX {
-                    c.refusals.remove(0);
+                c.exclusions.push((agent.clone(), now + period));
+                if c.exclusions.len() > EXCLUSIONS_MAX {
+                    c.exclusions.remove(0);
                 }
             }
             c.push_event(event);
@@ -178,7 +178,10 @@ impl State {
         });
         // An assist addressed to a specific agent is not offered to others.
         let c = &self.chats[chat];
-        if c.phase == Phase::Waiting && c.assist.is_some() && c.owner.as_ref() == Some(agent) {
+        if c.phase == Phase::Waiting
+            && c.assist.is_some()
+            && c.preferred_agent.as_ref() == Some(agent)
+        {
             self.end_assist(chat, "the agent did not accept");
         }
     }
@@ -206,15 +209,16 @@ impl State {
         };
         let made = until - self.offer_timeout(&self.chats[chat]);
         let queue = self.queues.get(&self.chats[chat].queue);
-        let ignored_max = queue.map_or(IGNORED_MAX_DEFAULT, |q| q.ignored_max);
+        let max_missed_offers = queue.map_or(MAX_MISSED_OFFERS_DEFAULT, |q| q.max_missed_offers);
         self.withdraw_all(chat, EventKind::OfferTimedOut, "", true);
         for agent in to {
-            self.count_ignored_offer(&agent, made, ignored_max);
+            self.count_ignored_offer(&agent, made, max_missed_offers);
         }
     }
 
-    /// Counts an ignored offer. After `ignored_max` in a row, marks the agent as not responding.
-    fn count_ignored_offer(&mut self, agent: &AgentId, made: Millis, ignored_max: u32) {
+    /// Counts an ignored offer. After `max_missed_offers` in a row, marks the agent as not
+    /// responding.
+    fn count_ignored_offer(&mut self, agent: &AgentId, made: Millis, max_missed_offers: u32) {
         let now = self.meta.now;
         let mut gone = false;
         self.edit_agent(agent, |a: &mut AgentState| {
@@ -226,7 +230,7 @@ impl State {
             }
             a.ignored += 1;
             a.ignored_at = now;
-            if a.ignored >= ignored_max && a.presence == Presence::Available {
+            if a.ignored >= max_missed_offers && a.presence == Presence::Available {
                 a.presence = Presence::NotResponding;
                 gone = true;
             }
@@ -304,7 +308,7 @@ impl State {
             if c.answered == 0 {
                 c.answered = now;
             }
-            c.refusals.clear();
+            c.exclusions.clear();
             c.transferred_by = None;
             c.push_event(event);
         });

@@ -1,4 +1,4 @@
-//! Resolves the preferred region, owner and skills of a new chat.
+//! Resolves the preferred region, agent and skills of a new chat.
 //!
 //! A preference that cannot be met is ignored and reported in the answer. An outdated name in
 //! another system must not block a visitor.
@@ -12,7 +12,7 @@ use crate::state::State;
 /// The resolved preferences of a new chat.
 pub(crate) struct Preferences {
     pub region: Option<RegionId>,
-    pub owner: Option<AgentId>,
+    pub preferred_agent: Option<AgentId>,
     /// Sorted by name.
     pub skills: Vec<SkillLevel>,
     /// Preferences that cannot be met.
@@ -38,11 +38,11 @@ impl State {
             }
             known
         });
-        let owner = new.owner.clone().filter(|owner| {
-            let known = self.agents.contains_key(owner);
+        let preferred_agent = new.preferred_agent.clone().filter(|preferred_agent| {
+            let known = self.agents.contains_key(preferred_agent);
             if !known {
                 let reason = "there is no agent of this name".to_owned();
-                ignore("owner_agent_id", owner.to_string(), reason);
+                ignore("preferred_agent_id", preferred_agent.to_string(), reason);
             }
             known
         });
@@ -71,7 +71,7 @@ impl State {
         skills.sort_by(|a, b| a.skill.cmp(&b.skill));
         Preferences {
             region,
-            owner,
+            preferred_agent,
             skills,
             ignored,
         }

@@ -25,7 +25,7 @@ impl State {
     /// [`Reject::Fenced`] when it is over, [`Reject::Unknown`] when there is no such agent.
     pub fn check_session(&self, id: &AgentId, epoch: Epoch) -> Result<(), Reject> {
         let agent = self.agent(id)?;
-        let live = !matches!(agent.presence, Presence::Offline | Presence::Lost);
+        let live = !matches!(agent.presence, Presence::Offline | Presence::Disconnected);
         if (agent.epoch == epoch || mutants::is(Mutant::SessionsUnfenced)) && live {
             return Ok(());
         }
@@ -44,7 +44,7 @@ impl State {
         grace_ms: u32,
     ) -> Result<Answer, Reject> {
         let agent = self.agent(id)?;
-        let live = !matches!(agent.presence, Presence::Offline | Presence::Lost);
+        let live = !matches!(agent.presence, Presence::Offline | Presence::Disconnected);
         // This client slept while the agent moved to another one. It must open a fresh session.
         if live && (1..agent.epoch_first).contains(&resume) {
             return Err(Reject::Fenced {
@@ -55,7 +55,7 @@ impl State {
         }
         let resumed = resume != 0 && resume == agent.epoch;
         let presence = match agent.presence {
-            Presence::Lost if resumed => agent.presence_before,
+            Presence::Disconnected if resumed => agent.presence_before,
             // The client reconnected before the loss of its session was detected.
             Presence::Available | Presence::Break | Presence::Draining if resumed => agent.presence,
             _ => Presence::Break,
@@ -105,7 +105,7 @@ impl State {
             } else {
                 a.presence
             };
-            a.presence = Presence::Lost;
+            a.presence = Presence::Disconnected;
             a.grace_until = now + Millis::from(a.grace_ms);
             a.node = 0;
         });

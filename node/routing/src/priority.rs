@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! sort key   = arrived − head start                    ServingOrder::Arrival
-//!            = arrived + answer target − head start    ServingOrder::Deadline
+//!            = arrived + service level threshold − head start    ServingOrder::Deadline
 //! head start = points × ageing of the chat's queue
 //! points     = chat.priority + queue.priority + (queue.vip_priority for a VIP)
 //! ```
@@ -30,13 +30,13 @@ impl State {
         let due = match self.workspace.order {
             ServingOrder::Arrival if mutants::is(Mutant::NewestFirst) => -chat.arrived,
             ServingOrder::Arrival => chat.arrived,
-            ServingOrder::Deadline => chat.arrived + Millis::from(queue.answer_target_ms),
+            ServingOrder::Deadline => chat.arrived + Millis::from(queue.service_level_threshold_ms),
         };
         due - points * Millis::from(queue.ageing_ms)
     }
 
     /// Returns the largest arrival gap, in ms, across which one chat can overtake another. It is
-    /// the spread of head starts plus the spread of answer targets.
+    /// the spread of head starts plus the spread of service level thresholds.
     pub fn overtaking_max(&self) -> Millis {
         let start = |q: &Queue| {
             Millis::from(PRIORITY_MAX + q.priority + q.vip_priority) * Millis::from(q.ageing_ms)
@@ -48,7 +48,7 @@ impl State {
         let targets = self
             .queues
             .values()
-            .map(|q| Millis::from(q.answer_target_ms));
+            .map(|q| Millis::from(q.service_level_threshold_ms));
         let spread = match self.workspace.order {
             ServingOrder::Arrival => 0,
             ServingOrder::Deadline => {

@@ -117,7 +117,7 @@ impl State {
             return;
         };
         let waited = self.meta.now - chat.arrived;
-        let in_target = waited <= Millis::from(queue.answer_target_ms);
+        let in_target = waited <= Millis::from(queue.service_level_threshold_ms);
         // A deferral supersedes the estimate given at arrival.
         let estimate = chat.estimate_ms.filter(|_| chat.deferrals == 0);
         let error = estimate.map(|estimate_ms| (Millis::from(estimate_ms) - waited).unsigned_abs());

@@ -36,8 +36,8 @@ pub enum CandidateVerdict {
 /// The reason a chat is offered to one agent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Affinity {
-    /// The agent was named as owner when the chat started.
-    Owner = 1,
+    /// The agent was named as preferred when the chat started.
+    Preferred = 1,
     /// They spoke with the visitor last.
     Last = 2,
 }
@@ -169,7 +169,7 @@ pub enum DecisionRule {
     /// The overflow conditions do not currently hold.
     Overflow = 25,
     /// The chat belongs to them.
-    Owner = 26,
+    PreferredAgent = 26,
     /// Eligible at an earlier step.
     Step = 27,
     /// Bots rank before people, but are excluded once a bot has transferred or declined the chat.
@@ -202,7 +202,7 @@ impl Candidate {
             DecisionReason::QueueCap(_) => DecisionRule::QueueCap,
             DecisionReason::Declined(_) => DecisionRule::Declined,
             DecisionReason::Named(_) => DecisionRule::Named,
-            DecisionReason::Affinity(Affinity::Owner) => DecisionRule::Owner,
+            DecisionReason::Affinity(Affinity::Preferred) => DecisionRule::PreferredAgent,
             DecisionReason::Affinity(Affinity::Last) => DecisionRule::Sticky,
             DecisionReason::Step => DecisionRule::Step,
             DecisionReason::Bot(_) => DecisionRule::Bot,
@@ -274,7 +274,7 @@ impl Candidate {
             DecisionReason::Presence(Presence::Break) => 1,
             DecisionReason::Presence(Presence::NotResponding) => 2,
             DecisionReason::Presence(Presence::Draining) => 3,
-            DecisionReason::Presence(Presence::Lost) => 4,
+            DecisionReason::Presence(Presence::Disconnected) => 4,
             DecisionReason::Presence(_) => 5,
             DecisionReason::RegionClosed => 6,
             _ => self.rejection_order().0,
@@ -320,7 +320,9 @@ impl fmt::Display for Candidate {
             }
             DecisionReason::Named(by) => write!(f, "named by agent '{by}'"),
             DecisionReason::Affinity(belongs) if chosen => write!(f, "{belongs}"),
-            DecisionReason::Affinity(Affinity::Owner) => f.write_str("the chat belongs to another"),
+            DecisionReason::Affinity(Affinity::Preferred) => {
+                f.write_str("the chat belongs to another")
+            }
             DecisionReason::Affinity(Affinity::Last) => write!(f, "another {}", Affinity::Last),
             DecisionReason::Step => pick("eligible at an earlier step", "eligible at a later step"),
             DecisionReason::Bot(true) => f.write_str("is a bot, preferred over people"),
@@ -365,7 +367,7 @@ impl fmt::Display for Candidate {
 impl fmt::Display for Affinity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Owner => "the chat belongs to them",
+            Self::Preferred => "the chat belongs to them",
             Self::Last => "spoke with the visitor last",
         })
     }
@@ -394,7 +396,7 @@ pub(crate) fn presence_name(presence: Presence) -> &'static str {
         Presence::Break => "on a break",
         Presence::Draining => "draining",
         Presence::NotResponding => "not responding",
-        Presence::Lost => "disconnected",
+        Presence::Disconnected => "disconnected",
     }
 }
 

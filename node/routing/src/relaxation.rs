@@ -46,13 +46,13 @@ impl State {
     /// Returns the holds for an agent and their team, each with the waiting time at which it ends.
     fn agent_holds(&self, queue: &Queue, agent: &AgentId) -> Vec<(HoldScope, Millis)> {
         let mut holds = Vec::new();
-        let mut until = Millis::from(queue.hold_agent_ms);
+        let mut until = Millis::from(queue.preferred_agent_timeout_ms);
         if until > 0 {
             holds.push((HoldScope::Agent(agent.clone()), until));
         }
         let team = self.agents.get(agent).map(|a| a.config.team.clone());
-        if let Some(team) = team.filter(|t| queue.hold_team_ms > 0 && !t.is_empty()) {
-            until += Millis::from(queue.hold_team_ms);
+        if let Some(team) = team.filter(|t| queue.preferred_team_timeout_ms > 0 && !t.is_empty()) {
+            until += Millis::from(queue.preferred_team_timeout_ms);
             holds.push((HoldScope::Team(team), until));
         }
         holds
@@ -223,7 +223,7 @@ fn tiers_at(queue: &Queue, holds: &[(HoldScope, Millis)], after: Millis) -> Vec<
         step,
         only: HoldScope::Anyone,
     });
-    let skips = |step: &usize| queue.steps[*step].skip_if_nobody && step + 1 < queue.steps.len();
+    let skips = |step: &usize| queue.steps[*step].skip_if_unstaffed && step + 1 < queue.steps.len();
     let mut at = step;
     while queue.steps.get(at).is_some() && skips(&at) {
         at += 1;

@@ -23,7 +23,7 @@ pub struct MinuteStats {
     pub accepted: u32,
     /// Chats answered for the first time.
     pub answered: u32,
-    /// Chats answered within the answer target.
+    /// Chats answered within the service level threshold.
     pub in_target: u32,
     /// Chats whose visitor left before an answer.
     pub abandoned: u32,

@@ -42,8 +42,8 @@ impl Meta {
         for drain in self.drains.values_mut() {
             (drain.until, drain.at) = (shift_time(drain.until, by), shift_time(drain.at, by));
         }
-        for invitation in self.invited.values_mut() {
-            invitation.at = shift_time(invitation.at, by);
+        for join_token in self.invited.values_mut() {
+            join_token.at = shift_time(join_token.at, by);
         }
     }
 }
@@ -68,7 +68,7 @@ impl Phase {
             Phase::Offered { until, .. } | Phase::WrapUp { until, .. } => {
                 *until = shift_time(*until, by)
             }
-            Phase::Tracked { due, .. } => *due = shift_time(*due, by),
+            Phase::Escalated { due, .. } => *due = shift_time(*due, by),
             // `due` is either a shift start or a relative delay. A chat that is due too early is
             // deferred again.
             Phase::Deferred {
@@ -100,10 +100,10 @@ impl Chat {
             &mut self.conversation.unanswered_since,
             &mut self.conversation.idle_due,
         ];
-        let refusals = self.refusals.iter_mut().chain(&mut self.transferred_by);
-        let refusals = refusals.map(|(_, until)| until);
+        let exclusions = self.exclusions.iter_mut().chain(&mut self.transferred_by);
+        let exclusions = exclusions.map(|(_, until)| until);
         let events = self.events.iter_mut().map(|event| &mut event.at);
-        for at in times.into_iter().chain(refusals).chain(events) {
+        for at in times.into_iter().chain(exclusions).chain(events) {
             *at = shift_time(*at, by);
         }
     }

@@ -44,7 +44,7 @@ impl Schedule {
     }
     /// Returns true if `at` is too close to the end of the working day for new offers.
     pub fn past_offer_cutoff(&self, at: Millis) -> bool {
-        let last = Millis::from(self.last_offer_ms);
+        let last = Millis::from(self.offer_cutoff_ms);
         last > 0
             && self
                 .span_at(at)
@@ -53,8 +53,8 @@ impl Schedule {
     /// Returns the first time after `at` at which the schedule's agents start or stop taking chats.
     pub(crate) fn next_change(&self, at: Millis) -> Option<Millis> {
         let edge = self.next_edge(at)?;
-        let last = self.span_at(at).filter(|_| self.last_offer_ms > 0);
-        let last = last.map(|span| self.day_end(span) - Millis::from(self.last_offer_ms));
+        let last = self.span_at(at).filter(|_| self.offer_cutoff_ms > 0);
+        let last = last.map(|span| self.day_end(span) - Millis::from(self.offer_cutoff_ms));
         Some(
             last.filter(|last| *last > at)
                 .map_or(edge, |last| last.min(edge)),
@@ -123,9 +123,9 @@ mod tests {
             horizon: 100,
             zone_data: String::new(),
             source: vec![],
-            last_offer_ms: 0,
+            offer_cutoff_ms: 0,
             handover_ms: 0,
-            handover_to_line: false,
+            requeue_on_timeout: false,
         }
     }
 
@@ -170,7 +170,7 @@ mod tests {
                 id.into(),
                 Region {
                     id: id.into(),
-                    zone: String::new(),
+                    time_zone: String::new(),
                     schedule: id.into(),
                     neighbours: vec![],
                 },

@@ -186,7 +186,7 @@ impl State {
             if !note.is_empty() {
                 c.note = note.to_owned();
             }
-            c.refusals.clear();
+            c.exclusions.clear();
             c.transferred_by = None;
         });
         self.reset_idle_time(from.as_ref());
@@ -209,17 +209,17 @@ impl State {
             )));
         }
         let there = chat
-            .watchers
+            .supervisions
             .iter()
             .find(|w| w.who == supervisor)
             .map(|w| w.mode);
         if there == how {
             return Ok(self.chat_answer(id));
         }
-        if there.is_none() && chat.watchers.len() >= WATCHERS_MAX {
+        if there.is_none() && chat.supervisions.len() >= SUPERVISIONS_MAX {
             return Err(Reject::Full {
                 field: "chat_id".into(),
-                limit: WATCHERS_MAX as u64,
+                limit: SUPERVISIONS_MAX as u64,
                 retry_ms: 60_000,
             });
         }
@@ -235,10 +235,10 @@ impl State {
             &format!("{supervisor} {words}"),
         );
         self.edit_chat(id, |c| {
-            match (how, c.watchers.iter_mut().find(|w| w.who == supervisor)) {
-                (None, _) => c.watchers.retain(|w| w.who != supervisor),
+            match (how, c.supervisions.iter_mut().find(|w| w.who == supervisor)) {
+                (None, _) => c.supervisions.retain(|w| w.who != supervisor),
                 (Some(how), Some(there)) => there.mode = how,
-                (Some(how), None) => c.watchers.push(Watcher {
+                (Some(how), None) => c.supervisions.push(Supervision {
                     who: supervisor.to_owned(),
                     mode: how,
                 }),

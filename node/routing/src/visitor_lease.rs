@@ -1,7 +1,7 @@
 //! Visitor leases, offline messages and escalation to external channels.
 //!
 //! A live chat lasts as long as the visitor's page is connected. An asynchronous chat lasts until
-//! an agent answers. An escalated chat is tracked until it is closed externally.
+//! an agent answers. An escalated chat stays open until it is resolved.
 
 use crate::effect::{Answer, Reject};
 use crate::ids::*;
@@ -136,23 +136,26 @@ impl State {
         agent: &AgentId,
         epoch: Epoch,
         id: &ChatId,
-        track: &Tracking,
+        escalation: &Escalation,
     ) -> Result<Answer, Reject> {
         self.check_active_owner(agent, epoch, id)?;
         self.check_visitor_chat(id)?;
         self.end_all_assists(id, "the chat was escalated");
-        let due = self.meta.now + Millis::from(track.due_ms);
-        let detail = format!("by {}, reference '{}'", track.channel, track.reference);
+        let due = self.meta.now + Millis::from(escalation.due_ms);
+        let detail = format!(
+            "by {}, reference '{}'",
+            escalation.channel, escalation.reference
+        );
         let event = self.new_event(EventKind::Escalated, Some(agent), &detail);
         self.edit_chat(id, |c| {
-            c.phase = Phase::Tracked {
-                channel: track.channel.clone(),
-                reference: track.reference.clone(),
+            c.phase = Phase::Escalated {
+                channel: escalation.channel.clone(),
+                reference: escalation.reference.clone(),
                 due,
             };
             c.make_asynchronous();
-            if !track.note.is_empty() {
-                c.note = track.note.clone();
+            if !escalation.note.is_empty() {
+                c.note = escalation.note.clone();
             }
             c.push_event(event);
         });
@@ -160,17 +163,17 @@ impl State {
         Ok(self.chat_answer(id))
     }
 
-    /// Closes a tracked chat.
-    pub(crate) fn close_tracked(
+    /// Resolves an escalated chat.
+    pub(crate) fn resolve_escalation(
         &mut self,
         id: &ChatId,
         outcome: &str,
         actor: &str,
     ) -> Result<Answer, Reject> {
         self.check_visitor_chat(id)?;
-        let Phase::Tracked { .. } = self.chat(id)?.phase else {
+        let Phase::Escalated { .. } = self.chat(id)?.phase else {
             return Err(Reject::Conflict(format!(
-                "chat '{id}' is not tracked elsewhere; look at the chat again"
+                "chat '{id}' is not escalated; look at the chat again"
             )));
         };
         let event = self.new_event(EventKind::Ended, None, &format!("by {actor}: {outcome}"));
@@ -180,16 +183,16 @@ impl State {
         Ok(self.chat_answer(id))
     }
 
-    /// Requeues a tracked chat that was not closed in time.
+    /// Requeues an escalated chat that was not resolved in time.
     pub(crate) fn requeue_overdue(&mut self, id: &ChatId) {
         let detail = "not closed in time on the external channel";
-        self.requeue_tracked(id, EventKind::Overdue, detail);
+        self.requeue_escalated(id, EventKind::Overdue, detail);
     }
 
-    /// Returns a tracked chat to the line.
-    pub(crate) fn requeue_tracked(&mut self, id: &ChatId, kind: EventKind, detail: &str) {
+    /// Returns an escalated chat to the line.
+    pub(crate) fn requeue_escalated(&mut self, id: &ChatId, kind: EventKind, detail: &str) {
         let event = self.new_event(kind, None, detail);
-        self.reset_to_waiting(id, event, |c| c.refusals.clear());
+        self.reset_to_waiting(id, event, |c| c.exclusions.clear());
         self.enqueue_or_defer(id, self.nearest_open_queue_id(&self.chats[id].queue));
     }
 }

@@ -15,20 +15,20 @@ use proptest::prelude::*;
 use support::Play;
 
 const CONFIG: &str = "\
-schedule day spans=0h-8h,24h-32h,48h-56h last=20m handover=10m to_line
+schedule day spans=0h-8h,24h-32h,48h-56h offer_cutoff=20m handover=10m requeue_on_timeout
 schedule night spans=7h-17h,31h-41h handover=5m
 schedule always spans=0s-9000h
 region us night
-region eu day near=us
-workspace acme fallbacks=ca:es+en loads=chat:1,chat/sales:2,sms:1! break_after=2h break=5m
-queue b staff=1 offer=10s schedule=day waitmax=2m waiting=6 to=2 steps=0s/working/eu/skip,20s/translated/fallback/off3 strategy=weighted
-queue a offer=20s wrap=10s steps=0s/fluent/near0/rank1/skip,10s/near1/want:billing:2,30s/working/fallback ageing=30s vip=3 sticky=5m hold=20s holdteam=15s overflow=b@40s,b@0s/size3,b@5s/level50
+region eu day neighbours=us
+workspace acme fallbacks=ca:es+en capacity_costs=chat:1,chat/sales:2,sms:1! break_after=2h break=5m
+queue b staff=1 offer=10s schedule=day max_wait=2m max_size=6 simultaneous_offers=2 steps=0s/working/eu/skip,20s/translated/fallback/lower3 strategy=weighted
+queue a offer=20s wrap=10s steps=0s/fluent/nearest0/rank1/skip,10s/nearest1/want:billing:2,30s/working/fallback ageing=30s vip=3 sticky=5m preferred_agent_timeout=20s preferred_team_timeout=15s overflow=b@40s,b@0s/size3,b@5s/level50
 queue c auto strategy=round_robin overflow=a@0s/nobody wrap=5s
 agent a1 eu langs=en,es:working queues=a:2,c cap=2 schedule=day team=red
-agent a2 eu langs=pt-BR,es queues=a,b:1:2 cap=3 skills=billing:4 team=red extra=1
+agent a2 eu langs=pt-BR,es queues=a,b:1:2 cap=3 skills=billing:4 team=red interrupt_capacity=1
 agent a3 us langs=en:fluent queues=b,c cap=1 schedule=night share=300
 agent b1 us langs=en,es queues=a,c cap=9 bot
-agent a4 us langs=en,ca queues=a:1:1,b cap=4 skills=billing:9 ramp=1h:1,3h:2 extra=2";
+agent a4 us langs=en,ca queues=a:1:1,b cap=4 skills=billing:9 ramp=1h:1,3h:2 interrupt_capacity=2";
 
 /// Defines enough agent groups that recorded candidates are a sample. Their creation order differs
 /// from the order after a restart.
@@ -81,7 +81,7 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
     prop_oneof![
         6 => (chat.clone(), 0..30u32, langs, 0..11u32, 0..4u32, 0..12u32, 0..4u32, 0..6u32).prop_map(|(c, n, l, p, w, s, v, id)| {
             let queue = ["a", "b", "a", "c"][n as usize % 4];
-            let more = ["", " vip", " channel=sms", " kind=sales", " region=eu", " region=us", " owner=a1", " lease=20s"];
+            let more = ["", " vip", " channel=sms", " kind=sales", " region=eu", " region=us", " preferred_agent=a1", " lease=20s"];
             let more = more[(n / 4) as usize % more.len()];
             let skill = if s < 9 { String::new() } else { format!(" skills=billing:{s}") };
             ScriptStep::Line(format!("chat {c} {queue} langs={l} priority={p} weight={w} visitor=v{v}{skill}{more}{}", request_id_arg(id)))
@@ -106,7 +106,7 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
             ScriptStep::Line(match n {
                 0 => format!("message {c} contact=x"),
                 1 => format!("message {c} contact=x at={node}h"),
-                2 => format!("tracked {c}"),
+                2 => format!("resolve {c}"),
                 3 | 4 => format!("gone {c} node={node}"),
                 _ => format!("seen {c} node={node}"),
             })
@@ -120,14 +120,14 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
             ScriptStep::Line(if n < 3 { format!("supervise {c} {what}") } else { format!("move {c} {what}") })
         }),
         1 => (agent, 1..6u32, prop_oneof![Just("en"), Just("es,en:working"), Just("pt")]).prop_map(|(a, n, l)| ScriptStep::Line(format!("agent {a} eu langs={l} queues=a,b cap={n} schedule=day"))),
-        1 => (5..60u32, 0..20u32).prop_map(|(o, w)| ScriptStep::Line(format!("queue a offer={o}s wrap={w}s waiting={w} overflow=b@{o}s"))),
+        1 => (5..60u32, 0..20u32).prop_map(|(o, w)| ScriptStep::Line(format!("queue a offer={o}s wrap={w}s max_size={w} overflow=b@{o}s"))),
         1 => (1..4u32, 0..6u32, 0..5usize).prop_map(|(to, n, s)| {
             let strategy = ["longest_idle", "round_robin", "weighted", "most_skilled", "least_occupied"][s];
-            ScriptStep::Line(format!("queue a to={to} offer=15s sticky=5m hold={n}s holdteam={n}s ignored={to} refusal={n}s strategy={strategy} steps=0s/rank1/skip,{}s/near{n} overflow=b@0s/size{n},b@20s/nobody,c@30s", n + 1))
+            ScriptStep::Line(format!("queue a simultaneous_offers={to} offer=15s sticky=5m preferred_agent_timeout={n}s preferred_team_timeout={n}s max_missed_offers={to} reoffer_after={n}s strategy={strategy} steps=0s/rank1/skip,{}s/nearest{n} overflow=b@0s/size{n},b@20s/nobody,c@30s", n + 1))
         }),
-        1 => (0..3u32, 1..5u32, prop_oneof![Just("red"), Just("blue")]).prop_map(|(e, n, t)| ScriptStep::Line(format!("agent a2 us langs=es,en queues=a:{n}:{e},b,c cap={n} extra={e} team={t} ramp={n}h:1"))),
+        1 => (0..3u32, 1..5u32, prop_oneof![Just("red"), Just("blue")]).prop_map(|(e, n, t)| ScriptStep::Line(format!("agent a2 us langs=es,en queues=a:{n}:{e},b,c cap={n} interrupt_capacity={e} team={t} ramp={n}h:1"))),
         1 => (0..60u32).prop_map(|h| ScriptStep::Line(format!("settime {h}h"))),
-        1 => prop_oneof![Just("arrival"), Just("deadline")].prop_map(|o| ScriptStep::Line(format!("workspace acme order={o} loads=chat:1,sms:2!"))),
+        1 => prop_oneof![Just("arrival"), Just("deadline")].prop_map(|o| ScriptStep::Line(format!("workspace acme order={o} capacity_costs=chat:1,sms:2!"))),
         1 => prop_oneof![Just("remove agent a3"), Just("remove queue b"), Just("remove region us"), Just("queue b overflow=a@1s"), Just("queue c overflow=a@0s/nobody")].prop_map(|l| ScriptStep::Line(l.into())),
         5 => prop_oneof![0..3_000i64, 0..90_000i64, Just(3_600_000i64), Just(7 * 3_600_000i64), Just(1i64)].prop_map(ScriptStep::Wait),
     ]
@@ -213,7 +213,7 @@ fn check_fencing(before: &State, line: &str, output: &[String]) -> Result<(), St
     let epoch = words
         .iter()
         .find_map(|w| w.strip_prefix("epoch=")?.parse().ok());
-    let alive = !matches!(agent.presence, Presence::Offline | Presence::Lost)
+    let alive = !matches!(agent.presence, Presence::Offline | Presence::Disconnected)
         && epoch.is_none_or(|e: Epoch| e == agent.epoch);
     if alive || !acts.contains(&words[0]) || output.iter().any(|l| l.starts_with("  refused")) {
         return Ok(());
@@ -426,7 +426,7 @@ fn offer_keeps_its_timeout_when_the_queue_changes() {
         "open k0 node=1 grace=5s",
         "available k0",
         "outage 2h",
-        "queue a offer=5s wrap=1s waiting=1 overflow=b@5s",
+        "queue a offer=5s wrap=1s max_size=1 overflow=b@5s",
     ] {
         play.line(line);
         assert_invariant(seen.check_next(&play.state), line);

@@ -231,7 +231,7 @@ impl Node {
         let join_client =
             JoinClient::new(settings, peer_address, &dial).map_err(NodeError::Join)?;
         let mut config = GroupConfig::new(
-            settings.data.clone(),
+            settings.data_dir.clone(),
             storage,
             settings.cluster.clone(),
             settings.node_id,

@@ -68,7 +68,7 @@ pub enum OfflineCommand {
 pub struct NewClusterArgs {
     /// Data directory of the new node. Must be empty or not exist
     #[arg(long)]
-    pub data: PathBuf,
+    pub data_dir: PathBuf,
     /// Id of the new node, 1 or higher
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     pub node_id: u64,
@@ -250,7 +250,7 @@ impl OfflineCommand {
                 let audit = first.restore_audit(&source.given, false, now);
                 let node = first.first_node(backup.header(), cluster_uuid);
                 backup
-                    .restore(storage, &first.data, &node, &audit, erased)
+                    .restore(storage, &first.data_dir, &node, &audit, erased)
                     .map_err(|e| source.add_context(e))?;
                 Ok(first.describe_next_steps(backup.header(), &node))
             }
@@ -263,7 +263,7 @@ impl OfflineCommand {
                 let backup = VerifiedBackup::open(salvaged.path())?;
                 let node = first.first_node(backup.header(), cluster_uuid);
                 let audit = first.restore_audit(&from, accept_loss, now);
-                backup.restore(storage, &first.data, &node, &audit, erased)?;
+                backup.restore(storage, &first.data_dir, &node, &audit, erased)?;
                 Ok(first.describe_next_steps(backup.header(), &node))
             }
         }
@@ -311,9 +311,9 @@ impl NewClusterArgs {
     /// Validates the arguments first, so that nothing is copied in vain.
     fn temp_parent(&self) -> Result<PathBuf, OfflineError> {
         self.validate()?;
-        backup::ensure_empty(&self.data)?;
-        let data = self.data.canonicalize();
-        let data = data.or_else(|_| std::path::absolute(&self.data));
+        backup::ensure_empty(&self.data_dir)?;
+        let data = self.data_dir.canonicalize();
+        let data = data.or_else(|_| std::path::absolute(&self.data_dir));
         let data = data.unwrap_or_default();
         let near = data.ancestors().skip(1).find(|dir| dir.is_dir());
         Ok(near.map_or_else(std::env::temp_dir, Path::to_owned))
@@ -342,11 +342,11 @@ impl NewClusterArgs {
     }
 
     fn describe_next_steps(&self, header: &log::SnapshotHeader, first: &SeedNode) -> String {
-        let (data, id) = (self.data.display(), self.node_id);
+        let (data, id) = (self.data_dir.display(), self.node_id);
         let (cluster, region) = (&first.cluster_id, &self.region);
         format!(
             "{data} holds node {id} of the new cluster '{cluster}': {}\n\
-             Next: meridian-node --node-id {id} --region {region} --cluster {cluster} --data {data} --peer-listen 0.0.0.0:{} --ca FILE --cert FILE --key FILE ...\n\
+             Next: meridian-node --node-id {id} --region {region} --cluster {cluster} --data-dir {data} --peer-listen 0.0.0.0:{} --ca FILE --cert FILE --key FILE ...\n\
              then add the others, each on an empty directory: meridian cluster members add-learner, then promote",
             describe_backup(header),
             self.peer_address

@@ -99,7 +99,7 @@ mod tests {
         let network = Environment::real().network;
         let opened = |otlp: &str| {
             let otlp = format!("--otlp={otlp}");
-            let arguments = ["meridian-node", "--node-id=1", "--data=.", &otlp];
+            let arguments = ["meridian-node", "--node-id=1", "--data-dir=.", &otlp];
             let settings: NodeSettings = clap::Parser::parse_from(arguments);
             open_channel(&settings, &*network).map(|way| way.is_some())
         };

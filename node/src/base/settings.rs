@@ -45,8 +45,8 @@ pub struct NodeSettings {
     #[arg(long, env = "MERIDIAN_CLUSTER", default_value = "meridian")]
     pub cluster: String,
     /// Data directory. Created if it does not exist.
-    #[arg(long, env = "MERIDIAN_DATA")]
-    pub data: PathBuf,
+    #[arg(long, env = "MERIDIAN_DATA_DIR")]
+    pub data_dir: PathBuf,
     /// Address to listen on for clients (gRPC, gRPC-web and JSON).
     #[arg(long, env = "MERIDIAN_LISTEN", default_value = "127.0.0.1:7001", value_parser = parse_listen_address)]
     pub listen: SocketAddr,

@@ -39,7 +39,9 @@ pub fn mask_command<S: Deref<Target = State>>(
             let texts = batch.messages.iter_mut().map(|message| &mut message.text);
             (TextOwner::Chat(&batch.chat), texts.collect())
         }
-        Command::Escalate { chat, track, .. } => (TextOwner::Chat(chat), vec![&mut track.note]),
+        Command::Escalate {
+            chat, escalation, ..
+        } => (TextOwner::Chat(chat), vec![&mut escalation.note]),
         Command::LeaveMessage { chat, text, .. }
         | Command::RateChat {
             chat,
@@ -55,7 +57,7 @@ pub fn mask_command<S: Deref<Target = State>>(
         | Command::MoveChat {
             chat, note: text, ..
         }
-        | Command::CloseTracked {
+        | Command::ResolveEscalation {
             chat,
             outcome: text,
         } => (TextOwner::Chat(chat), vec![text]),
@@ -230,7 +232,7 @@ mod tests {
         let digest = |comment: &str| {
             let mut command = Command::RateChat {
                 chat: "c1".into(),
-                stars: 1,
+                rating: 1,
                 comment: comment.into(),
             };
             mask_command(&mut command, Box::<State>::default).expect("a card number")

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
@@ -24,7 +24,7 @@ static HELLOS: AtomicU64 = AtomicU64::new(0);
 
 /// The desktop of an agent.
 pub struct Desktop {
-    send: mpsc::Sender<AgentMessage>,
+    send: mpsc::Sender<AgentAction>,
     events: Streaming<ServerMessage>,
     pub epoch: u64,
     sent: u64,
@@ -55,7 +55,7 @@ impl Desktop {
         // Use a unique request id, so that this is not a retry of an earlier or fixture session.
         let number = HELLOS.fetch_add(1, Ordering::Relaxed);
         let process = std::process::id();
-        let first = AgentMessage {
+        let first = AgentAction {
             request_id: format!("hello-{process}-{number}"),
             action: Some(Action::Hello(hello)),
         };
@@ -95,7 +95,7 @@ impl Desktop {
 
     pub async fn send_action(&mut self, action: Action) {
         self.sent += 1;
-        let message = AgentMessage {
+        let message = AgentAction {
             request_id: self.sent.to_string(),
             action: Some(action),
         };

@@ -165,7 +165,7 @@ pub fn spawn_node(
     let pairs = [
         ("--node-id", id.to_string()),
         ("--region", format!("r{id}")),
-        ("--data", data.display().to_string()),
+        ("--data-dir", data.display().to_string()),
         ("--listen", listen.to_string()),
         ("--peer-listen", peer_listen.to_string()),
         // Small, so that restarts exercise snapshots and log purging.

@@ -27,7 +27,7 @@ pub fn support_agent(id: &str, region: &str, language: &str, capacity: u32) -> A
 pub fn always_open(queue: Queue, agents: Vec<Agent>) -> Configuration {
     let region = |n| Region {
         id: format!("r{n}"),
-        zone: "Etc/UTC".into(),
+        time_zone: "Etc/UTC".into(),
         schedule: "always".into(),
         ..Default::default()
     };
@@ -38,7 +38,7 @@ pub fn always_open(queue: Queue, agents: Vec<Agent>) -> Configuration {
         }),
         schedules: vec![Schedule {
             id: "always".into(),
-            zone: "Etc/UTC".into(),
+            time_zone: "Etc/UTC".into(),
             spans: vec![UtcSpan {
                 from_ms: 0,
                 to_ms: 1 << 47,

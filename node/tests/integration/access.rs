@@ -15,7 +15,7 @@ use meridian_node::base::settings::NodeSettings;
 use meridian_node::engine::driver::WriteOrigin;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
@@ -45,7 +45,7 @@ impl AuthFixture {
     /// key per role.
     async fn new(more: &[&str]) -> Self {
         let dir = tempfile::tempdir().expect("a directory");
-        let data = format!("--data={}", dir.path().join("data").display());
+        let data = format!("--data-dir={}", dir.path().join("data").display());
         let base = [
             "meridian-node",
             "--node-id=1",
@@ -90,12 +90,12 @@ impl AuthFixture {
         }
     }
 
-    async fn put_key(&self, id: &str, role: AccessRole, acts_for: &str) {
+    async fn put_key(&self, id: &str, role: AccessRole, subject: &str) {
         let driver = self.node.driver();
         let key = meridian_routing::access::ApiKey {
             id: id.to_owned(),
             role: role.as_str().to_owned(),
-            acts_for: acts_for.to_owned(),
+            subject: subject.to_owned(),
             queues: Vec::new(),
             secret: Sha256::digest("secret").into(),
             until: TIME_MAX,
@@ -183,7 +183,7 @@ async fn initialize_and_configure(node: &Node) {
         }),
         schedules: vec![Schedule {
             id: "always".into(),
-            zone: "Etc/UTC".into(),
+            time_zone: "Etc/UTC".into(),
             spans: vec![UtcSpan {
                 from_ms: 0,
                 to_ms: 1 << 47,
@@ -192,7 +192,7 @@ async fn initialize_and_configure(node: &Node) {
         }],
         regions: vec![Region {
             id: "eu".into(),
-            zone: "Etc/UTC".into(),
+            time_zone: "Etc/UTC".into(),
             schedule: "always".into(),
             ..Default::default()
         }],
@@ -271,7 +271,7 @@ async fn each_method_allows_only_its_roles() {
         }
     }
     // Each role has both allowed and denied methods.
-    for role in ["visitor", "board", "agent", "auditor", "supervisor"] {
+    for role in ["visitor", "wallboard", "agent", "auditor", "supervisor"] {
         assert!(
             counts[&(role, true)] > 0 && counts[&(role, false)] > 0,
             "{counts:?}"
@@ -422,7 +422,7 @@ async fn chat_token_is_valid_only_for_its_chat() {
 #[tokio::test(flavor = "multi_thread")]
 async fn agent_key_is_valid_only_for_its_agent() {
     let fixture = AuthFixture::new(&[]).await;
-    let hello = |agent_id: &str| AgentMessage {
+    let hello = |agent_id: &str| AgentAction {
         request_id: "hello".into(),
         action: Some(Action::Hello(Hello {
             agent_id: agent_id.into(),
@@ -652,7 +652,7 @@ async fn rate_limit_is_per_principal() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn invitation_allows_only_joining() {
+async fn join_token_allows_only_joining() {
     let fixture = AuthFixture::new(&[]).await;
     let driver = fixture.node.driver();
     let mut admin = AdminServiceClient::new(fixture.channel.clone());

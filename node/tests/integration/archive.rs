@@ -100,7 +100,7 @@ async fn serve_chat(node: &Process, anna: &mut Desktop, visitor: &str) -> String
     let rating = RateChatRequest {
         request_id: "rate".into(),
         chat_id: chat_id.clone(),
-        stars: 5,
+        rating: 5,
         comment: visitor.into(),
     };
     call_node(node, rating, async |c, r| {

@@ -122,7 +122,7 @@ pub fn restore_and_start(dir: &Path, id: u64, how: &[&str]) -> (Process, SocketA
     let data = dir.join(id.to_string()).display().to_string();
     let (id_given, peers) = (id.to_string(), ports[1].to_string());
     let first = [
-        ["--data", &data],
+        ["--data-dir", &data],
         ["--node-id", &id_given],
         ["--region", "r1"],
         ["--peer-address", &peers],
@@ -302,7 +302,7 @@ async fn recovers_from_one_node_after_losing_the_majority() {
     let left = dir.join("3").display().to_string();
     let recover = ["recover", "--from", &left];
     let data = dir.join("21").display().to_string();
-    let first = ["--data", &data, "--node-id", "21", "--region", "r1"];
+    let first = ["--data-dir", &data, "--node-id", "21", "--region", "r1"];
     let rest = ["--peer-address", "127.0.0.1:1"];
     let unsure = run_offline(&[&recover[..], &first, &rest].concat());
     assert!(!unsure.status.success());

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use meridian_node::base::env::{Random as _, SeededRandom};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
@@ -149,7 +149,7 @@ async fn rate(nodes: &[Channel], from: usize, id: &str, acked: &AckedActions) {
     let rate = RateChatRequest {
         request_id: "rate".into(),
         chat_id: id.to_owned(),
-        stars: 4,
+        rating: 4,
         comment: "thanks".into(),
     };
     let rated = retry_on_nodes(nodes, from, async |channel| {
@@ -201,7 +201,7 @@ async fn run_agent_session(
             sent.to_string()
         };
         pending.insert(request_id.clone(), (what, chat.to_owned()));
-        AgentMessage {
+        AgentAction {
             request_id,
             action: Some(action),
         }
@@ -286,9 +286,9 @@ async fn run_agent_session(
 }
 
 fn end_chat_message(
-    message: &mut impl FnMut(&'static str, &str, Action) -> AgentMessage,
+    message: &mut impl FnMut(&'static str, &str, Action) -> AgentAction,
     chat_id: String,
-) -> AgentMessage {
+) -> AgentAction {
     let chat = chat_id.clone();
     message("ended", &chat, Action::EndChat(EndChat { chat_id }))
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::drain_nodes_request::Target;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
@@ -109,12 +109,12 @@ async fn chats_survive_node_replacement_and_drain() {
         voter_ids(&nodes[0]).await == [1, 2, 4]
     })
     .await;
-    wait_until("no invitation is pending", async || {
+    wait_until("no join token is pending", async || {
         let status = nodes[0].status().await;
         status.is_some_and(|status| status.invited.is_empty())
     })
     .await;
-    // A retry after a lost response creates no second invitation.
+    // A retry after a lost response creates no second join token.
     invite(&channels, 4, 3).await;
     let status = nodes[0].status().await.expect("it answers");
     assert!(status.invited.is_empty(), "{status:?}");
@@ -240,7 +240,7 @@ async fn invited_node_keeps_its_id_until_removed() {
     })
     .await;
 
-    // Another machine with the same invitation cannot displace it.
+    // Another machine with the same join token cannot displace it.
     let second = spawn_node(other_dir.path(), 4, ports[2], ports[3], &joining);
     wait_until("the second node logs why it cannot join", async || {
         second.log_tail().contains("is already running at")

@@ -9,7 +9,7 @@ use axum::routing::get;
 use jsonwebtoken::jwk::{Jwk, JwkSet};
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode, get_current_timestamp};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
 use meridian_proto::livechat::v1::*;
 use serde_json::{Value, json};
@@ -78,7 +78,7 @@ fn with_token<T>(message: T, token: &str) -> Request<T> {
 
 /// Opens a session as Anna and returns the status code.
 async fn try_open_session(node: &Process, token: &str) -> Code {
-    let hello = AgentMessage {
+    let hello = AgentAction {
         request_id: "hello".into(),
         action: Some(Action::Hello(Hello {
             agent_id: "anna".into(),

@@ -1,6 +1,6 @@
 //! Tests the data of the desk and the wallboard on a real cluster.
 
-use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::page_service_client::PageServiceClient;
 use meridian_proto::livechat::v1::*;
 use serde_json::json;
@@ -29,7 +29,7 @@ async fn desk_and_board_describe_a_returning_visitors_chat() {
     for topic in ["first", "second", "third"] {
         let request = json!({
             "requestId": topic, "topic": topic, "visitorId": "jo-jo", "queueId": "support",
-            "languages": ["pt-PT"], "zone": "Europe/Lisbon", "regionId": "r1",
+            "languages": ["pt-PT"], "timeZone": "Europe/Lisbon", "regionId": "r1",
         });
         browser
             .call("desk", "VisitorService/StartChat", request)
@@ -62,7 +62,10 @@ async fn desk_and_board_describe_a_returning_visitors_chat() {
 
     let client = PageServiceClient::new(nodes[0].channel.clone());
     let fetch_board = async || {
-        let stream = client.clone().watch_board(WatchBoardRequest {}).await;
+        let stream = client
+            .clone()
+            .watch_wallboard(WatchWallboardRequest {})
+            .await;
         stream
             .unwrap()
             .into_inner()
@@ -84,7 +87,7 @@ async fn desk_and_board_describe_a_returning_visitors_chat() {
     let flows = board
         .flows
         .iter()
-        .map(|flow| (&*flow.zone, &*flow.region_id, flow.chats));
+        .map(|flow| (&*flow.time_zone, &*flow.region_id, flow.chats));
     assert_eq!(Vec::from_iter(flows), [("Europe/Lisbon", "r2", 2)]);
     for private in ["anna", "jo-jo", "second", &chat_id] {
         assert!(!format!("{board:?}").contains(private), "{board:?}");

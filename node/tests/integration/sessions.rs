@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
@@ -31,7 +31,7 @@ async fn sessions_of_a_frozen_node_resume_elsewhere() {
     nodes[frozen].signal("STOP");
     let other = &nodes[(frozen + 1) % 3];
     wait_until("the session is declared lost", async || {
-        anna_state(other).await.presence == i32::from(Presence::Lost)
+        anna_state(other).await.presence == i32::from(Presence::Disconnected)
     })
     .await;
     let here = Desktop::open(other, there.epoch).await.expect("resumed");
@@ -101,7 +101,7 @@ async fn region_loss_keeps_resumed_chats_and_requeues_the_rest() {
 
     nodes[lost].kill();
     wait_until("their sessions are lost", async || {
-        agent_state(&nodes[here], "anna").await.presence == i32::from(Presence::Lost)
+        agent_state(&nodes[here], "anna").await.presence == i32::from(Presence::Disconnected)
     })
     .await;
     // Anna resumes in time and keeps her chat. The chat she was offered is first in the queue
@@ -271,7 +271,7 @@ async fn disconnect_during_hello_leaks_no_session() {
     }
     wait_until("every session is over", async || {
         let now = anna_state(&nodes[1]).await.presence;
-        [Presence::Lost, Presence::Offline]
+        [Presence::Disconnected, Presence::Offline]
             .map(i32::from)
             .contains(&now)
     })

@@ -131,14 +131,18 @@ async fn exports_over_mutual_tls() {
 
     let [ca, cert, key] = files.map(Some);
     let settings = NodeSettings {
-        data: dir.path().join("data"),
+        data_dir: dir.path().join("data"),
         listen: "127.0.0.1:0".parse().expect("an address"),
         peer_listen: "127.0.0.1:0".parse().expect("an address"),
         ca,
         cert,
         key,
         otlp: collector.address.clone(),
-        ..<NodeSettings as clap::Parser>::parse_from(["meridian-node", "--node-id=1", "--data=."])
+        ..<NodeSettings as clap::Parser>::parse_from([
+            "meridian-node",
+            "--node-id=1",
+            "--data-dir=.",
+        ])
     };
     let node = Node::start(&settings, Environment::real()).await;
     node.expect("a node").stop().await;
@@ -150,7 +154,7 @@ async fn exports_over_mutual_tls() {
 const EVERYTHING: &str = "trace,openraft=trace,h2=trace,hyper=trace,tower=trace";
 const KEY: &str = "s3cret0fTheWebsite";
 const MISTYPED: &str = "s3cret0fTheWebsit3";
-const INVITATION: &str = "s3cret0fTheNewNode";
+const JOIN_TOKEN: &str = "s3cret0fTheNewNode";
 
 fn with_token<T>(message: T, token: &str) -> Request<T> {
     let mut request = Request::new(message);
@@ -252,7 +256,7 @@ async fn no_secret_is_logged_or_sent_to_a_collector() {
         request_id: "invite".into(),
         node_id: 4,
         until_ms: clock_ms + 600_000,
-        secret_sha256: Sha256::digest(INVITATION).to_vec(),
+        secret_sha256: Sha256::digest(JOIN_TOKEN).to_vec(),
         ..Default::default()
     };
     let invited = admin.invite_node(with_token(invite, &site)).await;
@@ -262,8 +266,8 @@ async fn no_secret_is_logged_or_sent_to_a_collector() {
         clock_ms,
         cluster_id: "meridian".to_owned(),
     };
-    let invitation = format!("mjoin.4.{INVITATION}");
-    let joined = admin.join(with_token(join, &invitation)).await;
+    let join_token = format!("mjoin.4.{JOIN_TOKEN}");
+    let joined = admin.join(with_token(join, &join_token)).await;
     joined.expect("it is invited");
 
     // The node flushes its telemetry on shutdown.
@@ -282,7 +286,7 @@ async fn no_secret_is_logged_or_sent_to_a_collector() {
         assert!(export.contains("livechat.v1.AdminService/Join"));
     }
     let signature = token.rsplit('.').next().expect("its end");
-    for secret in [KEY, MISTYPED, INVITATION, signature] {
+    for secret in [KEY, MISTYPED, JOIN_TOKEN, signature] {
         for (place, text) in [("log", &log), ("traces", &traces), ("metrics", &metrics)] {
             assert!(!text.contains(secret), "{secret} is in the {place}");
         }

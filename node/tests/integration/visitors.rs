@@ -175,7 +175,7 @@ async fn wait_estimate_matches_routing_and_emergency_closes() {
     let estimate = async || {
         let request = EstimateWaitRequest {
             chat: Some(chat_request("", 0)),
-            zone: "Asia/Kolkata".into(),
+            time_zone: "Asia/Kolkata".into(),
         };
         let response = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
             VisitorServiceClient::new(channel)
@@ -214,7 +214,7 @@ async fn wait_estimate_matches_routing_and_emergency_closes() {
             accept_language: "*, xx;q=0.5".into(),
             ..chat_request("", 0)
         }),
-        zone: "Etc/Unknown".into(),
+        time_zone: "Etc/Unknown".into(),
     };
     let response = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
         VisitorServiceClient::new(channel)

@@ -186,7 +186,8 @@ async fn an_agent_can_work_by_curl_and_act_at_any_node() {
     let accept = json!({"requestId": "2", "acceptOffer": taken});
 
     // A stale session is fenced, even for commands that otherwise need no session.
-    let close = json!({"requestId": "2", "closeTracked": {"chatId": chat_id, "outcome": "none"}});
+    let close =
+        json!({"requestId": "2", "resolveEscalation": {"chatId": chat_id, "outcome": "none"}});
     for message in [&accept, &close] {
         let rejected = act(&nodes[2], &json!("1"), message).await;
         assert_eq!(rejected.status, 409, "{rejected:?}");

@@ -58,7 +58,6 @@ fn core_name(proto_name: &str) -> &str {
     match proto_name {
         "ChatOrder" => "ServingOrder",
         "LanguageLevel" => "Level",
-        "Load" => "ChannelLoad",
         "RampUp" => "Ramp",
         "ServedQueue" => "QueueAssignment",
         "SpokenLanguage" => "LanguageLevel",

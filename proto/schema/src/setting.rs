@@ -36,7 +36,7 @@ pub enum ValueFormat {
     Agent,
     Skill,
     Language,
-    Zone,
+    TimeZone,
     Date,
     DateTime,
     StartTime,
@@ -53,7 +53,7 @@ impl ValueFormat {
     fn from_number(number: usize) -> Self {
         use ValueFormat::*;
         [
-            Plain, Id, Region, Schedule, Queue, Agent, Skill, Language, Zone, Date, DateTime,
+            Plain, Id, Region, Schedule, Queue, Agent, Skill, Language, TimeZone, Date, DateTime,
             StartTime, EndTime, Weekday, Percent,
         ][number]
     }

@@ -76,8 +76,8 @@ impl BenchCluster {
         let queue = api::Queue {
             id: QUEUE.to_owned(),
             offer_timeout_ms: 60_000,
-            wait_ms_max: 86_400_000,
-            waiting_max: 1_000_000,
+            max_wait_ms: 86_400_000,
+            max_size: 1_000_000,
             ..Default::default()
         };
         let mut regions: Vec<&str> = placements.iter().map(|s| s.region.as_str()).collect();
@@ -85,7 +85,7 @@ impl BenchCluster {
         regions.dedup();
         let region = |id: &&str| api::Region {
             id: (*id).to_owned(),
-            zone: "Etc/UTC".to_owned(),
+            time_zone: "Etc/UTC".to_owned(),
             schedule: ALWAYS.to_owned(),
             ..Default::default()
         };

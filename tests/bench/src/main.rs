@@ -39,7 +39,7 @@ struct BenchOptions {
     out: PathBuf,
     /// Data directory; must be on a disk and accessible to other users
     #[arg(long, default_value = "/var/tmp")]
-    data: PathBuf,
+    data_dir: PathBuf,
     /// Smoke test: run each benchmark once, briefly
     #[arg(long)]
     quick: bool,
@@ -115,14 +115,14 @@ async fn run_benchmarks(options: BenchOptions) -> anyhow::Result<()> {
     std::fs::create_dir_all(&options.out)
         .with_context(|| format!("--out {}", options.out.display()))?;
     let to = options.out.join(options.name());
-    let machine = HostInfo::probe(&options.data)?;
+    let machine = HostInfo::probe(&options.data_dir)?;
     println!("{machine}");
     let own = std::env::current_exe().context("cannot locate this executable")?;
     let bench = BenchContext {
         node: own.with_file_name("meridian-node"),
         sun: own.with_file_name("sun"),
         own,
-        data: options.data,
+        data_dir: options.data_dir,
         quick: options.quick,
     };
     for program in [&bench.node, &bench.sun] {

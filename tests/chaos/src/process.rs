@@ -103,7 +103,7 @@ impl NodeProcess {
             ("--node-id", self.id.to_string()),
             ("--region", region_name(self.region)),
             ("--cluster", CLUSTER.to_owned()),
-            ("--data", self.data_dir().display().to_string()),
+            ("--data-dir", self.data_dir().display().to_string()),
             ("--listen", at(CLIENT_PORT)),
             ("--peer-listen", at(PEER_PORT)),
             ("--ca", certificate("ca", "pem")),

@@ -13,7 +13,7 @@ use meridian_node::base::settings::access::OidcSettings;
 use meridian_routing::access::{ApiKey, Digest, Secret};
 use meridian_routing::command::{Command, StampedCommand};
 use meridian_routing::ids::{ChatId, Millis};
-use meridian_routing::nodes::Invitation;
+use meridian_routing::nodes::JoinToken;
 use meridian_routing::state::State;
 use meridian_storage::MemoryStorage;
 use meridian_tls::identity::{Identity, client_uri, node_name};
@@ -56,14 +56,14 @@ fn token_fixture() -> (State, [(String, Credential); 4]) {
     let key = ApiKey {
         id: "web.site".to_owned(),
         role: "visitor".to_owned(),
-        acts_for: String::new(),
+        subject: String::new(),
         queues: Vec::new(),
         secret,
         until: EXPIRES_AT,
         by: String::new(),
         at: 0,
     };
-    let invitation = Invitation {
+    let join_token = JoinToken {
         secret,
         until: EXPIRES_AT,
         replaces: None,
@@ -78,7 +78,7 @@ fn token_fixture() -> (State, [(String, Credential); 4]) {
         Command::PutApiKey(key),
         Command::InviteNode {
             node: 4,
-            invitation,
+            join_token,
         },
     ];
     let mut state = State::default();

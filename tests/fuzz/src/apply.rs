@@ -14,7 +14,7 @@ use meridian_routing::ids::*;
 use meridian_routing::invariants::{self, EntryChecker, TransitionChecker};
 use meridian_routing::limits::TIME_MAX;
 use meridian_routing::model::*;
-use meridian_routing::nodes::Invitation;
+use meridian_routing::nodes::JoinToken;
 use meridian_routing::state::{Chat, EntityKey, State};
 
 use crate::generators::*;
@@ -344,7 +344,7 @@ impl ApplyFuzzer {
                     4 => Presence::Break,
                     5 => Presence::Draining,
                     6 => Presence::Offline,
-                    _ => source.choose(&[Presence::NotResponding, Presence::Lost]),
+                    _ => source.choose(&[Presence::NotResponding, Presence::Disconnected]),
                 },
                 overtime: source.once_in(3),
             },
@@ -390,7 +390,7 @@ impl ApplyFuzzer {
                 0 => Command::PutApiKey(ApiKey {
                     id: source.choose(&["k1", "k2", "", "K"]).into(),
                     role: source.choose(&["visitor", "agent", ""]).into(),
-                    acts_for: source.choose(&["", "a1"]).into(),
+                    subject: source.choose(&["", "a1"]).into(),
                     queues: Vec::new(),
                     secret: [source.below(3) as u8; 32],
                     until: self.gen_timestamp(source),
@@ -410,7 +410,7 @@ impl ApplyFuzzer {
                 },
                 4 => Command::InviteNode {
                     node: gen_node_id(source),
-                    invitation: Invitation {
+                    join_token: JoinToken {
                         secret: [source.below(3) as u8; 32],
                         until: self.gen_timestamp(source),
                         replaces: source.once_in(2).then(|| gen_node_id(source)),
@@ -418,7 +418,7 @@ impl ApplyFuzzer {
                         at: self.gen_timestamp(source),
                     },
                 },
-                5 => Command::EndInvitation {
+                5 => Command::DeleteJoinToken {
                     node: gen_node_id(source),
                     why: gen_text(source),
                 },
@@ -428,7 +428,7 @@ impl ApplyFuzzer {
             },
             48 => Command::RateChat {
                 chat,
-                stars: source.choose(&SMALL),
+                rating: source.choose(&SMALL),
                 comment: gen_text(source),
             },
             49 => Command::VisitorSeen {
@@ -449,14 +449,14 @@ impl ApplyFuzzer {
                 agent,
                 epoch,
                 chat,
-                track: Tracking {
+                escalation: Escalation {
                     channel: source.choose(&["phone", "", "E mail"]).to_owned(),
                     reference: "T".to_owned(),
                     due_ms: source.choose(&TIMES),
                     note: gen_text(source),
                 },
             },
-            53 => Command::CloseTracked {
+            53 => Command::ResolveEscalation {
                 chat,
                 outcome: gen_text(source),
             },

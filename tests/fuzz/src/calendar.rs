@@ -95,7 +95,7 @@ fn check_osm_round_trip(plan: &WeeklyPlan, known: &OsmContext) {
         holidays: BTreeSet::new(),
         ..known.clone()
     };
-    let again = match osm::import(&text, &plan.zone, &known) {
+    let again = match osm::import(&text, &plan.time_zone, &known) {
         Ok(again) => again,
         Err(OsmError::Plan(CalendarError::OutOfRange)) => return,
         Err(error) => panic!("the exported '{text}' cannot be imported: {error}"),
@@ -179,7 +179,7 @@ pub fn ical(data: &[u8]) {
             assert!(imported.notes.iter().all(|n| n.line > 0));
             let hours = WorkingHours {
                 plan: WeeklyPlan {
-                    zone: zone.to_owned(),
+                    time_zone: zone.to_owned(),
                     ..WeeklyPlan::default()
                 },
                 closures: imported.closures,
@@ -228,7 +228,7 @@ pub fn plan(data: &[u8]) {
     let mut source = FuzzInput::new(data);
     let from = gen_date(&mut source);
     let plan = WeeklyPlan {
-        zone: source.choose(&ZONES).to_owned(),
+        time_zone: source.choose(&ZONES).to_owned(),
         week: source.vec_of(10, gen_shift),
         holidays: source.vec_of(4, gen_date).into_iter().collect(),
         exceptions: source
@@ -253,7 +253,7 @@ pub fn plan(data: &[u8]) {
     if hours.plan.validate().is_ok() {
         check_osm_round_trip(&hours.plan, &known);
     }
-    if let Ok(zone) = zone(&hours.plan.zone) {
+    if let Ok(zone) = zone(&hours.plan.time_zone) {
         match clock_changes(&zone, from, 400) {
             Ok(changes) => {
                 assert!(changes.is_sorted_by(|a, b| a.at < b.at));

@@ -88,7 +88,7 @@ thread_local! {
         ["a", "b", "c", "d"]
             .map(|id| Entity::Region(Region {
                 id: id.into(),
-                zone: "Etc/UTC".into(),
+                time_zone: "Etc/UTC".into(),
                 schedule: "always".into(),
                 neighbours: Vec::new(),
             }))

@@ -96,7 +96,7 @@ pub fn gen_new_chat(source: &mut FuzzInput<'_>) -> NewChat {
         channel: source.choose(&["", "chat", "sms", "E mail"]).to_owned(),
         kind: source.choose(&["", "sales"]).to_owned(),
         weight: gen_number(source, &[0, 1, 2, 3, 100, 101]),
-        owner: source.once_in(8).then(|| source.choose(&AGENTS).into()),
+        preferred_agent: source.once_in(8).then(|| source.choose(&AGENTS).into()),
         topic: gen_text(source),
         visit: Box::default(),
         lease_ms: gen_number(source, &[0, 0, 5_000, 20_000, 600_000, 600_001]),
@@ -190,7 +190,7 @@ pub fn gen_workspace(source: &mut FuzzInput<'_>) -> Workspace {
             LanguageFallback { language, accept }
         }),
         order: source.choose(&[ServingOrder::Arrival, ServingOrder::Deadline]),
-        loads: source.vec_of(3, |s| ChannelLoad {
+        capacity_costs: source.vec_of(3, |s| CapacityCost {
             channel: s.choose(&["chat", "sms"]).to_owned(),
             kind: s.choose(&["", "sales"]).to_owned(),
             weight: gen_number(s, &[1, 2, 3, 100]),
@@ -207,7 +207,7 @@ pub fn gen_workspace(source: &mut FuzzInput<'_>) -> Workspace {
 pub fn gen_region(source: &mut FuzzInput<'_>) -> Region {
     Region {
         id: source.choose(&REGIONS[..2]).into(),
-        zone: "UTC".to_owned(),
+        time_zone: "UTC".to_owned(),
         schedule: source.choose(&SCHEDULES).into(),
         neighbours: source.vec_of(2, |s| s.choose(&REGIONS).into()),
     }
@@ -232,9 +232,9 @@ pub fn gen_schedule(source: &mut FuzzInput<'_>) -> Schedule {
         horizon: source.choose(&[i64::MAX, 86_400_000, 0]),
         zone_data: source.choose(&["", "2026a", "2026b"]).to_owned(),
         source: source.bytes(4).to_vec(),
-        last_offer_ms: gen_number(source, &TIMES),
+        offer_cutoff_ms: gen_number(source, &TIMES),
         handover_ms: gen_number(source, &TIMES),
-        handover_to_line: source.once_in(2),
+        requeue_on_timeout: source.once_in(2),
     }
 }
 
@@ -247,22 +247,22 @@ pub fn gen_step(source: &mut FuzzInput<'_>) -> RelaxationStep {
             Level::Working,
             Level::Native,
         ]),
-        language_reach: [
-            LanguageReach::Near,
-            LanguageReach::Exact,
-            LanguageReach::Script,
-            LanguageReach::Far,
+        language_match: [
+            LanguageMatch::Near,
+            LanguageMatch::Exact,
+            LanguageMatch::Script,
+            LanguageMatch::Far,
         ][gen_number(source, &[0, 1, 2, 3]) as usize % 4],
         language_weight: gen_number(source, &[0, 1, 10]),
         fallback_languages: source.once_in(2),
-        skill_levels_off: source.choose(&SMALL),
-        skills_off: source.vec_of(1, |s| s.choose(&SKILLS).into()),
+        lower_skills_by: source.choose(&SMALL),
+        drop_skills: source.vec_of(1, |s| s.choose(&SKILLS).into()),
         regions: source.vec_of(1, |s| s.choose(&REGIONS).into()),
-        near: source.choose(&[None, None, Some(0), Some(1), Some(u32::MAX)]),
+        nearest_regions: source.choose(&[None, None, Some(0), Some(1), Some(u32::MAX)]),
         prefer_regions: source.vec_of(1, |s| s.choose(&REGIONS).into()),
         prefer_skills: source.vec_of(1, gen_skill),
         rank_max: gen_number(source, &[9, 1, 2]),
-        skip_if_nobody: source.once_in(2),
+        skip_if_unstaffed: source.once_in(2),
     }
 }
 
@@ -279,22 +279,22 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
         schedule: source.once_in(3).then(|| source.choose(&SCHEDULES).into()),
         steps,
         offer_timeout_ms: gen_number(source, &[20_000, 1_000, 3_600_000]),
-        offer_to: gen_number(source, &[1, 1, 2, 16]),
+        simultaneous_offers: gen_number(source, &[1, 1, 2, 16]),
         auto_accept: source.once_in(4),
         idle_warning_ms: gen_number(source, &[0, 1_000]),
         idle_close_ms: gen_number(source, &[20_000, 0, 2_000]),
         keep_card_numbers: false,
         supervisors: Vec::new(),
         decline_reasons: source.vec_of(1, |_| "busy".to_owned()),
-        refusal_ms: gen_number(source, &TIMES),
-        ignored_max: gen_number(source, &[1, 3, 100]),
+        reoffer_after_ms: gen_number(source, &TIMES),
+        max_missed_offers: gen_number(source, &[1, 3, 100]),
         wrap_up_ms: gen_number(source, &TIMES[..9]),
-        wait_ms_max: gen_number(source, &TIMES[3..]),
-        waiting_max: gen_number(source, &[100, 1, 2]),
+        max_wait_ms: gen_number(source, &TIMES[3..]),
+        max_size: gen_number(source, &[100, 1, 2]),
         priority: gen_number(source, &[0, 9]),
         vip_priority: gen_number(source, &[0, 3]),
         ageing_ms: gen_number(source, &TIMES),
-        answer_target_ms: gen_number(source, &TIMES),
+        service_level_threshold_ms: gen_number(source, &TIMES),
         service_level: gen_number(source, &[0, 50, 100]),
         overflow: source.vec_of(2, |s| Overflow {
             after_ms: gen_number(s, &TIMES),
@@ -311,8 +311,8 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
             Strategy::MostSkilled,
         ]),
         sticky_ms: gen_number(source, &TIMES),
-        hold_agent_ms: gen_number(source, &TIMES[..9]),
-        hold_team_ms: gen_number(source, &TIMES[..9]),
+        preferred_agent_timeout_ms: gen_number(source, &TIMES[..9]),
+        preferred_team_timeout_ms: gen_number(source, &TIMES[..9]),
         staff_min: gen_number(source, &[0, 0, 1, 2]),
         retention_days: 1,
         languages: source.vec_of(2, |s| s.choose(&["en", "pt-BR", "x"]).into()),
@@ -348,7 +348,7 @@ pub fn gen_agent(source: &mut FuzzInput<'_>) -> Agent {
             .into_iter()
             .collect(),
         capacity,
-        extra: gen_number(source, &[0, 1, 1_000]),
+        interrupt_capacity: gen_number(source, &[0, 1, 1_000]),
         ramp_up: source.vec_of(2, |s| Ramp {
             until_ms: 3_600_000 * (1 + s.below(10) as i64),
             capacity: gen_number(s, &[1, 2]),
@@ -361,7 +361,7 @@ pub fn gen_agent(source: &mut FuzzInput<'_>) -> Agent {
 /// Returns a configuration with two regions, three queues (one with overflow) and five agents.
 pub fn initial_configuration() -> Vec<ConfigChange> {
     let hour = 3_600_000;
-    let schedule = |id: &str, spans: &[(i64, i64)], last_offer_ms, handover_ms| {
+    let schedule = |id: &str, spans: &[(i64, i64)], offer_cutoff_ms, handover_ms| {
         let span = |(start, end): &(i64, i64)| Span {
             start: start * hour,
             end: end * hour,
@@ -372,15 +372,15 @@ pub fn initial_configuration() -> Vec<ConfigChange> {
             horizon: i64::MAX,
             zone_data: String::new(),
             source: Vec::new(),
-            last_offer_ms,
+            offer_cutoff_ms,
             handover_ms,
-            handover_to_line: true,
+            requeue_on_timeout: true,
         })
     };
     let region = |id: &str, schedule: &str, near: &[&str]| {
         ConfigChange::PutRegion(Region {
             id: id.into(),
-            zone: "UTC".to_owned(),
+            time_zone: "UTC".to_owned(),
             schedule: schedule.into(),
             neighbours: near.iter().map(|n| (*n).into()).collect(),
         })
@@ -411,8 +411,8 @@ pub fn initial_configuration() -> Vec<ConfigChange> {
         ConfigChange::PutQueue(Queue {
             id: "b".into(),
             schedule: Some("day".into()),
-            wait_ms_max: 120_000,
-            offer_to: 2,
+            max_wait_ms: 120_000,
+            simultaneous_offers: 2,
             strategy: Strategy::Weighted,
             ..Queue::default()
         }),
@@ -420,7 +420,7 @@ pub fn initial_configuration() -> Vec<ConfigChange> {
             id: "a".into(),
             wrap_up_ms: 10_000,
             sticky_ms: 300_000,
-            hold_agent_ms: 20_000,
+            preferred_agent_timeout_ms: 20_000,
             overflow: vec![Overflow {
                 after_ms: 40_000,
                 queue: "b".into(),
@@ -430,7 +430,7 @@ pub fn initial_configuration() -> Vec<ConfigChange> {
                 RelaxationStep::default(),
                 RelaxationStep {
                     after_ms: 30_000,
-                    language_reach: LanguageReach::Script,
+                    language_match: LanguageMatch::Script,
                     language_level: Level::Working,
                     fallback_languages: true,
                     ..RelaxationStep::default()
@@ -452,7 +452,7 @@ pub fn initial_configuration() -> Vec<ConfigChange> {
                 level: 4,
             }],
             team: "red".to_owned(),
-            extra: 1,
+            interrupt_capacity: 1,
             ..agent("a2", &["pt-BR", "es"], &["a", "b"], 3)
         }),
         put(Agent {

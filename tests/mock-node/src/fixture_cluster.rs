@@ -65,7 +65,7 @@ fn fixture_agents() -> Vec<AgentState> {
     vec![
         agent("ana", "Ana Sousa", "eu", Presence::Available, 1, 3),
         agent("bruno", "Bruno Costa", "eu", Presence::Available, 1, 1),
-        agent("chloe", "Chloé Martin", "eu", Presence::Lost, 1, 3),
+        agent("chloe", "Chloé Martin", "eu", Presence::Disconnected, 1, 3),
         AgentState {
             break_due: true,
             ..agent("dana", "Dana Cohen", "us", Presence::Available, 1, 3)
@@ -177,7 +177,7 @@ fn fixture_chats() -> Vec<Chat> {
     use ChatPhase::{Active, Closed, Deferred, Offered, Waiting, WrapUp};
     vec![
         Chat {
-            closed: CloseReason::Answered.into(),
+            close_reason: CloseReason::Answered.into(),
             ..fixture_chat("5hw4r", 1_054, "sales", Closed, "", "ja")
         },
         fixture_chat("5ra6g", 843, "support", Active, "hana", "ko en"),
@@ -193,7 +193,7 @@ fn fixture_chats() -> Vec<Chat> {
         },
         Chat {
             kind: "booking".to_owned(),
-            owner_agent_id: "ana".to_owned(),
+            preferred_agent_id: "ana".to_owned(),
             ..fixture_chat("6dkv0", 145, "sales", Active, "ana", "pt-PT en")
         },
         catalan_chat(),

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::pin::Pin;
 
 use meridian_proto::livechat::v1::admin_service_server::{AdminService, AdminServiceServer};
-use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_server::{AgentService, AgentServiceServer};
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::supervisor_service_server::{
@@ -304,10 +304,10 @@ impl SupervisorService for MockServices {
         not_mocked()
     }
 
-    async fn close_tracked(
+    async fn resolve_escalation(
         &self,
-        _: Request<CloseTrackedRequest>,
-    ) -> MockResult<CloseTrackedResponse> {
+        _: Request<ResolveEscalationRequest>,
+    ) -> MockResult<ResolveEscalationResponse> {
         not_mocked()
     }
 
@@ -505,10 +505,7 @@ impl AgentService for MockServices {
     }
 
     /// Offers one chat once the agent is available, and simulates it through wrap-up.
-    async fn work(
-        &self,
-        request: Request<Streaming<AgentMessage>>,
-    ) -> MockResult<Self::WorkStream> {
+    async fn work(&self, request: Request<Streaming<AgentAction>>) -> MockResult<Self::WorkStream> {
         self.record_request()?;
         self.script().agent_authorization = request.metadata().get("authorization").cloned();
         let mut inbox = request.into_inner();

@@ -49,7 +49,7 @@ export class Cluster {
     await this.run("certs", "node", `${id}`, "--address=127.0.0.1", "--address=chat.test");
     const region = REGIONS[id - 1];
     const settings = [
-      ...[`--node-id=${id}`, `--region=${region}`, `--data=data-${id}`, "--log-json"],
+      ...[`--node-id=${id}`, `--region=${region}`, `--data-dir=data-${id}`, "--log-json"],
       ...["--listen=127.0.0.1:0", "--peer-listen=127.0.0.1:0", "--leadership=stay"],
       ...[`--cert=certs/node-${id}.pem`, `--key=certs/node-${id}.key`, "--ca=certs/ca.pem"],
       // Avoids elections while the browser takes all processors.

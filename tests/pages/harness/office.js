@@ -88,8 +88,8 @@ export class Office extends Shop {
         break_after: "0s",
         ...workspace,
       },
-      regions: [{ id: "eu", zone: "Europe/Berlin", schedule: "office" }],
-      schedules: [{ id: "office", zone: "UTC", week }, ...schedules],
+      regions: [{ id: "eu", time_zone: "Europe/Berlin", schedule: "office" }],
+      schedules: [{ id: "office", time_zone: "UTC", week }, ...schedules],
       queues: [{ id: queueId, offer_timeout: "5m", ...queue }],
       agents,
     });

@@ -80,9 +80,9 @@ export class Shop {
         name: "Acme Support",
         widgets: [{ id: "shop", origins: [this.website.origin], queues, ...widget }],
       },
-      regions: [{ id: "eu", zone: "Europe/Berlin", schedule: "office" }],
+      regions: [{ id: "eu", time_zone: "Europe/Berlin", schedule: "office" }],
       schedules: [
-        { id: "office", zone: "UTC", week: [{ days: ["mon"], from: "09:00", to: "17:00" }] },
+        { id: "office", time_zone: "UTC", week: [{ days: ["mon"], from: "09:00", to: "17:00" }] },
         ...schedules,
       ],
       queues: [{ id: this.queueId, offer_timeout: "5m", ...queue }],

@@ -60,7 +60,7 @@ pub fn sim_settings() -> NodeSettings {
         snapshot_every: 100,
         archive_interval_ms: 8_000,
         replay_retention_mib: 1,
-        ..<NodeSettings as clap::Parser>::parse_from(["sim", "--node-id=1", "--data=."])
+        ..<NodeSettings as clap::Parser>::parse_from(["sim", "--node-id=1", "--data-dir=."])
     }
 }
 
@@ -165,12 +165,12 @@ impl SimNode {
         self.feature_level = feature_level::SUPPORTED;
     }
 
-    /// Makes the node join through `nodes` with an invitation.
-    pub fn set_invitation(&mut self, nodes: impl Iterator<Item = u64>) {
+    /// Makes the node join through `nodes` with a join token.
+    pub fn set_join_token(&mut self, nodes: impl Iterator<Item = u64>) {
         let token = format!("mjoin.{}.secret", self.id);
         self.joining = JoinSettings {
             join: nodes.map(|id| client_address(id).to_string()).collect(),
-            join_token: Some(token.parse().expect("an invitation")),
+            join_token: Some(token.parse().expect("a join token")),
             peer_address: None,
         };
     }
@@ -184,7 +184,7 @@ impl SimNode {
         let settings = NodeSettings {
             node_id: self.id,
             region: region_name(self.region),
-            data: self.dir.clone(),
+            data_dir: self.dir.clone(),
             listen: client_address(self.id),
             peer_listen: peer_address(self.id),
             supported_feature_level: std::mem::replace(&mut self.feature_level, NEXT_LEVEL),

@@ -37,8 +37,8 @@ pub struct SimNemesis {
     crash_points: Option<ChaCha8Rng>,
     /// Random stream for drains and restarts, if enabled.
     maintenance: Option<ChaCha8Rng>,
-    /// Random stream for joins by invitation, if enabled.
-    invitations: Option<ChaCha8Rng>,
+    /// Random stream for joins by join token, if enabled.
+    join_tokens: Option<ChaCha8Rng>,
     /// Random stream for log conflicts, if enabled.
     log_conflicts: Option<ChaCha8Rng>,
     /// Random stream for large clock errors, if enabled.
@@ -73,7 +73,7 @@ impl SimNemesis {
             mix,
             crash_points: plan.fault_rng(SimFault::CrashPoint),
             maintenance: plan.fault_rng(SimFault::Drained),
-            invitations: plan.fault_rng(SimFault::Invited),
+            join_tokens: plan.fault_rng(SimFault::Invited),
             log_conflicts: plan.fault_rng(SimFault::LogConflict),
             wrong_clocks: plan.fault_rng(SimFault::LargeClockSkew),
             replacing: None,

@@ -58,7 +58,7 @@ pub enum SimFault {
     CrashPoint,
     /// An operator drains a node or region, later restarts it and undoes the drain.
     Drained,
-    /// A replacement node joins by invitation.
+    /// A replacement node joins by join token.
     Invited,
     /// A leader is isolated with uncommitted entries and is killed while they are overwritten.
     LogConflict,

@@ -333,7 +333,7 @@ impl SunCluster {
 fn minimal_configuration() -> ApplyRequest {
     let region = |n| Region {
         id: region_name(n),
-        zone: "Etc/UTC".to_owned(),
+        time_zone: "Etc/UTC".to_owned(),
         schedule: "none".to_owned(),
         ..Default::default()
     };

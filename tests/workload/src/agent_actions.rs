@@ -1,7 +1,7 @@
 //! Chooses an agent's actions on a chat: usually end it, sometimes transfer, escalate or request an
 //! assist.
 
-use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::transfer_chat::To;
 use meridian_proto::livechat::v1::*;
 use rand::RngExt as _;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use meridian_client::{SessionClient, SessionConnection};
-use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::*;
 use rand::{RngExt as _, SeedableRng as _};
@@ -250,7 +250,7 @@ impl WorkloadAgent {
     }
 
     /// Registers a message with the checker right before it is first sent.
-    fn begin_request(&self, message: &AgentMessage) -> RequestStart {
+    fn begin_request(&self, message: &AgentAction) -> RequestStart {
         let name = self.name.clone();
         let (chat, op) = match &message.action {
             Some(Action::AcceptOffer(a)) => (&a.chat_id, ChatOp::Accept(name, a.assignment)),

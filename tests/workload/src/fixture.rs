@@ -15,7 +15,7 @@ pub const QUEUES: [&str; 2] = ["q", "desk"];
 pub const AGENTS: u64 = 9;
 /// Longest wait in the first queue, in ms. Then a chat is deferred and must still be offered to the
 /// next free agent.
-const WAIT_MS_MAX: u32 = 8_000;
+const MAX_WAIT_MS: u32 = 8_000;
 /// Returns the capacity of agent `n`.
 pub fn capacity(n: u64) -> u32 {
     1 + n as u32 % 2
@@ -82,11 +82,11 @@ impl RunCalendar {
         let hour = u32::try_from(self.day_length.as_millis() / 24).unwrap_or(u32::MAX);
         Schedule {
             id,
-            zone: "Etc/UTC".to_owned(),
+            time_zone: "Etc/UTC".to_owned(),
             spans,
-            last_offer_ms: if handover { hour / 2 } else { 0 },
+            offer_cutoff_ms: if handover { hour / 2 } else { 0 },
             handover_ms: if handover { hour * 2 } else { 0 },
-            handover_to_line: handover,
+            requeue_on_timeout: handover,
             ..Default::default()
         }
     }
@@ -102,7 +102,7 @@ pub fn home_region(n: u64) -> usize {
 pub fn test_configuration(calendar: &RunCalendar, agents: u64, handover: bool) -> Configuration {
     let region = |n: usize| Region {
         id: region_name(n),
-        zone: "Etc/UTC".to_owned(),
+        time_zone: "Etc/UTC".to_owned(),
         schedule: region_name(n),
         ..Default::default()
     };
@@ -130,7 +130,7 @@ pub fn test_configuration(calendar: &RunCalendar, agents: u64, handover: bool) -
         schedule,
         offer_timeout_ms: 5_000,
         wrap_up_ms: 3_000,
-        refusal_ms: Some(5_000),
+        reoffer_after_ms: Some(5_000),
         sticky_ms: 60_000,
         vip_priority: 2,
         ..Default::default()
@@ -148,7 +148,7 @@ pub fn test_configuration(calendar: &RunCalendar, agents: u64, handover: bool) -
         regions: (0..3).map(region).collect(),
         queues: vec![
             Queue {
-                wait_ms_max: WAIT_MS_MAX,
+                max_wait_ms: MAX_WAIT_MS,
                 ..queue(QUEUES[0], String::new())
             },
             queue(QUEUES[1], "desk".to_owned()),

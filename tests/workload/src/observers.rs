@@ -171,7 +171,7 @@ async fn run_supervisor(harness: WorkloadHarness, seed: u64) {
     {
         // Close rarely during faults, so that some escalations become overdue and are requeued.
         if harness.current_phase() > RunPhase::Faults || supervisor.random.random_bool(0.05) {
-            supervisor.close_tracked().await;
+            supervisor.resolve_escalation().await;
         }
         let Some(chat) = harness.random_recent_chat(&mut supervisor.random) else {
             continue;
@@ -231,9 +231,9 @@ impl WorkloadSupervisor {
     }
 
     /// Closes all escalated chats.
-    async fn close_tracked(&mut self) {
+    async fn resolve_escalation(&mut self) {
         let request = ListChatsRequest {
-            phase: ChatPhase::Tracked.into(),
+            phase: ChatPhase::Escalated.into(),
             ..Default::default()
         };
         let (_, mut client) = self.connect_to_random_node();
@@ -243,13 +243,16 @@ impl WorkloadSupervisor {
         for chat in response.chats {
             let request_id = self.next_request();
             let started = self.harness.checker.begin_request();
-            let request = CloseTrackedRequest {
+            let request = ResolveEscalationRequest {
                 request_id: request_id.clone(),
                 supervisor_id: SUPERVISOR.to_owned(),
                 chat_id: chat.chat_id,
                 outcome: "answered by e-mail".to_owned(),
             };
-            if await_response(client.close_tracked(request)).await.is_ok() {
+            if await_response(client.resolve_escalation(request))
+                .await
+                .is_ok()
+            {
                 self.check_acknowledgement(&request_id, started);
             }
         }

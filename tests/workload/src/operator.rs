@@ -114,7 +114,7 @@ pub async fn replace_node(
 /// Invites a node to replace another and waits until it is a voter.
 ///
 /// # Errors
-/// The invitation is rejected permanently.
+/// The join token is rejected permanently.
 pub async fn invite_replacement(
     harness: WorkloadHarness,
     (old, new): (u64, u64),
@@ -143,7 +143,7 @@ pub async fn invite_replacement(
             admin.cluster_status(ClusterStatusRequest {}).await
         });
         let status = status.await.map_err(refused)?;
-        // The leader ends the invitation once the other is out.
+        // The leader deletes the join token once the other is out.
         let awaited = status.invited.iter().any(|one| one.node_id == new);
         if status.applied_index >= invited.log_index && !awaited {
             trace.log_event(format!("node {new} votes in place of {old}"));

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use meridian_client::{ChatParticipant, NodeRotation, SessionClient};
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_traffic::draw::Draw;
 use tokio::sync::watch;
@@ -121,7 +121,7 @@ struct ShiftSession<N> {
 }
 
 impl<N: ClientRecorder> ShiftSession<N> {
-    fn build_message(&mut self, action: Action, scheduled: Instant) -> api::AgentMessage {
+    fn build_message(&mut self, action: Action, scheduled: Instant) -> api::AgentAction {
         let operation = match &action {
             Action::AcceptOffer(a) => Some((ClientOperation::Accept, a.chat_id.clone())),
             Action::EndChat(e) => Some((ClientOperation::End, e.chat_id.clone())),

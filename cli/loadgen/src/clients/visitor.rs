@@ -77,7 +77,7 @@ fn to_api_chat(chat: api::VisitorChat) -> api::Chat {
         position: chat.position,
         due_ms: chat.due_ms,
         answered_ms: chat.answered_ms,
-        closed: chat.closed,
+        close_reason: chat.close_reason,
         ..Default::default()
     }
 }
@@ -155,7 +155,7 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
             priority: arrival.priority,
             weight: arrival.weight,
             topic: arrival.topic.clone(),
-            zone: arrival.zone.clone(),
+            time_zone: arrival.time_zone.clone(),
             ..Default::default()
         };
         let started = self.nodes.call(request, |channel, request| async move {
@@ -225,7 +225,7 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
             self.recorder.on_chat_update(&now);
             if now.phase() == api::ChatPhase::Closed {
                 self.recorder.on_closed(&self.arrival, arrived, &now);
-                return Ok(now.closed());
+                return Ok(now.close_reason());
             }
         }
     }
@@ -262,7 +262,7 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
         let rate = api::RateChatRequest {
             request_id: format!("{}-rate-{}", self.behavior.run, self.number),
             chat_id: chat.clone(),
-            stars: 3 + (self.number % 3) as u32,
+            rating: 3 + (self.number % 3) as u32,
             comment: String::new(),
         };
         let scheduled = Instant::now();

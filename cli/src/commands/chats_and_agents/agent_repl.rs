@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Parser, Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_action::Action;
 
 use super::chat_actions::DestinationArgs;
 use crate::time::parse_duration;
@@ -228,7 +228,7 @@ fn build_action(command: ReplCommand, chats: &ReplChats) -> Result<Option<Action
             due_in_ms: ms(within),
             note,
         }),
-        ReplCommand::Close { chat, outcome } => Action::CloseTracked(api::CloseTracked {
+        ReplCommand::Close { chat, outcome } => Action::ResolveEscalation(api::ResolveEscalation {
             chat_id: chat,
             outcome,
         }),

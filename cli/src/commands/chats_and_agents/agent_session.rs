@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
 use meridian_proto::livechat::v1::server_message::Event;
 use tokio::sync::mpsc;
@@ -20,7 +20,7 @@ use crate::error::CliError;
 const SIGN_OFF_TIMEOUT: Duration = Duration::from_secs(2);
 
 type SessionStreams = NodeResponse<(
-    mpsc::Sender<api::AgentMessage>,
+    mpsc::Sender<api::AgentAction>,
     Streaming<api::ServerMessage>,
 )>;
 type PendingStreams<'a> = Pin<Box<dyn Future<Output = Result<SessionStreams, CliError>> + 'a>>;
@@ -127,8 +127,8 @@ impl<'a> AgentSessionStream<'a> {
 }
 
 /// Gives an action a new request id.
-pub(super) fn wrap_action(action: Action) -> api::AgentMessage {
-    api::AgentMessage {
+pub(super) fn wrap_action(action: Action) -> api::AgentAction {
+    api::AgentAction {
         request_id: new_request_id(),
         action: Some(action),
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::server_message::Event;
 use serde::Serialize;
 use tokio::time::Instant;

@@ -85,7 +85,7 @@ pub enum PresenceArg {
     /// Ignored several offers in a row
     NotResponding,
     /// Disconnected, but still within the grace period
-    Lost,
+    Disconnected,
 }
 
 impl PresenceArg {
@@ -97,7 +97,7 @@ impl PresenceArg {
             PresenceArg::Break => api::Presence::Break,
             PresenceArg::Draining => api::Presence::Draining,
             PresenceArg::NotResponding => api::Presence::NotResponding,
-            PresenceArg::Lost => api::Presence::Lost,
+            PresenceArg::Disconnected => api::Presence::Disconnected,
         };
         presence as i32
     }

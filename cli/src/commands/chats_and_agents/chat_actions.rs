@@ -111,9 +111,9 @@ impl DestinationArgs {
     }
 }
 
-/// Arguments of `meridian chats close-tracked`.
+/// Arguments of `meridian chats resolve-escalation`.
 #[derive(Debug, Args)]
-pub struct CloseTrackedArgs {
+pub struct ResolveEscalationArgs {
     /// Chat id
     #[arg(add = completers::chat_ids())]
     chat_id: String,
@@ -131,7 +131,7 @@ pub struct EstimateWaitArgs {
     chat: StartChatArgs,
     /// Visitor's IANA time zone, used to show the next opening time
     #[arg(long, value_name = "ZONE", default_value = "")]
-    zone: String,
+    time_zone: String,
 }
 
 /// Shows the estimated wait for a new chat.
@@ -141,7 +141,7 @@ pub(super) async fn estimate_wait(
 ) -> Result<(), CliError> {
     let request = api::EstimateWaitRequest {
         chat: Some(args.chat.to_request()),
-        zone: args.zone,
+        time_zone: args.time_zone,
     };
     let call = context.cluster.call(request, async |channel, request| {
         VisitorServiceClient::new(channel)
@@ -200,10 +200,10 @@ pub(super) async fn set_supervision(
     mode: SuperviseMode,
 ) -> Result<Option<api::Chat>, CliError> {
     let mode = match mode {
-        SuperviseMode::Monitor => api::WatchMode::Monitor,
-        SuperviseMode::Whisper => api::WatchMode::Whisper,
-        SuperviseMode::Barge => api::WatchMode::Barge,
-        SuperviseMode::Off => api::WatchMode::Unspecified,
+        SuperviseMode::Monitor => api::SupervisionMode::Monitor,
+        SuperviseMode::Whisper => api::SupervisionMode::Whisper,
+        SuperviseMode::Barge => api::SupervisionMode::Barge,
+        SuperviseMode::Off => api::SupervisionMode::Unspecified,
     };
     let request = api::SuperviseChatRequest {
         request_id: new_request_id(),
@@ -236,11 +236,11 @@ pub(super) async fn move_chat(context: &Context, args: MoveChatArgs) -> Result<(
 }
 
 /// Closes a chat that continued on another channel.
-pub(super) async fn close_tracked(
+pub(super) async fn resolve_escalation(
     context: &Context,
-    args: CloseTrackedArgs,
+    args: ResolveEscalationArgs,
 ) -> Result<(), CliError> {
-    let request = api::CloseTrackedRequest {
+    let request = api::ResolveEscalationRequest {
         request_id: new_request_id(),
         supervisor_id: args.actor.name,
         chat_id: args.chat_id,
@@ -248,7 +248,7 @@ pub(super) async fn close_tracked(
     };
     let call = context.cluster.call(request, async |channel, request| {
         let mut client = SupervisorServiceClient::new(channel);
-        client.close_tracked(request).await
+        client.resolve_escalation(request).await
     });
     chats::print_chat(context, call.await?.value.chat)
 }

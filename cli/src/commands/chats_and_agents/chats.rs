@@ -47,8 +47,8 @@ pub enum ChatsCommand {
     Supervise(chat_actions::SuperviseArgs),
     /// Transfer a chat as a supervisor
     Move(chat_actions::MoveChatArgs),
-    /// Close a chat that continued by e-mail or phone
-    CloseTracked(chat_actions::CloseTrackedArgs),
+    /// Resolve a chat that was escalated to e-mail or phone
+    ResolveEscalation(chat_actions::ResolveEscalationArgs),
     /// Leave a chat as its visitor
     Leave {
         /// Chat id
@@ -62,7 +62,7 @@ pub enum ChatsCommand {
         chat_id: String,
         /// Rating, from 1 (bad) to 5 (good)
         #[arg(long, value_parser = clap::value_parser!(u32).range(1..=5))]
-        stars: u32,
+        rating: u32,
         /// Visitor's comment
         #[arg(long, default_value = "")]
         comment: String,
@@ -145,7 +145,7 @@ pub struct StartChatArgs {
     /// Priority, from 0 (lowest) to 9 (urgent)
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=9))]
     priority: u32,
-    /// Units of agent capacity that the chat uses; 0 uses the workspace's loads
+    /// Units of agent capacity that the chat uses; 0 uses the workspace's capacity costs
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=100))]
     weight: u32,
     /// Mark the visitor as a VIP; the queue's settings define the effect
@@ -157,9 +157,9 @@ pub struct StartChatArgs {
     /// Kind of chat, such as sales
     #[arg(long, value_name = "ID", default_value = "")]
     kind: String,
-    /// Owning agent, who gets the first offer
+    /// Preferred agent, who gets the first offer
     #[arg(long, value_name = "ID", default_value = "", add = completers::agent_ids())]
-    owner: String,
+    preferred_agent: String,
     /// Abandon the chat if it is not watched for this long; 5s to 10m, or 0s for never
     #[arg(long, value_name = "DURATION", value_parser = parse_lease, default_value = "0s")]
     lease: u32,
@@ -182,7 +182,7 @@ enum PhaseArg {
     Active,
     WrapUp,
     Deferred,
-    Tracked,
+    Escalated,
     Closed,
 }
 
@@ -193,7 +193,7 @@ impl PhaseArg {
             PhaseArg::Offered => api::ChatPhase::Offered,
             PhaseArg::Active => api::ChatPhase::Active,
             PhaseArg::WrapUp => api::ChatPhase::WrapUp,
-            PhaseArg::Tracked => api::ChatPhase::Tracked,
+            PhaseArg::Escalated => api::ChatPhase::Escalated,
             PhaseArg::Deferred => api::ChatPhase::Deferred,
             PhaseArg::Closed => api::ChatPhase::Closed,
         };
@@ -237,12 +237,14 @@ pub async fn run(context: &Context, command: ChatsCommand) -> Result<(), CliErro
         ChatsCommand::Message(message) => chat_actions::leave_message(context, message).await,
         ChatsCommand::Supervise(args) => chat_actions::supervise_chat(context, args).await,
         ChatsCommand::Move(args) => chat_actions::move_chat(context, args).await,
-        ChatsCommand::CloseTracked(args) => chat_actions::close_tracked(context, args).await,
+        ChatsCommand::ResolveEscalation(args) => {
+            chat_actions::resolve_escalation(context, args).await
+        }
         ChatsCommand::Rate {
             chat_id,
-            stars,
+            rating,
             comment,
-        } => rate_chat(context, chat_id, stars, comment).await,
+        } => rate_chat(context, chat_id, rating, comment).await,
     }
 }
 
@@ -344,7 +346,7 @@ impl StartChatArgs {
             vip: self.vip,
             channel: self.channel.clone(),
             kind: self.kind.clone(),
-            owner_agent_id: self.owner.clone(),
+            preferred_agent_id: self.preferred_agent.clone(),
             lease_ms: self.lease,
             ..Default::default()
         }
@@ -404,20 +406,20 @@ async fn leave_chat(context: &Context, chat_id: String) -> Result<(), CliError> 
 async fn rate_chat(
     context: &Context,
     chat_id: String,
-    stars: u32,
+    rating: u32,
     comment: String,
 ) -> Result<(), CliError> {
     let request = api::RateChatRequest {
         request_id: new_request_id(),
         chat_id: chat_id.clone(),
-        stars,
+        rating,
         comment,
     };
     let call = context.cluster.call(request, async |channel, request| {
         VisitorServiceClient::new(channel).rate_chat(request).await
     });
     call.await?;
-    let rated = serde_json::json!({ "chat_id": chat_id, "stars": stars });
+    let rated = serde_json::json!({ "chat_id": chat_id, "rating": rating });
     context.output.print_document(&rated, || chat_id.clone())?;
     print_next_steps(context, &chat_id);
     Ok(())

@@ -29,10 +29,10 @@ pub struct InviteArgs {
     /// Lost or retiring voter to replace in a single membership change
     #[arg(long, value_name = "ID")]
     replaces: Option<u64>,
-    /// Validity of the invitation
+    /// Validity of the join token
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = parse_millis)]
     expires: u64,
-    /// Revoke the invitation
+    /// Revoke the join token
     #[arg(long, conflicts_with_all = ["replaces", "expires"])]
     undo: bool,
     #[command(flatten)]
@@ -67,7 +67,7 @@ struct InviteOutput {
     token: String,
 }
 
-/// Creates or revokes an invitation.
+/// Creates or revokes a join token.
 ///
 /// # Errors
 /// Fails if the cluster is unreachable or rejects the request.
@@ -89,7 +89,7 @@ pub async fn invite_node(context: &Context, command: InviteArgs) -> Result<(), C
     call.await?;
     if command.undo {
         let output = &context.output;
-        output.print_note(&format!("Revoked the invitation of node {node_id}."));
+        output.print_note(&format!("Revoked the join token of node {node_id}."));
         return Ok(());
     }
     let invited = InviteOutput {

@@ -51,7 +51,7 @@ pub struct RestoreArgs {
 struct FirstNodeArgs {
     /// Data directory of the new node; must be empty or not exist
     #[arg(long, value_name = "DIR")]
-    data: PathBuf,
+    data_dir: PathBuf,
     /// Id of the new node, 1 or greater
     #[arg(long, value_name = "ID")]
     node_id: u64,
@@ -80,7 +80,7 @@ struct FirstNodeArgs {
 #[derive(Serialize)]
 struct RestoreOutput {
     node_id: u64,
-    data: PathBuf,
+    data_dir: PathBuf,
     message: String,
 }
 
@@ -152,7 +152,7 @@ impl FirstNodeArgs {
             arguments.push(argument);
         };
         add_flag("from", from.into());
-        add_flag("data", self.data.clone().into());
+        add_flag("data-dir", self.data_dir.clone().into());
         add_flag("node-id", self.node_id.to_string().into());
         add_flag("region", self.region.into());
         add_flag("peer-address", self.peer_address.into());
@@ -163,7 +163,7 @@ impl FirstNodeArgs {
         let message = run_node_binary(program, &arguments).await?;
         let result = RestoreOutput {
             node_id: self.node_id,
-            data: self.data,
+            data_dir: self.data_dir,
             message,
         };
         output.print_document(&result, || match output.quiet {

@@ -111,7 +111,7 @@ impl ChatCondition {
             Self::Accepted if closed => Err(CliError::Failed(format!(
                 "chat {} was closed before an agent accepted it ({})",
                 chat.chat_id,
-                closed_word(chat.closed)
+                closed_word(chat.close_reason)
             ))),
             Self::Accepted => Ok(false),
             Self::Ended => Ok(closed || chat.phase() == api::ChatPhase::WrapUp),
@@ -302,7 +302,7 @@ mod tests {
         assert!(!ChatCondition::Accepted.is_met(&chat).unwrap());
         assert!(!ChatCondition::Ended.is_met(&chat).unwrap());
         chat.phase = api::ChatPhase::Closed.into();
-        chat.closed = api::CloseReason::Abandoned.into();
+        chat.close_reason = api::CloseReason::Abandoned.into();
         let error = ChatCondition::Accepted
             .is_met(&chat)
             .unwrap_err()

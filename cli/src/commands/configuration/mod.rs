@@ -2,5 +2,5 @@
 
 pub mod apply;
 pub mod config;
-pub mod hours;
-pub mod sun;
+pub mod coverage;
+pub mod schedules;

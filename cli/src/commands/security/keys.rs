@@ -46,7 +46,7 @@ pub struct CreateKeyArgs {
         default_value = "",
         hide_default_value = true
     )]
-    acts_for: String,
+    subject: String,
     /// Restrict a visitor or supervisor key to the chats of this queue; may be repeated
     #[arg(long = "queue", value_name = "QUEUE")]
     queues: Vec<String>,
@@ -85,7 +85,7 @@ pub struct RevokeTokensArgs {
 struct ApiKeyRow {
     name: String,
     role: String,
-    acts_for: Option<String>,
+    subject: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     queues: Vec<String>,
     expires: Option<String>,
@@ -102,7 +102,7 @@ impl From<api::ApiKey> for ApiKeyRow {
         Self {
             name: key.api_key_id,
             role: key.role,
-            acts_for: (!key.acts_for.is_empty()).then_some(key.acts_for),
+            subject: (!key.subject.is_empty()).then_some(key.subject),
             queues: key.queue_ids,
             expires: (key.until_ms != 0).then(|| rfc3339(key.until_ms)).flatten(),
             created_by: key.created_by,
@@ -126,7 +126,7 @@ impl Tabular for ApiKeyRow {
             until if until <= clock.now_ms => TableCell(clock.format_relative(until), Tone::Bad),
             until => TableCell::from(clock.format_relative(until)),
         };
-        let mut scope = self.acts_for.as_deref().unwrap_or("anybody").to_owned();
+        let mut scope = self.subject.as_deref().unwrap_or("anybody").to_owned();
         if !self.queues.is_empty() {
             scope += &format!(" in {}", self.queues.join(", "));
         }
@@ -224,7 +224,7 @@ async fn create_key(context: &Context, create: CreateKeyArgs) -> Result<(), CliE
         api_key: Some(api::ApiKey {
             api_key_id: create.name.clone(),
             role: create.role.as_str().to_owned(),
-            acts_for: create.acts_for,
+            subject: create.subject,
             queue_ids: create.queues,
             until_ms: until.unwrap_or(0),
             ..Default::default()

@@ -116,7 +116,7 @@ async fn serve_trial(output: &Output, cluster: &mut LocalCluster) -> Result<(), 
         desk: format!("{node}/desk#key={}", key("agent", "ana").await?),
         // Another host name has other cookies, so both desks work in one browser.
         supervisor: format!("{endpoint}/desk#key={}", key("supervisor", "mei").await?),
-        wallboard: format!("{node}/wall#key={}", key("board", "").await?),
+        wallboard: format!("{node}/wall#key={}", key("wallboard", "").await?),
         token: key("operator", "").await?,
         website,
         endpoint,
@@ -142,7 +142,7 @@ async fn create_trial_key(channel: Channel, role: &str, person: &str) -> Result<
         api_key: Some(api::ApiKey {
             api_key_id: role.to_owned(),
             role: role.to_owned(),
-            acts_for: person.to_owned(),
+            subject: person.to_owned(),
             ..Default::default()
         }),
         secret_sha256,

@@ -182,7 +182,7 @@ fn an_edge_in_the_repeated_hour_closes_longer_not_shorter() {
     let imported = import(&ical_file(&[night]), "Europe/London");
     let hours = WorkingHours {
         plan: crate::WeeklyPlan {
-            zone: "Europe/London".into(),
+            time_zone: "Europe/London".into(),
             ..crate::WeeklyPlan::default()
         },
         closures: imported.closures,

@@ -51,7 +51,7 @@ fn reports_long_shifts() {
 #[test]
 fn reports_empty_and_invalid_plans() {
     let empty = WorkingHours::from(WeeklyPlan {
-        zone: "UTC".into(),
+        time_zone: "UTC".into(),
         ..WeeklyPlan::default()
     });
     assert_eq!(
@@ -59,7 +59,7 @@ fn reports_empty_and_invalid_plans() {
         ["week: has no shifts, so it never opens"]
     );
     let found = lint(&WorkingHours::default(), date("2026-11-25"));
-    assert_eq!(found[0].at, "zone");
+    assert_eq!(found[0].at, "time_zone");
     assert_eq!(found[0].problem, "'' is not an IANA time zone");
     assert_eq!(found[0].fix, "use a name such as Europe/Lisbon");
 }

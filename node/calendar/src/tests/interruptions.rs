@@ -17,7 +17,7 @@ fn closure(from: &str, to: &str) -> ClosedPeriod {
 
 fn with_breaks(plan: WeeklyPlan, start: &str, end: &str) -> WorkingHours {
     WorkingHours {
-        breaks: daily(&plan.zone, start, end).week,
+        breaks: daily(&plan.time_zone, start, end).week,
         ..WorkingHours::from(plan)
     }
 }

@@ -10,7 +10,7 @@ fn span_containing(plan: &WeeklyPlan, instant: &str) -> [String; 2] {
     let now = at(instant);
     let spans = plan.resolve(now - 1, 1).unwrap();
     let span = spans.iter().find(|s| s.start <= now && now < s.end);
-    let span = span.unwrap_or_else(|| panic!("{} is closed at {instant}", plan.zone));
+    let span = span.unwrap_or_else(|| panic!("{} is closed at {instant}", plan.time_zone));
     [span.start, span.end].map(|ms| jiff::Timestamp::from_millisecond(ms).unwrap().to_string())
 }
 

@@ -31,7 +31,7 @@ export default {
   soonest: "في أقرب وقت",
   received: "وصلتنا رسالتك",
   willReply: "سنرد هنا أو عبر {contact}.",
-  tracked: "سنتابع معك خارج هذه المحادثة.",
+  escalated: "سنتابع معك خارج هذه المحادثة.",
   you: "أنت",
   supervisor: "المشرف",
   bot: "{name} (روبوت)",

@@ -31,7 +31,7 @@ export default {
   soonest: "So bald wie möglich",
   received: "Ihre Nachricht ist angekommen",
   willReply: "Wir antworten hier oder unter {contact}.",
-  tracked: "Wir melden uns außerhalb dieses Chats.",
+  escalated: "Wir melden uns außerhalb dieses Chats.",
   you: "Sie",
   supervisor: "Teamleitung",
   bot: "{name} (Bot)",

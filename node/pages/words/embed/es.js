@@ -31,7 +31,7 @@ export default {
   soonest: "Lo antes posible",
   received: "Hemos recibido tu mensaje",
   willReply: "Responderemos aquí o en {contact}.",
-  tracked: "Te contactaremos por otro canal.",
+  escalated: "Te contactaremos por otro canal.",
   you: "Tú",
   supervisor: "Responsable",
   bot: "{name} (bot)",

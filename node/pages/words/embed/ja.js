@@ -31,7 +31,7 @@ export default {
   soonest: "できるだけ早く",
   received: "メッセージを受け付けました",
   willReply: "こちら、または {contact} にご連絡します。",
-  tracked: "別の方法でご連絡します。",
+  escalated: "別の方法でご連絡します。",
   you: "あなた",
   supervisor: "責任者",
   bot: "{name}（ボット）",

@@ -31,7 +31,7 @@ export default {
   soonest: "Så snart som mulig",
   received: "Vi har fått meldingen din",
   willReply: "Vi svarer her eller på {contact}.",
-  tracked: "Vi følger opp utenfor chatten.",
+  escalated: "Vi følger opp utenfor chatten.",
   you: "Du",
   supervisor: "Teamleder",
   bot: "{name} (robot)",

@@ -31,7 +31,7 @@ export default {
   soonest: "Jak najszybciej",
   received: "Mamy Twoją wiadomość",
   willReply: "Odpowiemy tutaj lub na {contact}.",
-  tracked: "Skontaktujemy się poza czatem.",
+  escalated: "Skontaktujemy się poza czatem.",
   you: "Ty",
   supervisor: "Kierownik",
   bot: "{name} (bot)",

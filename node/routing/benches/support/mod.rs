@@ -61,14 +61,14 @@ impl World {
             horizon: 1 << 40,
             zone_data: String::new(),
             source: vec![],
-            last_offer_ms: 0,
+            offer_cutoff_ms: 0,
             handover_ms: 0,
-            handover_to_line: false,
+            requeue_on_timeout: false,
         })];
         changes.extend(REGIONS.map(|id| {
             ConfigChange::PutRegion(Region {
                 id: id.into(),
-                zone: "Etc/UTC".into(),
+                time_zone: "Etc/UTC".into(),
                 schedule: "s".into(),
                 neighbours: vec![],
             })
@@ -76,8 +76,8 @@ impl World {
         changes.push(ConfigChange::PutQueue(Queue {
             id: "q".into(),
             offer_timeout_ms: 3_600_000,
-            wait_ms_max: 86_400_000,
-            waiting_max: 1_000_000,
+            max_wait_ms: 86_400_000,
+            max_size: 1_000_000,
             ..Queue::default()
         }));
         changes.extend((0..agents).map(|n| {

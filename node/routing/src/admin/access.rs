@@ -110,7 +110,7 @@ mod tests {
         ApiKey {
             id: id.into(),
             role: "visitor".into(),
-            acts_for: String::new(),
+            subject: String::new(),
             queues: Vec::new(),
             secret: [secret; 32],
             until: TIME_MAX,

@@ -70,8 +70,8 @@ fn describe_command(command: &Command, version: Option<&ConfigVersion>) -> Optio
         } => format!("pinned leadership to region '{region}'"),
         Command::PutApiKey(key) => {
             let mut action = format!("made API key '{}' of role {}", key.id, key.role);
-            if !key.acts_for.is_empty() {
-                action += &format!(" for '{}'", key.acts_for);
+            if !key.subject.is_empty() {
+                action += &format!(" for '{}'", key.subject);
             }
             if !key.queues.is_empty() {
                 let queues: Vec<_> = key.queues.iter().map(|queue| queue.as_str()).collect();
@@ -85,12 +85,12 @@ fn describe_command(command: &Command, version: Option<&ConfigVersion>) -> Optio
             Some(_) => format!("drained {}", describe_nodes(nodes)),
             None => format!("ended the drain of {}", describe_nodes(nodes)),
         },
-        Command::InviteNode { node, invitation } => match invitation.replaces {
+        Command::InviteNode { node, join_token } => match join_token.replaces {
             Some(old) => format!("invited node {node} in place of node {old}"),
             None => format!("invited node {node}"),
         },
-        Command::EndInvitation { node, why } => {
-            format!("ended the invitation of node {node}: {why}")
+        Command::DeleteJoinToken { node, why } => {
+            format!("deleted the join token of node {node}: {why}")
         }
         Command::SetTime { to } => format!("set the cluster's time to {to}"),
         Command::Record { what } => what.clone(),
@@ -160,7 +160,7 @@ mod tests {
         let mut state = State::default();
         let region = Region {
             id: "eu".into(),
-            zone: "UTC".into(),
+            time_zone: "UTC".into(),
             schedule: "always".into(),
             neighbours: Vec::new(),
         };
@@ -170,9 +170,9 @@ mod tests {
             horizon: Millis::MAX,
             zone_data: String::new(),
             source: Vec::new(),
-            last_offer_ms: 0,
+            offer_cutoff_ms: 0,
             handover_ms: 0,
-            handover_to_line: false,
+            requeue_on_timeout: false,
         };
         let world = vec![
             ConfigChange::PutSchedule(always),

@@ -7,7 +7,7 @@ use crate::chat::unknown_object;
 use crate::effect::{Answer, Reject};
 use crate::ids::{Millis, NodeId};
 use crate::limits::{NODES_MAX, TIME_MAX};
-use crate::nodes::{Invitation, NodeDrain};
+use crate::nodes::{JoinToken, NodeDrain};
 use crate::state::State;
 
 fn check_node_limit<T>(
@@ -49,31 +49,31 @@ impl State {
         Ok(Answer::Done)
     }
 
-    /// Invites a node, replacing any previous invitation.
+    /// Invites a node, replacing any previous join token.
     pub(crate) fn invite_node(
         &mut self,
         node: NodeId,
-        invitation: &Invitation,
+        join_token: &JoinToken,
         by: &str,
     ) -> Result<Answer, Reject> {
         let now = self.meta.now;
-        check_not_expired(invitation.until, now)?;
-        check_node_limit("invitations", &self.meta.invited, &[node])?;
-        let invitation = Invitation {
-            until: invitation.until.min(TIME_MAX),
+        check_not_expired(join_token.until, now)?;
+        check_node_limit("join_tokens", &self.meta.invited, &[node])?;
+        let join_token = JoinToken {
+            until: join_token.until.min(TIME_MAX),
             by: by.to_owned(),
             at: now,
-            ..invitation.clone()
+            ..join_token.clone()
         };
-        self.meta.invited.insert(node, invitation);
+        self.meta.invited.insert(node, join_token);
         Ok(Answer::Done)
     }
 
-    /// Ends an invitation, because the node is now a voter or is no longer expected.
-    pub(crate) fn end_invitation(&mut self, node: NodeId) -> Result<Answer, Reject> {
+    /// Deletes a join token, because the node is now a voter or is no longer expected.
+    pub(crate) fn delete_join_token(&mut self, node: NodeId) -> Result<Answer, Reject> {
         match self.meta.invited.remove(&node) {
             Some(_) => Ok(Answer::Done),
-            None => Err(unknown_object("node_id", "invitation", &node.to_string())),
+            None => Err(unknown_object("node_id", "join token", &node.to_string())),
         }
     }
 }
@@ -144,11 +144,11 @@ mod tests {
     }
 
     #[test]
-    fn an_invitation_is_replaced_by_the_next_and_ends_once() {
+    fn a_join_token_is_replaced_by_the_next_and_ends_once() {
         let mut state = State::default();
         let invite = |secret, until, replaces| Command::InviteNode {
             node: 4,
-            invitation: Invitation {
+            join_token: JoinToken {
                 secret: [secret; 32],
                 until,
                 replaces,
@@ -168,12 +168,12 @@ mod tests {
         assert_eq!((kept.secret, kept.at), ([2; 32], 1_000));
         assert_eq!(kept.by, "operator:ann");
 
-        let end = || Command::EndInvitation {
+        let end = || Command::DeleteJoinToken {
             node: 4,
             why: "it votes".into(),
         };
         let audit_text = apply(&mut state, end());
-        let words = "ended the invitation of node 4: it votes";
+        let words = "deleted the join token of node 4: it votes";
         assert_eq!(audit_text, Ok(Some(words.into())));
         assert!(apply(&mut state, end()).is_err());
     }

@@ -123,13 +123,13 @@ mod tests {
             horizon: 9,
             zone_data: String::new(),
             source: vec![],
-            last_offer_ms: 0,
+            offer_cutoff_ms: 0,
             handover_ms: 0,
-            handover_to_line: false,
+            requeue_on_timeout: false,
         };
         let region = |zone: &str| Region {
             id: "eu".into(),
-            zone: zone.into(),
+            time_zone: zone.into(),
             schedule: "s".into(),
             neighbours: vec![],
         };

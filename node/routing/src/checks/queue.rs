@@ -36,9 +36,9 @@ impl PendingConfig<'_> {
             }
             _ => {}
         }
-        if step.skip_if_nobody && i + 1 == queue.steps.len() {
+        if step.skip_if_unstaffed && i + 1 == queue.steps.len() {
             return Err(invalid(
-                format!("{at}.skip_if_nobody"),
+                format!("{at}.skip_if_unstaffed"),
                 "the last step has none after it",
                 "leave it out, or add a step",
             ));

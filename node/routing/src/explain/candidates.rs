@@ -94,7 +94,7 @@ impl State {
         let absent = |c: &Candidate| matches!(c.reason, DecisionReason::Presence(_));
         let there = rejected.partition_point(|c| !absent(c));
         rejected.truncate((there + ABSENT_SAMPLE).min(CANDIDATES_MAX - 1 - candidates.len()));
-        let theirs = context.chat.preferred_agent();
+        let theirs = context.chat.first_choice_agent();
         let theirs = theirs.filter(|agent| chosen.is_none_or(|c| c.agent != **agent));
         if let Some(rejection) = theirs.and_then(|agent| self.rejection_of(context, agent, sun)) {
             rejected.retain(|c| c.agent != rejection.agent);
@@ -217,7 +217,7 @@ impl State {
             .into_iter()
             .map(|(_, rejection)| rejection)
             .collect();
-        let theirs = context.chat.preferred_agent();
+        let theirs = context.chat.first_choice_agent();
         for rejection in &mut rejected {
             rejection.affinity = context
                 .chat

@@ -105,14 +105,14 @@ fn describe_differences(now: &RelaxationStep, next: &RelaxationStep) -> Vec<Stri
         "fallback languages".to_owned(),
     );
     add(
-        now.skill_levels_off != next.skill_levels_off,
-        format!("skill levels {} lower than wanted", next.skill_levels_off),
+        now.lower_skills_by != next.lower_skills_by,
+        format!("skill levels {} lower than wanted", next.lower_skills_by),
     );
-    for skill in &next.skills_off {
-        let new = !now.skills_off.contains(skill);
+    for skill in &next.drop_skills {
+        let new = !now.drop_skills.contains(skill);
         add(new, format!("without skill '{skill}'"));
     }
-    let regions = match next.near {
+    let regions = match next.nearest_regions {
         Some(0) => "only the chat's own region".to_owned(),
         Some(near) => format!("the chat's region and {near} nearest"),
         None if next.regions.is_empty() => "every region".to_owned(),
@@ -121,8 +121,8 @@ fn describe_differences(now: &RelaxationStep, next: &RelaxationStep) -> Vec<Stri
             format!("regions {}", regions.join(", "))
         }
     };
-    let before = (now.near, &now.regions);
-    add(before != (next.near, &next.regions), regions);
+    let before = (now.nearest_regions, &now.regions);
+    add(before != (next.nearest_regions, &next.regions), regions);
     add(
         now.rank_max != next.rank_max,
         format!("agents up to rank {}", next.rank_max),

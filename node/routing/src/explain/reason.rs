@@ -39,14 +39,14 @@ impl Candidate {
 }
 
 impl Chat {
-    /// Returns the named owner, or else the visitor's last agent.
-    pub(crate) fn preferred_agent(&self) -> Option<&AgentId> {
-        self.owner.as_ref().or(self.last_agent.as_ref())
+    /// Returns the preferred agent, or else the visitor's last agent.
+    pub(crate) fn first_choice_agent(&self) -> Option<&AgentId> {
+        self.preferred_agent.as_ref().or(self.last_agent.as_ref())
     }
 
     /// Returns the reason the chat has a preferred agent, if it has one.
     pub(crate) fn affinity(&self) -> Option<Affinity> {
-        let owner = self.owner.as_ref().map(|_| Affinity::Owner);
+        let owner = self.preferred_agent.as_ref().map(|_| Affinity::Preferred);
         owner.or(self.last_agent.as_ref().map(|_| Affinity::Last))
     }
 }

@@ -20,7 +20,7 @@ impl Index {
             Phase::Active { .. } => &mut counts.active,
             Phase::WrapUp { .. } => &mut counts.wrap_up,
             Phase::Deferred { .. } => &mut counts.deferred,
-            Phase::Tracked { .. } => &mut counts.tracked,
+            Phase::Escalated { .. } => &mut counts.escalated,
             Phase::Closed(_) => return,
         };
         *count = if up { *count + 1 } else { *count - 1 };
@@ -158,7 +158,7 @@ impl State {
             Phase::Offered { until, .. } => deadlines.push((*until, Deadline::Offer(id.clone()))),
             Phase::WrapUp { until, .. } => deadlines.push((*until, Deadline::WrapUp(id.clone()))),
             Phase::Deferred { due, .. } => deadlines.push((*due, Deadline::Due(id.clone()))),
-            Phase::Tracked { due, .. } => deadlines.push((*due, Deadline::Tracked(id.clone()))),
+            Phase::Escalated { due, .. } => deadlines.push((*due, Deadline::Escalated(id.clone()))),
             Phase::Closed(_) => {
                 let until = chat.closed + crate::limits::CLOSED_KEPT_MS;
                 deadlines.push((until, Deadline::Evict(id.clone())));

@@ -74,7 +74,7 @@ impl State {
         let load = self.load(id);
         let at_work = agent.presence == Presence::Available && self.takes_chats(agent);
         let more = u32::from(mutants::is(Mutant::OverCapacity));
-        let room = agent.config.capacity_at(self.meta.now) + agent.config.extra + more;
+        let room = agent.config.capacity_at(self.meta.now) + agent.config.interrupt_capacity + more;
         let ready = (at_work && load < room).then(|| ReadyRow {
             load,
             full: self.full_queues(agent),
@@ -92,7 +92,7 @@ impl State {
             },
         });
         let break_reminder = self.break_reminder_at(agent);
-        let grace = (agent.presence == Presence::Lost).then_some(agent.grace_until);
+        let grace = (agent.presence == Presence::Disconnected).then_some(agent.grace_until);
         let node = agent.node;
         let index = &mut self.index;
         let Some(row) = index.agents.get_mut(id) else {

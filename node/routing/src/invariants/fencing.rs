@@ -21,7 +21,7 @@ impl SessionSnapshot {
         Self {
             epoch: agent.epoch,
             node: agent.node,
-            live: !matches!(agent.presence, Presence::Offline | Presence::Lost),
+            live: !matches!(agent.presence, Presence::Offline | Presence::Disconnected),
         }
     }
 }

@@ -23,7 +23,7 @@ pub(super) fn check_loads(state: &State) -> Result<(), String> {
             return Err(format!(
                 "2: agent '{id}' carries {load} of {} and {} units",
                 agent.config.capacity_at(state.meta.now),
-                agent.config.extra
+                agent.config.interrupt_capacity
             ));
         }
         if load != state.load(id) {

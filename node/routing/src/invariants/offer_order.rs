@@ -76,7 +76,7 @@ fn could_have_taken(state: &State, chat: &Chat, agent: &AgentId, at: Millis) -> 
     then.unwrap_or(0) == stage
         && stages[stage].is_unconditional()
         && !chat
-            .refusals
+            .exclusions
             .iter()
             .chain(&chat.transferred_by)
             .any(declined)

@@ -103,7 +103,7 @@ impl State {
         number
     }
 
-    /// Returns a chat in wrap-up to its agent, and a tracked chat to the line.
+    /// Returns a chat in wrap-up to its agent, and an escalated chat to the line.
     fn resume_chat(&mut self, id: &ChatId) {
         let detail = "the visitor wrote again";
         match self.chats[id].phase.clone() {
@@ -117,7 +117,7 @@ impl State {
                     c.push_event(event);
                 });
             }
-            Phase::Tracked { .. } => self.requeue_tracked(id, EventKind::Returned, detail),
+            Phase::Escalated { .. } => self.requeue_escalated(id, EventKind::Returned, detail),
             _ => {}
         }
     }

@@ -88,8 +88,8 @@ impl State {
                 ));
             }
             Person::Supervisor(actor) => {
-                let watcher = chat.watchers.iter().find(|w| w.who == *actor);
-                watcher.and_then(|watcher| match watcher.mode {
+                let supervision = chat.supervisions.iter().find(|w| w.who == *actor);
+                supervision.and_then(|supervision| match supervision.mode {
                     SupervisionMode::Barge => Some(ChatRole::Moderator),
                     SupervisionMode::Whisper => Some(ChatRole::Adviser),
                     SupervisionMode::Monitor => None,

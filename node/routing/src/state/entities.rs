@@ -13,7 +13,7 @@ use crate::language::ResolvedLanguage;
 use crate::model::*;
 use crate::mutants::{self, Mutant};
 use crate::name::Name;
-use crate::nodes::{Invitation, NodeDrain};
+use crate::nodes::{JoinToken, NodeDrain};
 use crate::outbox::{EmailId, PendingEmail};
 use crate::pin::LeadershipPin;
 use crate::retention::ArchivePlan;
@@ -44,7 +44,7 @@ pub struct Meta {
     /// Nodes that are drained.
     pub drains: BTreeMap<NodeId, NodeDrain>,
     /// Nodes that may join.
-    pub invited: BTreeMap<NodeId, Invitation>,
+    pub invited: BTreeMap<NodeId, JoinToken>,
     /// Chat counts since the cluster was created.
     pub totals: Totals,
     /// The cut-offs for packing and deleting old data.
@@ -204,10 +204,10 @@ pub struct Chat {
     pub kind: String,
     /// Capacity units.
     pub weight: u32,
-    /// True if it may take an agent's extra units.
+    /// True if it may take an agent's interrupt capacity.
     pub interrupting: bool,
-    /// The agent named as owner when the chat started.
-    pub owner: Option<AgentId>,
+    /// The agent named as preferred when the chat started.
+    pub preferred_agent: Option<AgentId>,
     /// The visitor's previous agent, if the queue was sticky at arrival.
     pub last_agent: Option<AgentId>,
     /// The region to try first.
@@ -233,7 +233,7 @@ pub struct Chat {
     /// When the visitor wants to be called back; 0 = as soon as possible, or not asked for.
     pub call_back: Millis,
     /// Supervisors who take part, in the order they came.
-    pub watchers: Vec<Watcher>,
+    pub supervisions: Vec<Supervision>,
     /// The reachable queue through which its agent was found; empty until first offered.
     pub via: QueueId,
     /// The wait estimated at arrival, in ms, if any.
@@ -251,7 +251,7 @@ pub struct Chat {
     /// Number of deferrals.
     pub deferrals: u32,
     /// Excluded agents, each with the end of the exclusion.
-    pub refusals: Vec<(AgentId, Millis)>,
+    pub exclusions: Vec<(AgentId, Millis)>,
     /// The agent who transferred the chat. They are excluded until this time, while another
     /// eligible agent is at work.
     pub transferred_by: Option<(AgentId, Millis)>,
@@ -262,7 +262,7 @@ pub struct Chat {
     /// When it closed; 0 = open.
     pub closed: Millis,
     /// The visitor's rating, 1..=5; 0 = none.
-    pub stars: u32,
+    pub rating: u32,
     /// The visitor's rating comment.
     pub comment: String,
     /// Information from the visitor's page.
@@ -406,9 +406,10 @@ impl Chat {
         match &self.phase {
             Phase::Offered { to, .. } => to,
             Phase::Active { agent } | Phase::WrapUp { agent, .. } => std::slice::from_ref(agent),
-            Phase::Waiting | Phase::Deferred { .. } | Phase::Tracked { .. } | Phase::Closed(_) => {
-                &[]
-            }
+            Phase::Waiting
+            | Phase::Deferred { .. }
+            | Phase::Escalated { .. }
+            | Phase::Closed(_) => &[],
         }
     }
     /// Returns true if the chat can be offered. A chat past the maximum wait stays in line unless

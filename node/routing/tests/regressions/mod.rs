@@ -12,7 +12,7 @@ const SETUP: &str = "\
 schedule always spans=0s-900h
 region eu always
 workspace acme
-queue q hold=5m ageing=30s
+queue q preferred_agent_timeout=5m ageing=30s
 queue other
 agent eve eu langs=en queues=q cap=2
 agent bob eu langs=de queues=other cap=2
@@ -33,7 +33,10 @@ fn run_script(play: &mut Play, script: &str) {
 
 /// Asserts that `reserve` blocks Eve's free unit, and that a light chat gets it after `release`.
 fn assert_reservation_ends(reserve: &str, release: &str) {
-    for light in ["chat light q langs=en", "chat light q langs=en owner=eve"] {
+    for light in [
+        "chat light q langs=en",
+        "chat light q langs=en preferred_agent=eve",
+    ] {
         let mut play = Play::default();
         for script in [SETUP, reserve, "wait 30s", light] {
             run_script(&mut play, script);

@@ -13,7 +13,7 @@ use meridian_routing::effect::*;
 use meridian_routing::ids::*;
 use meridian_routing::invariants::EntryChecker;
 use meridian_routing::model::*;
-use meridian_routing::nodes::Invitation;
+use meridian_routing::nodes::JoinToken;
 use meridian_routing::state::State;
 use objects::*;
 use sha2::{Digest as _, Sha256};
@@ -226,7 +226,7 @@ impl Play {
             },
             "rate" => Command::RateChat {
                 chat: args.word(1).into(),
-                stars: args.word(2).parse().expect("stars"),
+                rating: args.word(2).parse().expect("rating"),
                 comment: String::new(),
             },
             "accept" | "decline" => {
@@ -289,7 +289,7 @@ impl Play {
                         "handover" => Purpose::Handover,
                         "consult" => Purpose::Consult,
                         "join" => Purpose::Join,
-                        "relief" => Purpose::Relief,
+                        "shift_handover" => Purpose::ShiftHandover,
                         other => panic!("ask for '{other}'?"),
                     },
                     to: parse_target(&args),
@@ -322,7 +322,7 @@ impl Play {
                     agent,
                     epoch,
                     chat: args.word(2).into(),
-                    track: Tracking {
+                    escalation: Escalation {
                         channel: args.word(3).into(),
                         reference: args.word(4).into(),
                         due_ms: args.ms("due", 3_600_000),
@@ -330,7 +330,7 @@ impl Play {
                     },
                 }
             }
-            "tracked" => Command::CloseTracked {
+            "resolve" => Command::ResolveEscalation {
                 chat: args.word(1).into(),
                 outcome: "solved".into(),
             },
@@ -380,7 +380,7 @@ impl Play {
             }
             "invite" => Command::InviteNode {
                 node: args.word(1).parse().expect("a node"),
-                invitation: Invitation {
+                join_token: JoinToken {
                     secret: [7; 32],
                     until: self.now + Millis::from(args.ms("for", 3_600_000)),
                     replaces: args
@@ -391,7 +391,7 @@ impl Play {
                     at: 0,
                 },
             },
-            "uninvite" => Command::EndInvitation {
+            "uninvite" => Command::DeleteJoinToken {
                 node: args.word(1).parse().expect("a node"),
                 why: args.words[2..].join(" "),
             },
@@ -440,12 +440,12 @@ impl Play {
             let (until, by) = (drain.until, &drain.by);
             lines.push(format!("  node {node} is drained by {until}ms, says {by}"));
         }
-        for (node, invitation) in &self.state.meta().invited {
-            let place = match invitation.replaces {
+        for (node, join_token) in &self.state.meta().invited {
+            let place = match join_token.replaces {
                 Some(old) => format!(" in place of node {old}"),
                 None => String::new(),
             };
-            let (until, by) = (invitation.until, &invitation.by);
+            let (until, by) = (join_token.until, &join_token.by);
             lines.push(format!(
                 "  node {node} is invited{place} until {until}ms by {by}"
             ));
@@ -617,11 +617,11 @@ fn format_phase(phase: &Phase) -> String {
         Phase::Active { agent } => format!("active with {agent}"),
         Phase::WrapUp { agent, until } => format!("wrap-up by {agent} until {until}ms"),
         Phase::Deferred { due, .. } => format!("deferred to {due}ms"),
-        Phase::Tracked {
+        Phase::Escalated {
             channel,
             reference,
             due,
-        } => format!("tracked by {channel} as {reference} until {due}ms"),
+        } => format!("escalated to {channel} as {reference} until {due}ms"),
         Phase::Closed(how) => format!("closed, {how:?}").to_lowercase(),
     }
 }

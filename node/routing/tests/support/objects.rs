@@ -97,7 +97,7 @@ fn skills(args: &Args<'_>) -> Vec<SkillLevel> {
 }
 
 /// `0s/fluent`,
-/// `30s/working/fallback/off2/less:billing/eu+us/near1/first:eu/want:billing:4/rank2/skip`.
+/// `30s/working/fallback/lower2/drop:billing/eu+us/nearest1/first:eu/want:billing:4/rank2/skip`.
 fn parse_step(text: &str) -> RelaxationStep {
     let mut step = RelaxationStep::default();
     for (i, part) in text.split('/').enumerate() {
@@ -106,18 +106,20 @@ fn parse_step(text: &str) -> RelaxationStep {
         match part {
             _ if i == 0 => step.after_ms = millis(part) as u32,
             "fallback" => step.fallback_languages = true,
-            "exact" => step.language_reach = LanguageReach::Exact,
-            "far" => step.language_reach = LanguageReach::Far,
-            "script" => step.language_reach = LanguageReach::Script,
-            "skip" => step.skip_if_nobody = true,
+            "exact" => step.language_match = LanguageMatch::Exact,
+            "far" => step.language_match = LanguageMatch::Far,
+            "script" => step.language_match = LanguageMatch::Script,
+            "skip" => step.skip_if_unstaffed = true,
             "native" | "fluent" | "working" | "translated" => {
                 step.language_level = parse_level(part)
             }
             _ if let Some(w) = after("q").and_then(number) => step.language_weight = w / 10,
-            _ if let Some(off) = after("off").and_then(number) => step.skill_levels_off = off,
-            _ if let Some(near) = after("near").and_then(number) => step.near = Some(near),
+            _ if let Some(off) = after("lower").and_then(number) => step.lower_skills_by = off,
+            _ if let Some(near) = after("nearest").and_then(number) => {
+                step.nearest_regions = Some(near)
+            }
             _ if let Some(rank) = after("rank").and_then(number) => step.rank_max = rank,
-            _ if let Some(skills) = after("less:") => step.skills_off = split_plus(skills),
+            _ if let Some(skills) = after("drop:") => step.drop_skills = split_plus(skills),
             _ if let Some(regions) = after("first:") => step.prefer_regions = split_plus(regions),
             _ if let Some(skills) = after("want:") => {
                 step.prefer_skills = skills.split('+').map(skill).collect()
@@ -157,10 +159,10 @@ fn overflow(text: &&str) -> Overflow {
 }
 
 /// `chat:1`, `chat/sales:2`, `sms:1!`.
-fn parse_load(text: &&str) -> ChannelLoad {
+fn parse_capacity_cost(text: &&str) -> CapacityCost {
     let (what, weight) = text.split_once(':').expect("load channel:weight");
     let (channel, kind) = what.split_once('/').unwrap_or((what, ""));
-    ChannelLoad {
+    CapacityCost {
         channel: channel.into(),
         kind: kind.into(),
         weight: weight.trim_end_matches('!').parse().expect("a weight"),
@@ -203,7 +205,11 @@ pub fn parse_workspace(args: &Args<'_>) -> Command {
             Some(&"deadline") => ServingOrder::Deadline,
             _ => ServingOrder::Arrival,
         },
-        loads: args.list("loads").iter().map(parse_load).collect(),
+        capacity_costs: args
+            .list("capacity_costs")
+            .iter()
+            .map(parse_capacity_cost)
+            .collect(),
         email_unread_after_ms: args.ms("email_unread", 0),
         break_after_ms: args.ms("break_after", 0),
         break_ms: args.ms("break", 0),
@@ -229,9 +235,9 @@ pub fn parse_schedule(verb: &str, args: &Args<'_>) -> Command {
         horizon: millis("1000h"),
         zone_data: named("zonedata").unwrap_or("test").into(),
         source: named("source").unwrap_or_default().into(),
-        last_offer_ms: args.ms("last", 0),
+        offer_cutoff_ms: args.ms("offer_cutoff", 0),
         handover_ms: args.ms("handover", 0),
-        handover_to_line: args.words.contains(&"to_line"),
+        requeue_on_timeout: args.words.contains(&"requeue_on_timeout"),
     };
     Command::Configure(vec![if verb == "extend" {
         ConfigChange::ExtendSchedule(schedule)
@@ -243,9 +249,13 @@ pub fn parse_schedule(verb: &str, args: &Args<'_>) -> Command {
 pub fn parse_region(args: &Args<'_>) -> Command {
     Command::Configure(vec![ConfigChange::PutRegion(Region {
         id: args.word(1).into(),
-        zone: "Etc/UTC".into(),
+        time_zone: "Etc/UTC".into(),
         schedule: args.word(2).into(),
-        neighbours: args.list("near").into_iter().map(Into::into).collect(),
+        neighbours: args
+            .list("neighbours")
+            .into_iter()
+            .map(Into::into)
+            .collect(),
     })])
 }
 
@@ -269,28 +279,28 @@ pub fn parse_queue(args: &Args<'_>) -> Command {
             steps.iter().map(|s| parse_step(s)).collect()
         },
         offer_timeout_ms: args.ms("offer", 20_000),
-        offer_to: number("to", 1),
+        simultaneous_offers: number("simultaneous_offers", 1),
         auto_accept: args.words.contains(&"auto"),
         decline_reasons: args.list("reasons").into_iter().map(Into::into).collect(),
-        refusal_ms: args.ms("refusal", 60_000),
-        ignored_max: number("ignored", 3),
+        reoffer_after_ms: args.ms("reoffer_after", 60_000),
+        max_missed_offers: number("max_missed_offers", 3),
         idle_warning_ms: args.ms("idlewarn", 300_000),
         idle_close_ms: args.ms("idleclose", 600_000),
         keep_card_numbers: false,
         supervisors: Vec::new(),
         wrap_up_ms: args.ms("wrap", 0),
-        wait_ms_max: args.ms("waitmax", 900_000),
-        waiting_max: number("waiting", 1000),
+        max_wait_ms: args.ms("max_wait", 900_000),
+        max_size: number("max_size", 1000),
         priority: number("priority", 0),
         vip_priority: number("vip", 0),
         ageing_ms: args.ms("ageing", 360_000),
-        answer_target_ms: args.ms("target", 46_000),
+        service_level_threshold_ms: args.ms("service_level_threshold", 46_000),
         service_level: number("level", 0),
         overflow: args.list("overflow").iter().map(overflow).collect(),
         strategy,
         sticky_ms: args.ms("sticky", 0),
-        hold_agent_ms: args.ms("hold", 0),
-        hold_team_ms: args.ms("holdteam", 0),
+        preferred_agent_timeout_ms: args.ms("preferred_agent_timeout", 0),
+        preferred_team_timeout_ms: args.ms("preferred_team_timeout", 0),
         staff_min: number("staff", 0),
         retention_days: number("retention", 0),
         languages: args.list("promises").into_iter().map(Into::into).collect(),
@@ -328,7 +338,7 @@ pub fn parse_agent(args: &Args<'_>) -> Command {
             .map(parse_queue_assignment)
             .collect(),
         capacity: args.number("cap", 1) as u32,
-        extra: args.number("extra", 0) as u32,
+        interrupt_capacity: args.number("interrupt_capacity", 0) as u32,
         ramp_up: args.list("ramp").iter().map(ramp).collect(),
         share: args.number("share", 100) as u32,
         bot: args.words.contains(&"bot"),
@@ -390,7 +400,7 @@ pub fn parse_chat(args: &Args<'_>) -> Command {
         channel: named("channel").unwrap_or_default().into(),
         kind: named("kind").unwrap_or_default().into(),
         weight: args.number("weight", 0) as u32,
-        owner: named("owner").map(Into::into),
+        preferred_agent: named("preferred_agent").map(Into::into),
         topic: named("topic").unwrap_or_default().into(),
         visit: Box::default(),
         lease_ms: args.ms("lease", 0),

@@ -15,7 +15,7 @@ const AUDITORS: &[AccessRole] = &[Auditor];
 const VISITORS: &[AccessRole] = &[Visitor];
 const AGENTS: &[AccessRole] = &[Agent, Supervisor];
 const PARTICIPANTS: &[AccessRole] = &[Visitor, Agent, Supervisor];
-const STAFF_AND_BOARDS: &[AccessRole] = &[Board, Agent, Auditor, Supervisor];
+const STAFF_AND_WALLBOARDS: &[AccessRole] = &[Wallboard, Agent, Auditor, Supervisor];
 const INVITED_NODES: &[AccessRole] = &[Node];
 const OPERATORS_ONLY: &[AccessRole] = &[];
 
@@ -78,17 +78,17 @@ const SERVICES: &[(&str, Methods)] = &[
             ("WhatIf", READERS),
             ("SuperviseChat", SUPERVISORS),
             ("MoveChat", SUPERVISORS),
-            ("CloseTracked", SUPERVISORS),
+            ("ResolveEscalation", SUPERVISORS),
         ],
     ),
     (
         "livechat.v1.PageService",
         &[
-            ("WhoAmI", STAFF_AND_BOARDS),
+            ("WhoAmI", STAFF_AND_WALLBOARDS),
             ("GetDesk", AGENTS),
             ("GetChatContext", AGENTS),
-            ("WatchBoard", STAFF_AND_BOARDS),
-            ("GetPanel", VISITORS),
+            ("WatchWallboard", STAFF_AND_WALLBOARDS),
+            ("GetWidget", VISITORS),
         ],
     ),
     (
@@ -150,7 +150,7 @@ const REFLECTION: [&str; 2] = [
 const REFLECTION_ROLES: &[AccessRole] = &[Agent, Auditor, Supervisor];
 /// Methods that anonymous visitors may call, if the node allows such visitors.
 const PUBLIC: [&str; 3] = [
-    "/livechat.v1.PageService/GetPanel",
+    "/livechat.v1.PageService/GetWidget",
     "/livechat.v1.VisitorService/EstimateWait",
     "/livechat.v1.VisitorService/StartChat",
 ];

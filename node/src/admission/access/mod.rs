@@ -120,7 +120,7 @@ impl Principal {
     pub fn check_node(&self, id: NodeId) -> Result<(), Status> {
         match &self.scope {
             Scope::One(name) if self.role == AccessRole::Node && *name != id.to_string() => Err(
-                permission_denied(format!("the invitation is for node {name}, not node {id}")),
+                permission_denied(format!("the join token is for node {name}, not node {id}")),
             ),
             _ => Ok(()),
         }
@@ -157,7 +157,7 @@ impl Principal {
             }
         };
         let role = AccessRole::from_name(&key.role)?;
-        let scope = match (role, key.acts_for.as_str()) {
+        let scope = match (role, key.subject.as_str()) {
             (AccessRole::Operator | AccessRole::Auditor, "") => Scope::One(key.id.clone()),
             (_, "") => Scope::Any,
             (_, one) => Scope::One(one.to_owned()),

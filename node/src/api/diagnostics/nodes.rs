@@ -11,7 +11,7 @@ const ROUND_TRIP_SLACK: Duration = Duration::from_millis(50);
 /// Reports agent sessions on nodes that are not members.
 pub(super) fn check_session_nodes(state: &State, facts: &NodeFacts, found: &mut Vec<Finding>) {
     let members = &facts.members;
-    let live = |p: Presence| !matches!(p, Presence::Offline | Presence::Lost);
+    let live = |p: Presence| !matches!(p, Presence::Offline | Presence::Disconnected);
     let agents = state.agents().values();
     let away = agents
         .filter(|a| live(a.presence) && !members.is_empty() && !members.contains_key(&a.node));

@@ -45,7 +45,7 @@ impl DiagnosticsFixture {
             ConfigChange::PutSchedule(schedule(300, 300)),
             ConfigChange::PutRegion(Region {
                 id: "eu".into(),
-                zone: "Etc/UTC".into(),
+                time_zone: "Etc/UTC".into(),
                 schedule: "office".into(),
                 neighbours: vec![],
             }),
@@ -113,16 +113,16 @@ fn schedule(shifts: Millis, known: Millis) -> Schedule {
         horizon: NOW + known * DAY_MS,
         zone_data: String::new(),
         source: vec![],
-        last_offer_ms: 0,
+        offer_cutoff_ms: 0,
         handover_ms: 0,
-        handover_to_line: false,
+        requeue_on_timeout: false,
     }
 }
 
 fn queue(id: &str) -> Queue {
     Queue {
         id: id.into(),
-        wait_ms_max: 86_400_000,
+        max_wait_ms: 86_400_000,
         ..Queue::default()
     }
 }
@@ -444,7 +444,7 @@ fn reports_expiring_api_keys() {
     let key = |days: Millis| ApiKey {
         id: "site".into(),
         role: "visitor".into(),
-        acts_for: String::new(),
+        subject: String::new(),
         queues: Vec::new(),
         secret: [1; 32],
         until: NOW + days * DAY_MS,

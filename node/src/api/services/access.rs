@@ -47,7 +47,7 @@ fn new_key(request: &CreateApiKeyRequest) -> Result<access::ApiKey, Status> {
     Ok(access::ApiKey {
         id: key.api_key_id,
         role: key.role,
-        acts_for: key.acts_for,
+        subject: key.subject,
         queues: key.queue_ids.into_iter().map(Into::into).collect(),
         secret,
         until: match key.until_ms {

@@ -1,10 +1,10 @@
 //! Converts agent actions to routing commands and executes them.
 
-use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::{Presence, Purpose, transfer_chat};
 use meridian_routing::command::{Command, TransferTo};
 use meridian_routing::ids::*;
-use meridian_routing::model::{self, Tracking};
+use meridian_routing::model::{self, Escalation};
 use tonic::Status;
 
 use super::format_actor;
@@ -119,7 +119,7 @@ pub(super) fn action_to_command(
             agent,
             epoch,
             chat: ChatId::from(e.chat_id),
-            track: Tracking {
+            escalation: Escalation {
                 channel: e.channel,
                 reference: e.reference,
                 due_ms: if e.due_in_ms == 0 {
@@ -130,7 +130,7 @@ pub(super) fn action_to_command(
                 note: e.note,
             },
         },
-        Some(Action::CloseTracked(c)) => Command::CloseTracked {
+        Some(Action::ResolveEscalation(c)) => Command::ResolveEscalation {
             chat: ChatId::from(c.chat_id),
             outcome: c.outcome,
         },
@@ -147,7 +147,7 @@ pub(super) async fn execute_action(
     origin: WriteOrigin,
     command: Command,
 ) -> Result<u64, Status> {
-    if matches!(command, Command::CloseTracked { .. }) {
+    if matches!(command, Command::ResolveEscalation { .. }) {
         // Supervisors also use this command, so it has no session for the core to check.
         // Boxed to keep every session's future small.
         Box::pin(driver.wait_linearizable()).await?;

@@ -401,7 +401,7 @@ impl AdminService for AdminHandler {
             let state = self.driver.state();
             let invited = state.meta().invited.iter().map(|(id, terms)| {
                 let waits_for = waits.remove(id).unwrap_or_default();
-                view::invitation_to_api(*id, terms, waits_for)
+                view::join_token_to_api(*id, terms, waits_for)
             });
             (state.meta().feature_level, invited.collect())
         };

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
-use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_server::AgentService;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::*;
@@ -54,7 +54,7 @@ impl AgentHandler {
 
 type ServerMessageSender = mpsc::Sender<Box<Result<ServerMessage, Status>>>;
 type ServerMessageStream = UnboxingStream<Result<ServerMessage, Status>>;
-type AgentMessageStream = BoxStream<'static, Result<AgentMessage, Status>>;
+type AgentActionStream = BoxStream<'static, Result<AgentAction, Status>>;
 type SessionCommand = (RequestKey, Command);
 
 #[tonic::async_trait]
@@ -64,7 +64,7 @@ impl AgentService for AgentHandler {
 
     async fn work(
         &self,
-        request: Request<Streaming<AgentMessage>>,
+        request: Request<Streaming<AgentAction>>,
     ) -> Result<Response<ServerMessageStream>, Status> {
         let (origin, principal) = (origin_of(&request), principal_of(&request));
         let mut messages = request.into_inner();
@@ -119,7 +119,7 @@ impl AgentHandler {
         origin: WriteOrigin,
         id: RequestKey,
         hello: Hello,
-        messages: AgentMessageStream,
+        messages: AgentActionStream,
     ) -> Result<Response<ServerMessageStream>, Status> {
         if !self.driver.lifecycle().is_ready() {
             return Err(WriteError::Starting.into());
@@ -155,7 +155,7 @@ struct PendingSession {
     id: RequestKey,
     hello: Hello,
     origin: WriteOrigin,
-    messages: AgentMessageStream,
+    messages: AgentActionStream,
     out: ServerMessageSender,
     opened: oneshot::Sender<Result<(), Status>>,
 }
@@ -242,7 +242,7 @@ enum StreamSessionEnd {
 }
 
 impl StreamSession {
-    async fn run(mut self, mut messages: AgentMessageStream) {
+    async fn run(mut self, mut messages: AgentActionStream) {
         let (done, mut replies) = mpsc::channel(CHANNEL_CAPACITY);
         let (commands, pending) = mpsc::channel(CHANNEL_CAPACITY);
         // Execute in order, so that a client can pipeline "accept" and "end".
@@ -374,7 +374,7 @@ impl StreamSession {
                     let epoch = a.epoch;
                     last = Some(Box::new(Ok(Event::Fenced(Fenced { epoch }))));
                 }
-                Some(a) if matches!(a.presence, Presence::Lost | Presence::Offline) => {
+                Some(a) if matches!(a.presence, Presence::Disconnected | Presence::Offline) => {
                     last = match a.presence {
                         // The reply already reports the sign-off.
                         _ if self.signing_off => None,
@@ -454,7 +454,7 @@ impl StreamSession {
                             // An assist leaves the state as soon as it ends.
                             None => Chat {
                                 phase: ChatPhase::Closed.into(),
-                                closed: CloseReason::Answered.into(),
+                                close_reason: CloseReason::Answered.into(),
                                 agent_id: String::new(),
                                 log_index: state.meta().index,
                                 ..sent.clone()
@@ -498,7 +498,7 @@ impl StreamSession {
     /// the commit.
     async fn enqueue_action(
         &mut self,
-        message: AgentMessage,
+        message: AgentAction,
         permit: mpsc::Permit<'_, Box<SessionCommand>>,
     ) -> Option<StreamSessionEnd> {
         let order = request_key(&message.request_id, &message).and_then(|id| {

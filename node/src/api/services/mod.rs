@@ -5,7 +5,6 @@ mod actions;
 pub mod admin;
 pub mod agent;
 mod backup;
-mod board;
 mod chat_stream;
 pub mod conversation;
 mod diff;
@@ -21,6 +20,7 @@ pub mod supervisor;
 mod time;
 pub mod visitor;
 mod waiting_limit;
+mod wallboard;
 
 use std::sync::Arc;
 

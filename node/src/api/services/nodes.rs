@@ -9,7 +9,7 @@ use meridian_raft::clocks::{CLOCK_OFFSET_MAX, ClockReading};
 use meridian_raft::{RaftMember, RaftStatus};
 use meridian_routing::command::Command;
 use meridian_routing::ids::NodeId;
-use meridian_routing::nodes::Invitation;
+use meridian_routing::nodes::JoinToken;
 use tonic::{Request, Status};
 
 use super::members::{self, validate_member};
@@ -22,7 +22,7 @@ use crate::engine::driver::Driver;
 /// Default duration of a drain, in ms.
 const DEFAULT_DRAIN_MS: u32 = 300_000;
 
-/// Builds the command for an invitation. A retry skips the voter checks, because the node may have
+/// Builds the command for a join token. A retry skips the voter checks, because the node may have
 /// joined already.
 ///
 /// # Errors
@@ -35,7 +35,7 @@ pub(super) fn invite_command(
     let node = request.node_id;
     if request.undo {
         let why = "revoked".to_owned();
-        return Ok(Command::EndInvitation { node, why });
+        return Ok(Command::DeleteJoinToken { node, why });
     }
     if status.is_voter(node) && !is_retry {
         let problem = format!("node {node} is already a voter; give an id that was never used");
@@ -49,21 +49,21 @@ pub(super) fn invite_command(
             return Err(invalid("replaces_node_id", &problem));
         }
     };
-    let invitation = Invitation {
+    let join_token = JoinToken {
         secret: parse_digest("secret_sha256", &request.secret_sha256)?,
         until: request.until_ms,
         replaces,
         by: String::new(),
         at: 0,
     };
-    Ok(Command::InviteNode { node, invitation })
+    Ok(Command::InviteNode { node, join_token })
 }
 
 /// Validates a join request and returns the node to add.
 ///
 /// # Errors
 /// - INVALID_FIELD for a wrong cluster, member or clock.
-/// - PERMISSION_DENIED if the invitation is for another node.
+/// - PERMISSION_DENIED if the join token is for another node.
 /// - CONFLICT if the node is a voter, or is reachable at another address.
 pub(super) fn validate_join(
     driver: &Driver,

@@ -11,7 +11,7 @@ use meridian_routing::reason::{CandidateVerdict, DecisionReason};
 use meridian_routing::state::{Chat, State};
 use tonic::{Request, Response, Status};
 
-use super::board::BoardFeed;
+use super::wallboard::WallboardFeed;
 use super::{UnboxingStream, format_actor, principal_of};
 use crate::admission::access::chats::ChatCaller;
 use crate::admission::access::widget::WidgetVisit;
@@ -26,14 +26,14 @@ const EARLIER_CHATS_MAX: usize = 10;
 /// Implements `PageService`.
 pub struct PageHandler {
     driver: Arc<Driver>,
-    board: Arc<BoardFeed>,
+    board: Arc<WallboardFeed>,
 }
 
 impl PageHandler {
     /// Creates the service on this node's driver.
     pub fn new(driver: Arc<Driver>) -> Self {
         Self {
-            board: BoardFeed::new(driver.clone()),
+            board: WallboardFeed::new(driver.clone()),
             driver,
         }
     }
@@ -148,7 +148,7 @@ impl PageService for PageHandler {
     ) -> Result<Response<WhoAmIResponse>, Status> {
         let (principal, now_ms) = (principal_of(&request), self.driver.now());
         let name = principal.audit_name(String::new());
-        let may_work = !matches!(principal.role, AccessRole::Board | AccessRole::Auditor);
+        let may_work = !matches!(principal.role, AccessRole::Wallboard | AccessRole::Auditor);
         let state = self.driver.state();
         let agent = state
             .agents()
@@ -251,19 +251,19 @@ impl PageService for PageHandler {
         }))
     }
 
-    type WatchBoardStream = UnboxingStream<Result<Board, Status>>;
+    type WatchWallboardStream = UnboxingStream<Result<Wallboard, Status>>;
 
-    async fn watch_board(
+    async fn watch_wallboard(
         &self,
-        _: Request<WatchBoardRequest>,
-    ) -> Result<Response<Self::WatchBoardStream>, Status> {
-        Ok(Response::new(self.board.clone().stream_boards()))
+        _: Request<WatchWallboardRequest>,
+    ) -> Result<Response<Self::WatchWallboardStream>, Status> {
+        Ok(Response::new(self.board.clone().stream_wallboards()))
     }
 
-    async fn get_panel(
+    async fn get_widget(
         &self,
-        request: Request<GetPanelRequest>,
-    ) -> Result<Response<GetPanelResponse>, Status> {
+        request: Request<GetWidgetRequest>,
+    ) -> Result<Response<GetWidgetResponse>, Status> {
         let visit = WidgetVisit::from_request(&request);
         let visit = visit
             .ok_or_else(|| conflict("no widget is named; put /embed/WIDGET/api before the path"))?;
@@ -274,12 +274,12 @@ impl PageService for PageHandler {
             .queues
             .iter()
             .filter_map(|id| state.queues().get(id));
-        let queues = queues.map(|queue| PanelQueue {
+        let queues = queues.map(|queue| WidgetQueue {
             queue_id: queue.id.to_string(),
             always_open: queue.schedule.is_none(),
             hours: view::spans_to_api(&state, queue.schedule.as_ref(), now_ms, 0..7),
         });
-        Ok(Response::new(GetPanelResponse {
+        Ok(Response::new(GetWidgetResponse {
             title: match visit.widget.title.as_str() {
                 "" => state.workspace().name.clone(),
                 title => title.to_owned(),

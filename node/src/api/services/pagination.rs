@@ -267,15 +267,15 @@ mod tests {
                 horizon: 1,
                 zone_data: String::new(),
                 source: source.encode_to_vec(),
-                last_offer_ms: 0,
+                offer_cutoff_ms: 0,
                 handover_ms: 0,
-                handover_to_line: false,
+                requeue_on_timeout: false,
             })
         };
         let region = |id: &str| {
             Entity::Region(Region {
                 id: id.into(),
-                zone: "Etc/UTC".into(),
+                time_zone: "Etc/UTC".into(),
                 schedule: "s1".into(),
                 neighbours: Vec::new(),
             })

@@ -206,7 +206,7 @@ mod tests {
             }),
             schedules: vec![Schedule {
                 id: "day".into(),
-                zone: "Europe/Berlin".into(),
+                time_zone: "Europe/Berlin".into(),
                 week: vec![WeeklyShift {
                     days: vec!["mon".into(), "tue".into()],
                     from: "09:00".into(),
@@ -217,7 +217,7 @@ mod tests {
             }],
             regions: vec![Region {
                 id: "eu".into(),
-                zone: "Europe/Berlin".into(),
+                time_zone: "Europe/Berlin".into(),
                 schedule: "day".into(),
                 ..Default::default()
             }],

@@ -103,7 +103,7 @@ impl PrivacyHandler {
             let head = ExportedChat {
                 chat: Some(view::chat_to_api(&self.driver.state(), &chat)),
                 visitor_id: chat.visitor.clone(),
-                stars: chat.stars,
+                rating: chat.rating,
                 comment: chat.comment.clone(),
                 events: events.collect(),
                 ..Default::default()

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
 use meridian_proto::livechat::v1::supervisor_service_server::SupervisorService;
-use meridian_proto::livechat::v1::*;
+use meridian_proto::livechat::v1::{self as api, *};
 use meridian_routing::command::Command;
 use meridian_routing::explain::what_if::WaitExplanation;
 use meridian_routing::ids::*;
@@ -512,11 +512,11 @@ impl SupervisorService for SupervisorHandler {
         let request = request.into_inner();
         let id = request_key(&request.request_id, &request)?;
         let supervisor = principal.audit_name(request.supervisor_id);
-        let how = match WatchMode::try_from(request.mode) {
-            Ok(WatchMode::Unspecified) => None,
-            Ok(WatchMode::Monitor) => Some(SupervisionMode::Monitor),
-            Ok(WatchMode::Whisper) => Some(SupervisionMode::Whisper),
-            Ok(WatchMode::Barge) => Some(SupervisionMode::Barge),
+        let how = match api::SupervisionMode::try_from(request.mode) {
+            Ok(api::SupervisionMode::Unspecified) => None,
+            Ok(api::SupervisionMode::Monitor) => Some(SupervisionMode::Monitor),
+            Ok(api::SupervisionMode::Whisper) => Some(SupervisionMode::Whisper),
+            Ok(api::SupervisionMode::Barge) => Some(SupervisionMode::Barge),
             Err(_) => {
                 let problem = "is unknown; give MONITOR, WHISPER, BARGE or none";
                 return Err(invalid("mode", problem));
@@ -553,23 +553,25 @@ impl SupervisorService for SupervisorHandler {
         Ok(Response::new(MoveChatResponse { chat: Some(chat) }))
     }
 
-    async fn close_tracked(
+    async fn resolve_escalation(
         &self,
-        request: Request<CloseTrackedRequest>,
-    ) -> Result<Response<CloseTrackedResponse>, Status> {
+        request: Request<ResolveEscalationRequest>,
+    ) -> Result<Response<ResolveEscalationResponse>, Status> {
         let (origin, principal) = (origin_of(&request), principal_of(&request));
         let request = request.into_inner();
         let id = request_key(&request.request_id, &request)?;
         let supervisor = principal.audit_name(request.supervisor_id);
         let chat = ChatId::from(request.chat_id);
-        let command = Command::CloseTracked {
+        let command = Command::ResolveEscalation {
             chat: chat.clone(),
             outcome: request.outcome,
         };
         let chat = self
             .write_chat_command(id, (&principal, &supervisor), origin, chat, command)
             .await?;
-        Ok(Response::new(CloseTrackedResponse { chat: Some(chat) }))
+        Ok(Response::new(ResolveEscalationResponse {
+            chat: Some(chat),
+        }))
     }
 
     async fn what_if(

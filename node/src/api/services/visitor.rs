@@ -75,7 +75,7 @@ fn check_anonymous_fields(request: &StartChatRequest) -> Result<(), Status> {
         ("kind", !request.kind.is_empty()),
         ("skills", !request.skills.is_empty()),
         ("visitor_id", !request.visitor_id.is_empty()),
-        ("owner_agent_id", !request.owner_agent_id.is_empty()),
+        ("preferred_agent_id", !request.preferred_agent_id.is_empty()),
     ];
     match given.into_iter().find(|(_, given)| *given) {
         Some((field, _)) => Err(invalid(
@@ -219,12 +219,12 @@ impl VisitorHandler {
             vip: request.vip,
             channel: request.channel,
             kind: request.kind,
-            owner: (!request.owner_agent_id.is_empty())
-                .then_some(AgentId::from(request.owner_agent_id)),
+            preferred_agent: (!request.preferred_agent_id.is_empty())
+                .then_some(AgentId::from(request.preferred_agent_id)),
             lease_ms: request.lease_ms,
             visit: Box::new(VisitContext {
-                zone: calendar::zone(&request.zone)
-                    .map_or_else(|_| String::new(), |_| request.zone.clone()),
+                time_zone: calendar::zone(&request.time_zone)
+                    .map_or_else(|_| String::new(), |_| request.time_zone.clone()),
                 page_url: request.page_url,
                 previous_chat: request.previous_chat_id,
             }),
@@ -262,7 +262,7 @@ impl VisitorService for VisitorHandler {
         let visit = WidgetVisit::from_request(&request);
         let request = request.into_inner();
         // Browsers send Etc/Unknown, or zones newer than this node's data.
-        let zone = calendar::zone(&request.zone).unwrap_or(jiff::tz::TimeZone::UTC);
+        let zone = calendar::zone(&request.time_zone).unwrap_or(jiff::tz::TimeZone::UTC);
         let start = request.chat.unwrap_or_default();
         if let Some(visit) = visit {
             visit.check_queue(&start.queue_id)?;
@@ -436,7 +436,7 @@ impl VisitorService for VisitorHandler {
         let actor = format_actor("chat", chat.as_str());
         let command = Command::RateChat {
             chat: chat.clone(),
-            stars: request.stars,
+            rating: request.rating,
             comment: request.comment,
         };
         self.driver.write(id, actor, origin, command).await?;

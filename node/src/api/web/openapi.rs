@@ -356,10 +356,10 @@ mod tests {
         let schemas = &build_document()["components"]["schemas"];
         assert_eq!(
             schemas["Region"]["required"],
-            json!(["id", "zone", "schedule"])
+            json!(["id", "timeZone", "schedule"])
         );
         let rating = &schemas["RateChatRequest"];
-        assert_eq!(rating["required"], json!(["requestId", "chatId", "stars"]));
+        assert_eq!(rating["required"], json!(["requestId", "chatId", "rating"]));
         assert_eq!(rating["additionalProperties"], false);
         assert!(schemas["Chat"]["additionalProperties"].is_null());
         assert!(schemas["Chat"]["properties"]["arrivedMs"]["pattern"].is_string());

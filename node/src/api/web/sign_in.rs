@@ -24,7 +24,7 @@ use crate::engine::driver::Driver;
 /// Lifetime of a session: one long shift.
 const SESSION_MS: Millis = 12 * 3_600_000;
 /// Lifetime of a wallboard's cookie: the longest that browsers allow.
-const BOARD_COOKIE_MS: Millis = 400 * 86_400_000;
+const WALLBOARD_COOKIE_MS: Millis = 400 * 86_400_000;
 /// Time allowed at the provider.
 const ATTEMPT_MS: Millis = 600_000;
 /// Holds a sign-in attempt. It is `Lax`, because a `Strict` cookie does not reach the callback.
@@ -48,7 +48,7 @@ impl SignIn {
         page.attach_token(request.headers_mut());
         let signed_in = !self.access.requires_auth()
             || match self.access.authenticate(&request) {
-                Ok(principal) => principal.role >= AccessRole::Board,
+                Ok(principal) => principal.role >= AccessRole::Wallboard,
                 Err(status) if status.code() == Code::Unavailable => return Err(status),
                 Err(_) => false,
             };
@@ -70,11 +70,11 @@ impl SignIn {
         let key = key.ok_or_else(|| unauthenticated("send the key as `authorization: Bearer`"))?;
         let principal = self.access.authenticate(request)?;
         let lifetime = match page {
-            WebPage::Wall if principal.role == AccessRole::Board => BOARD_COOKIE_MS,
+            WebPage::Wall if principal.role == AccessRole::Wallboard => WALLBOARD_COOKIE_MS,
             WebPage::Wall => {
                 return Err(permission_denied(
                     "an unattended screen needs a key that can only watch: meridian keys create \
-                     NAME --role board",
+                     NAME --role wallboard",
                 ));
             }
             _ if principal.role.is_staff() && principal.scope != Scope::Any => SESSION_MS,
@@ -148,7 +148,7 @@ impl SignIn {
             .await?;
         let role = match page {
             // An unattended screen must not hold the person's own role.
-            WebPage::Wall => AccessRole::Board,
+            WebPage::Wall => AccessRole::Wallboard,
             _ => principal.role.min(SESSION_ROLE_MAX),
         };
         let session = StaffSession {

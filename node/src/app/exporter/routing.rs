@@ -47,7 +47,7 @@ fn register_queues(meter: &Meter, driver: &Arc<Driver>) {
                 ("active", c.active),
                 ("wrap_up", c.wrap_up),
                 ("deferred", c.deferred),
-                ("tracked", c.tracked),
+                ("escalated", c.escalated),
             ] {
                 emit(
                     count.into(),
@@ -92,9 +92,9 @@ fn register_queues(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.queue.waiting_limit",
                 "{chat}",
-                "Maximum waiting chats in a queue (waiting_max). Further chats are rejected.",
+                "Maximum waiting chats in a queue (max_size). Further chats are rejected.",
             ),
-            |_, _, q| Some(q.waiting_max.into()),
+            |_, _, q| Some(q.max_size.into()),
         ),
         (
             (
@@ -265,7 +265,7 @@ fn register_agents(meter: &Meter, driver: &Arc<Driver>) {
                 Presence::Break => "break",
                 Presence::Draining => "draining",
                 Presence::NotResponding => "not_responding",
-                Presence::Lost => "lost",
+                Presence::Disconnected => "disconnected",
             };
             let region = agent.config.region.to_string();
             *counts.entry((region, presence)).or_default() += 1;
@@ -421,8 +421,8 @@ fn register_local(meter: &Meter, driver: &Arc<Driver>) {
             |d| {
                 let state = d.state();
                 let all = state.sessions_of(d.node_id());
-                let live =
-                    all.filter(|a| !matches!(a.presence, Presence::Lost | Presence::Offline));
+                let live = all
+                    .filter(|a| !matches!(a.presence, Presence::Disconnected | Presence::Offline));
                 live.count()
             },
         ),

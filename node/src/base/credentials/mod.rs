@@ -11,7 +11,7 @@ pub enum AccessRole {
     /// Starts and watches chats.
     Visitor,
     /// Watches the wallboard's figures, which name no person and no chat.
-    Board,
+    Wallboard,
     /// Answers chats.
     Agent,
     /// Has read-only access to the configuration, the activity and the audit log.
@@ -26,7 +26,7 @@ impl AccessRole {
     /// All roles except [`AccessRole::Node`].
     pub const ALL: [Self; 6] = [
         Self::Visitor,
-        Self::Board,
+        Self::Wallboard,
         Self::Agent,
         Self::Auditor,
         Self::Supervisor,
@@ -38,7 +38,7 @@ impl AccessRole {
         match self {
             Self::Node => "node",
             Self::Visitor => "visitor",
-            Self::Board => "board",
+            Self::Wallboard => "wallboard",
             Self::Agent => "agent",
             Self::Auditor => "auditor",
             Self::Supervisor => "supervisor",
@@ -53,6 +53,6 @@ impl AccessRole {
 
     /// Returns true for staff roles, which an OIDC token may grant.
     pub(crate) fn is_staff(self) -> bool {
-        !matches!(self, Self::Node | Self::Visitor | Self::Board)
+        !matches!(self, Self::Node | Self::Visitor | Self::Wallboard)
     }
 }

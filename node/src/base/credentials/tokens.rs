@@ -1,4 +1,4 @@
-//! Bearer tokens: API keys, node invitations, staff sessions, and chat tokens for visitors.
+//! Bearer tokens: API keys, node join tokens, staff sessions, and chat tokens for visitors.
 //!
 //! Sessions and chat tokens are signed, not stored. Every node can verify them.
 
@@ -16,8 +16,8 @@ use super::AccessRole;
 
 /// Prefix of API keys. It makes a leaked key recognizable in a log or repository.
 const API_KEY_PREFIX: &str = "mkey.";
-/// Prefix of node invitations.
-pub const INVITATION_PREFIX: &str = "mjoin.";
+/// Prefix of node join tokens.
+pub const JOIN_TOKEN_PREFIX: &str = "mjoin.";
 /// Prefix of chat tokens.
 const CHAT_PREFIX: &str = "mchat.";
 /// Prefix of staff sessions.
@@ -40,7 +40,7 @@ pub struct StaffSession {
 pub enum Credential {
     /// An API key.
     Key(ApiKey),
-    /// The invitation of this node.
+    /// The join token of this node.
     Node(NodeId),
     /// A visitor's token for this chat.
     Chat(ChatId),
@@ -58,7 +58,7 @@ pub fn verify_token(token: &str, state: &State, now: Millis) -> Option<Credentia
         let right = has_digest(secret, &key.secret) && now < key.until;
         return right.then(|| Credential::Key(key.clone()));
     }
-    if let Some(node) = token.strip_prefix(INVITATION_PREFIX) {
+    if let Some(node) = token.strip_prefix(JOIN_TOKEN_PREFIX) {
         let (id, secret) = node.split_once('.')?;
         let id = id.parse().ok()?;
         let invited = state.meta().invited.get(&id)?;
@@ -79,7 +79,7 @@ pub fn verify_token(token: &str, state: &State, now: Millis) -> Option<Credentia
 pub fn is_cluster_token(token: &str) -> bool {
     let mut kinds = [
         API_KEY_PREFIX,
-        INVITATION_PREFIX,
+        JOIN_TOKEN_PREFIX,
         CHAT_PREFIX,
         SESSION_PREFIX,
     ]
@@ -155,7 +155,7 @@ fn decode_hex(text: &str) -> Option<Vec<u8>> {
 mod tests {
     use super::*;
     use meridian_routing::command::{Command, StampedCommand};
-    use meridian_routing::nodes::Invitation;
+    use meridian_routing::nodes::JoinToken;
 
     fn state_after(commands: Vec<Command>) -> State {
         let mut state = State::default();
@@ -228,8 +228,8 @@ mod tests {
     }
 
     #[test]
-    fn invitation_is_valid_for_one_node_until_it_expires() {
-        let invitation = Invitation {
+    fn join_token_is_valid_for_one_node_until_it_expires() {
+        let join_token = JoinToken {
             secret: Sha256::digest("s3cret").into(),
             until: 5_000,
             replaces: None,
@@ -238,7 +238,7 @@ mod tests {
         };
         let state = state_after(vec![Command::InviteNode {
             node: 4,
-            invitation,
+            join_token,
         }]);
         assert_eq!(
             verify_token("mjoin.4.s3cret", &state, 4_999),
@@ -260,7 +260,7 @@ mod tests {
         let key = ApiKey {
             id: "web.site".into(),
             role: "visitor".into(),
-            acts_for: String::new(),
+            subject: String::new(),
             queues: Vec::new(),
             secret: Sha256::digest("s3cret").into(),
             until: 5_000,

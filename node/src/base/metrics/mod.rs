@@ -97,8 +97,8 @@ pub(crate) fn install_instruments(meter: &Meter) {
             .u64_counter("meridian.chat.answers")
             .with_unit("{answer}")
             .with_description(
-                "First answers by queue, whether within answer_target, and language match (exact, \
-                 near, far or another). Equal on all replicas: do not sum across nodes.",
+                "First answers by queue, whether within service_level_threshold, and language \
+                 match (exact, near, far or another). Equal on all replicas: do not sum across nodes.",
             )
             .build(),
         rejected: meter
@@ -274,7 +274,7 @@ fn first_answers<'a>(
             return None;
         }
         let wait_ms = (chat.answered - chat.arrived).max(0);
-        let target = state.queues().get(&chat.queue)?.answer_target_ms;
+        let target = state.queues().get(&chat.queue)?.service_level_threshold_ms;
         let agent = state.agents().get(chat.answered_by.as_ref()?)?;
         let wanted = chat.languages.first();
         let apart = wanted.map(|w| state.agent_language_distance(&w.language, &agent.config));

@@ -6,7 +6,7 @@ use clap::Args;
 use meridian_tls::address::parse_address;
 use tonic::metadata::{Ascii, MetadataValue};
 
-use crate::base::credentials::tokens::INVITATION_PREFIX;
+use crate::base::credentials::tokens::JOIN_TOKEN_PREFIX;
 
 /// Joining an existing cluster.
 #[derive(Clone, Debug, Default, Args)]
@@ -21,46 +21,46 @@ pub struct JoinSettings {
         value_parser = parse_address
     )]
     pub join: Vec<String>,
-    /// Invitation token from `meridian cluster invite`, or a file that contains it.
+    /// Join token from `meridian cluster invite`, or a file that contains it.
     #[arg(
         long,
         env = "MERIDIAN_JOIN_TOKEN",
         value_name = "TOKEN|FILE",
         hide_env_values = true
     )]
-    pub join_token: Option<JoinToken>,
+    pub join_token: Option<JoinTokenSecret>,
     /// Address at which other nodes reach this node, advertised when it joins. Defaults to
     /// --peer-listen.
     #[arg(long, env = "MERIDIAN_PEER_ADDRESS", value_name = "HOST:PORT", value_parser = parse_address)]
     pub peer_address: Option<String>,
 }
 
-/// An invitation as an `authorization: Bearer` value. Never printed.
+/// A join token as an `authorization: Bearer` value. Never printed.
 #[derive(Clone)]
-pub struct JoinToken(pub(crate) MetadataValue<Ascii>);
+pub struct JoinTokenSecret(pub(crate) MetadataValue<Ascii>);
 
-impl std::fmt::Debug for JoinToken {
+impl std::fmt::Debug for JoinTokenSecret {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("JoinToken(..)")
+        f.write_str("JoinTokenSecret(..)")
     }
 }
 
-impl FromStr for JoinToken {
+impl FromStr for JoinTokenSecret {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let token = match text.starts_with(INVITATION_PREFIX) {
+        let token = match text.starts_with(JOIN_TOKEN_PREFIX) {
             true => text.to_owned(),
             false => std::fs::read_to_string(text).map_err(|why| format!("{text}: {why}"))?,
         };
         let token = token.trim();
         let wrong = || {
             format!(
-                "not an invitation token, which starts with `{INVITATION_PREFIX}`; create one \
+                "not a join token, which starts with `{JOIN_TOKEN_PREFIX}`; create one \
                  with `meridian cluster invite`"
             )
         };
-        if !token.starts_with(INVITATION_PREFIX) {
+        if !token.starts_with(JOIN_TOKEN_PREFIX) {
             return Err(wrong());
         }
         let header = format!("Bearer {token}").parse();

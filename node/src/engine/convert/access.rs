@@ -15,7 +15,7 @@ pub(super) fn write_api_key(key: &ApiKey) -> log::ApiKey {
     log::ApiKey {
         id: key.id.clone(),
         role: key.role.clone(),
-        acts_for: key.acts_for.clone(),
+        subject: key.subject.clone(),
         queues: key.queues.iter().map(ToString::to_string).collect(),
         secret: key.secret.to_vec(),
         until: key.until,
@@ -29,7 +29,7 @@ pub(super) fn read_api_key(key: log::ApiKey) -> CodecResult<ApiKey> {
         secret: read_exact_digest(&key.secret, "api_key.secret")?,
         id: key.id,
         role: key.role,
-        acts_for: key.acts_for,
+        subject: key.subject,
         queues: key.queues.into_iter().map(Into::into).collect(),
         until: key.until,
         by: key.by,

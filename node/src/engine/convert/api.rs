@@ -129,7 +129,7 @@ pub fn changes_from_api(
         )?));
     }
     for (i, r) in config.regions.iter().enumerate() {
-        calendar::zone(&r.zone)
+        calendar::zone(&r.time_zone)
             .map_err(|e| schedule::calendar_error(&format!("regions[{i}]"), &e))?;
     }
     let regions: Vec<Region> = read_from_api(&config.regions, "regions")?;

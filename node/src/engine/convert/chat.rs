@@ -17,7 +17,7 @@ use super::model::{
 use super::timeline::{read_event, write_event};
 
 pub(super) fn write_phase(p: &Phase) -> log::Phase {
-    use log::phase::{Deferred, Held, Phase as Out, Tracked, Waiting};
+    use log::phase::{Deferred, Escalated, Held, Phase as Out, Waiting};
     let held = |agent: &AgentId, until: Millis| Held {
         agent: agent.to_string(),
         until,
@@ -39,11 +39,11 @@ pub(super) fn write_phase(p: &Phase) -> log::Phase {
             due: *due,
             reason: *why as u32,
         }),
-        Phase::Tracked {
+        Phase::Escalated {
             channel,
             reference,
             due,
-        } => Out::Tracked(Tracked {
+        } => Out::Escalated(Escalated {
             channel: channel.clone(),
             reference: reference.clone(),
             due: *due,
@@ -74,7 +74,7 @@ pub(super) fn read_phase(p: Option<log::Phase>) -> CodecResult<Phase> {
             agent: AgentId::from(h.agent),
             until: h.until,
         },
-        In::Tracked(t) => Phase::Tracked {
+        In::Escalated(t) => Phase::Escalated {
             channel: t.channel,
             reference: t.reference,
             due: t.due,
@@ -99,13 +99,13 @@ pub(super) fn read_phase(p: Option<log::Phase>) -> CodecResult<Phase> {
     })
 }
 
-fn write_refusal((agent, until): &(AgentId, Millis)) -> log::Exclusion {
+fn write_exclusion((agent, until): &(AgentId, Millis)) -> log::Exclusion {
     log::Exclusion {
         agent: agent.to_string(),
         until: *until,
     }
 }
-fn read_refusal(r: log::Exclusion) -> (AgentId, Millis) {
+fn read_exclusion(r: log::Exclusion) -> (AgentId, Millis) {
     (AgentId::from(r.agent), r.until)
 }
 
@@ -116,7 +116,7 @@ pub(super) fn write_chat(c: &Chat) -> log::Chat {
         PageState::Connected(node) => (Some(node), None),
         PageState::Disconnected(until) => (None, Some(until)),
     };
-    let watcher = |w: &Watcher| log::Watcher {
+    let supervision = |w: &Supervision| log::Supervision {
         actor: w.who.clone(),
         mode: w.mode as u32,
     };
@@ -137,12 +137,12 @@ pub(super) fn write_chat(c: &Chat) -> log::Chat {
         since: c.since,
         assignment: c.assignment,
         deferrals: c.deferrals,
-        exclusions: c.refusals.iter().map(write_refusal).collect(),
-        transferred_by: c.transferred_by.as_ref().map(write_refusal),
+        exclusions: c.exclusions.iter().map(write_exclusion).collect(),
+        transferred_by: c.transferred_by.as_ref().map(write_exclusion),
         answered: c.answered,
         answered_by: c.answered_by.as_ref().map(|a| a.to_string()),
         closed: c.closed,
-        stars: c.stars,
+        rating: c.rating,
         comment: c.comment.clone(),
         events: c.events.iter().map(write_event).collect(),
         index: c.index,
@@ -151,7 +151,7 @@ pub(super) fn write_chat(c: &Chat) -> log::Chat {
         kind: c.kind.clone(),
         interrupting: c.interrupting,
         via: c.via.to_string(),
-        owner: c.owner.as_ref().map(|a| a.to_string()),
+        preferred_agent: c.preferred_agent.as_ref().map(|a| a.to_string()),
         estimate_ms: c.estimate_ms,
         last: c.last_agent.as_ref().map(|a| a.to_string()),
         target_region: c.region_hold.as_ref().map(write_target_region),
@@ -160,7 +160,7 @@ pub(super) fn write_chat(c: &Chat) -> log::Chat {
         purpose: c.assist.as_ref().map_or(0, |(_, purpose)| *purpose as u32),
         patience_ms: c.patience_ms,
         assists_requested: c.assist_count,
-        watchers: c.watchers.iter().map(watcher).collect(),
+        supervisions: c.supervisions.iter().map(supervision).collect(),
         lease_ms: c.lease_ms,
         page_node,
         page_gone,
@@ -172,10 +172,10 @@ pub(super) fn write_chat(c: &Chat) -> log::Chat {
     }
 }
 pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
-    let watcher = |w: log::Watcher| {
-        Ok(Watcher {
+    let supervision = |w: log::Supervision| {
+        Ok(Supervision {
             who: w.actor,
-            mode: require_field(read_watch(w.mode)?, "chat.watchers.mode")?,
+            mode: require_field(read_watch(w.mode)?, "chat.supervisions.mode")?,
         })
     };
     let assist = c.assist_of.map(ChatId::from);
@@ -196,12 +196,12 @@ pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
         since: c.since,
         assignment: c.assignment,
         deferrals: c.deferrals,
-        refusals: c.exclusions.into_iter().map(read_refusal).collect(),
-        transferred_by: c.transferred_by.map(read_refusal),
+        exclusions: c.exclusions.into_iter().map(read_exclusion).collect(),
+        transferred_by: c.transferred_by.map(read_exclusion),
         answered: c.answered,
         answered_by: c.answered_by.map(AgentId::from),
         closed: c.closed,
-        stars: c.stars,
+        rating: c.rating,
         comment: c.comment,
         events: c
             .events
@@ -217,7 +217,7 @@ pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
         kind: c.kind,
         interrupting: c.interrupting,
         via: QueueId::from(c.via),
-        owner: c.owner.map(AgentId::from),
+        preferred_agent: c.preferred_agent.map(AgentId::from),
         estimate_ms: c.estimate_ms,
         last_agent: c.last.map(AgentId::from),
         region_hold: c.target_region.map(read_target_region),
@@ -225,10 +225,10 @@ pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
         assist: assist.transpose()?,
         patience_ms: c.patience_ms,
         assist_count: c.assists_requested,
-        watchers: c
-            .watchers
+        supervisions: c
+            .supervisions
             .into_iter()
-            .map(watcher)
+            .map(supervision)
             .collect::<CodecResult<_>>()?,
         lease_ms: c.lease_ms,
         page: match (c.page_node, c.page_gone) {

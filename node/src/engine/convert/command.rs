@@ -7,7 +7,7 @@ use meridian_proto::log::v1::stamped_command::Command as Wire;
 use meridian_routing::access::{Digest, Secret};
 use meridian_routing::command::*;
 use meridian_routing::ids::*;
-use meridian_routing::model::Tracking;
+use meridian_routing::model::Escalation;
 use prost::Message;
 use sha2::{Digest as _, Sha256};
 
@@ -186,7 +186,7 @@ fn write_command(command: &Command) -> Wire {
                 vip: new.vip,
                 channel: new.channel.clone(),
                 kind: new.kind.clone(),
-                owner: new.owner.as_ref().map(|a| a.to_string()),
+                preferred_agent: new.preferred_agent.as_ref().map(|a| a.to_string()),
                 lease_ms: new.lease_ms,
                 visit: Some(conversation::write_visit(&new.visit)),
                 resolved: new
@@ -201,11 +201,11 @@ fn write_command(command: &Command) -> Wire {
         }),
         Command::RateChat {
             chat,
-            stars,
+            rating,
             comment,
         } => Wire::RateChat(log::RateChat {
             chat: chat.to_string(),
-            stars: *stars,
+            rating: *rating,
             comment: comment.clone(),
         }),
         Command::OpenSession {
@@ -324,20 +324,22 @@ fn write_command(command: &Command) -> Wire {
             agent,
             epoch,
             chat,
-            track,
+            escalation,
         } => Wire::Escalate(log::Escalate {
             agent: agent.to_string(),
             epoch: *epoch,
             chat: chat.to_string(),
-            channel: track.channel.clone(),
-            reference: track.reference.clone(),
-            due_ms: track.due_ms,
-            note: track.note.clone(),
+            channel: escalation.channel.clone(),
+            reference: escalation.reference.clone(),
+            due_ms: escalation.due_ms,
+            note: escalation.note.clone(),
         }),
-        Command::CloseTracked { chat, outcome } => Wire::CloseTracked(log::CloseTracked {
-            chat: chat.to_string(),
-            outcome: outcome.clone(),
-        }),
+        Command::ResolveEscalation { chat, outcome } => {
+            Wire::ResolveEscalation(log::ResolveEscalation {
+                chat: chat.to_string(),
+                outcome: outcome.clone(),
+            })
+        }
         Command::EmergencyClose {
             target: what,
             until,
@@ -389,11 +391,11 @@ fn write_command(command: &Command) -> Wire {
             nodes: nodes.clone(),
             within_ms: *within_ms,
         }),
-        Command::InviteNode { node, invitation } => Wire::InviteNode(log::InviteNode {
+        Command::InviteNode { node, join_token } => Wire::InviteNode(log::InviteNode {
             node: *node,
-            invitation: Some(nodes::write_invitation(invitation)),
+            join_token: Some(nodes::write_join_token(join_token)),
         }),
-        Command::EndInvitation { node, why } => Wire::EndInvitation(log::EndInvitation {
+        Command::DeleteJoinToken { node, why } => Wire::DeleteJoinToken(log::DeleteJoinToken {
             node: *node,
             reason: why.clone(),
         }),

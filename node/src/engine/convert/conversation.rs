@@ -280,7 +280,7 @@ pub(super) fn read_conversation(c: log::Conversation) -> Conversation {
 
 pub(super) fn write_visit(visit: &VisitContext) -> log::VisitContext {
     log::VisitContext {
-        zone: visit.zone.clone(),
+        time_zone: visit.time_zone.clone(),
         page_url: visit.page_url.clone(),
         previous_chat: visit.previous_chat.clone(),
     }
@@ -289,7 +289,7 @@ pub(super) fn write_visit(visit: &VisitContext) -> log::VisitContext {
 pub(super) fn read_visit(visit: Option<log::VisitContext>) -> Box<VisitContext> {
     let visit = visit.unwrap_or_default();
     Box::new(VisitContext {
-        zone: visit.zone,
+        time_zone: visit.time_zone,
         page_url: visit.page_url,
         previous_chat: visit.previous_chat,
     })

@@ -73,7 +73,7 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
                 .map(|(node, drain)| (*node, nodes::write_drain(drain)))
                 .collect(),
             invited: (m.invited.iter())
-                .map(|(node, invitation)| (*node, nodes::write_invitation(invitation)))
+                .map(|(node, join_token)| (*node, nodes::write_join_token(join_token)))
                 .collect(),
             accepted: m.totals.accepted,
             answered: m.totals.answered,
@@ -159,7 +159,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
                     .map(|(node, drain)| (node, nodes::read_drain(drain)))
                     .collect(),
                 invited: (m.invited.into_iter())
-                    .map(|(node, invitation)| Ok((node, nodes::read_invitation(invitation)?)))
+                    .map(|(node, join_token)| Ok((node, nodes::read_join_token(join_token)?)))
                     .collect::<Result<_, CodecError>>()?,
                 totals,
                 archive: archive::read_plan(m.archive.unwrap_or_default()),

@@ -23,7 +23,7 @@ pub(super) fn write_presence(presence: Presence) -> i32 {
         Presence::Break => 3,
         Presence::Draining => 4,
         Presence::NotResponding => 5,
-        Presence::Lost => 6,
+        Presence::Disconnected => 6,
     }
 }
 pub(super) fn read_presence(presence: i32) -> CodecResult<Presence> {
@@ -33,7 +33,7 @@ pub(super) fn read_presence(presence: i32) -> CodecResult<Presence> {
         3 => Presence::Break,
         4 => Presence::Draining,
         5 => Presence::NotResponding,
-        6 => Presence::Lost,
+        6 => Presence::Disconnected,
         _ => return Err(CodecError::Missing("presence")),
     })
 }
@@ -135,9 +135,9 @@ pub(super) fn write_schedule(s: &Schedule) -> log::Schedule {
         horizon: s.horizon,
         zone_data: s.zone_data.clone(),
         source: s.source.clone(),
-        last_offer_ms: s.last_offer_ms,
+        offer_cutoff_ms: s.offer_cutoff_ms,
         handover_ms: s.handover_ms,
-        handover_to_line: s.handover_to_line,
+        requeue_on_timeout: s.requeue_on_timeout,
     }
 }
 pub(super) fn read_schedule(s: log::Schedule) -> CodecResult<Schedule> {
@@ -163,9 +163,9 @@ pub(super) fn read_schedule(s: log::Schedule) -> CodecResult<Schedule> {
         horizon: s.horizon,
         zone_data: s.zone_data,
         source: s.source,
-        last_offer_ms: s.last_offer_ms,
+        offer_cutoff_ms: s.offer_cutoff_ms,
         handover_ms: s.handover_ms,
-        handover_to_line: s.handover_to_line,
+        requeue_on_timeout: s.requeue_on_timeout,
     })
 }
 

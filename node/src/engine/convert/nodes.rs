@@ -1,7 +1,7 @@
-//! Converts node drains and invitations to and from the storage format.
+//! Converts node drains and join tokens to and from the storage format.
 
 use meridian_proto::log::v1 as log;
-use meridian_routing::nodes::{Invitation, NodeDrain};
+use meridian_routing::nodes::{JoinToken, NodeDrain};
 
 use super::access::read_exact_digest;
 use super::model::CodecResult;
@@ -22,22 +22,22 @@ pub(super) fn read_drain(drain: log::Drain) -> NodeDrain {
     }
 }
 
-pub(super) fn write_invitation(invitation: &Invitation) -> log::Invitation {
-    log::Invitation {
-        secret: invitation.secret.to_vec(),
-        until: invitation.until,
-        replaces: invitation.replaces,
-        by: invitation.by.clone(),
-        at: invitation.at,
+pub(super) fn write_join_token(join_token: &JoinToken) -> log::JoinToken {
+    log::JoinToken {
+        secret: join_token.secret.to_vec(),
+        until: join_token.until,
+        replaces: join_token.replaces,
+        by: join_token.by.clone(),
+        at: join_token.at,
     }
 }
 
-pub(super) fn read_invitation(invitation: log::Invitation) -> CodecResult<Invitation> {
-    Ok(Invitation {
-        secret: read_exact_digest(&invitation.secret, "invitation.secret")?,
-        until: invitation.until,
-        replaces: invitation.replaces,
-        by: invitation.by,
-        at: invitation.at,
+pub(super) fn read_join_token(join_token: log::JoinToken) -> CodecResult<JoinToken> {
+    Ok(JoinToken {
+        secret: read_exact_digest(&join_token.secret, "join_token.secret")?,
+        until: join_token.until,
+        replaces: join_token.replaces,
+        by: join_token.by,
+        at: join_token.at,
     })
 }

@@ -138,7 +138,7 @@ pub(super) fn read_reply(reply: log::Reply) -> Result<Result<Answer, Reject>, Co
                         "region",
                         "schedule",
                         "API key",
-                        "invitation",
+                        "join token",
                     ];
                     let kind = kinds.into_iter().find(|k| *k == r.kind);
                     Reject::Unknown {

@@ -223,9 +223,12 @@ fn rejects_out_of_range_spans_by_field() {
         .expect("the widest there is");
     assert_eq!((widest.spans[0].start, widest.spans[0].end), (0, last));
     let mut zoned = schedule_with_span(0, 5);
-    zoned.zone = "Europe/Atlantis".into();
+    zoned.time_zone = "Europe/Atlantis".into();
     let rejection = super::api::resolve_schedule("s", &zoned, 0).expect_err("rejected");
-    assert!(rejection.to_string().starts_with("s.zone: "), "{rejection}");
+    assert!(
+        rejection.to_string().starts_with("s.time_zone: "),
+        "{rejection}"
+    );
 }
 
 #[test]
@@ -241,9 +244,9 @@ fn rejects_overflowing_spans_before_proposing() {
         horizon: i64::MAX,
         zone_data: String::new(),
         source: Vec::new(),
-        last_offer_ms: 0,
+        offer_cutoff_ms: 0,
         handover_ms: 0,
-        handover_to_line: false,
+        requeue_on_timeout: false,
     })]);
     let bytes = command::encode(0, &RequestKey::default(), "a", "", &wild);
     assert_eq!(
@@ -285,7 +288,7 @@ fn hour_24_is_valid_only_as_an_end() {
     use meridian_proto::livechat::v1::{Hours, Schedule, ScheduleException, WeeklyShift};
     let hours = |from: &str, to: &str| Schedule {
         id: "s".into(),
-        zone: "Etc/UTC".into(),
+        time_zone: "Etc/UTC".into(),
         week: vec![WeeklyShift {
             days: vec!["mon".into()],
             from: from.into(),
@@ -327,7 +330,7 @@ fn resolves_and_validates_breaks_and_closures() {
     };
     let given = Schedule {
         id: "s".into(),
-        zone: "Etc/UTC".into(),
+        time_zone: "Etc/UTC".into(),
         week: vec![weekly(&["thu", "fri"], "08:00", "16:00")],
         breaks: vec![weekly(&["thu", "fri"], "12:00", "12:30")],
         closures: vec![ScheduleClosure {

@@ -70,7 +70,7 @@ fn read_candidate(c: log::Candidate) -> CodecResult<Candidate> {
 }
 
 fn read_affinity(number: u64) -> Option<Affinity> {
-    let all = [Affinity::Owner, Affinity::Last];
+    let all = [Affinity::Preferred, Affinity::Last];
     all.into_iter().find(|b| *b as u64 == number)
 }
 

@@ -11,7 +11,7 @@ use meridian_routing::estimated_wait::WaitRange;
 use meridian_routing::ids::{AgentId, Millis, NodeId};
 use meridian_routing::limits::TIME_MAX;
 use meridian_routing::model::*;
-use meridian_routing::nodes::{Invitation, NodeDrain};
+use meridian_routing::nodes::{JoinToken, NodeDrain};
 use meridian_routing::reason::Candidate;
 use meridian_routing::reason::DecisionRule;
 use meridian_routing::state::{AgentState, Chat, State};
@@ -26,7 +26,7 @@ pub fn presence_to_api(presence: Presence) -> api::Presence {
         Presence::Break => api::Presence::Break,
         Presence::Draining => api::Presence::Draining,
         Presence::NotResponding => api::Presence::NotResponding,
-        Presence::Lost => api::Presence::Lost,
+        Presence::Disconnected => api::Presence::Disconnected,
     }
 }
 
@@ -38,7 +38,7 @@ pub fn phase_to_api(phase: &Phase) -> api::ChatPhase {
         Phase::Active { .. } => api::ChatPhase::Active,
         Phase::WrapUp { .. } => api::ChatPhase::WrapUp,
         Phase::Deferred { .. } => api::ChatPhase::Deferred,
-        Phase::Tracked { .. } => api::ChatPhase::Tracked,
+        Phase::Escalated { .. } => api::ChatPhase::Escalated,
         Phase::Closed(_) => api::ChatPhase::Closed,
     }
 }
@@ -57,8 +57,8 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
     let name = |agent: &Option<AgentId>| agent.as_ref().map(|a| a.to_string()).unwrap_or_default();
     let names = |agents: &[AgentId]| agents.iter().map(|a| a.to_string()).collect::<Vec<_>>();
     let offered = matches!(c.phase, Phase::Offered { .. });
-    let (tracked_channel, tracked_reference) = match &c.phase {
-        Phase::Tracked {
+    let (escalation_channel, escalation_reference) = match &c.phase {
+        Phase::Escalated {
             channel, reference, ..
         } => (channel.clone(), reference.clone()),
         _ => Default::default(),
@@ -82,7 +82,7 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
             .unwrap_or_default(),
         position,
         due_ms: state.expected_return(c).unwrap_or(0),
-        closed: close_reason(c).into(),
+        close_reason: close_reason(c).into(),
         log_index: c.index,
         answered_ms: c.answered,
         answered_by: name(&c.answered_by),
@@ -98,12 +98,12 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
             Vec::new()
         },
         via_queue_id: c.via.to_string(),
-        owner_agent_id: name(&c.owner),
+        preferred_agent_id: name(&c.preferred_agent),
         expected_wait: expected.map(wait_to_api),
         assist_of,
         purpose,
-        companions: state.assists_of(&c.id).map(assist_to_api).collect(),
-        watchers: c.watchers.iter().map(watcher_to_api).collect(),
+        assists: state.assists_of(&c.id).map(assist_to_api).collect(),
+        supervisions: c.supervisions.iter().map(supervision_to_api).collect(),
         lease_ms: c.lease_ms,
         lease_ends_ms: match c.page {
             PageState::Disconnected(until) if !c.is_closed() => until,
@@ -112,11 +112,11 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         message: c.message.clone(),
         contact: c.contact.clone(),
         call_back_ms: c.call_back,
-        tracked_channel,
-        tracked_reference,
+        escalation_channel,
+        escalation_reference,
         topic: c.topic.clone(),
         note: c.note.clone(),
-        zone: c.visit.zone.clone(),
+        time_zone: c.visit.time_zone.clone(),
         page_url: c.visit.page_url.clone(),
         previous_chat_id: c.visit.previous_chat.clone(),
         response_times: response_times_to_api(&c.conversation.times),
@@ -179,16 +179,16 @@ pub fn visitor_chat_to_api(state: &State, c: &Chat) -> api::VisitorChat {
         agent_is_bot: agent.is_some_and(|a| a.config.bot),
         answered_ms: c.answered,
         joined_names: joined.map(|a| a.config.name.clone()).collect(),
-        closed: close_reason(c).into(),
+        close_reason: close_reason(c).into(),
         topic: c.topic.clone(),
         message: c.message.clone(),
         contact: c.contact.clone(),
         call_back_ms: c.call_back,
-        tracked_channel: match &c.phase {
-            Phase::Tracked { channel, .. } => channel.clone(),
+        escalation_channel: match &c.phase {
+            Phase::Escalated { channel, .. } => channel.clone(),
             _ => String::new(),
         },
-        stars: c.stars,
+        rating: c.rating,
     }
 }
 
@@ -207,11 +207,11 @@ fn purpose_to_api(purpose: Purpose) -> api::Purpose {
         Purpose::Handover => api::Purpose::Handover,
         Purpose::Consult => api::Purpose::Consult,
         Purpose::Join => api::Purpose::Join,
-        Purpose::Relief => api::Purpose::Relief,
+        Purpose::ShiftHandover => api::Purpose::ShiftHandover,
     }
 }
 
-fn assist_to_api(assist: &Chat) -> api::Companion {
+fn assist_to_api(assist: &Chat) -> api::Assist {
     let assistant = match &assist.phase {
         Phase::Active { agent } => agent.to_string(),
         _ => String::new(),
@@ -220,20 +220,20 @@ fn assist_to_api(assist: &Chat) -> api::Companion {
         .assist
         .as_ref()
         .map(|(_, p)| purpose_to_api(*p) as i32);
-    api::Companion {
+    api::Assist {
         assist_chat_id: assist.id.to_string(),
         agent_id: assistant,
         purpose: what_for.unwrap_or_default(),
     }
 }
 
-fn watcher_to_api(w: &Watcher) -> api::Watcher {
+fn supervision_to_api(w: &Supervision) -> api::Supervision {
     let mode = match w.mode {
-        SupervisionMode::Monitor => api::WatchMode::Monitor,
-        SupervisionMode::Whisper => api::WatchMode::Whisper,
-        SupervisionMode::Barge => api::WatchMode::Barge,
+        SupervisionMode::Monitor => api::SupervisionMode::Monitor,
+        SupervisionMode::Whisper => api::SupervisionMode::Whisper,
+        SupervisionMode::Barge => api::SupervisionMode::Barge,
     };
-    api::Watcher {
+    api::Supervision {
         actor: w.who.clone(),
         mode: mode.into(),
     }
@@ -304,7 +304,7 @@ pub fn agent_state_to_api(state: &State, a: &AgentState) -> api::AgentState {
         log_index: state.meta().index,
         overtime: a.overtime,
         removed: false,
-        extra: a.config.extra,
+        interrupt_capacity: a.config.interrupt_capacity,
         team: a.config.team.clone(),
         stats: Some(api::AgentStats {
             offers: a.tally.offers,
@@ -361,7 +361,7 @@ pub fn queue_state_to_api(state: &State, q: &Queue, now: Millis) -> api::QueueSt
         wait_error_ms: mean(service.error_ms, service.estimated),
         expected_wait: state.estimated_queue_wait(&q.id).map(wait_to_api),
         agents_at_work: state.agents_at_work(&q.id),
-        tracked: counts.tracked,
+        escalated: counts.escalated,
         closed_until_ms: emergency.map_or(0, |c| c.until),
         closed_reason: emergency.map(|c| c.why.clone()).unwrap_or_default(),
     }
@@ -372,7 +372,7 @@ pub fn key_to_api(key: &ApiKey) -> api::ApiKey {
     api::ApiKey {
         api_key_id: key.id.clone(),
         role: key.role.clone(),
-        acts_for: key.acts_for.clone(),
+        subject: key.subject.clone(),
         queue_ids: key.queues.iter().map(ToString::to_string).collect(),
         until_ms: match key.until {
             TIME_MAX.. => 0,
@@ -392,13 +392,9 @@ pub fn drain_to_api(drain: &NodeDrain) -> api::Drain {
     }
 }
 
-/// Converts a node's invitation, with the reason that it is still pending.
-pub fn invitation_to_api(
-    node_id: NodeId,
-    terms: &Invitation,
-    waits_for: String,
-) -> api::Invitation {
-    api::Invitation {
+/// Converts a node's join token, with the reason that it is still pending.
+pub fn join_token_to_api(node_id: NodeId, terms: &JoinToken, waits_for: String) -> api::JoinToken {
+    api::JoinToken {
         node_id,
         replaces_node_id: terms.replaces.unwrap_or(0),
         until_ms: terms.until,
@@ -566,7 +562,7 @@ pub fn rule_name(rule: DecisionRule) -> &'static str {
         DecisionRule::QueueCap => "queue_cap",
         DecisionRule::Held => "held",
         DecisionRule::Overflow => "overflow",
-        DecisionRule::Owner => "owner",
+        DecisionRule::PreferredAgent => "preferred_agent",
         DecisionRule::Step => "step",
         DecisionRule::Bot => "bot",
     }
@@ -606,7 +602,7 @@ mod tests {
         "VisitorChat.arrived_ms",
         "VisitorChat.call_back_ms",
         "VisitorChat.chat_id",
-        "VisitorChat.closed",
+        "VisitorChat.close_reason",
         "VisitorChat.contact",
         "VisitorChat.due_ms",
         "VisitorChat.expected_wait",
@@ -616,9 +612,9 @@ mod tests {
         "VisitorChat.phase",
         "VisitorChat.position",
         "VisitorChat.queue_closed",
-        "VisitorChat.stars",
+        "VisitorChat.rating",
         "VisitorChat.topic",
-        "VisitorChat.tracked_channel",
+        "VisitorChat.escalation_channel",
     ];
 
     fn collect_fields(message: &MessageDescriptor, fields: &mut BTreeSet<String>) {

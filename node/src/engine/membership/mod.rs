@@ -23,7 +23,7 @@ pub fn promotion_blockers(
     }
 }
 
-/// Collects the leader's view of members and invitations.
+/// Collects the leader's view of members and join tokens.
 pub(crate) fn membership_view(
     state: RwLockReadGuard<'_, State>,
     group: &RaftGroup,

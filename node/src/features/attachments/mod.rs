@@ -66,7 +66,7 @@ impl AttachmentStore {
             driver: driver.clone(),
             blobs: BlobStore::new(location)?,
             settings: settings.files.clone(),
-            spool: settings.data.clone(),
+            spool: settings.data_dir.clone(),
             storing: Semaphore::new(STORING_MAX),
         })))
     }

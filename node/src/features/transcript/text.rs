@@ -38,7 +38,9 @@ impl TranscriptReader {
 
     /// Returns the visitor's zone for the visitor, and otherwise UTC.
     fn find_zone(&self) -> TimeZone {
-        let zone = TimeZoneDatabase::bundled().get(&self.chat.visit.zone).ok();
+        let zone = TimeZoneDatabase::bundled()
+            .get(&self.chat.visit.time_zone)
+            .ok();
         zone.filter(|_| !self.is_for_staff())
             .unwrap_or(TimeZone::UTC)
     }

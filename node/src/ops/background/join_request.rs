@@ -15,7 +15,7 @@ use tonic::transport::Channel;
 use super::promotion::CHECK_INTERVAL;
 use crate::base::dial::PeerDialer;
 use crate::base::settings::NodeSettings;
-use crate::base::settings::join::JoinToken;
+use crate::base::settings::join::JoinTokenSecret;
 use crate::engine::driver::Driver;
 
 /// Timeout for one join request.
@@ -25,7 +25,7 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct JoinClient {
     /// Client addresses of existing nodes, with their channels.
     nodes: Vec<(String, Channel)>,
-    invitation: Option<JoinToken>,
+    join_token: Option<JoinTokenSecret>,
     /// This node.
     member: Member,
     /// Name of the cluster that it was started for.
@@ -66,7 +66,7 @@ impl JoinClient {
         };
         Ok(Some(Self {
             nodes: joining.join.iter().map(connect).collect::<Result<_, _>>()?,
-            invitation: joining.join_token.clone(),
+            join_token: joining.join_token.clone(),
             member: Member {
                 node_id: settings.node_id,
                 region_id: settings.region.clone(),
@@ -118,7 +118,7 @@ impl JoinClient {
             let belongs = status.wait_for(RaftStatus::is_confirmed_member);
             drop(timeout(CHECK_INTERVAL, belongs).await);
         }
-        // Once ready, this replica has its invitation, if there is one.
+        // Once ready, this replica has its join token, if there is one.
         drop(
             driver
                 .lifecycle()
@@ -158,7 +158,7 @@ impl JoinClient {
             clock_ms,
             cluster_id: self.cluster_id.clone(),
         });
-        if let Some(JoinToken(token)) = &self.invitation {
+        if let Some(JoinTokenSecret(token)) = &self.join_token {
             request
                 .metadata_mut()
                 .insert("authorization", token.clone());

@@ -10,13 +10,13 @@ use std::time::Duration;
 use meridian_raft::{NodeId, RaftGroup, RaftRole, RaftStatus};
 use meridian_routing::command::Command;
 use meridian_routing::ids::Millis;
-use meridian_routing::nodes::Invitation;
+use meridian_routing::nodes::JoinToken;
 use tokio::time::sleep;
 
 use crate::engine::driver::Driver;
 use crate::engine::membership::membership_view;
 
-/// Interval at which the leader checks invitations and joining nodes poll their status.
+/// Interval at which the leader checks join tokens and joining nodes poll their status.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Promotes invited nodes while this node is the leader. Runs until the node stops.
@@ -34,7 +34,7 @@ pub async fn run_promotions(driver: Arc<Driver>) {
     }
 }
 
-/// Removes obsolete drains and invitations, then makes the next promotion, if any.
+/// Removes obsolete drains and join tokens, then makes the next promotion, if any.
 async fn reconcile_members(driver: &Driver, group: &RaftGroup, status: &RaftStatus) {
     let (invited, drains) = {
         let state = driver.state();
@@ -49,11 +49,11 @@ async fn reconcile_members(driver: &Driver, group: &RaftGroup, status: &RaftStat
         let within_ms = None;
         try_propose(driver, Command::DrainNodes { nodes, within_ms }).await;
     }
-    for (node, invitation) in &invited {
-        if let Some(reason) = invitation_end_reason(status, *node, invitation, driver.now()) {
-            tracing::info!(node, reason, "invitation ended");
+    for (node, join_token) in &invited {
+        if let Some(reason) = join_token_end_reason(status, *node, join_token, driver.now()) {
+            tracing::info!(node, reason, "join token deleted");
             let (node, why) = (*node, reason.to_owned());
-            try_propose(driver, Command::EndInvitation { node, why }).await;
+            try_propose(driver, Command::DeleteJoinToken { node, why }).await;
         }
     }
     if invited.is_empty() {
@@ -75,17 +75,17 @@ async fn try_propose(driver: &Driver, command: Command) {
     }
 }
 
-/// Returns the reason to end an invitation, if there is one.
-fn invitation_end_reason(
+/// Returns the reason to delete a join token, if there is one.
+fn join_token_end_reason(
     status: &RaftStatus,
     node: NodeId,
-    invitation: &Invitation,
+    join_token: &JoinToken,
     now: Millis,
 ) -> Option<&'static str> {
     let votes = |id: NodeId| status.members.get(&id).map(|member| member.voter);
     match votes(node) {
-        Some(true) if invitation.replaces.and_then(votes) != Some(true) => Some("it is a voter"),
-        None if invitation.until <= now => Some("it did not join in time"),
+        Some(true) if join_token.replaces.and_then(votes) != Some(true) => Some("it is a voter"),
+        None if join_token.until <= now => Some("it did not join in time"),
         _ => None,
     }
 }

@@ -303,7 +303,7 @@ mod tests {
         let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
         let source = pb::Schedule {
             id: format!("s{id}"),
-            zone: "Europe/Berlin".into(),
+            time_zone: "Europe/Berlin".into(),
             week: (0..week)
                 .map(|hour| pb::WeeklyShift {
                     days: days.map(str::to_owned).into(),

@@ -18,7 +18,7 @@ use super::*;
 pub(crate) fn put_queue(id: &str) -> Command {
     Command::Configure(vec![ConfigChange::PutQueue(Queue {
         id: id.into(),
-        wait_ms_max: 86_400_000,
+        max_wait_ms: 86_400_000,
         ..Queue::default()
     })])
 }

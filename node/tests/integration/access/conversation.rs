@@ -349,7 +349,7 @@ async fn card_numbers_reach_no_file_unless_the_queue_keeps_them() {
         "**** **** **** 1111"
     );
     close_chat(&visitor).await;
-    let rating = json!({"requestId": "rate", "stars": 1, "comment": card});
+    let rating = json!({"requestId": "rate", "rating": 1, "comment": card});
     visitor.call_ok("VisitorService/RateChat", rating).await;
     let customer = fixture.open_chat(json!({"queueId": "bank"})).await;
     customer.call_ok(SEND, message_body(1, &[kept])).await;

@@ -59,8 +59,8 @@ fn start_json(name: &str) -> Value {
     json!({"requestId": chat_request(name).request_id, "queueId": "sales"})
 }
 
-async fn get_panel(browser: &mut Browser) -> Value {
-    browser.call(SHOP, "PageService/GetPanel", json!({})).await
+async fn get_widget(browser: &mut Browser) -> Value {
+    browser.call(SHOP, "PageService/GetWidget", json!({})).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -70,13 +70,13 @@ async fn staff_cookie_counts_only_on_its_own_page() {
     for (page, key, site, status) in [
         ("desk", "unknown", "same-origin", 401),
         ("desk", "visitor", "same-origin", 403),
-        ("desk", "board", "same-origin", 403),
+        ("desk", "wallboard", "same-origin", 403),
         // This key may act for any agent.
         ("desk", "agent", "same-origin", 403),
         ("desk", "of-anna", "same-site", 403),
         ("wall", "operator", "same-origin", 403),
         ("desk", "of-anna", "same-origin", 204),
-        ("wall", "board", "same-origin", 204),
+        ("wall", "wallboard", "same-origin", 204),
     ] {
         let mut tab = with_key(&browser, key).with_header("sec-fetch-site", site);
         let response = tab.post(&format!("/{page}/sign-in"), "").await;
@@ -94,7 +94,7 @@ async fn staff_cookie_counts_only_on_its_own_page() {
             .await
     };
     assert_eq!(identify(&browser, "desk").await["agentId"], "anna");
-    assert_eq!(identify(&browser, "wall").await["role"], "board");
+    assert_eq!(identify(&browser, "wall").await["role"], "wallboard");
     assert_eq!(identify(&browser, SHOP).await["code"], "unauthenticated");
     assert_eq!(
         browser
@@ -119,7 +119,7 @@ async fn staff_cookie_counts_only_on_its_own_page() {
         assert_eq!(other.post("/desk/sign-out", "").await.status(), 403);
     }
 
-    let delete = json!({"requestId": "delete", "apiKeyId": "board"});
+    let delete = json!({"requestId": "delete", "apiKeyId": "wallboard"});
     with_key(&browser, "operator")
         .call("desk", "AccessService/DeleteApiKey", delete)
         .await;
@@ -142,7 +142,7 @@ async fn widget_keeps_one_chat_in_a_cookie() {
         "not_found"
     );
     apply_widget(&browser, "title", json!("Help")).await;
-    assert_eq!(get_panel(&mut browser).await["title"], "Help");
+    assert_eq!(get_widget(&mut browser).await["title"], "Help");
     assert!(browser.cookies.is_empty());
     assert_eq!(
         browser
@@ -157,7 +157,7 @@ async fn widget_keeps_one_chat_in_a_cookie() {
         .await;
     assert!(header_text(&response, "set-cookie").contains("SameSite=None; Partitioned"));
     assert!(!response.text().await.unwrap().contains("mchat."));
-    let id = get_panel(&mut browser).await["chat"]["chatId"].clone();
+    let id = get_widget(&mut browser).await["chat"]["chatId"].clone();
     assert!(id.is_string());
     // A retry, then a second tab.
     for (request, resumed) in [("a", Value::Null), ("b", json!(true))] {
@@ -270,12 +270,12 @@ async fn website_token_gives_an_identity_and_no_privileges() {
         .call("desk", "PageService/GetChatContext", json!({"chatId": id}))
         .await;
     assert_eq!(context["visitorId"], "jo");
-    assert_eq!(get_panel(&mut jo).await["chat"]["chatId"], id);
+    assert_eq!(get_widget(&mut jo).await["chat"]["chatId"], id);
 
     // The next users of the computer have Jo's cookie.
     let mut kim = jo.with_header("meridian-visitor", &old.sign_with("sub", "kim"));
     for next in [&mut kim, &mut jo.with_header("meridian-visitor", "")] {
-        let panel = get_panel(next).await;
+        let panel = get_widget(next).await;
         assert!(
             panel["title"] == "test" && panel["chat"].is_null(),
             "{panel}"
@@ -290,7 +290,7 @@ async fn website_token_gives_an_identity_and_no_privileges() {
         "resource_exhausted"
     );
     apply_widget(&browser, "requireToken", json!(true)).await;
-    assert_eq!(get_panel(&mut browser).await["code"], "unauthenticated");
+    assert_eq!(get_widget(&mut browser).await["code"], "unauthenticated");
     fixture.node.stop().await;
 }
 

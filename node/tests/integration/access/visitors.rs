@@ -60,7 +60,7 @@ async fn ignores_unknown_preferences_and_limits_waiting_chats() {
         AuthFixture::new(&["--allow-anonymous-visitors", "--anonymous-waiting-max=2"]).await;
     let mut visitor = fixture.visitor();
     let outdated = StartChatRequest {
-        owner_agent_id: "left-last-year".into(),
+        preferred_agent_id: "left-last-year".into(),
         region_id: "atlantis".into(),
         skills: vec![SkillLevel {
             skill: "magic".into(),
@@ -78,7 +78,7 @@ async fn ignores_unknown_preferences_and_limits_waiting_chats() {
             [
                 ("languages", "C.UTF-8"),
                 ("region_id", "atlantis"),
-                ("owner_agent_id", "left-last-year"),
+                ("preferred_agent_id", "left-last-year"),
                 ("skills", "magic 3"),
             ]
         );
@@ -213,7 +213,7 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
     let available = PerformActionRequest {
         agent_id: "anna".into(),
         epoch,
-        message: Some(AgentMessage {
+        message: Some(AgentAction {
             request_id: "1".into(),
             action: Some(Action::SetPresence(SetPresence {
                 presence: Presence::Available.into(),

@@ -125,7 +125,7 @@ impl FilesFixture {
     async fn start_chat(&mut self, visitor: &str, contact: &str) -> String {
         let request = json!({
             "requestId": unique_id(), "queueId": "support", "languages": ["en"],
-            "visitorId": visitor, "topic": "my question", "zone": "Asia/Tokyo",
+            "visitorId": visitor, "topic": "my question", "timeZone": "Asia/Tokyo",
         });
         let started = self.call("VisitorService/StartChat", request).await;
         if !contact.is_empty() {

@@ -177,7 +177,7 @@ async fn sign_in_is_bound_to_one_browser_but_to_no_node() {
 
     let (mut screen, state, code) = authorize("wall", "roles", json!("operator")).await;
     assert_eq!(finish(&mut screen, &state, &code).await, "/wall");
-    assert_eq!(identify(&screen, "wall").await["role"], "board");
+    assert_eq!(identify(&screen, "wall").await["role"], "wallboard");
 
     let revoke = async |mut browser: Browser| {
         let request = json!({"requestId": "r"});

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, bail, ensure};
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
@@ -248,13 +248,13 @@ impl ChatSource for MeridianVisitor {
 
 /// An agent connected to Meridian.
 struct MeridianAgent {
-    send: mpsc::Sender<api::AgentMessage>,
+    send: mpsc::Sender<api::AgentAction>,
     next: u64,
     notifier: Arc<ChatEndNotifier>,
     /// Requests in flight, by ID.
     pending: BTreeMap<u64, PendingAgentRequest>,
     /// Messages in flight by ID, for retries under overload.
-    unanswered: BTreeMap<u64, api::AgentMessage>,
+    unanswered: BTreeMap<u64, api::AgentAction>,
 }
 
 /// An agent request in flight, with its chat's topic.
@@ -266,7 +266,7 @@ enum PendingAgentRequest {
 impl MeridianAgent {
     async fn send_action(&mut self, action: Action) -> anyhow::Result<u64> {
         self.next += 1;
-        let message = api::AgentMessage {
+        let message = api::AgentAction {
             request_id: self.next.to_string(),
             action: Some(action),
         };

@@ -32,7 +32,7 @@ pub struct BenchContext {
     /// Path of this binary.
     pub own: PathBuf,
     /// Data directory, on a disk and accessible to other users.
-    pub data: PathBuf,
+    pub data_dir: PathBuf,
     /// True for a short smoke test.
     pub quick: bool,
 }
@@ -45,8 +45,8 @@ impl BenchContext {
     pub fn temp_dir(&self) -> anyhow::Result<TempDir> {
         let made = tempfile::Builder::new()
             .prefix("meridian-bench-")
-            .tempdir_in(&self.data);
-        made.with_context(|| format!("--data {}", self.data.display()))
+            .tempdir_in(&self.data_dir);
+        made.with_context(|| format!("--data-dir {}", self.data_dir.display()))
     }
 
     /// Returns the number of rounds per comparison.

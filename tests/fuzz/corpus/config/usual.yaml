@@ -2,44 +2,44 @@
 workspace:
   name: Acme
   order: deadline
-  loads:
+  capacity_costs:
     - {channel: chat, weight: 1}
     - {channel: chat, kind: sales, weight: 2}
     - {channel: sms, weight: 1, interrupting: true}
   break_after: 4h
   break: 30m
 regions:
-  - {id: eu, zone: Europe/Berlin, schedule: day, neighbours: [us]}
-  - {id: us, zone: America/New_York, schedule: day}
+  - {id: eu, time_zone: Europe/Berlin, schedule: day, neighbours: [us]}
+  - {id: us, time_zone: America/New_York, schedule: day}
 schedules:
   - id: day
-    zone: Etc/UTC
+    time_zone: Etc/UTC
     week: [{days: [mon], from: "08:00", to: "16:00"}]
     breaks: [{days: [mon], from: "12:00", to: "12:30"}]
     closures: [{from: "2026-12-24T14:00", to: "2026-12-27T00:00", reason: stocktaking}]
-    last_offer: 15m
+    offer_cutoff: 15m
     handover: 10m
-    handover_to_line: true
+    requeue_on_timeout: true
 queues:
   - id: sales
     steps:
-      - {after: 0s, language_level: fluent, near: 0, rank_max: 1, skip_if_nobody: true}
+      - {after: 0s, language_level: fluent, nearest_regions: 0, rank_max: 1, skip_if_unstaffed: true}
       - after: 20s
         language_level: working
-        skills_off: [billing]
+        drop_skills: [billing]
         prefer_regions: [eu]
         prefer_skills: [{skill: tax, level: 4}]
-    offer_to: 3
+    simultaneous_offers: 3
     decline_reasons: [busy, wrong language]
-    refusal: 0s
-    ignored_max: 3
+    reoffer_after: 0s
+    max_missed_offers: 3
     priority: 2
     vip_priority: 3
     service_level: 80%
     strategy: round_robin
     sticky: 1h
-    hold_agent: 30s
-    hold_team: 1m
+    preferred_agent_timeout: 30s
+    preferred_team_timeout: 1m
     staff_min: 1
     overflow:
       - {after: 40s, queue: support}
@@ -52,7 +52,7 @@ agents:
     languages: [{language: en, level: native}]
     queues: [{queue: sales, rank: 2, chats_max: 1}, support]
     capacity: 3
-    extra: 1
+    interrupt_capacity: 1
     ramp_up: [{until: 2026-12-01T09:00:00Z, capacity: 1}]
     team: red
     share: 150

@@ -81,10 +81,10 @@ impl SimNemesis {
         let fsync_latency = Duration::from_micros(self.random.random_range(300..30_000));
         let at = (id, old.region);
         let mut new = SimNode::new(&self.environment, at, self.random.random(), fsync_latency);
-        let rng = self.invitations.as_mut();
+        let rng = self.join_tokens.as_mut();
         let invited = rng.is_some_and(|rng| rng.random_bool(0.6));
         if invited {
-            new.set_invitation(self.nodes.iter().map(|m| m.id));
+            new.set_join_token(self.nodes.iter().map(|m| m.id));
             self.count_fault(SimFault::Invited);
         }
         new.start().await.context("a new node starts")?;

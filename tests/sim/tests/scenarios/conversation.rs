@@ -5,7 +5,7 @@ use meridian_client::{
     ChatParticipant, ConversationFollower, FollowOptions, MessageSender, NodeRotation,
     SessionClient, SessionConnection, error_reason,
 };
-use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_sim::cluster::client_host;

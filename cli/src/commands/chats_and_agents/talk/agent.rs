@@ -1,7 +1,7 @@
 //! The session of an agent who takes one chat.
 
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::server_message::Event;
 use tokio::sync::watch;
 

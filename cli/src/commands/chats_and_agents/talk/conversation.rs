@@ -242,7 +242,7 @@ fn describe_waiting(chat: &api::VisitorChat) -> Option<String> {
         api::ChatPhase::Offered => "calling an agent".to_owned(),
         api::ChatPhase::Deferred if chat.due_ms == 0 => "no agent is available".to_owned(),
         api::ChatPhase::Deferred => format!("an agent is expected {due}"),
-        api::ChatPhase::Tracked => format!("continues by {}", chat.tracked_channel),
+        api::ChatPhase::Escalated => format!("continues by {}", chat.escalation_channel),
         _ => return None,
     })
 }

@@ -2,7 +2,7 @@
 
 use meridian_client::{ChatParticipant, EntryList, MessageSender, error_reason};
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use tokio::sync::watch;

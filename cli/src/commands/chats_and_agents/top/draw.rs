@@ -225,9 +225,9 @@ impl FrameRenderer<'_> {
                 agents.push_span(Span::raw(", "));
             }
             let tone = match activity {
-                AgentActivity::Lost | AgentActivity::NotResponding | AgentActivity::Missing => {
-                    Tone::Bad
-                }
+                AgentActivity::Disconnected
+                | AgentActivity::NotResponding
+                | AgentActivity::Missing => Tone::Bad,
                 AgentActivity::Ready => Tone::Good,
                 _ => Tone::Plain,
             };

@@ -8,7 +8,7 @@ use meridian_proto::livechat::v1 as api;
 
 use super::nodes::{NodePoll, NodeTracker};
 
-/// The default answer target, used until a queue's configuration is loaded.
+/// The default service level threshold, used until a queue's configuration is loaded.
 pub const DEFAULT_TARGET_MS: u32 = 46_000;
 /// Maximum age of data that counts as live, in ms. A poll with an unresponsive node takes five
 /// seconds.
@@ -23,7 +23,7 @@ pub enum DataSource {
     Queues,
     /// The list of waiting chats.
     Waiting,
-    /// The configuration, for regions and answer targets.
+    /// The configuration, for regions and service level thresholds.
     Config,
 }
 
@@ -83,7 +83,7 @@ impl WatchItem for api::QueueState {
 #[derive(Clone, Debug, Default)]
 pub struct DashboardRegion {
     /// Name of the time zone; empty if unknown.
-    pub zone: String,
+    pub time_zone: String,
     /// The time zone, if this binary's zone data has it.
     pub clock: Option<TimeZone>,
     /// Degrees north and east, if the zone has a location.
@@ -109,7 +109,7 @@ pub struct DashboardModel {
     pub waiting: BTreeMap<String, u32>,
     /// True if the list of chats is truncated.
     pub chats_truncated: bool,
-    /// Answer targets of queues, in ms.
+    /// Service level thresholds of queues, in ms.
     targets: BTreeMap<String, u32>,
     /// The endpoint that serves each stream.
     stream_endpoints: BTreeMap<DataSource, String>,
@@ -178,18 +178,20 @@ impl DashboardModel {
     fn set_config(&mut self, config: api::Configuration) {
         let region = |region: api::Region| {
             let known = DashboardRegion {
-                clock: meridian_calendar::zone(&region.zone).ok(),
-                place: zone_coordinates(&region.zone),
-                zone: region.zone,
+                clock: meridian_calendar::zone(&region.time_zone).ok(),
+                place: zone_coordinates(&region.time_zone),
+                time_zone: region.time_zone,
             };
             (region.id, known)
         };
         self.regions = config.regions.into_iter().map(region).collect();
         let queues = config.queues.into_iter();
-        self.targets = queues.map(|q| (q.id, q.answer_target_ms)).collect();
+        self.targets = queues
+            .map(|q| (q.id, q.service_level_threshold_ms))
+            .collect();
     }
 
-    /// Returns a queue's answer target in ms.
+    /// Returns a queue's service level threshold in ms.
     pub fn target_ms(&self, queue: &str) -> u32 {
         self.targets
             .get(queue)
@@ -255,7 +257,7 @@ fn apply_stream_update<T: WatchItem>(all: &mut BTreeMap<String, T>, news: Stream
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AgentActivity {
     /// Disconnected, but still within the grace period.
-    Lost,
+    Disconnected,
     /// Connected, but ignored several offers.
     NotResponding,
     /// Not signed on, though their shift has begun.
@@ -278,7 +280,7 @@ impl AgentActivity {
     /// Classifies an agent.
     pub fn from_agent(agent: &api::AgentState) -> Self {
         match agent.presence() {
-            api::Presence::Lost => Self::Lost,
+            api::Presence::Disconnected => Self::Disconnected,
             api::Presence::NotResponding => Self::NotResponding,
             api::Presence::Draining => Self::Draining,
             api::Presence::Break => Self::Break,
@@ -294,7 +296,7 @@ impl AgentActivity {
     /// Returns the label shown after a count of agents.
     pub fn label(self) -> &'static str {
         match self {
-            Self::Lost => "lost",
+            Self::Disconnected => "disconnected",
             Self::NotResponding => "not responding",
             Self::Missing => "missing",
             Self::Ready => "ready",

@@ -169,7 +169,7 @@ fn queue_row<'a>(
         .service_level
         .is_some_and(|level| level < queue.service_level_target);
     let urgency = match waited_ms(queue, clock) {
-        // Rank by the elapsed fraction of the answer target.
+        // Rank by the elapsed fraction of the service level threshold.
         Some(waited) => 2 + waited.saturating_mul(1_000) / target,
         None => u64::from(low),
     };
@@ -304,7 +304,7 @@ impl DashboardRow<'_> {
             RowData::Agent(agent) => encode_yaml(&AgentStateView::from((*agent).clone())),
             RowData::Region(region, agents) => encode_yaml(&RegionDetails {
                 region: &self.id,
-                zone: region.map_or("", |r| &r.zone),
+                time_zone: region.map_or("", |r| &r.time_zone),
                 local_time: region.and_then(|r| local_time(r, clock)),
                 sun: region.and_then(|r| daylight(r, clock)),
                 waiting: self.magnitude,
@@ -339,7 +339,7 @@ impl DashboardRow<'_> {
 #[derive(Serialize)]
 struct RegionDetails<'a> {
     region: &'a str,
-    zone: &'a str,
+    time_zone: &'a str,
     local_time: Option<String>,
     sun: Option<&'static str>,
     waiting: u64,
@@ -404,7 +404,7 @@ fn oldest_wait_cell(
     })
 }
 
-/// Formats a wait, highlighted according to the queue's answer target.
+/// Formats a wait, highlighted according to the queue's service level threshold.
 fn wait_cell(model: &DashboardModel, queue: &str, waited: u64) -> TableCell {
     let target = u64::from(model.target_ms(queue));
     let wait = format_rough(waited);

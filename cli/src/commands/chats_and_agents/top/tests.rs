@@ -33,7 +33,7 @@ fn fixed_clock() -> DisplayClock {
     let now = "2026-12-17T14:30:05Z".parse::<jiff::Timestamp>().unwrap();
     DisplayClock {
         now_ms: now.as_millisecond(),
-        zone: jiff::tz::TimeZone::UTC,
+        time_zone: jiff::tz::TimeZone::UTC,
     }
 }
 
@@ -57,7 +57,7 @@ fn sample_agents() -> Vec<api::AgentState> {
     vec![
         sample_agent("ana", "eu", Available, 1),
         sample_agent("bruno", "eu", Available, 3),
-        sample_agent("chloe", "eu", Lost, 2),
+        sample_agent("chloe", "eu", Disconnected, 2),
         sample_agent("dana", "us", Available, 0),
         sample_agent("eli", "us", NotResponding, 0),
         sample_agent("fern", "us", Break, 1),
@@ -104,7 +104,7 @@ fn sample_queues() -> Vec<api::QueueState> {
 fn sample_config() -> api::Configuration {
     let region = |id: &str, zone: &str| api::Region {
         id: id.to_owned(),
-        zone: zone.to_owned(),
+        time_zone: zone.to_owned(),
         ..Default::default()
     };
     api::Configuration {
@@ -116,7 +116,7 @@ fn sample_config() -> api::Configuration {
         ],
         queues: vec![api::Queue {
             id: "support-vip".to_owned(),
-            answer_target_ms: 120_000,
+            service_level_threshold_ms: 120_000,
             ..Default::default()
         }],
         ..Default::default()

@@ -93,7 +93,7 @@ pub struct DemoChatCounts {
 
 impl DemoChatCounts {
     fn count_chat(&mut self, chat: &api::Chat) {
-        let counter = match (chat.phase(), chat.closed()) {
+        let counter = match (chat.phase(), chat.close_reason()) {
             (api::ChatPhase::Active | api::ChatPhase::WrapUp, _) => &mut self.talking,
             (api::ChatPhase::Closed, api::CloseReason::Answered) => &mut self.answered,
             (api::ChatPhase::Closed, api::CloseReason::Abandoned) => &mut self.abandoned,
@@ -281,7 +281,7 @@ mod tests {
             ..Default::default()
         };
         let mut ended = chat(4, api::ChatPhase::Closed);
-        ended.closed = api::CloseReason::Answered.into();
+        ended.close_reason = api::CloseReason::Answered.into();
         for (id, chat) in [
             ("a", chat(2, api::ChatPhase::Offered)),
             ("b", chat(3, api::ChatPhase::WrapUp)),

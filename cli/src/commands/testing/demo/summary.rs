@@ -37,7 +37,7 @@ pub fn summarize_run(
             continue;
         };
         let chat = &record.chat;
-        match (chat.phase(), chat.closed()) {
+        match (chat.phase(), chat.close_reason()) {
             (ChatPhase::Closed, CloseReason::Answered) => report.answered += 1,
             (ChatPhase::Closed, CloseReason::Abandoned) => {
                 report.abandoned += 1;
@@ -47,7 +47,7 @@ pub fn summarize_run(
             (ChatPhase::Deferred, _) => report.deferred += 1,
             _ => report.open += 1,
         }
-        if chat.closed() != CloseReason::Answered {
+        if chat.close_reason() != CloseReason::Answered {
             continue;
         }
         waits.push(chat.answered_ms - chat.arrived_ms);
@@ -141,7 +141,7 @@ mod tests {
             history.visits.insert(id.into(), visit);
             state.entry(id.into()).or_default().chat = Chat {
                 phase: phase.into(),
-                closed: closed.into(),
+                close_reason: closed.into(),
                 arrived_ms: 100,
                 answered_ms: 600,
                 answered_by: agents[0].id.clone(),

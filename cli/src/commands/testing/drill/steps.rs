@@ -470,7 +470,7 @@ impl<'a> Drill<'a> {
         let is_on = |a: &api::AgentState| {
             !matches!(
                 a.presence(),
-                api::Presence::Unspecified | api::Presence::Offline | api::Presence::Lost
+                api::Presence::Unspecified | api::Presence::Offline | api::Presence::Disconnected
             )
         };
         let on = pages.await?.into_iter().filter(is_on);

@@ -8,29 +8,29 @@ workspace:
     - {name: moment, text: "One moment, please. I am looking into it."}
 
 regions:
-  - {id: dublin, zone: Europe/Dublin, schedule: dublin}
-  - {id: denver, zone: America/Denver, schedule: denver}
-  - {id: singapore, zone: Asia/Singapore, schedule: singapore}
+  - {id: dublin, time_zone: Europe/Dublin, schedule: dublin}
+  - {id: denver, time_zone: America/Denver, schedule: denver}
+  - {id: singapore, time_zone: Asia/Singapore, schedule: singapore}
 
 schedules:
   - id: dublin
-    zone: Europe/Dublin
+    time_zone: Europe/Dublin
     week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: "08:00", to: "18:00"}]
   - id: denver
-    zone: America/Denver
+    time_zone: America/Denver
     week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: "08:00", to: "18:00"}]
   - id: singapore
-    zone: Asia/Singapore
+    time_zone: Asia/Singapore
     week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: "08:00", to: "18:00"}]
 
 queues:
   - id: support
     offer_timeout: 1m
-    refusal: 5s
+    reoffer_after: 5s
     wrap_up: 30s
     service_level: 80%
     decline_reasons: [Too busy, Not my subject]
-    steps: [{after: 0s, language_level: working, fallback_languages: true, language_reach: script}]
+    steps: [{after: 0s, language_level: working, fallback_languages: true, language_match: script}]
   - id: billing
 
 agents:

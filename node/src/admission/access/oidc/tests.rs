@@ -82,7 +82,7 @@ fn publish(file: &NamedTempFile, keys: Vec<Jwk>) {
 }
 
 fn settings(more: &[&str]) -> Result<OidcSettings, clap::Error> {
-    let base = ["meridian-node", "--node-id=1", "--data=."];
+    let base = ["meridian-node", "--node-id=1", "--data-dir=."];
     let read = NodeSettings::try_parse_from(base.iter().chain(more).copied());
     read.map(|settings| settings.access.sign_on)
 }

@@ -8,14 +8,14 @@ use crate::base::env::Environment;
 use crate::base::settings::NodeSettings;
 
 #[tokio::test]
-async fn close_tracked_on_a_stream_checks_the_session() {
+async fn resolve_escalation_on_a_stream_checks_the_session() {
     let dir = tempfile::tempdir().unwrap();
     let settings = NodeSettings::parse_from([
         "meridian-node",
         "--node-id=1",
         "--listen=127.0.0.1:0",
         "--peer-listen=127.0.0.1:0",
-        &format!("--data={}", dir.path().display()),
+        &format!("--data-dir={}", dir.path().display()),
     ]);
     let node = crate::app::node::Node::start(&settings, Environment::real());
     let node = node.await.unwrap();
@@ -26,7 +26,7 @@ async fn close_tracked_on_a_stream_checks_the_session() {
 
     let (commands, pending) = mpsc::channel(1);
     let (done, mut replies) = mpsc::channel(1);
-    let close = Command::CloseTracked {
+    let close = Command::ResolveEscalation {
         chat: "c1".into(),
         outcome: "solved".into(),
     };

@@ -46,9 +46,9 @@ pub fn resolve_schedule(at: &str, s: &api::Schedule, now: Millis) -> Result<Sche
         horizon: from + Millis::from(HORIZON_DAYS) * Millis::from(limits::DAY_MS),
         zone_data: calendar::zone_data_version().to_owned(),
         source: s.encode_to_vec(),
-        last_offer_ms: s.last_offer_ms,
+        offer_cutoff_ms: s.offer_cutoff_ms,
         handover_ms: s.handover_ms,
-        handover_to_line: s.handover_to_line,
+        requeue_on_timeout: s.requeue_on_timeout,
     })
 }
 
@@ -62,8 +62,8 @@ fn schedule_from_spans(at: &str, s: &api::Schedule) -> Result<Schedule, Reject> 
             "give one or the other",
         ));
     }
-    if !s.zone.is_empty() {
-        calendar::zone(&s.zone).map_err(|e| calendar_error(at, &e))?;
+    if !s.time_zone.is_empty() {
+        calendar::zone(&s.time_zone).map_err(|e| calendar_error(at, &e))?;
     }
     let mut spans = Vec::with_capacity(s.spans.len());
     for (i, span) in s.spans.iter().enumerate() {
@@ -76,10 +76,10 @@ fn schedule_from_spans(at: &str, s: &api::Schedule) -> Result<Schedule, Reject> 
     // Omit the spans from the source: the core already stores and limits them.
     let source = api::Schedule {
         id: s.id.clone(),
-        zone: s.zone.clone(),
-        last_offer_ms: s.last_offer_ms,
+        time_zone: s.time_zone.clone(),
+        offer_cutoff_ms: s.offer_cutoff_ms,
         handover_ms: s.handover_ms,
-        handover_to_line: s.handover_to_line,
+        requeue_on_timeout: s.requeue_on_timeout,
         ..Default::default()
     }
     .encode_to_vec();
@@ -89,9 +89,9 @@ fn schedule_from_spans(at: &str, s: &api::Schedule) -> Result<Schedule, Reject> 
         horizon: Millis::MAX,
         zone_data: String::new(),
         source,
-        last_offer_ms: s.last_offer_ms,
+        offer_cutoff_ms: s.offer_cutoff_ms,
         handover_ms: s.handover_ms,
-        handover_to_line: s.handover_to_line,
+        requeue_on_timeout: s.requeue_on_timeout,
     })
 }
 
@@ -190,7 +190,7 @@ fn parse_plan(at: &str, s: &api::Schedule, week: Vec<WeeklyShift>) -> Result<Wee
         }
     }
     Ok(WeeklyPlan {
-        zone: s.zone.clone(),
+        time_zone: s.time_zone.clone(),
         week,
         holidays,
         exceptions,

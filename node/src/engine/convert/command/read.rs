@@ -29,14 +29,14 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             vip: n.vip,
             channel: n.channel,
             kind: n.kind,
-            owner: n.owner.map(agent),
+            preferred_agent: n.preferred_agent.map(agent),
             lease_ms: n.lease_ms,
             visit: conversation::read_visit(n.visit),
         }),
         Wire::LeaveChat(c) => Command::LeaveChat { chat: id(c.chat) },
         Wire::RateChat(r) => Command::RateChat {
             chat: id(r.chat),
-            stars: r.stars,
+            rating: r.rating,
             comment: r.comment,
         },
         Wire::OpenSession(o) => Command::OpenSession {
@@ -133,14 +133,14 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             agent: agent(e.agent),
             epoch: e.epoch,
             chat: id(e.chat),
-            track: Tracking {
+            escalation: Escalation {
                 channel: e.channel,
                 reference: e.reference,
                 due_ms: e.due_ms,
                 note: e.note,
             },
         },
-        Wire::CloseTracked(c) => Command::CloseTracked {
+        Wire::ResolveEscalation(c) => Command::ResolveEscalation {
             chat: id(c.chat),
             outcome: c.outcome,
         },
@@ -192,14 +192,14 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
         },
         Wire::InviteNode(i) => {
             let terms = i
-                .invitation
-                .ok_or(CodecError::Missing("invite_node.invitation"))?;
+                .join_token
+                .ok_or(CodecError::Missing("invite_node.join_token"))?;
             Command::InviteNode {
                 node: i.node,
-                invitation: nodes::read_invitation(terms)?,
+                join_token: nodes::read_join_token(terms)?,
             }
         }
-        Wire::EndInvitation(e) => Command::EndInvitation {
+        Wire::DeleteJoinToken(e) => Command::DeleteJoinToken {
             node: e.node,
             why: e.reason,
         },

@@ -298,7 +298,7 @@ async fn revocation_ends_the_session_of_an_agent_who_does_not_read() {
     let driver = fixture.node.driver();
     let endpoint = Channel::from_shared(format!("http://{}", fixture.node.listen)).expect("a URL");
     let mut client = AgentServiceClient::new(endpoint.initial_stream_window_size(0).connect_lazy());
-    let hello = AgentMessage {
+    let hello = AgentAction {
         request_id: "hello".into(),
         action: Some(Action::Hello(Hello {
             agent_id: "anna".into(),
@@ -312,7 +312,7 @@ async fn revocation_ends_the_session_of_an_agent_who_does_not_read() {
         .await
         .expect("a session");
     let is_lost =
-        async || driver.state().agents()[&AgentId::from("anna")].presence == Presence::Lost;
+        async || driver.state().agents()[&AgentId::from("anna")].presence == Presence::Disconnected;
     assert!(!is_lost().await);
 
     let delete = Command::RemoveApiKey {

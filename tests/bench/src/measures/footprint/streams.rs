@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use anyhow::{Context as _, ensure};
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::agent_message::Action;
+use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
 use meridian_proto::livechat::v1::server_message::Event;
 use tokio::sync::mpsc;
@@ -32,7 +32,7 @@ const GOAL_KIB: f64 = 16.0;
 
 /// A stream that is held open; it ends when dropped.
 struct IdleStream {
-    _sender: mpsc::Sender<api::AgentMessage>,
+    _sender: mpsc::Sender<api::AgentAction>,
     _responses: Streaming<api::ServerMessage>,
 }
 
@@ -138,7 +138,7 @@ async fn sign_in(
         ..Default::default()
     };
     sender
-        .send(api::AgentMessage {
+        .send(api::AgentAction {
             request_id: "1".to_owned(),
             action: Some(Action::Hello(hello)),
         })

@@ -1,4 +1,4 @@
-//! `meridian hours`: checks, previews and imports working hours. Works offline.
+//! `meridian schedules`: checks, previews and imports working hours. Works offline.
 
 mod import;
 mod lint;
@@ -17,9 +17,9 @@ use meridian_calendar::{HORIZON_DAYS_MAX, WeeklyPlan, WorkingHours};
 use crate::error::{CliError, Violation};
 use crate::output::{Output, printable};
 
-/// Subcommands of `meridian hours`.
+/// Subcommands of `meridian schedules`.
 #[derive(Debug, Subcommand)]
-pub enum HoursCommand {
+pub enum SchedulesCommand {
     /// Check schedules for likely mistakes; exits with 1 if there are any
     Lint(lint::LintCommand),
     /// Show the coming days of a schedule, in local time and in UTC
@@ -32,11 +32,11 @@ pub enum HoursCommand {
 ///
 /// # Errors
 /// Fails if the input is invalid, or `lint` has findings.
-pub fn run(output: &Output, command: HoursCommand) -> Result<(), CliError> {
+pub fn run(output: &Output, command: SchedulesCommand) -> Result<(), CliError> {
     match command {
-        HoursCommand::Lint(command) => lint::run(output, &command),
-        HoursCommand::Preview(command) => preview::run(output, &command),
-        HoursCommand::Import(command) => import::run(output, &command),
+        SchedulesCommand::Lint(command) => lint::run(output, &command),
+        SchedulesCommand::Preview(command) => preview::run(output, &command),
+        SchedulesCommand::Import(command) => import::run(output, &command),
     }
 }
 
@@ -157,8 +157,9 @@ fn osm_error(error: &OsmError) -> CliError {
 
 /// Returns the time zone and the start date, which defaults to today in that zone.
 fn first_day(zone: &str, from: Option<Date>) -> Result<(TimeZone, Date), CliError> {
-    let zone =
-        meridian_calendar::zone(zone).map_err(|error| CliError::Usage(format!("--{error}")))?;
+    let zone = meridian_calendar::zone(zone).map_err(|error| {
+        CliError::Usage(format!("--time-zone: {}", error.field_and_problem().1))
+    })?;
     let today = || Timestamp::now().to_zoned_datetime(zone.clone()).date();
     let first = from.unwrap_or_else(today);
     Ok((zone, first))
@@ -182,7 +183,7 @@ fn parse_days(text: &str) -> Result<u32, String> {
 /// Formats the weekly hours in OpenStreetMap syntax, without exceptions.
 fn format_week(plan: &WeeklyPlan) -> String {
     osm::export(&WeeklyPlan {
-        zone: plan.zone.clone(),
+        time_zone: plan.time_zone.clone(),
         week: plan.week.clone(),
         ..WeeklyPlan::default()
     })

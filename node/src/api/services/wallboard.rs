@@ -30,13 +30,13 @@ const FLOW_WINDOW_MS: Millis = 60_000;
 const SCAN_BATCH: usize = 2_000;
 
 /// Streams the figures to wallboards.
-pub(super) struct BoardFeed {
+pub(super) struct WallboardFeed {
     driver: Arc<Driver>,
     /// The latest figures and their expiry.
-    latest: Mutex<Option<(Board, Instant)>>,
+    latest: Mutex<Option<(Wallboard, Instant)>>,
 }
 
-impl BoardFeed {
+impl WallboardFeed {
     pub(super) fn new(driver: Arc<Driver>) -> Arc<Self> {
         Arc::new(Self {
             driver,
@@ -44,11 +44,11 @@ impl BoardFeed {
         })
     }
 
-    pub(super) fn stream_boards(self: Arc<Self>) -> UnboxingStream<Result<Board, Status>> {
+    pub(super) fn stream_wallboards(self: Arc<Self>) -> UnboxingStream<Result<Wallboard, Status>> {
         let (send, receive) = mpsc::channel(1);
         tokio::spawn(async move {
             loop {
-                let (board, expiry) = self.load_board().await;
+                let (board, expiry) = self.load_wallboard().await;
                 if send.send(Box::new(Ok(board))).await.is_err() {
                     return;
                 }
@@ -63,7 +63,7 @@ impl BoardFeed {
         unbox_stream(receive)
     }
 
-    async fn load_board(&self) -> (Board, Instant) {
+    async fn load_wallboard(&self) -> (Wallboard, Instant) {
         let mut latest = self.latest.lock().await;
         if let Some(fresh) = latest
             .as_ref()
@@ -117,7 +117,7 @@ async fn count_chats(driver: &Driver, now: Millis) -> RegionalCounts {
                     .as_ref()
                     .and_then(|id| state.agents().get(id))
             {
-                let flow = (chat.visit.zone.clone(), agent.config.region.clone());
+                let flow = (chat.visit.time_zone.clone(), agent.config.region.clone());
                 *counts.answered.entry(flow).or_default() += 1;
             }
         }
@@ -134,11 +134,11 @@ fn locate_zone(zone: &str) -> Option<Coordinates> {
 }
 
 /// Returns the largest flows. It drops zones that have no place on the map.
-fn select_flows(answered: BTreeMap<(String, RegionId), u32>) -> Vec<BoardFlow> {
+fn select_flows(answered: BTreeMap<(String, RegionId), u32>) -> Vec<WallboardFlow> {
     let flows = answered.into_iter().filter_map(|((zone, region), chats)| {
-        Some(BoardFlow {
+        Some(WallboardFlow {
             place: Some(locate_zone(&zone)?),
-            zone,
+            time_zone: zone,
             region_id: region.into(),
             chats,
         })
@@ -149,22 +149,22 @@ fn select_flows(answered: BTreeMap<(String, RegionId), u32>) -> Vec<BoardFlow> {
     flows
 }
 
-/// Returns each queue's figures and answer target.
+/// Returns each queue's figures and service level threshold.
 fn list_queues(state: &State, now: Millis) -> Vec<(QueueState, u32)> {
     let queues = state.queues().values();
     queues
         .map(|queue| {
             (
                 view::queue_state_to_api(state, queue, now),
-                queue.answer_target_ms,
+                queue.service_level_threshold_ms,
             )
         })
         .collect()
 }
 
 /// Returns a board with the totals of all queues, and the worst queues.
-fn summarize_queues(mut queues: Vec<(QueueState, u32)>, now: Millis) -> Board {
-    let mut board = Board {
+fn summarize_queues(mut queues: Vec<(QueueState, u32)>, now: Millis) -> Wallboard {
+    let mut board = Wallboard {
         now_ms: now,
         ..Default::default()
     };
@@ -196,12 +196,12 @@ fn summarize_queues(mut queues: Vec<(QueueState, u32)>, now: Millis) -> Board {
             .saturating_sub(queue.service_level.unwrap_or(100));
         Reverse((percent_of_target, shortfall, queue.open, queue.accepted))
     });
-    for (mut queue, answer_target_ms) in queues.into_iter().take(QUEUES_MAX) {
+    for (mut queue, service_level_threshold_ms) in queues.into_iter().take(QUEUES_MAX) {
         // Free text could name a person.
         queue.closed_reason.clear();
-        board.queues.push(BoardQueue {
+        board.queues.push(WallboardQueue {
             state: Some(queue),
-            answer_target_ms,
+            service_level_threshold_ms,
         });
     }
     board
@@ -213,7 +213,7 @@ fn is_at_work(state: &State, agent: &AgentState) -> bool {
         || state.load(&agent.config.id) > 0
 }
 
-fn add_regions(board: &mut Board, state: &State, waiting: &BTreeMap<RegionId, u32>) {
+fn add_regions(board: &mut Wallboard, state: &State, waiting: &BTreeMap<RegionId, u32>) {
     let (mut at_work, now) = (BTreeMap::new(), board.now_ms);
     for agent in state
         .agents()
@@ -230,10 +230,10 @@ fn add_regions(board: &mut Board, state: &State, waiting: &BTreeMap<RegionId, u3
             .get(&region.schedule)
             .filter(|schedule| !schedule.contains(now));
         let target = CloseTarget::Region(id.clone());
-        board.regions.push(BoardRegion {
+        board.regions.push(WallboardRegion {
             region_id: id.to_string(),
-            zone: region.zone.clone(),
-            place: locate_zone(&region.zone),
+            time_zone: region.time_zone.clone(),
+            place: locate_zone(&region.time_zone),
             agents_at_work: at_work.get(id).copied().unwrap_or(0),
             waiting: waiting.get(id).copied().unwrap_or(0),
             rota: view::spans_to_api(state, Some(&region.schedule), now, -1..1),
@@ -247,12 +247,12 @@ fn add_regions(board: &mut Board, state: &State, waiting: &BTreeMap<RegionId, u3
     }
 }
 
-fn list_nodes(driver: &Driver) -> Vec<BoardNode> {
+fn list_nodes(driver: &Driver) -> Vec<WallboardNode> {
     let Ok(group) = driver.group() else {
         return Vec::new();
     };
     let (status, failures) = (group.status(), group.ping_failures());
-    let nodes = status.members.iter().map(|(id, member)| BoardNode {
+    let nodes = status.members.iter().map(|(id, member)| WallboardNode {
         node_id: *id,
         region_id: member.node.region.clone(),
         leader: status.leader == Some(*id),

@@ -50,9 +50,9 @@ pub(super) fn resolve_schedules(
             horizon: first + Millis::from(HORIZON_DAYS_MAX) * DAY_MS,
             zone_data: zone_data_version().to_owned(),
             source: Vec::new(),
-            last_offer_ms: given.last_offer_ms,
+            offer_cutoff_ms: given.offer_cutoff_ms,
             handover_ms: 0,
-            handover_to_line: false,
+            requeue_on_timeout: false,
         };
         Ok((given.id.clone(), resolved))
     };
@@ -85,7 +85,7 @@ pub(super) fn sun_order(
     changes.extend(configuration.regions.iter().map(|r| {
         ConfigChange::PutRegion(Region {
             id: RegionId::from(r.id.clone()),
-            zone: r.zone.clone(),
+            time_zone: r.time_zone.clone(),
             schedule: ScheduleId::from(r.schedule.clone()),
             neighbours: Vec::new(),
         })

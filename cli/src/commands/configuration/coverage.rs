@@ -1,8 +1,8 @@
-//! `meridian sun`: shows language coverage over time, for a cluster or a configuration file.
+//! `meridian coverage`: shows language coverage over time, for a cluster or a configuration file.
 
 mod chart;
-mod coverage;
 mod gaps;
+mod model;
 #[cfg(test)]
 mod tests;
 mod weekly;
@@ -24,9 +24,9 @@ use crate::output::Output;
 /// last gap.
 const DAYS_MAX: u32 = 366;
 
-/// Subcommands of `meridian sun`.
+/// Subcommands of `meridian coverage`.
 #[derive(Debug, Subcommand)]
-pub enum SunCommand {
+pub enum CoverageCommand {
     /// Chart one day: agents on shift by language, working regions, and the sun order
     Show(ShowCommand),
     /// List times when an open queue has no agent on shift for a language; exits with 1 if there
@@ -47,7 +47,7 @@ pub struct CoverageArgs {
     read: ConsistencyArgs,
 }
 
-/// Arguments of `meridian sun show`.
+/// Arguments of `meridian coverage show`.
 #[derive(Debug, Args)]
 pub struct ShowCommand {
     #[command(flatten)]
@@ -57,7 +57,7 @@ pub struct ShowCommand {
     at: Option<Timestamp>,
 }
 
-/// Arguments of `meridian sun gaps`.
+/// Arguments of `meridian coverage gaps`.
 #[derive(Debug, Args)]
 pub struct GapsCommand {
     #[command(flatten)]
@@ -74,7 +74,7 @@ pub struct GapsCommand {
     thin: bool,
 }
 
-impl SunCommand {
+impl CoverageCommand {
     fn coverage_args(&self) -> &CoverageArgs {
         match self {
             Self::Show(command) => &command.what,
@@ -92,7 +92,7 @@ impl SunCommand {
 ///
 /// # Errors
 /// Fails if the request fails or there are gaps.
-pub async fn run(context: &Context, command: &SunCommand) -> Result<(), CliError> {
+pub async fn run(context: &Context, command: &CoverageCommand) -> Result<(), CliError> {
     let configuration = config::fetch_config(context, command.coverage_args().read).await?;
     report_coverage(&context.output, command, &configuration)
 }
@@ -101,7 +101,7 @@ pub async fn run(context: &Context, command: &SunCommand) -> Result<(), CliError
 ///
 /// # Errors
 /// Fails if the file is invalid or there are gaps.
-pub fn run_file(output: &Output, command: &SunCommand) -> Result<(), CliError> {
+pub fn run_file(output: &Output, command: &CoverageCommand) -> Result<(), CliError> {
     let (name, text) = read_input("--file", command.config_path().unwrap_or("-"))?;
     let file = ConfigFile::parse(&name, &text)?;
     file.reject_dangling(None)?;
@@ -110,23 +110,23 @@ pub fn run_file(output: &Output, command: &SunCommand) -> Result<(), CliError> {
 
 fn report_coverage(
     output: &Output,
-    command: &SunCommand,
+    command: &CoverageCommand,
     configuration: &api::Configuration,
 ) -> Result<(), CliError> {
     let queues = select_queues(configuration, command.coverage_args().queue.as_deref())?;
     match command {
-        SunCommand::Show(command) => {
+        CoverageCommand::Show(command) => {
             let at = command.at.unwrap_or_else(Timestamp::now).as_millisecond();
-            let schedules = coverage::resolve_schedules(configuration, at)?;
+            let schedules = model::resolve_schedules(configuration, at)?;
             let chart = chart::build_chart(configuration, &schedules, &queues, at)?;
             output.print_document(&chart, || chart.render(output.paint))
         }
-        SunCommand::Gaps(_) if queues.is_empty() => Err(CliError::Failed(
+        CoverageCommand::Gaps(_) if queues.is_empty() => Err(CliError::Failed(
             "the configuration has no queues to check".to_owned(),
         )),
-        SunCommand::Gaps(command) => {
+        CoverageCommand::Gaps(command) => {
             let from = command.from.unwrap_or_else(Timestamp::now).as_millisecond();
-            let schedules = coverage::resolve_schedules(configuration, from)?;
+            let schedules = model::resolve_schedules(configuration, from)?;
             let window = (from, command.days);
             let report = gaps::find_gaps(configuration, &schedules, &queues, window, command.thin)?;
             report.print_report(output)
@@ -154,7 +154,7 @@ fn select_queues<'a>(
 /// Parses a timestamp or a date, within the years that the routing core supports.
 fn parse_instant(text: &str) -> Result<Timestamp, String> {
     let date = || {
-        let midnight = hours::parse_date(text).ok()?.at(0, 0, 0, 0);
+        let midnight = schedules::parse_date(text).ok()?.at(0, 0, 0, 0);
         TimeZone::UTC.to_timestamp(midnight).ok()
     };
     let at = text.parse::<Timestamp>().ok().or_else(date);

@@ -5,13 +5,13 @@ use meridian_calendar::{Millis, Span, zone_data_version};
 use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
-use super::coverage::{self, DAY_MS, LanguageCoverage, Schedules};
+use super::model::{self, DAY_MS, LanguageCoverage, Schedules};
 use super::weekly::{RecurringGap, group_gaps};
 use super::{to_local_time, to_timestamp};
 use crate::error::CliError;
 use crate::output::{Output, TableCell, Tone, pluralize, render_table};
 
-/// The output of `meridian sun gaps`.
+/// The output of `meridian coverage gaps`.
 #[derive(Debug, Serialize)]
 pub(super) struct GapReport {
     from: Timestamp,
@@ -43,7 +43,7 @@ struct GapRow {
     /// Weekdays on which the gap starts. Days and hours are local to `zone`.
     days: String,
     hours: String,
-    zone: String,
+    time_zone: String,
     /// Number of times that the gap occurs.
     count: usize,
     /// Start of the first occurrence.
@@ -63,7 +63,7 @@ struct GapRow {
 struct NextShift {
     agent: String,
     region: String,
-    zone: String,
+    time_zone: String,
     at_utc: Timestamp,
     /// The gap and the shift start in the region's time; `None` if its zone is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -112,7 +112,7 @@ pub(super) fn find_gaps(
         uncertain: Vec::new(),
     };
     for queue in queues {
-        let cover = coverage::queue_coverage(configuration, schedules, queue)?;
+        let cover = model::queue_coverage(configuration, schedules, queue)?;
         let unserved = |language| MissingCoverage {
             queue: queue.id.clone(),
             language,
@@ -170,7 +170,7 @@ fn display_zones(
         .schedules
         .iter()
         .filter(|s| language.uses_schedule(&s.id));
-    let mut zones: Vec<_> = worked.map(|s| s.zone.clone()).collect();
+    let mut zones: Vec<_> = worked.map(|s| s.time_zone.clone()).collect();
     zones.dedup();
     if zones.len() > 1 {
         zones.clear();
@@ -178,8 +178,8 @@ fn display_zones(
     zones.push("UTC".to_owned());
     let mut schedules = configuration.schedules.iter();
     let own = schedules.find(|s| s.id == queue.schedule);
-    let regions = configuration.regions.iter().map(|r| &r.zone);
-    for zone in own.map(|s| &s.zone).into_iter().chain(regions) {
+    let regions = configuration.regions.iter().map(|r| &r.time_zone);
+    for zone in own.map(|s| &s.time_zone).into_iter().chain(regions) {
         if !zones.contains(zone) {
             zones.push(zone.clone());
         }
@@ -201,7 +201,7 @@ fn build_gap_row(
     let next = |(at, agent): (Millis, &api::Agent)| {
         let at_utc = to_timestamp(at)?;
         let region = configuration.regions.iter().find(|r| r.id == agent.region);
-        let zone = region.map(|r| r.zone.clone()).unwrap_or_default();
+        let zone = region.map(|r| r.time_zone.clone()).unwrap_or_default();
         let clock = |at| {
             let at = to_local_time(at, &zone)?;
             Some(at.strftime("%Y-%m-%dT%H:%M:%S%:z").to_string())
@@ -218,7 +218,7 @@ fn build_gap_row(
             region: agent.region.clone(),
             at_utc,
             local: there(),
-            zone,
+            time_zone: zone,
         })
     };
     Ok(GapRow {
@@ -226,7 +226,7 @@ fn build_gap_row(
         language: language.label.clone(),
         days: repeated.days,
         hours: repeated.hours,
-        zone: repeated.zone,
+        time_zone: repeated.time_zone,
         count: repeated.gaps.len(),
         from_utc,
         to_utc,
@@ -270,7 +270,15 @@ impl GapReport {
         let mut rows: Vec<_> = self.gaps.iter().chain(&self.thin).collect();
         rows.sort_by_key(|r| r.from_utc);
         let header = [
-            "queue", "language", "days", "hours", "zone", "times", "dates", "on shift", "next",
+            "queue",
+            "language",
+            "days",
+            "hours",
+            "time zone",
+            "times",
+            "dates",
+            "on shift",
+            "next",
         ];
         if !rows.is_empty() {
             let rows = rows.into_iter().map(GapRow::fields).collect();
@@ -322,8 +330,9 @@ impl GapRow {
             Some(agent) => TableCell(format!("only {agent}"), Tone::Warn),
             None => TableCell("nobody".to_owned(), Tone::Bad),
         };
-        let date =
-            |at| to_local_time(at, &self.zone).map_or_else(String::new, |at| at.date().to_string());
+        let date = |at| {
+            to_local_time(at, &self.time_zone).map_or_else(String::new, |at| at.date().to_string())
+        };
         let dates = match (date(self.from_utc), date(self.last_utc)) {
             (first, last) if first == last => first,
             (first, last) => format!("{first} to {last}"),
@@ -333,7 +342,7 @@ impl GapRow {
             TableCell::from(&self.language),
             TableCell::from(&self.days),
             TableCell::from(&self.hours),
-            TableCell::from(&self.zone),
+            TableCell::from(&self.time_zone),
             TableCell::from(self.count.to_string()),
             TableCell::from(dates),
             on_shift,

@@ -1,4 +1,4 @@
-//! Tests `meridian hours`, which needs no cluster.
+//! Tests `meridian schedules`, which needs no cluster.
 
 use serde_json::Value;
 
@@ -33,7 +33,7 @@ END:VCALENDAR
 #[tokio::test(flavor = "multi_thread")]
 async fn lint_names_line_problem_and_fix() {
     let config = test_config_path();
-    let output = meridian(&["hours", "lint", &config, "--from", "2026-11-25"]).await;
+    let output = meridian(&["schedules", "lint", &config, "--from", "2026-11-25"]).await;
     assert_eq!(output.status.code(), Some(1));
     assert_eq!(
         out(&output),
@@ -52,16 +52,24 @@ async fn lint_names_line_problem_and_fix() {
         "\
 schedules:
   - id: night
-    zone: Europe/London
+    time_zone: Europe/London
     week:
       - {days: [fri], from: \"09:00\", to: \"10:00\"}
       - {days: [sat, sun], from: \"01:30\", to: \"05:00\"}
     holidays: [\"2025-12-25\"]
   - id: never
-    zone: Europe/London
+    time_zone: Europe/London
 ",
     );
-    let args = ["hours", "lint", &path, "--from", "2026-11-25", "-o", "json"];
+    let args = [
+        "schedules",
+        "lint",
+        &path,
+        "--from",
+        "2026-11-25",
+        "-o",
+        "json",
+    ];
     let output = meridian(&args).await;
     assert_eq!(output.status.code(), Some(1));
     let report: Value = serde_json::from_str(&out(&output)).unwrap();
@@ -98,7 +106,7 @@ schedules:
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lint_is_quiet_and_zero_when_clean() {
-    let clean = ["hours", "lint", "--osm", "Mo-Fr 09:00-17:00"];
+    let clean = ["schedules", "lint", "--osm", "Mo-Fr 09:00-17:00"];
     let output = meridian(&clean).await;
     assert_eq!(
         (output.status.code(), out(&output)),
@@ -113,14 +121,14 @@ async fn lint_is_quiet_and_zero_when_clean() {
 #[tokio::test(flavor = "multi_thread")]
 async fn lint_explains_what_openstreetmap_overrides() {
     let text = "Mo-Fr 09:00-12:00; Mo-Fr 13:00-17:00";
-    let output = meridian(&["hours", "lint", "--osm", text]).await;
+    let output = meridian(&["schedules", "lint", "--osm", text]).await;
     assert_eq!(output.status.code(), Some(1));
     assert!(
         out(&output).contains("so that 09:00-12:00 is lost; write ', ' in place of ';' to add"),
         "{}",
         out(&output)
     );
-    let output = meridian(&["hours", "lint", "--osm", "Mo-Fr 9-17"]).await;
+    let output = meridian(&["schedules", "lint", "--osm", "Mo-Fr 9-17"]).await;
     assert_eq!(
         out(&output),
         "part 1 'Mo-Fr 9-17': has times without minutes; write Mo-Fr 09:00-17:00\n"
@@ -132,7 +140,7 @@ async fn preview_shows_local_time_utc_and_why() {
     let (_dir, ics) = temp_file("holidays.ics", HOLIDAYS);
     let config = test_config_path();
     let args = [
-        "hours",
+        "schedules",
         "preview",
         &config,
         "--schedule",
@@ -171,11 +179,11 @@ total of the 5 days from 2026-12-22: 19h";
 async fn preview_handles_clock_changes() {
     let night = |zone: &'static str, from: &'static str| async move {
         let args = [
-            "hours",
+            "schedules",
             "preview",
             "--osm",
             "Mo-Su 22:00-06:00",
-            "--zone",
+            "--time-zone",
             zone,
             "--from",
             from,
@@ -271,11 +279,11 @@ async fn preview_handles_clock_changes() {
 async fn import_writes_a_config_file() {
     let (_dir, ics) = temp_file("holidays.ics", HOLIDAYS);
     let args = [
-        "hours",
+        "schedules",
         "import",
         "--osm",
         "Mo-Fr 09:00-13:00,14:00-18:00; Sa 22:00-02:00; PH off",
-        "--zone",
+        "--time-zone",
         "Europe/Lisbon",
         "--id",
         "lisbon",
@@ -301,7 +309,7 @@ async fn import_writes_a_config_file() {
     assert!(out(&output).contains(closure), "{}", out(&output));
     let (_dir, path) = temp_file("config.yaml", &out(&output));
     let shown = meridian(&[
-        "hours",
+        "schedules",
         "preview",
         &path,
         "--from",
@@ -327,7 +335,14 @@ async fn import_writes_a_config_file() {
         ]
     );
     let bad = meridian(&[
-        "hours", "import", "--osm", "24/7", "--zone", "UTC", "--id", "No Id",
+        "schedules",
+        "import",
+        "--osm",
+        "24/7",
+        "--time-zone",
+        "UTC",
+        "--id",
+        "No Id",
     ])
     .await;
     assert_eq!(bad.status.code(), Some(4));
@@ -349,7 +364,15 @@ async fn files_of_calendar_programs_are_read_with_notes() {
     let preview = async |name: &str, zone: &str, from: &str, days: &str| {
         let ics = calendar_path(name);
         let osm = "Mo-Fr 09:00-17:00";
-        let args = ["hours", "preview", "--osm", osm, "--zone", zone, "--ics"];
+        let args = [
+            "schedules",
+            "preview",
+            "--osm",
+            osm,
+            "--time-zone",
+            zone,
+            "--ics",
+        ];
         let output =
             meridian(&[&args[..], &[ics.as_str(), "--from", from, "--days", days]].concat()).await;
         assert_eq!(output.status.code(), Some(0), "{}", err(&output));
@@ -410,26 +433,40 @@ async fn reports_errors_with_exit_codes() {
             2,
             "FILE: cannot read /nowhere.yaml",
         ),
-        (vec!["preview", "--osm", "24/7"], 2, "--zone <ZONE>"),
+        (vec!["preview", "--osm", "24/7"], 2, "--time-zone <ZONE>"),
         (
-            vec!["preview", "--osm", "24/7", "--zone", "Europe/Lisboa"],
+            vec!["preview", "--osm", "24/7", "--time-zone", "Europe/Lisboa"],
             2,
-            "--zone: 'Europe/Lisboa' is not an IANA time zone; use a name such as Europe/Lisbon",
+            "--time-zone: 'Europe/Lisboa' is not an IANA time zone; use a name such as Europe/Lisbon",
         ),
         (
-            vec!["preview", "--osm", "24/7", "--zone", "UTC", "--days", "0"],
+            vec![
+                "preview",
+                "--osm",
+                "24/7",
+                "--time-zone",
+                "UTC",
+                "--days",
+                "0",
+            ],
             2,
             "give 1 to 400",
         ),
         (
             vec![
-                "preview", "--osm", "24/7", "--zone", "UTC", "--from", "tomorrow",
+                "preview",
+                "--osm",
+                "24/7",
+                "--time-zone",
+                "UTC",
+                "--from",
+                "tomorrow",
             ],
             2,
             "write it like 2026-12-25",
         ),
         (
-            vec!["preview", "--osm", "sunrise-sunset", "--zone", "UTC"],
+            vec!["preview", "--osm", "sunrise-sunset", "--time-zone", "UTC"],
             4,
             "--osm: rule 1 'sunrise-sunset': dawn, sunrise",
         ),
@@ -438,7 +475,7 @@ async fn reports_errors_with_exit_codes() {
                 "preview",
                 "--osm",
                 "Mo-Fr 09:00-17:00; PH off",
-                "--zone",
+                "--time-zone",
                 "UTC",
             ],
             4,
@@ -471,7 +508,7 @@ async fn reports_errors_with_exit_codes() {
                 "import",
                 "--osm",
                 "24/7",
-                "--zone",
+                "--time-zone",
                 "UTC",
                 "--id",
                 "a",
@@ -482,7 +519,7 @@ async fn reports_errors_with_exit_codes() {
             "--ics: cannot read /nowhere.ics",
         ),
     ] {
-        let output = meridian(&[&["hours"], &args[..]].concat()).await;
+        let output = meridian(&[&["schedules"], &args[..]].concat()).await;
         assert_eq!(
             output.status.code(),
             Some(code),

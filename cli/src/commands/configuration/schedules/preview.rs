@@ -1,4 +1,4 @@
-//! `meridian hours preview`.
+//! `meridian schedules preview`.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use crate::error::CliError;
 use crate::output::{Output, TableCell, pluralize, render_table};
 use crate::time::format_millis;
 
-/// Arguments of `meridian hours preview`.
+/// Arguments of `meridian schedules preview`.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("what").required(true).args(["file", "osm"]))]
 pub struct PreviewCommand {
@@ -28,11 +28,11 @@ pub struct PreviewCommand {
     #[arg(long, value_name = "ID", conflicts_with = "osm")]
     schedule: Option<String>,
     /// Preview OpenStreetMap opening_hours instead, such as "Mo-Fr 09:00-17:00"
-    #[arg(long, value_name = "TEXT", requires = "zone")]
+    #[arg(long, value_name = "TEXT", requires = "time_zone")]
     osm: Option<String>,
     /// IANA time zone for --osm
     #[arg(long, value_name = "ZONE", conflicts_with = "file")]
-    zone: Option<String>,
+    time_zone: Option<String>,
     #[command(flatten)]
     holidays: HolidayArgs,
     /// First date; defaults to today in the schedule's time zone
@@ -46,7 +46,7 @@ pub struct PreviewCommand {
 #[derive(Debug, Serialize)]
 struct Preview {
     schedule: String,
-    zone: String,
+    time_zone: String,
     zone_data: &'static str,
     week: String,
     days: Vec<PreviewDay>,
@@ -87,7 +87,7 @@ struct WeekTotal {
 /// # Errors
 /// Fails if the input is invalid.
 pub(super) fn run(output: &Output, command: &PreviewCommand) -> Result<(), CliError> {
-    let (name, named, from) = match (&command.file, &command.osm, &command.zone) {
+    let (name, named, from) = match (&command.file, &command.osm, &command.time_zone) {
         (_, Some(osm), Some(zone)) => {
             let (_, from) = first_day(zone, command.from)?;
             let imported = command.holidays.load_calendar(from, command.days, zone)?;
@@ -97,12 +97,12 @@ pub(super) fn run(output: &Output, command: &PreviewCommand) -> Result<(), CliEr
         }
         (path, ..) => load_schedule(path.as_deref().unwrap_or("-"), command, output)?,
     };
-    let (zone, _) = first_day(&named.hours.plan.zone, Some(from))?;
+    let (zone, _) = first_day(&named.hours.plan.time_zone, Some(from))?;
     let days = preview::preview_days(&named.hours, from, command.days)
         .map_err(|error| CliError::Failed(error.to_string()))?;
     let preview = Preview {
         schedule: name,
-        zone: named.hours.plan.zone.clone(),
+        time_zone: named.hours.plan.time_zone.clone(),
         zone_data: zone_data_version(),
         week: format_week(&named.hours.plan),
         days: build_days(&named, &zone, &days)?,
@@ -143,10 +143,10 @@ fn load_schedule(
         )));
     }
     let mut hours = calendar::parse_schedule(schedule)?.hours;
-    let (_, from) = first_day(&schedule.zone, command.from)?;
+    let (_, from) = first_day(&schedule.time_zone, command.from)?;
     let imported = command
         .holidays
-        .load_calendar(from, command.days, &schedule.zone)?;
+        .load_calendar(from, command.days, &schedule.time_zone)?;
     command.holidays.print_import_notes(output, &imported);
     add_holidays(&mut hours, &imported);
     let names: BTreeMap<_, _> = imported.dates.into_iter().collect();
@@ -274,7 +274,7 @@ fn render_preview(preview: &Preview, output: &Output) -> String {
     let table = render_table(&header, rows.collect(), output.paint);
     let mut text = format!(
         "{}: {} (zone data {}), {}\n{table}\n",
-        preview.schedule, preview.zone, preview.zone_data, preview.week
+        preview.schedule, preview.time_zone, preview.zone_data, preview.week
     );
     for week in &preview.weeks {
         let days = pluralize(week.days, "day");

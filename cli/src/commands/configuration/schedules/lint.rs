@@ -1,4 +1,4 @@
-//! `meridian hours lint`.
+//! `meridian schedules lint`.
 
 use clap::{ArgGroup, Args};
 use jiff::Timestamp;
@@ -14,7 +14,7 @@ use crate::config_file::{ConfigFile, calendar};
 use crate::error::{CliError, ServerError, Violation};
 use crate::output::{Output, pluralize};
 
-/// Arguments of `meridian hours lint`.
+/// Arguments of `meridian schedules lint`.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("what").required(true).args(["file", "osm"]))]
 pub struct LintCommand {
@@ -31,7 +31,7 @@ pub struct LintCommand {
         default_value = "UTC",
         conflicts_with = "file"
     )]
-    zone: String,
+    time_zone: String,
     #[command(flatten)]
     holidays: HolidayArgs,
     /// First of the 400 days to check; defaults to today
@@ -39,7 +39,7 @@ pub struct LintCommand {
     from: Option<Date>,
 }
 
-/// The output of `meridian hours lint`.
+/// The output of `meridian schedules lint`.
 #[derive(Debug, Serialize)]
 struct LintReport {
     findings: Vec<Violation>,
@@ -74,9 +74,9 @@ pub(super) fn run(output: &Output, command: &LintCommand) -> Result<(), CliError
 }
 
 fn lint_osm(text: &str, command: &LintCommand) -> Result<(String, Vec<Violation>), CliError> {
-    let (_, from) = first_day(&command.zone, command.from)?;
+    let (_, from) = first_day(&command.time_zone, command.from)?;
     let holidays = &command.holidays;
-    let imported = holidays.load_calendar(from, HORIZON_DAYS_MAX, &command.zone)?;
+    let imported = holidays.load_calendar(from, HORIZON_DAYS_MAX, &command.time_zone)?;
     let found = osm::lint(text, &osm_context(&imported, from, HORIZON_DAYS_MAX));
     let found = found.into_iter().map(|f| to_violation(f.at.clone(), f));
     Ok(("--osm".to_owned(), found.collect()))
@@ -127,10 +127,10 @@ fn lint_schedule(
         });
         return Ok(old.into_iter().collect());
     }
-    let (_, from) = first_day(&schedule.zone, command.from)?;
+    let (_, from) = first_day(&schedule.time_zone, command.from)?;
     let mut read = calendar::parse_schedule(schedule)?;
     let holidays = &command.holidays;
-    let imported = holidays.load_calendar(from, HORIZON_DAYS_MAX, &schedule.zone)?;
+    let imported = holidays.load_calendar(from, HORIZON_DAYS_MAX, &schedule.time_zone)?;
     // Closures from this index on come from `--ics`, not from the configuration.
     let own = read.hours.closures.len();
     add_holidays(&mut read.hours, &imported);

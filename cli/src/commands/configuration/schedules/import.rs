@@ -1,4 +1,4 @@
-//! `meridian hours import`.
+//! `meridian schedules import`.
 
 use clap::Args;
 use jiff::civil::Date;
@@ -10,7 +10,7 @@ use crate::config_file::{ConfigFile, ConfigYaml, calendar};
 use crate::error::CliError;
 use crate::output::{Output, pluralize, printable};
 
-/// Arguments of `meridian hours import`.
+/// Arguments of `meridian schedules import`.
 #[derive(Debug, Args)]
 pub struct ImportCommand {
     /// OpenStreetMap opening_hours, such as "Mo-Fr 09:00-13:00,14:00-18:00; PH off"
@@ -18,7 +18,7 @@ pub struct ImportCommand {
     osm: String,
     /// IANA time zone of the hours
     #[arg(long, value_name = "ZONE")]
-    zone: String,
+    time_zone: String,
     /// Id of the new schedule
     #[arg(long, value_name = "ID")]
     id: String,
@@ -37,13 +37,18 @@ pub struct ImportCommand {
 /// # Errors
 /// Fails if the hours, the calendar file or the resulting schedule are invalid.
 pub(super) fn run(output: &Output, command: &ImportCommand) -> Result<(), CliError> {
-    let (_, from) = first_day(&command.zone, command.from)?;
+    let (_, from) = first_day(&command.time_zone, command.from)?;
     let imported = command
         .holidays
-        .load_calendar(from, command.days, &command.zone)?;
+        .load_calendar(from, command.days, &command.time_zone)?;
     command.holidays.print_import_notes(output, &imported);
     let holidays = imported.dates.len();
-    let named = parse_osm(&command.osm, &command.zone, imported, (from, command.days))?;
+    let named = parse_osm(
+        &command.osm,
+        &command.time_zone,
+        imported,
+        (from, command.days),
+    )?;
     let document = ConfigYaml::from(api::Configuration {
         schedules: vec![calendar::to_schedule(&command.id, &named.hours)],
         ..Default::default()

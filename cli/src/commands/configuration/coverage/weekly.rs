@@ -7,7 +7,7 @@ use jiff::civil::{DateTime, Time, Weekday};
 use jiff::tz::TimeZone;
 use meridian_calendar::{Millis, Span};
 
-use super::coverage::CoverageGap;
+use super::model::CoverageGap;
 
 /// Gaps with the same hours on the same weekdays.
 pub(super) struct RecurringGap<'a, 'b> {
@@ -18,7 +18,7 @@ pub(super) struct RecurringGap<'a, 'b> {
     /// Local time, such as `12:00-13:00`.
     pub(super) hours: String,
     /// The zone of days and hours.
-    pub(super) zone: String,
+    pub(super) time_zone: String,
 }
 
 /// Groups recurring gaps, in the first zone that yields the fewest groups.
@@ -62,7 +62,7 @@ fn group_gaps_in_zone<'a, 'b>(
                 gaps,
                 days: names,
                 hours: hours.clone(),
-                zone: name.to_owned(),
+                time_zone: name.to_owned(),
             });
         }
     }

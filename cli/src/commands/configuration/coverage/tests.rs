@@ -2,24 +2,24 @@ use jiff::Timestamp;
 use meridian_calendar::{Millis, Span};
 use meridian_proto::livechat::v1 as api;
 
-use super::coverage::{self, CoverageSlot, DAY_MS};
+use super::model::{self, CoverageSlot, DAY_MS};
 use crate::config_file::ConfigFile;
 
 /// New York's night shift ends when London's day starts, except between their DST changes.
 const ATLANTIC: &str = r#"
 regions:
-  - {id: eu, zone: Europe/London, schedule: london}
-  - {id: us, zone: America/New_York, schedule: new-york}
+  - {id: eu, time_zone: Europe/London, schedule: london}
+  - {id: us, time_zone: America/New_York, schedule: new-york}
 schedules:
   - id: london
-    zone: Europe/London
+    time_zone: Europe/London
     week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: "09:00", to: "17:00"}]
     holidays: ["2026-12-25"]
   - id: new-york
-    zone: America/New_York
+    time_zone: America/New_York
     week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: "22:00", to: "04:00"}]
   - id: opening
-    zone: UTC
+    time_zone: UTC
     week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: "07:00", to: "10:00"}]
 queues:
   - {id: support, schedule: opening}
@@ -57,8 +57,8 @@ fn gaps(
     thin: bool,
 ) -> Vec<String> {
     let start = ms(from);
-    let schedules = coverage::resolve_schedules(config, start).unwrap();
-    let cover = coverage::queue_coverage(config, &schedules, &config.queues[0]).unwrap();
+    let schedules = model::resolve_schedules(config, start).unwrap();
+    let cover = model::queue_coverage(config, &schedules, &config.queues[0]).unwrap();
     let of = cover.languages.iter().find(|l| l.label == language);
     let window = Span {
         start,
@@ -133,9 +133,9 @@ fn one_agent_alone_is_thin_and_never_a_gap() {
 fn languages_are_grouped_and_must_be_spoken_well_enough() {
     let mut config = parse_config(ATLANTIC);
     let at = ms("2026-01-13T00:00Z");
-    let schedules = coverage::resolve_schedules(&config, at).unwrap();
+    let schedules = model::resolve_schedules(&config, at).unwrap();
     let languages = |config: &api::Configuration| -> Vec<String> {
-        let cover = coverage::queue_coverage(config, &schedules, &config.queues[0]).unwrap();
+        let cover = model::queue_coverage(config, &schedules, &config.queues[0]).unwrap();
         let lines = cover.languages.iter().map(|l| {
             let whenever = l.unscheduled.join(",");
             format!("{} {} {whenever}", l.label, l.has_scheduled_agents())
@@ -166,13 +166,13 @@ fn groups_recurring_gaps_in_the_best_zone() {
             "from: \"09:00\", to: \"12:00\"}, {days: [mon, tue, wed, thu, fri], from: \"13:00\", to: \"17:00\"}]",
         )
         .replace(
-            "zone: UTC\n    week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: \"07:00\", to: \"10:00\"}]",
-            "zone: Europe/London\n    week: [{days: [mon, tue, wed, thu, fri], from: \"09:00\", to: \"17:00\"}]",
+            "time_zone: UTC\n    week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: \"07:00\", to: \"10:00\"}]",
+            "time_zone: Europe/London\n    week: [{days: [mon, tue, wed, thu, fri], from: \"09:00\", to: \"17:00\"}]",
         );
     let config = parse_config(&lunch);
     let start = ms("2026-01-01T00:00Z");
-    let schedules = coverage::resolve_schedules(&config, start).unwrap();
-    let cover = coverage::queue_coverage(&config, &schedules, &config.queues[0]).unwrap();
+    let schedules = model::resolve_schedules(&config, start).unwrap();
+    let cover = model::queue_coverage(&config, &schedules, &config.queues[0]).unwrap();
     let window = Span {
         start,
         end: start + 365 * DAY_MS,
@@ -183,7 +183,7 @@ fn groups_recurring_gaps_in_the_best_zone() {
         let lines = super::weekly::group_gaps(&gaps, &zones).into_iter();
         let line = |l: super::weekly::RecurringGap| {
             let times = l.gaps.len();
-            format!("{} {} {} {times}", l.days, l.hours, l.zone)
+            format!("{} {} {} {times}", l.days, l.hours, l.time_zone)
         };
         lines.map(line).collect()
     };
@@ -202,8 +202,8 @@ fn groups_recurring_gaps_in_the_best_zone() {
 fn slot_has_the_minimum_while_open() {
     let config = parse_config(ATLANTIC);
     let start = ms("2026-03-10T06:00Z");
-    let schedules = coverage::resolve_schedules(&config, start).unwrap();
-    let cover = coverage::queue_coverage(&config, &schedules, &config.queues[0]).unwrap();
+    let schedules = model::resolve_schedules(&config, start).unwrap();
+    let cover = model::queue_coverage(&config, &schedules, &config.queues[0]).unwrap();
     let window = Span {
         start,
         end: start + DAY_MS / 4,
@@ -217,8 +217,8 @@ fn slot_has_the_minimum_while_open() {
 fn sun_order_matches_the_routing_core() {
     let config = parse_config(ATLANTIC);
     let order = |at: &str| {
-        let schedules = coverage::resolve_schedules(&config, ms(at)).unwrap();
-        coverage::sun_order(&config, &schedules, ms(at)).unwrap()
+        let schedules = model::resolve_schedules(&config, ms(at)).unwrap();
+        model::sun_order(&config, &schedules, ms(at)).unwrap()
     };
     assert_eq!(order("2026-01-13T10:00Z"), ["eu", "us"]);
     assert_eq!(order("2026-01-13T04:00Z"), ["us", "eu"]);

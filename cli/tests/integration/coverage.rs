@@ -1,4 +1,4 @@
-//! Tests the coverage reports of `meridian sun`, from a file and from a node.
+//! Tests the coverage reports of `meridian coverage`, from a file and from a node.
 
 use std::collections::BTreeSet;
 
@@ -21,11 +21,11 @@ fn two_regions(london_until: &str) -> (tempfile::TempDir, String) {
     let text = format!(
         "\
 regions:
-  - {{id: ap, zone: Pacific/Auckland, schedule: auckland}}
-  - {{id: eu, zone: Europe/London, schedule: london}}
+  - {{id: ap, time_zone: Pacific/Auckland, schedule: auckland}}
+  - {{id: eu, time_zone: Europe/London, schedule: london}}
 schedules:
-  - {{id: auckland, zone: Pacific/Auckland, week: [{{{WEEK}, from: \"08:00\", to: \"22:00\"}}]}}
-  - {{id: london, zone: Europe/London, week: [{{{WEEK}, from: \"09:00\", to: \"{london_until}\"}}]}}
+  - {{id: auckland, time_zone: Pacific/Auckland, week: [{{{WEEK}, from: \"08:00\", to: \"22:00\"}}]}}
+  - {{id: london, time_zone: Europe/London, week: [{{{WEEK}, from: \"09:00\", to: \"{london_until}\"}}]}}
 queues:
   - {{id: support}}
 agents:
@@ -45,7 +45,7 @@ agents:
 #[tokio::test(flavor = "multi_thread")]
 async fn lists_gaps_with_next_agent_and_exits_1() {
     let (_dir, world) = two_regions("18:00");
-    let args = ["sun", "gaps", "--file", &world, "--from", "2026-01-13"];
+    let args = ["coverage", "gaps", "--file", &world, "--from", "2026-01-13"];
     let output = meridian(&[&args[..], &["--days", "1"]].concat()).await;
     assert_eq!(output.status.code(), Some(1), "{}", err(&output));
     assert_eq!(
@@ -64,7 +64,7 @@ support: en: not counted, as they have no schedule: noa
 
     // With summer time in London and winter time in Auckland, the gap is two hours longer.
     let july = [
-        "sun",
+        "coverage",
         "gaps",
         "--file",
         &world,
@@ -88,7 +88,7 @@ async fn queues_and_promised_languages_without_agents_are_gaps() {
     let text = std::fs::read_to_string(&world).unwrap();
     let promising = "  - {id: support, languages: [en-US, fr]}\n  - {id: vip}\n";
     std::fs::write(&world, text.replace("  - {id: support}\n", promising)).unwrap();
-    let args = ["sun", "gaps", "--file", &world, "--from", "2026-01-13"];
+    let args = ["coverage", "gaps", "--file", &world, "--from", "2026-01-13"];
     let output = meridian(&args).await;
     assert_eq!(output.status.code(), Some(1), "{}", err(&output));
     // Danish is spoken, but not promised.
@@ -109,7 +109,7 @@ support: en: not counted, as they have no schedule: noa
 #[tokio::test(flavor = "multi_thread")]
 async fn a_year_of_gaps_is_a_few_lines() {
     let (_dir, world) = two_regions("18:00");
-    let args = ["sun", "gaps", "--file", &world, "--from", "2026-01-01"];
+    let args = ["coverage", "gaps", "--file", &world, "--from", "2026-01-01"];
     let output = meridian(&[&args[..], &["--days", "365"]].concat()).await;
     let text = out(&output);
     let gaps = text.lines().filter(|l| l.contains("nobody")).count();
@@ -120,7 +120,7 @@ async fn a_year_of_gaps_is_a_few_lines() {
 #[tokio::test(flavor = "multi_thread")]
 async fn exits_0_without_gaps_even_if_thin() {
     let (_dir, world) = two_regions("21:00");
-    let args = ["sun", "gaps", "--file", &world, "--from", "2026-01-13"];
+    let args = ["coverage", "gaps", "--file", &world, "--from", "2026-01-13"];
     let output = meridian(&args).await;
     assert_eq!(output.status.code(), Some(0), "{}", err(&output));
     assert!(out(&output).starts_with("no gaps\n"), "{}", out(&output));
@@ -146,7 +146,7 @@ async fn exits_0_without_gaps_even_if_thin() {
 async fn shipped_example_always_covers_english() {
     let project = env!("CARGO_MANIFEST_DIR");
     let world = format!("{project}/../deploy/examples/config.yaml");
-    let gaps = ["sun", "gaps", "--file", &world, "-o", "json"];
+    let gaps = ["coverage", "gaps", "--file", &world, "-o", "json"];
     let year = ["--from", "2026-01-01", "--days", "366"];
     let output = meridian(&[&gaps[..], &year].concat()).await;
     let report: Value = serde_json::from_str(&out(&output)).unwrap();
@@ -159,7 +159,14 @@ async fn shipped_example_always_covers_english() {
 #[tokio::test(flavor = "multi_thread")]
 async fn show_draws_the_day_in_80_columns() {
     let (_dir, world) = two_regions("18:00");
-    let args = ["sun", "show", "--file", &world, "--at", "2026-01-13T18:30Z"];
+    let args = [
+        "coverage",
+        "show",
+        "--file",
+        &world,
+        "--at",
+        "2026-01-13T18:30Z",
+    ];
     let output = meridian(&args).await;
     assert_eq!(output.status.code(), Some(0), "{}", err(&output));
     let text = out(&output);
@@ -197,13 +204,13 @@ sun order at 2026-01-13 18:30 UTC
 #[tokio::test(flavor = "multi_thread")]
 async fn rejects_unknown_queue_and_invalid_time() {
     let world = test_config_path();
-    let output = meridian(&["sun", "show", "--file", &world, "--queue", "sale"]).await;
+    let output = meridian(&["coverage", "show", "--file", &world, "--queue", "sale"]).await;
     assert_eq!(output.status.code(), Some(2));
     assert_eq!(
         err(&output),
         "error: --queue: no queue 'sale'; name one of sales, support\n"
     );
-    let output = meridian(&["sun", "gaps", "--file", &world, "--from", "noon"]).await;
+    let output = meridian(&["coverage", "gaps", "--file", &world, "--from", "noon"]).await;
     assert_eq!(output.status.code(), Some(2));
     assert!(
         err(&output).contains("write it like 2026-12-25"),
@@ -225,7 +232,14 @@ async fn queries_the_cluster_without_a_file() {
     })
     .await;
     let url = node.url();
-    let args = ["sun", "gaps", "--endpoint", &url, "--from", "2026-01-13"];
+    let args = [
+        "coverage",
+        "gaps",
+        "--endpoint",
+        &url,
+        "--from",
+        "2026-01-13",
+    ];
     let output = meridian(&[&args[..], &["--days", "2"]].concat()).await;
     assert_eq!(output.status.code(), Some(1), "{}", err(&output));
     assert!(err(&output).contains("2 gaps"), "{}", err(&output));
@@ -233,7 +247,13 @@ async fn queries_the_cluster_without_a_file() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn gaps_use_the_speakers_zone_even_without_clock_changes() {
-    let output = meridian(&["sun", "gaps", "--file", "../deploy/examples/config.yaml"]).await;
+    let output = meridian(&[
+        "coverage",
+        "gaps",
+        "--file",
+        "../deploy/examples/config.yaml",
+    ])
+    .await;
     let table = out(&output);
     let chinese = table
         .lines()

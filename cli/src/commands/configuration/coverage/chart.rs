@@ -7,7 +7,7 @@ use meridian_calendar::{Millis, Span};
 use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
-use super::coverage::{self, DAY_MS, Schedules};
+use super::model::{self, DAY_MS, Schedules};
 use super::{to_local_time, to_timestamp};
 use crate::error::CliError;
 use crate::output::{Painter, printable};
@@ -22,7 +22,7 @@ const NAME_MAX: usize = 24;
 #[derive(Debug, Serialize)]
 pub(super) struct CoverageChart {
     date: Date,
-    zone: &'static str,
+    time_zone: &'static str,
     slot_minutes: i64,
     at: Timestamp,
     queues: Vec<QueueRows>,
@@ -48,7 +48,7 @@ struct LanguageRow {
 #[derive(Debug, Serialize)]
 struct RegionRow {
     region: String,
-    zone: String,
+    time_zone: String,
     at_work: bool,
     /// End of the working day, or its next start if the region is not working.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -73,8 +73,8 @@ pub(super) fn build_chart(
     };
     let mut rows = Vec::new();
     for queue in queues {
-        let cover = coverage::queue_coverage(configuration, schedules, queue)?;
-        let row = |language: &coverage::LanguageCoverage| {
+        let cover = model::queue_coverage(configuration, schedules, queue)?;
+        let row = |language: &model::LanguageCoverage| {
             let slots = language.slots(cover.open, day, SLOTS).into_iter();
             LanguageRow {
                 language: language.label.clone(),
@@ -92,7 +92,7 @@ pub(super) fn build_chart(
         });
     }
     let mut regions = Vec::new();
-    for id in coverage::sun_order(configuration, schedules, at)? {
+    for id in model::sun_order(configuration, schedules, at)? {
         let found = configuration.regions.iter().find(|r| r.id == id);
         let schedule = found.and_then(|r| schedules.get(&r.schedule));
         if let (Some(region), Some(schedule)) = (found, schedule) {
@@ -108,7 +108,7 @@ pub(super) fn build_chart(
             };
             regions.push(RegionRow {
                 region: id,
-                zone: region.zone.clone(),
+                time_zone: region.time_zone.clone(),
                 at_work: span.is_some(),
                 until: until.map(to_timestamp).transpose()?,
                 working: (0..SLOTS).map(working).collect(),
@@ -117,7 +117,7 @@ pub(super) fn build_chart(
     }
     Ok(CoverageChart {
         date: to_timestamp(start)?.to_zoned_datetime(TimeZone::UTC).date(),
-        zone: "UTC",
+        time_zone: "UTC",
         slot_minutes: SLOT_MS / 60_000,
         at: to_timestamp(at)?,
         queues: rows,
@@ -178,7 +178,7 @@ impl CoverageChart {
         for (place, row) in self.regions.iter().enumerate() {
             let shown = row.until.map(|at| {
                 let there =
-                    to_local_time(at, &row.zone).map(|at| at.strftime("%H:%M %Z").to_string());
+                    to_local_time(at, &row.time_zone).map(|at| at.strftime("%H:%M %Z").to_string());
                 let at = at.strftime("%Y-%m-%d %H:%M UTC");
                 there.map_or(format!("{at}"), |there| format!("{at} ({there})"))
             });
