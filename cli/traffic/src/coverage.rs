@@ -13,7 +13,7 @@ use crate::organisation::{OrgSchedule, Organisation};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CoverageError {
     /// A schedule's zone is not in the zone data.
-    #[error("schedules[{schedule}].time_zone: '{zone}' is not an IANA time zone")]
+    #[error("schedules[{schedule}].time_zone: '{time_zone}' is not an IANA time zone")]
     UnknownZone {
         /// The schedule.
         schedule: String,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
 use meridian_proto::livechat::v1::supervisor_service_server::SupervisorService;
-use meridian_proto::livechat::v1::{self as api, *};
+use meridian_proto::livechat::v1::{self, *};
 use meridian_routing::command::Command;
 use meridian_routing::explain::what_if::WaitExplanation;
 use meridian_routing::ids::*;
@@ -512,11 +512,11 @@ impl SupervisorService for SupervisorHandler {
         let request = request.into_inner();
         let id = request_key(&request.request_id, &request)?;
         let supervisor = principal.audit_name(request.supervisor_id);
-        let how = match api::SupervisionMode::try_from(request.mode) {
-            Ok(api::SupervisionMode::Unspecified) => None,
-            Ok(api::SupervisionMode::Monitor) => Some(SupervisionMode::Monitor),
-            Ok(api::SupervisionMode::Whisper) => Some(SupervisionMode::Whisper),
-            Ok(api::SupervisionMode::Barge) => Some(SupervisionMode::Barge),
+        let how = match v1::SupervisionMode::try_from(request.mode) {
+            Ok(v1::SupervisionMode::Unspecified) => None,
+            Ok(v1::SupervisionMode::Monitor) => Some(SupervisionMode::Monitor),
+            Ok(v1::SupervisionMode::Whisper) => Some(SupervisionMode::Whisper),
+            Ok(v1::SupervisionMode::Barge) => Some(SupervisionMode::Barge),
             Err(_) => {
                 let problem = "is unknown; give MONITOR, WHISPER, BARGE or none";
                 return Err(invalid("mode", problem));
