@@ -13,7 +13,7 @@ use jiff::{Timestamp, ZonedDateTime};
 use meridian_calendar::Millis;
 use meridian_proto::livechat::v1 as api;
 
-use super::{config, hours};
+use super::{config, schedules};
 use crate::args::ConsistencyArgs;
 use crate::commands::{Context, read_input};
 use crate::config_file::ConfigFile;
