@@ -389,32 +389,6 @@ impl RaftGroup {
         Ok(client.read_index(request).await?.into_inner().index)
     }
 
-    /// Reads one history record.
-    ///
-    /// # Errors
-    /// [`StorageError`] if it is corrupt or unreadable.
-    pub async fn read_history(&self, key: Vec<u8>) -> Result<Option<Vec<u8>>, StorageError> {
-        let read = self.with_history(move |get| get(&key)).await;
-        read.map_err(|panicked| StorageError::io(self.reader.db().dir())(panicked.into()))?
-    }
-
-    /// Returns a history record if it is still in the write buffer. It never waits for the disk.
-    pub fn read_buffered_history(&self, key: &[u8]) -> Option<Vec<u8>> {
-        self.reader.read_buffered_history(key)
-    }
-
-    /// Runs `read` on a blocking thread, with a function that looks up history records.
-    ///
-    /// # Errors
-    /// Fails if `read` panics.
-    pub async fn with_history<T: Send + 'static>(
-        &self,
-        read: impl FnOnce(&dyn Fn(&[u8]) -> Result<Option<Vec<u8>>, StorageError>) -> T + Send + 'static,
-    ) -> Result<T, tokio::task::JoinError> {
-        let reader = self.reader.clone();
-        spawn_blocking(move || read(&|key| reader.read_history(key))).await
-    }
-
     /// Runs `read` on the replay log, on a blocking thread. Calls are serialized, because a replay
     /// costs as much as the original commands.
     ///

@@ -16,7 +16,6 @@ pub mod group;
 mod log_cache;
 pub mod log_store;
 pub mod machine;
-mod manifest;
 pub mod network;
 pub mod peers;
 mod probe;

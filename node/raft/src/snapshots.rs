@@ -10,13 +10,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use meridian_proto::log::v1 as pb;
 use meridian_routing::mutants::{self, Mutant};
+use meridian_storage::archive::{MANIFEST_PREFIX, Manifest};
 use meridian_storage::keys::{self, MetaKey};
 use meridian_storage::snapshot::{SnapshotFile, SnapshotWriter, TEMP_EXTENSION, TempFile};
 use meridian_storage::{Batch, Db, FileSyncer, ReadView, StorageError, record};
 use openraft::storage::RaftSnapshotBuilder;
 use tokio::task::JoinHandle;
 
-use crate::manifest::{self, Manifest};
 use crate::types::{Config, SnapshotMeta, StoredSnapshot};
 
 const EXTENSION: &str = "snap";
@@ -215,7 +215,7 @@ pub fn visit_records(
         for item in view.range(name, &from, &to) {
             let (key, value) = item.map_err(|e| db.engine_error(e))?;
             let data_key = keys::data_key(&key);
-            if family == pb::Family::History && data_key.starts_with(manifest::PREFIX) {
+            if family == pb::Family::History && data_key.starts_with(MANIFEST_PREFIX) {
                 continue;
             }
             let payload = record::unseal(data_key, &value, || db.describe_record(&key, name))?;

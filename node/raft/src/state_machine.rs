@@ -1,7 +1,7 @@
 //! Adapts the caller's state machine to openraft: applies batches, persists the state and takes
 //! snapshots.
 
-mod history;
+mod archive;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -22,7 +22,7 @@ use openraft::{EntryPayload, OptionalSend};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{oneshot, watch};
 
-pub use self::history::{ArchiveEditor, HistoryRecords, HistoryView};
+pub use self::archive::ArchiveEditor;
 use crate::applied_index::AppliedIndex;
 use crate::backup::{self, BackupView, ReplayedState};
 use crate::convert::{self, MalformedMessage};

@@ -34,7 +34,9 @@ use crate::base::settings::{LeadershipMode, NodeSettings};
 use crate::base::tasks::Tasks;
 use crate::base::tls::{ListenerKind, Tls};
 use crate::engine::driver::{Driver, ForwardHandler, WriteError, WriteOrigin};
+use crate::engine::history::HistoryReader;
 use crate::engine::leadership::LeadershipTracker;
+use crate::engine::local_replica::LocalReplica;
 use crate::engine::replica::RoutingStateMachine;
 use crate::engine::subscriptions::Subscriptions;
 use crate::features::attachments::AttachmentStore;
@@ -199,22 +201,25 @@ impl Node {
         );
         let leadership = LeadershipTracker::new(settings.leadership == LeadershipMode::Follow);
         let clock = env.clock.clone();
+        let replica = LocalReplica::new(shared);
+        let history = HistoryReader::new(replica.clone());
         let driver = Driver::new(
             settings.node_id,
             env,
-            shared,
+            replica.clone(),
             progress,
             subscriptions,
             leadership,
             &timing,
         );
-        let attachments =
-            AttachmentStore::open(&driver, settings).map_err(NodeError::Attachments)?;
-        let mailer = Mailer::open(settings, &*network)
+        let attachments = AttachmentStore::open(&driver, history.clone(), settings)
+            .map_err(NodeError::Attachments)?;
+        let mailer = Mailer::open(history.clone(), settings, &*network)
             .await
             .map_err(NodeError::Email)?;
         let files = Arc::new(FileHandler::new(
             driver.clone(),
+            history.clone(),
             attachments.clone(),
             settings,
         ));
@@ -245,7 +250,7 @@ impl Node {
         config.replay_bytes = settings.replay_retention_mib.saturating_mul(1 << 20);
         meridian_storage::set_sync_observer(metrics::observe_sync);
         let group = RaftGroup::start(config, machine).await?;
-        driver.attach_group(group.clone());
+        replica.attach_group(group.clone());
 
         let mut tasks = Tasks::default();
         let peer_server = meridian_raft::peers::server()
@@ -277,6 +282,7 @@ impl Node {
         let presence = Arc::<VisitorPresence>::default();
         let conversations = conversation::ConversationHandler::start(
             driver.clone(),
+            history.clone(),
             presence.clone(),
             attachments.clone(),
             settings.access.messages_per_second,
@@ -284,14 +290,16 @@ impl Node {
         );
         tasks.spawn(serve_clients(
             driver.clone(),
+            history.clone(),
             (
                 admin::AdminHandler::new(
                     driver.clone(),
+                    history.clone(),
                     settings.cluster.clone(),
                     dial,
                     files.clone(),
                 ),
-                visitor::VisitorHandler::new(driver.clone(), presence, places_max),
+                visitor::VisitorHandler::new(driver.clone(), history.clone(), presence, places_max),
                 conversations,
                 files,
             ),

@@ -10,6 +10,8 @@
 //! | `f`, digest | the file is durable and completely indexed |
 
 mod file;
+mod manifest;
+mod view;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -22,6 +24,8 @@ pub use self::file::{
     ArchiveWriter, RecordBundle, decode_block, read_block_at, read_blocks, unpack_block,
 };
 use self::file::{DIGEST_BYTES, as_archive_error, corrupt_archive};
+pub use self::manifest::{MANIFEST_PREFIX, Manifest};
+pub use self::view::{HistoryRecords, HistoryView};
 use crate::db::{Db, hex};
 use crate::engine::{Batch, ReadView};
 use crate::error::StorageError;

@@ -6,6 +6,7 @@ use futures::FutureExt as _;
 use meridian_node::base::env::Environment;
 use meridian_node::engine::driver::{Driver, ForwardHandler};
 use meridian_node::engine::leadership::LeadershipTracker;
+use meridian_node::engine::local_replica::LocalReplica;
 use meridian_node::engine::replica::RoutingStateMachine;
 use meridian_node::engine::subscriptions::Subscriptions;
 use meridian_proto::log::v1 as log;
@@ -112,7 +113,7 @@ thread_local! {
         let env = Environment::with_storage(Arc::new(MemoryStorage::new()));
         let leadership = LeadershipTracker::new(false);
         let timing = Timing::derive(0, 0).expect("they fit");
-        let driver = Driver::new(1, env, state, progress, delivery, leadership, &timing);
+        let driver = Driver::new(1, env, LocalReplica::new(state), progress, delivery, leadership, &timing);
         ForwardHandler(driver)
     };
 }

@@ -5,14 +5,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use meridian_proto::log::v1 as pb;
-use meridian_storage::archive::{ArchiveDir, ArchiveWriter, RecordBundle};
+use meridian_storage::archive::{ArchiveDir, ArchiveWriter, HistoryRecords, RecordBundle};
 use meridian_storage::{Db, MemoryStorage, StorageError};
 
 use super::cluster::RaftTestCluster;
 use super::store::{append_and_apply, open_store, try_open};
 use super::{Counter, add_command, large_command};
 use crate::snapshot_pacer::SNAPSHOT_LOG_BYTES;
-use crate::state_machine::{HistoryRecords, StateMachineStore, StateReader};
+use crate::state_machine::{StateMachineStore, StateReader};
 
 const ALL_KEYS: RangeInclusive<&[u8]> = RangeInclusive::new(&[], &[0xff]);
 

@@ -14,6 +14,7 @@ use super::{Principal, Scope};
 use crate::base::credentials::AccessRole;
 use crate::base::status::{invalid, not_found, permission_denied, reject_status, unauthenticated};
 use crate::engine::driver::Driver;
+use crate::engine::history::HistoryReader;
 
 /// Precedes a supervisor's name in their actor.
 const SUPERVISOR_PREFIX: &str = "supervisor:";
@@ -132,6 +133,7 @@ impl ChatCaller {
     pub async fn authorize_read(
         &self,
         driver: &Driver,
+        history: &HistoryReader,
         id: &ChatId,
         list: EntryList,
     ) -> Result<Arc<Chat>, Status> {
@@ -141,7 +143,7 @@ impl ChatCaller {
             }
             require_access(self.may_read(state, chat, list))
         };
-        self.find_checked_chat(driver, id, check).await
+        self.find_checked_chat(driver, history, id, check).await
     }
 
     /// Returns a chat if the caller may append to a list now. For work that bypasses the log.
@@ -151,6 +153,7 @@ impl ChatCaller {
     pub async fn authorize_write(
         &self,
         driver: &Driver,
+        history: &HistoryReader,
         id: &ChatId,
         list: EntryList,
     ) -> Result<Arc<Chat>, Status> {
@@ -159,7 +162,7 @@ impl ChatCaller {
             let allowed = state.check_may_write(chat, &self.participant, list);
             allowed.map_err(|r| reject_status(&r))
         };
-        self.find_checked_chat(driver, id, check).await
+        self.find_checked_chat(driver, history, id, check).await
     }
 
     /// Returns an open or closed chat if the caller may propose a command for it.
@@ -169,10 +172,11 @@ impl ChatCaller {
     pub async fn authorize_proposal(
         &self,
         driver: &Driver,
+        history: &HistoryReader,
         id: &ChatId,
     ) -> Result<Arc<Chat>, Status> {
         let check = |state: &State, chat: &Chat| require_access(self.covers_chat(state, chat));
-        self.find_checked_chat(driver, id, check).await
+        self.find_checked_chat(driver, history, id, check).await
     }
 
     /// Returns a chat that passes `check`. Catches up before it rejects, because this replica may
@@ -180,6 +184,7 @@ impl ChatCaller {
     async fn find_checked_chat(
         &self,
         driver: &Driver,
+        history: &HistoryReader,
         id: &ChatId,
         check: impl Fn(&State, &Chat) -> Result<(), Status>,
     ) -> Result<Arc<Chat>, Status> {
@@ -198,7 +203,7 @@ impl ChatCaller {
         // Boxed to keep the future of the common case small.
         let found = Box::pin(async {
             driver.wait_linearizable().await?;
-            driver.history().find_chat(id).await
+            Ok::<_, Status>(history.find_chat(id).await?)
         });
         match found.await? {
             Some(chat) if chat.assist.is_none() => check(&driver.state(), &chat).map(|()| chat),

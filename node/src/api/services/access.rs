@@ -14,6 +14,7 @@ use crate::base::credentials::AccessRole;
 use crate::base::status::invalid;
 use crate::engine::convert::view;
 use crate::engine::driver::Driver;
+use crate::engine::history::HistoryReader;
 
 /// Default and maximum number of audit records per page.
 const AUDIT_PAGE_SIZES: (u32, u32) = (100, 1_000);
@@ -21,12 +22,13 @@ const AUDIT_PAGE_SIZES: (u32, u32) = (100, 1_000);
 /// Implements `AccessService` for operators and auditors.
 pub struct AccessHandler {
     driver: Arc<Driver>,
+    history: HistoryReader,
 }
 
 impl AccessHandler {
     /// Creates the service on this node's driver.
-    pub fn new(driver: Arc<Driver>) -> Self {
-        Self { driver }
+    pub fn new(driver: Arc<Driver>, history: HistoryReader) -> Self {
+        Self { driver, history }
     }
 }
 
@@ -140,8 +142,7 @@ impl AccessService for AccessHandler {
         // Read the end of the chain first. Newer records are left for the next call.
         let end = self.driver.state().meta().audit;
         let records = self
-            .driver
-            .history()
+            .history
             .read_audit_records(ask.from_number, size.into())
             .await?
             .into_iter();

@@ -34,6 +34,7 @@ use crate::base::status::{
 };
 use crate::engine::convert::{api, view};
 use crate::engine::driver::{Driver, WriteError, WriteOrigin};
+use crate::engine::history::HistoryReader;
 use crate::engine::membership;
 use crate::ops::replay::{ReplayPoint, check_replay};
 
@@ -52,6 +53,7 @@ const SNAPSHOT_WAIT: Duration = Duration::from_secs(60);
 /// Implements `AdminService` for operators.
 pub struct AdminHandler {
     driver: Arc<Driver>,
+    history: HistoryReader,
     cluster_id: String,
     dial: Arc<PeerDialer>,
     files: Arc<FileHandler>,
@@ -67,12 +69,14 @@ impl AdminHandler {
     /// Creates the service on this node's driver.
     pub fn new(
         driver: Arc<Driver>,
+        history: HistoryReader,
         cluster_id: String,
         dial: Arc<PeerDialer>,
         files: Arc<FileHandler>,
     ) -> Self {
         Self {
             driver,
+            history,
             cluster_id,
             dial,
             files,
@@ -90,8 +94,7 @@ impl AdminHandler {
             return Ok(known);
         }
         let then = self
-            .driver
-            .history()
+            .history
             .configuration_at(version)
             .await?
             .ok_or_else(|| {
@@ -373,11 +376,7 @@ impl AdminService for AdminHandler {
             .min(newest + 1);
         let mut versions = Vec::new();
         for number in (1..after).rev().take(paginator.size() + 1) {
-            let found = self
-                .driver
-                .history()
-                .read_version(number, VERSION_OBJECTS_MAX)
-                .await;
+            let found = self.history.read_version(number, VERSION_OBJECTS_MAX).await;
             if let Some((version, changed)) = found? {
                 versions.push((number.to_string(), view::version_to_api(&version, changed)));
             }
@@ -405,7 +404,7 @@ impl AdminService for AdminHandler {
             });
             (state.meta().feature_level, invited.collect())
         };
-        let foundings = self.driver.history().read_cluster_origins().await?;
+        let foundings = self.history.read_cluster_origins().await?;
         Ok(Response::new(ClusterStatusResponse {
             cluster_id: self.cluster_id.clone(),
             group_id: 1,

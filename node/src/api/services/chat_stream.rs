@@ -13,6 +13,7 @@ use tonic::Status;
 use super::{UnboxingStream, unbox_stream};
 use crate::base::status::{not_found, reject_status, stream_ended};
 use crate::engine::driver::{Driver, WriteError};
+use crate::engine::history::HistoryReader;
 use crate::features::visitor_presence::VisitorPresence;
 use crate::ops::background::drain::DrainTimer;
 
@@ -59,13 +60,14 @@ fn find_in_state<T>(
 /// Returns a chat from the state, or else from the history.
 async fn find_in_state_or_history<T>(
     driver: &Driver,
+    history: &HistoryReader,
     id: &ChatId,
     show: ChatViewFn<T>,
 ) -> Result<ChatStreamItem<T>, Status> {
     if let Some(now) = find_in_state(driver, id, show) {
         return Ok(now);
     }
-    let past = driver.history().read_closed_chat(id).await?;
+    let past = history.read_closed_chat(id).await?;
     let past = past.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))?;
     Ok(ChatStreamItem::new(&driver.state(), &past, show))
 }
@@ -76,10 +78,11 @@ async fn find_in_state_or_history<T>(
 /// NOT_FOUND, or an internal error.
 pub(super) async fn load_chat<T>(
     driver: &Driver,
+    history: &HistoryReader,
     id: &ChatId,
     show: ChatViewFn<T>,
 ) -> Result<T, Status> {
-    find_in_state_or_history(driver, id, show)
+    find_in_state_or_history(driver, history, id, show)
         .await
         .map(|look| look.view)
 }
@@ -93,6 +96,7 @@ pub(super) async fn load_chat<T>(
 /// NOT_FOUND, STOPPING if the node is drained, or STARTING if it is isolated.
 pub(super) async fn stream_chat<T>(
     driver: &Arc<Driver>,
+    history: &HistoryReader,
     presence: Option<&Arc<VisitorPresence>>,
     id: ChatId,
     show: ChatViewFn<T>,
@@ -112,7 +116,7 @@ where
         // This replica may lag behind the one that accepted the chat.
         driver.wait_linearizable().await?;
     }
-    let first = find_in_state_or_history(driver, &id, show).await?;
+    let first = find_in_state_or_history(driver, history, &id, show).await?;
     let is_visitor = presence.is_some();
     if is_visitor && !first.closed && !driver.lifecycle().is_ready() {
         return Err(WriteError::Starting.into());
@@ -121,6 +125,7 @@ where
     let page = pages.map(|pages| pages.register_page(driver, id.clone()));
     let (send, receive) = mpsc::channel(4);
     let driver = driver.clone();
+    let history = history.clone();
     tokio::spawn(async move {
         let (mut last, mut leave, _page) = (first, DrainTimer::new(&driver), page);
         if send.send(Box::new(Ok(last.view.clone()))).await.is_err() {
@@ -141,13 +146,15 @@ where
                 Some(now) => now,
                 // The chat closed and left memory between two updates. Boxed to keep every stream's
                 // future small.
-                None => match Box::pin(find_in_state_or_history(&driver, &id, show)).await {
-                    Ok(past) => past,
-                    Err(why) => {
-                        let _ = send.send(Box::new(Err(why))).await;
-                        return;
+                None => {
+                    match Box::pin(find_in_state_or_history(&driver, &history, &id, show)).await {
+                        Ok(past) => past,
+                        Err(why) => {
+                            let _ = send.send(Box::new(Err(why))).await;
+                            return;
+                        }
                     }
-                },
+                }
             };
             let changed = now.view != last.view;
             last = now;

@@ -19,6 +19,7 @@ use crate::base::credentials::AccessRole;
 use crate::base::status::{conflict, not_found};
 use crate::engine::convert::view;
 use crate::engine::driver::Driver;
+use crate::engine::history::HistoryReader;
 
 const COLLEAGUES_MAX: usize = 100;
 const EARLIER_CHATS_MAX: usize = 10;
@@ -26,15 +27,17 @@ const EARLIER_CHATS_MAX: usize = 10;
 /// Implements `PageService`.
 pub struct PageHandler {
     driver: Arc<Driver>,
+    history: HistoryReader,
     board: Arc<WallboardFeed>,
 }
 
 impl PageHandler {
     /// Creates the service on this node's driver.
-    pub fn new(driver: Arc<Driver>) -> Self {
+    pub fn new(driver: Arc<Driver>, history: HistoryReader) -> Self {
         Self {
             board: WallboardFeed::new(driver.clone()),
             driver,
+            history,
         }
     }
 }
@@ -219,13 +222,12 @@ impl PageService for PageHandler {
         let assist = named.as_ref().and_then(|chat| chat.assist.as_ref());
         let original = assist.map_or(&id, |(original, _)| original);
         let original = caller
-            .authorize_read(&self.driver, original, EntryList::Public)
+            .authorize_read(&self.driver, &self.history, original, EntryList::Public)
             .await?;
         let visitor_id = original.visitor.clone();
         let chat = named.unwrap_or(original);
         let earlier = self
-            .driver
-            .history()
+            .history
             .read_visitor_chats(&visitor_id, EARLIER_CHATS_MAX)
             .await?;
         let (offer, now_ms) = (explain_offer(&chat, &request.agent_id), self.driver.now());

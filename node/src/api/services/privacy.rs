@@ -18,7 +18,8 @@ use super::{UnboxingStream, audit_actor, origin_of, principal_of, unbox_stream};
 use crate::base::status::{invalid, not_found};
 use crate::engine::convert::entry_view::entry_to_api;
 use crate::engine::convert::view;
-use crate::engine::driver::{Driver, WriteError, WriteOrigin};
+use crate::engine::driver::{Driver, WriteOrigin};
+use crate::engine::history::HistoryReader;
 
 /// Entries in one part of an export. The longest ones still fit into a gRPC message.
 const PART_ENTRIES: u32 = 100;
@@ -32,13 +33,18 @@ type ExportSender = mpsc::Sender<Box<Result<ExportedChat, Status>>>;
 #[derive(Clone)]
 pub struct PrivacyHandler {
     driver: Arc<Driver>,
+    history: HistoryReader,
     files: Arc<FileHandler>,
 }
 
 impl PrivacyHandler {
     /// Creates the service.
-    pub fn new(driver: Arc<Driver>, files: Arc<FileHandler>) -> Self {
-        Self { driver, files }
+    pub fn new(driver: Arc<Driver>, history: HistoryReader, files: Arc<FileHandler>) -> Self {
+        Self {
+            driver,
+            history,
+            files,
+        }
     }
 
     /// Returns the selected chats and their visitor. An erased chat selects nothing.
@@ -61,12 +67,12 @@ impl PrivacyHandler {
                     .filter(|c| c.visitor == visitor && c.assist.is_none());
                 own.map(|chat| chat.id.clone()).collect()
             };
-            ids.extend(self.driver.history().list_closed_chats(&visitor).await?);
+            ids.extend(self.history.list_closed_chats(&visitor).await?);
             return Ok((ids.into_iter().collect(), visitor));
         }
-        match self.driver.history().find_chat(&chat).await? {
+        match self.history.find_chat(&chat).await? {
             Some(found) => Ok((vec![chat], found.visitor.clone())),
-            None if self.driver.history().is_erased(&chat).await? => Ok((Vec::new(), visitor)),
+            None if self.history.is_erased(&chat).await? => Ok((Vec::new(), visitor)),
             None => Err(not_found("chat_id", "chat", chat.as_str())),
         }
     }
@@ -85,15 +91,15 @@ impl PrivacyHandler {
     }
 
     /// Sends the parts of `chats` until the client disconnects.
-    async fn send_chats(&self, chats: Vec<ChatId>, send: &ExportSender) -> Result<(), WriteError> {
+    async fn send_chats(&self, chats: Vec<ChatId>, send: &ExportSender) -> Result<(), Status> {
         let send_part = async |part| {
             send.send(Box::new(Ok(part)))
                 .await
-                .map_err(|_| WriteError::Stopping)
+                .map_err(|_| Status::cancelled("the client has disconnected"))
         };
         let reader = Person::Supervisor(String::new());
         for id in chats {
-            let Some(chat) = self.driver.history().find_chat(&id).await? else {
+            let Some(chat) = self.history.find_chat(&id).await? else {
                 continue;
             };
             let events = chat.events.iter().map(|event| ChatEvent {
@@ -113,11 +119,7 @@ impl PrivacyHandler {
                 let newest = chat.conversation.newest_number(list);
                 for first in (1..=newest).step_by(PART_ENTRIES as usize) {
                     let numbers = first..=newest.min(first + PART_ENTRIES - 1);
-                    let entries = self
-                        .driver
-                        .history()
-                        .read_entries(&id, list, numbers)
-                        .await?;
+                    let entries = self.history.read_entries(&id, list, numbers).await?;
                     let entries = entries
                         .into_iter()
                         .map(|entry| entry_to_api(entry, &reader))
@@ -160,7 +162,7 @@ impl PrivacyService for PrivacyHandler {
         tokio::spawn(async move {
             if let Err(error) = handler.send_chats(chats, &send).await {
                 // The client may have disconnected.
-                let _ = send.send(Box::new(Err(error.into()))).await;
+                let _ = send.send(Box::new(Err(error))).await;
             }
         });
         Ok(Response::new(unbox_stream(receive)))
@@ -199,8 +201,7 @@ impl PrivacyService for PrivacyHandler {
     ) -> Result<Response<ListErasedChatsResponse>, Status> {
         let after = ChatId::from(request.into_inner().after_chat_id);
         let ids = self
-            .driver
-            .history()
+            .history
             .list_erased_chats(&after, ERASED_PAGE_CHATS)
             .await?;
         Ok(Response::new(ListErasedChatsResponse {

@@ -29,6 +29,7 @@ use crate::engine::card_numbers::mask_command;
 use crate::engine::convert::command::RequestKey;
 use crate::engine::convert::{api, view};
 use crate::engine::driver::{Driver, WriteOrigin};
+use crate::engine::history::HistoryReader;
 use crate::ops::replay::{ReplayPoint, inspect_state_at};
 
 /// Minimum interval between updates to watchers of queues and agents.
@@ -45,6 +46,7 @@ const REPLAY_CANDIDATES_MAX: usize = 100_000;
 /// Implements `SupervisorService`.
 pub struct SupervisorHandler {
     driver: Arc<Driver>,
+    history: HistoryReader,
 }
 
 /// An item of a watch stream: a whole object, or a tombstone.
@@ -91,8 +93,8 @@ fn watch_updates<T: WatchUpdate>(sent: &BTreeMap<String, T>, now: &BTreeMap<Stri
 
 impl SupervisorHandler {
     /// Creates the service on this node's driver.
-    pub fn new(driver: Arc<Driver>) -> Self {
-        Self { driver }
+    pub fn new(driver: Arc<Driver>, history: HistoryReader) -> Self {
+        Self { driver, history }
     }
 
     async fn ensure_consistency(&self, consistency: i32) -> Result<(), Status> {
@@ -124,7 +126,8 @@ impl SupervisorHandler {
         } else if !self.is_completed(&actor, &id, command) {
             return Err(permission_denied("you do not supervise this chat's queue"));
         }
-        let chat = chat_stream::load_chat(&self.driver, &chat, view::chat_to_api).await?;
+        let chat =
+            chat_stream::load_chat(&self.driver, &self.history, &chat, view::chat_to_api).await?;
         Ok(redact_chat_as(
             principal,
             supervisor,
@@ -165,7 +168,7 @@ impl SupervisorHandler {
 
     /// Returns an open or closed chat.
     async fn find_chat(&self, id: &ChatId) -> Result<Arc<meridian_routing::state::Chat>, Status> {
-        let found = self.driver.history().find_chat(id).await?;
+        let found = self.history.find_chat(id).await?;
         found.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))
     }
 
@@ -424,7 +427,8 @@ impl SupervisorService for SupervisorHandler {
         let id = ChatId::from(ask.chat_id);
         // Read the index first, so that the chat is at least as new.
         let log_index = self.driver.state().meta().index;
-        let chat = chat_stream::load_chat(&self.driver, &id, view::chat_to_api).await?;
+        let chat =
+            chat_stream::load_chat(&self.driver, &self.history, &id, view::chat_to_api).await?;
         Ok(Response::new(GetChatResponse {
             chat: Some(redact_chat(&principal, &self.driver.state(), chat)),
             log_index,
@@ -440,7 +444,9 @@ impl SupervisorService for SupervisorHandler {
         let (principal, ask) = (principal_of(&request), request.into_inner());
         self.ensure_consistency(ask.consistency).await?;
         let id = ChatId::from(ask.chat_id);
-        let stream = chat_stream::stream_chat(&self.driver, None, id, view::chat_to_api).await?;
+        let stream =
+            chat_stream::stream_chat(&self.driver, &self.history, None, id, view::chat_to_api)
+                .await?;
         let driver = self.driver.clone();
         let redacted = stream.map_ok(move |chat| redact_chat(&principal, &driver.state(), chat));
         Ok(Response::new(redacted.boxed()))

@@ -26,6 +26,7 @@ use crate::base::status::{conflict, invalid, overloaded, permission_denied, reje
 use crate::engine::convert::command::RequestKey;
 use crate::engine::convert::{api, view};
 use crate::engine::driver::{Driver, WriteError, WriteOrigin};
+use crate::engine::history::HistoryReader;
 use crate::engine::language;
 use crate::features::visitor_presence::VisitorPresence;
 
@@ -108,6 +109,7 @@ fn check_unguessable(id: &str) -> Result<(), Status> {
 /// Implements `VisitorService`.
 pub struct VisitorHandler {
     driver: Arc<Driver>,
+    history: HistoryReader,
     presence: Arc<VisitorPresence>,
     waiting_limit: Arc<WaitingLimit>,
 }
@@ -115,9 +117,15 @@ pub struct VisitorHandler {
 impl VisitorHandler {
     /// Creates the service. Anonymous visitors may have `waiting_max` waiting chats per address and
     /// queue.
-    pub fn new(driver: Arc<Driver>, presence: Arc<VisitorPresence>, waiting_max: u32) -> Self {
+    pub fn new(
+        driver: Arc<Driver>,
+        history: HistoryReader,
+        presence: Arc<VisitorPresence>,
+        waiting_max: u32,
+    ) -> Self {
         Self {
             driver,
+            history,
             presence,
             waiting_limit: WaitingLimit::new(waiting_max),
         }
@@ -238,14 +246,14 @@ impl VisitorHandler {
         let caller = ChatCaller::identify(principal.clone(), None)?;
         if !caller.is_unrestricted() {
             caller
-                .authorize_read(&self.driver, id, EntryList::Public)
+                .authorize_read(&self.driver, &self.history, id, EntryList::Public)
                 .await?;
         }
         Ok(())
     }
 
     async fn load_visitor_chat(&self, id: &ChatId) -> Result<VisitorChat, Status> {
-        chat_stream::load_chat(&self.driver, id, view::visitor_chat_to_api).await
+        chat_stream::load_chat(&self.driver, &self.history, id, view::visitor_chat_to_api).await
     }
 }
 
@@ -397,8 +405,14 @@ impl VisitorService for VisitorHandler {
         let id = ChatId::from(request.into_inner().chat_id);
         self.authorize_chat(&principal, &id).await?;
         let pages = Some(&self.presence);
-        let stream =
-            chat_stream::stream_chat(&self.driver, pages, id, view::visitor_chat_to_api).await?;
+        let stream = chat_stream::stream_chat(
+            &self.driver,
+            &self.history,
+            pages,
+            id,
+            view::visitor_chat_to_api,
+        )
+        .await?;
         Ok(Response::new(stream))
     }
 

@@ -34,6 +34,7 @@ use crate::base::protocol::{
     ADMIN_BYTES_MAX, CONVERSATION_BYTES_MAX, MESSAGE_BYTES_MAX, STALE_HEADER,
 };
 use crate::engine::driver::Driver;
+use crate::engine::history::HistoryReader;
 
 /// Adds [`STALE_HEADER`] to the responses of an isolated node.
 fn add_stale_header(driver: Arc<Driver>) -> impl Fn(Response) -> Response + Clone {
@@ -107,6 +108,7 @@ static REFLECTION: LazyLock<Result<Routes, tonic_reflection::server::Error>> =
 
 pub(super) async fn serve_clients(
     driver: Arc<Driver>,
+    history: HistoryReader,
     (admins, visitors, conversations, files): (
         admin::AdminHandler,
         visitor::VisitorHandler,
@@ -139,20 +141,30 @@ pub(super) async fn serve_clients(
                 .max_decoding_message_size(MESSAGE_BYTES_MAX),
         )
         .add_service(
-            SupervisorServiceServer::new(supervisor::SupervisorHandler::new(driver.clone()))
-                .max_decoding_message_size(MESSAGE_BYTES_MAX),
+            SupervisorServiceServer::new(supervisor::SupervisorHandler::new(
+                driver.clone(),
+                history.clone(),
+            ))
+            .max_decoding_message_size(MESSAGE_BYTES_MAX),
         )
         .add_service(
-            AccessServiceServer::new(services::access::AccessHandler::new(driver.clone()))
-                .max_decoding_message_size(MESSAGE_BYTES_MAX),
+            AccessServiceServer::new(services::access::AccessHandler::new(
+                driver.clone(),
+                history.clone(),
+            ))
+            .max_decoding_message_size(MESSAGE_BYTES_MAX),
         )
         .add_service(
-            PageServiceServer::new(services::pages::PageHandler::new(driver.clone()))
-                .max_decoding_message_size(MESSAGE_BYTES_MAX),
+            PageServiceServer::new(services::pages::PageHandler::new(
+                driver.clone(),
+                history.clone(),
+            ))
+            .max_decoding_message_size(MESSAGE_BYTES_MAX),
         )
         .add_service(
             PrivacyServiceServer::new(services::privacy::PrivacyHandler::new(
                 driver.clone(),
+                history.clone(),
                 files.clone(),
             ))
             .max_decoding_message_size(MESSAGE_BYTES_MAX),

@@ -5,6 +5,7 @@ use meridian_routing::effect::Reject;
 use tonic::Status;
 
 use crate::base::status::{StatusReason, conflict, reject_status, status_with_reason};
+use crate::engine::local_replica::ReplicaError;
 
 /// Metadata key for a follower's leader hint.
 const LEADER: &str = "meridian-leader";
@@ -29,16 +30,16 @@ pub enum WriteError {
     #[error("the cluster did not answer in time: {0}; retry with the same request id")]
     NoLeader(String),
     /// This node has not joined its cluster yet, or has lost contact with it.
-    #[error("this node is starting or joining the cluster; try again shortly, or another node")]
+    #[error("{}", ReplicaError::Starting)]
     Starting,
     /// This node is shutting down. A write may have taken effect: retry with the same request id.
-    #[error("this node is shutting down; retry on another node with the same request id")]
+    #[error("{}", ReplicaError::Stopping)]
     Stopping,
     /// This node is drained.
     #[error("this node is drained; use another node")]
     Drained,
     /// The write is committed, but this replica did not apply it in time.
-    #[error("this replica lags behind; retry with the same request id, or use another node")]
+    #[error("{}", ReplicaError::Lagging)]
     Lagging,
     /// A cluster change is not possible yet. Nothing changed.
     #[error("{0}")]
@@ -55,6 +56,16 @@ impl WriteError {
     /// Creates an internal error.
     pub fn internal(fault: impl std::fmt::Display) -> Self {
         Self::Internal(fault.to_string())
+    }
+}
+
+impl From<ReplicaError> for WriteError {
+    fn from(error: ReplicaError) -> Self {
+        match error {
+            ReplicaError::Starting => Self::Starting,
+            ReplicaError::Stopping => Self::Stopping,
+            ReplicaError::Lagging => Self::Lagging,
+        }
     }
 }
 

@@ -7,10 +7,8 @@
 pub mod adaptive_limit;
 mod error;
 mod forward;
-mod history;
 mod leader;
 mod lifecycle;
-mod local_replica;
 mod read;
 mod readiness;
 mod time;
@@ -18,7 +16,7 @@ mod typing;
 mod write;
 pub mod write_queue;
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_raft::{NodeId, RaftGroup, RaftRole, Timing};
@@ -28,15 +26,14 @@ use tokio::sync::watch;
 
 use crate::base::env::Environment;
 use crate::engine::cluster_time::ClusterTime;
-use crate::engine::driver::local_replica::LocalReplica;
 use crate::engine::driver::write_queue::FairWriteQueue;
 use crate::engine::leadership::LeadershipTracker;
-use crate::engine::replica::{ReplicaProgress, SharedState};
+use crate::engine::local_replica::LocalReplica;
+use crate::engine::replica::ReplicaProgress;
 use crate::engine::sessions::Sessions;
 use crate::engine::subscriptions::Subscriptions;
 
 pub use self::error::WriteError;
-pub use self::history::HistoryReader;
 pub use self::leader::ForwardHandler;
 pub use self::lifecycle::Lifecycle;
 pub use self::write::{CallSource, WriteOrigin, WriteOutcome};
@@ -58,7 +55,6 @@ pub struct Driver {
     node: NodeId,
     env: Environment,
     replica: Arc<LocalReplica>,
-    history: HistoryReader,
     lifecycle: Lifecycle,
     progress: watch::Receiver<ReplicaProgress>,
     subscriptions: Arc<Subscriptions>,
@@ -69,26 +65,20 @@ pub struct Driver {
 }
 
 impl Driver {
-    /// Creates a driver without a group. See [`Driver::attach_group`].
+    /// Creates a driver. It fails all writes until the replica has its group.
     pub fn new(
         node: NodeId,
         env: Environment,
-        shared: SharedState,
+        replica: Arc<LocalReplica>,
         progress: watch::Receiver<ReplicaProgress>,
         subscriptions: Arc<Subscriptions>,
         leadership: LeadershipTracker,
         timing: &Timing,
     ) -> Arc<Self> {
-        let replica = Arc::new(LocalReplica {
-            state: shared,
-            group: OnceLock::new(),
-        });
         Arc::new(Self {
             node,
             env,
-            history: HistoryReader {
-                replica: replica.clone(),
-            },
+
             replica,
             lifecycle: Lifecycle::default(),
             progress,
@@ -104,18 +94,12 @@ impl Driver {
         })
     }
 
-    /// Attaches the Raft group. Call it once, right after the group starts. Peers may call earlier.
-    pub fn attach_group(&self, group: RaftGroup) {
-        // A second call would be a bug. The first group stays.
-        drop(self.replica.group.set(group));
-    }
-
     /// Returns the Raft group.
     ///
     /// # Errors
     /// [`WriteError::Starting`] until the group is attached.
     pub fn group(&self) -> Result<&RaftGroup, WriteError> {
-        self.replica.require_group()
+        Ok(self.replica.group()?)
     }
 
     /// Returns true if this node believes that it leads.
@@ -134,11 +118,6 @@ impl Driver {
     /// Locks this replica's state for reading. Hold the guard briefly: it blocks applying commands.
     pub fn state(&self) -> RwLockReadGuard<'_, State> {
         self.replica.lock_state()
-    }
-
-    /// Returns the reader for closed chats, messages and other stored records.
-    pub fn history(&self) -> &HistoryReader {
-        &self.history
     }
 
     /// Returns the signals for readiness, isolation and shutdown.

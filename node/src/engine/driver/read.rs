@@ -19,7 +19,7 @@ impl Driver {
         let index = self
             .retry_unless_isolated(self.request_deadline(), attempt)
             .await?;
-        self.replica.wait_applied(index).await
+        Ok(self.replica.wait_applied(index).await?)
     }
 
     /// Asks the known leader once to confirm its majority. Returns the read index, which covers all

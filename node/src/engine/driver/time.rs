@@ -18,7 +18,7 @@ impl Driver {
     }
 
     fn time_after(&self, log: LogTime) -> Millis {
-        let group = self.replica.group.get();
+        let group = self.replica.group().ok();
         let leads = group.and_then(RaftGroup::leader_term);
         let clocks = group.and_then(RaftGroup::agreed_time);
         self.time.now(leads, Instant::now(), log, clocks)
@@ -27,7 +27,7 @@ impl Driver {
     /// Returns how far cluster time is ahead of a majority of the voters' clocks, if they are
     /// known.
     pub fn time_ahead(&self) -> Option<Millis> {
-        let clocks = self.replica.group.get()?.agreed_time()?;
+        let clocks = self.replica.group().ok()?.agreed_time()?;
         Some(clocks.offset_of(&ClockReading::exact(self.now())))
     }
 

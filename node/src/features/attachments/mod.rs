@@ -33,6 +33,7 @@ use crate::base::settings::files::AttachmentSettings;
 use crate::base::status::{StatusReason, invalid, reject_status, status_with_reason};
 use crate::engine::driver::Driver;
 use crate::engine::grants::UploadScope;
+use crate::engine::history::HistoryReader;
 
 pub use self::sweep::SharingProblem;
 
@@ -43,6 +44,7 @@ const STORING_MAX: usize = 4;
 /// The attachment store with its limits and its scanner.
 pub struct AttachmentStore {
     driver: Arc<Driver>,
+    history: HistoryReader,
     blobs: BlobStore,
     settings: AttachmentSettings,
     /// The directory for the unnamed files of uploads in progress.
@@ -57,6 +59,7 @@ impl AttachmentStore {
     /// The location or the S3 variables are invalid.
     pub fn open(
         driver: &Arc<Driver>,
+        history: HistoryReader,
         settings: &NodeSettings,
     ) -> Result<Option<Arc<Self>>, BackupStoreError> {
         let Some(location) = &settings.files.attachments else {
@@ -64,6 +67,7 @@ impl AttachmentStore {
         };
         Ok(Some(Arc::new(Self {
             driver: driver.clone(),
+            history,
             blobs: BlobStore::new(location)?,
             settings: settings.files.clone(),
             spool: settings.data_dir.clone(),

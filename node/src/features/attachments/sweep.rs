@@ -88,7 +88,7 @@ impl AttachmentStore {
 
     async fn delete_unused_files(&self, id: &ChatId) -> anyhow::Result<()> {
         let recently = self.driver.now() - RECENTLY_CLOSED_MS;
-        let used = match self.driver.history().find_chat(id).await? {
+        let used = match self.history.find_chat(id).await? {
             None => BTreeSet::new(),
             // The receipts of an open chat can still be sent.
             Some(chat) if !chat.is_closed() || chat.closed < recently => return Ok(()),
@@ -108,7 +108,7 @@ impl AttachmentStore {
         let mut reader = TranscriptReader::for_staff(chat, Default::default());
         let mut files = BTreeSet::new();
         while !reader.is_finished() {
-            let lines = reader.read_page(&self.driver).await?.into_iter();
+            let lines = reader.read_page(&self.history).await?.into_iter();
             files.extend(lines.filter_map(|line| Some(line.entry.content?.attachment?.id)));
         }
         Ok(files)
@@ -147,7 +147,7 @@ impl AttachmentStore {
     async fn write_marker(&self) -> anyhow::Result<String> {
         // A cluster that is formed again from the same members has the same UUID. Its first audit
         // record has another time.
-        let records = self.driver.history().read_audit_records(1, 1).await?;
+        let records = self.history.read_audit_records(1, 1).await?;
         let began = records.first().context("the audit log is empty")?.at;
         let status = self.driver.group()?.status();
         let folder = format!("{CLUSTERS_FOLDER}/{}-{began}", status.cluster_uuid());

@@ -15,6 +15,7 @@ use crate::base::env::Network;
 use crate::base::settings::NodeSettings;
 use crate::engine::driver::{Driver, WriteError};
 use crate::engine::grants::{LINK_LIFETIME_MS, TranscriptLink, disguise_email_id};
+use crate::engine::history::{HistoryError, HistoryReader};
 use crate::features::transcript::{TranscriptReader, is_by_visitor};
 
 /// An email ends with the page that reaches this size. Its link leads to the rest.
@@ -39,6 +40,12 @@ impl From<WriteError> for DeliveryError {
     }
 }
 
+impl From<HistoryError> for DeliveryError {
+    fn from(error: HistoryError) -> Self {
+        Self::Transient(error.to_string())
+    }
+}
+
 /// Parses one ordinary address. Rejects quoting, source routes, IP addresses and local host names,
 /// which could direct the SMTP server elsewhere.
 pub fn parse_recipient(text: &str) -> Option<Address> {
@@ -55,6 +62,7 @@ pub fn parse_recipient(text: &str) -> Option<Address> {
 
 /// Composes and sends email.
 pub(crate) struct Mailer {
+    history: HistoryReader,
     pub(crate) relay: SmtpRelay,
     from: Mailbox,
     public_url: String,
@@ -63,6 +71,7 @@ pub(crate) struct Mailer {
 impl Mailer {
     /// Creates the mailer if an SMTP server is configured. The error names the wrong flag.
     pub(crate) async fn open(
+        history: HistoryReader,
         settings: &NodeSettings,
         network: &dyn Network,
     ) -> Result<Option<Self>, String> {
@@ -70,6 +79,7 @@ impl Mailer {
             return Ok(None);
         };
         Ok(Some(Self {
+            history,
             relay: SmtpRelay::open(url, &settings.email, network).await?,
             from: from.clone(),
             public_url: settings.web.public_url.clone().unwrap_or_default(),
@@ -85,7 +95,7 @@ impl Mailer {
     ) -> Result<Option<Message>, DeliveryError> {
         let to = parse_recipient(&email.address);
         let to = to.ok_or_else(|| DeliveryError::Permanent("the address is invalid".into()))?;
-        let Some(text) = read_text(driver, id, email).await? else {
+        let Some(text) = read_text(&self.history, id, email).await? else {
             return Ok(None);
         };
         let until = driver.now() + Millis::from(LINK_LIFETIME_MS);
@@ -128,11 +138,11 @@ impl Mailer {
 
 /// Formats the entries of an email. Returns `None` if there is nothing to send.
 async fn read_text(
-    driver: &Driver,
+    history: &HistoryReader,
     id: &EmailId,
     email: &PendingEmail,
-) -> Result<Option<String>, WriteError> {
-    let Some(chat) = driver.history().find_chat(&id.chat).await? else {
+) -> Result<Option<String>, HistoryError> {
+    let Some(chat) = history.find_chat(&id.chat).await? else {
         return Ok(None);
     };
     let (first, replies_only) = match email.kind {
@@ -146,7 +156,7 @@ async fn read_text(
     let mut reader = TranscriptReader::for_visitor(chat, first..=email.last_number);
     let mut text = String::new();
     while !reader.is_finished() && text.len() < BODY_BYTES {
-        let mut page = reader.read_page(driver).await?;
+        let mut page = reader.read_page(history).await?;
         if replies_only {
             page.retain(|line| line.entry.content.is_some() && !is_by_visitor(&line.entry));
         }

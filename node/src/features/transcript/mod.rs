@@ -9,7 +9,7 @@ use meridian_routing::conversation::{ConversationEntry, EntryKind, EntryList, Pe
 use meridian_routing::ids::Millis;
 use meridian_routing::state::Chat;
 
-use crate::engine::driver::{Driver, WriteError};
+use crate::engine::history::{HistoryError, HistoryReader};
 
 const PAGE_ENTRIES_MAX: u32 = 100;
 /// A page ends with the message that reaches this much text.
@@ -113,10 +113,13 @@ impl TranscriptReader {
     /// Reads the next entries. Fails if one is missing, so a transcript is never silently partial.
     pub(crate) async fn read_page(
         &mut self,
-        driver: &Driver,
-    ) -> Result<Vec<MergedEntry>, WriteError> {
-        let mut public = self.read_list(driver, EntryList::Public).await?.into_iter();
-        let notes = self.read_list(driver, EntryList::Internal).await?;
+        history: &HistoryReader,
+    ) -> Result<Vec<MergedEntry>, HistoryError> {
+        let mut public = self
+            .read_list(history, EntryList::Public)
+            .await?
+            .into_iter();
+        let notes = self.read_list(history, EntryList::Internal).await?;
         let mut notes = notes.into_iter().peekable();
         let (mut page, mut bytes) = (Vec::new(), 0);
         while page.len() < PAGE_ENTRIES_MAX as usize
@@ -133,7 +136,7 @@ impl TranscriptReader {
                 }
             } else {
                 let entry = public.next().ok_or_else(|| {
-                    WriteError::Internal(format!("chat '{}' lacks an entry", self.chat.id))
+                    HistoryError::Missing(format!("chat '{}' lacks an entry", self.chat.id))
                 })?;
                 self.cursor.public = entry.number;
                 let response_ms = self.cursor.measure_response(&entry, self.chat.arrived);
@@ -151,9 +154,9 @@ impl TranscriptReader {
 
     async fn read_list(
         &self,
-        driver: &Driver,
+        history: &HistoryReader,
         list: EntryList,
-    ) -> Result<Vec<ConversationEntry>, WriteError> {
+    ) -> Result<Vec<ConversationEntry>, HistoryError> {
         let (after, last) = match list {
             EntryList::Public => (self.cursor.public, self.last_public),
             EntryList::Internal => (self.cursor.internal, self.last_internal.unwrap_or(0)),
@@ -162,10 +165,7 @@ impl TranscriptReader {
             return Ok(Vec::new());
         }
         let numbers = after + 1..=last.min(after + PAGE_ENTRIES_MAX);
-        driver
-            .history()
-            .read_entries(&self.chat.id, list, numbers)
-            .await
+        history.read_entries(&self.chat.id, list, numbers).await
     }
 }
 

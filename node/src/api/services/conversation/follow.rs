@@ -19,6 +19,7 @@ use crate::base::status::not_found;
 use crate::engine::convert::entry_view::author_to_api;
 use crate::engine::convert::view;
 use crate::engine::driver::Driver;
+use crate::engine::history::HistoryReader;
 
 /// Longest time between two updates of a chat. Clients expect one within 15 s.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(14);
@@ -76,10 +77,11 @@ impl ChatFollower {
     pub(super) async fn read_delta(
         &mut self,
         driver: &Driver,
+        history: &HistoryReader,
         caller: &ChatCaller,
         cursor: &mut ConversationCursor,
     ) -> Result<Option<ChatDelta>, Status> {
-        let mut view = self.load_view(driver, caller).await?;
+        let mut view = self.load_view(driver, history, caller).await?;
         let (newest_message, newest_note) = (view.newest_message, view.newest_note);
         let is_behind = |cursor: &ConversationCursor| {
             cursor.after_number < newest_message || Some(cursor.after_note_number) < newest_note
@@ -91,7 +93,7 @@ impl ChatFollower {
         self.heartbeat_at = now + HEARTBEAT_INTERVAL;
         let reader = &caller.participant.person;
         let messages = read_batch(
-            driver,
+            history,
             (&self.id, EntryList::Public),
             &mut cursor.after_number,
             newest_message,
@@ -101,7 +103,7 @@ impl ChatFollower {
         let notes = match newest_note {
             Some(newest) => Some(
                 read_batch(
-                    driver,
+                    history,
                     (&self.id, EntryList::Internal),
                     &mut cursor.after_note_number,
                     newest,
@@ -134,6 +136,7 @@ impl ChatFollower {
     async fn load_view(
         &mut self,
         driver: &Driver,
+        history: &HistoryReader,
         caller: &ChatCaller,
     ) -> Result<ReaderView, Status> {
         {
@@ -143,7 +146,7 @@ impl ChatFollower {
             }
         }
         // Boxed to keep every stream's future small.
-        let closed = Box::pin(driver.history().find_chat(&self.id)).await?;
+        let closed = Box::pin(history.find_chat(&self.id)).await?;
         let chat = closed.ok_or_else(|| not_found("chat_id", "chat", self.id.as_str()))?;
         self.build_view(driver, caller, &driver.state(), &chat)
     }
@@ -196,7 +199,7 @@ impl ChatFollower {
 /// Reads the entries behind `after` and advances it. A reader that is far behind skips to the
 /// newest page.
 async fn read_batch(
-    driver: &Driver,
+    history: &HistoryReader,
     list: (&ChatId, EntryList),
     after: &mut u32,
     newest_number: u32,
@@ -209,7 +212,7 @@ async fn read_batch(
         0
     };
     let numbers = after.saturating_add(skipped + 1)..=newest_number;
-    let entries = read_page(driver, list, numbers, PageStart::Oldest, reader).await?;
+    let entries = read_page(history, list, numbers, PageStart::Oldest, reader).await?;
     *after += skipped + entries.len() as u32;
     Ok(EntryBatch {
         entries,

@@ -13,6 +13,7 @@ use crate::admission::access::chats::ChatCaller;
 use crate::base::status::{invalid, not_found};
 use crate::engine::convert::entry_view::entry_to_api;
 use crate::engine::driver::Driver;
+use crate::engine::history::HistoryReader;
 
 /// Default entries per page.
 pub(super) const PAGE_SIZE: u32 = 50;
@@ -33,6 +34,7 @@ pub(super) enum PageStart {
 /// Returns the page that a request asks for.
 pub(super) async fn list_entries(
     driver: &Driver,
+    history: &HistoryReader,
     caller: ChatCaller,
     list: EntryList,
     request: ListEntriesRequest,
@@ -47,14 +49,21 @@ pub(super) async fn list_entries(
         }
     };
     let chat = caller
-        .authorize_read(driver, &request.chat_id.into(), list)
+        .authorize_read(driver, history, &request.chat_id.into(), list)
         .await?;
     let wanted = request.before_number.checked_sub(1).unwrap_or(u32::MAX);
-    let newest_number = catch_up(driver, &chat, list, wanted).await?;
+    let newest_number = catch_up(driver, history, &chat, list, wanted).await?;
     let last = wanted.min(newest_number);
     let numbers = last.saturating_sub(size) + 1..=last;
     let reader = &caller.participant.person;
-    let entries = read_page(driver, (&chat.id, list), numbers, PageStart::Newest, reader).await?;
+    let entries = read_page(
+        history,
+        (&chat.id, list),
+        numbers,
+        PageStart::Newest,
+        reader,
+    )
+    .await?;
     Ok(ListEntriesResponse {
         entries,
         newest_number,
@@ -71,6 +80,7 @@ pub(super) fn read_newest_number(driver: &Driver, chat: &Chat, list: EntryList) 
 /// Returns a list's newest number. Catches up with the leader first if this replica lacks `wanted`.
 pub(super) async fn catch_up(
     driver: &Driver,
+    history: &HistoryReader,
     chat: &Chat,
     list: EntryList,
     wanted: u32,
@@ -80,7 +90,7 @@ pub(super) async fn catch_up(
         return Ok(newest);
     }
     driver.wait_linearizable().await?;
-    let current = driver.history().find_chat(&chat.id).await?;
+    let current = history.find_chat(&chat.id).await?;
     Ok(current.map_or(newest, |chat| chat.conversation.newest_number(list)))
 }
 
@@ -89,7 +99,7 @@ pub(super) async fn catch_up(
 /// # Errors
 /// NOT_FOUND if the entries were erased.
 pub(super) async fn read_page(
-    driver: &Driver,
+    history: &HistoryReader,
     (chat, list): (&ChatId, EntryList),
     numbers: RangeInclusive<u32>,
     start: PageStart,
@@ -106,13 +116,10 @@ pub(super) async fn read_page(
             PageStart::Oldest => first + done..=first + reach,
             PageStart::Newest => last - reach..=last - done,
         };
-        let mut entries = match driver
-            .history()
-            .read_buffered_entries(chat, list, part.clone())
-        {
+        let mut entries = match history.read_buffered_entries(chat, list, part.clone()) {
             Some(entries) => entries,
             // Boxed to keep every stream's future small.
-            None => Box::pin(driver.history().read_entries(chat, list, part.clone())).await?,
+            None => Box::pin(history.read_entries(chat, list, part.clone())).await?,
         };
         if entries.len() < part.count() {
             return Err(not_found("chat_id", "chat", chat.as_str()));

@@ -22,12 +22,14 @@ use super::{origin_of, principal_of};
 use crate::admission::access::chats::ChatCaller;
 use crate::base::tasks::Tasks;
 use crate::engine::driver::{Driver, WriteOrigin};
+use crate::engine::history::HistoryReader;
 use crate::features::attachments::AttachmentStore;
 use crate::features::visitor_presence::VisitorPresence;
 
 /// Implements `ConversationService`.
 pub struct ConversationHandler {
     driver: Arc<Driver>,
+    history: HistoryReader,
     presence: Arc<VisitorPresence>,
     attachments: Option<Arc<AttachmentStore>>,
     rate_limit: MessageRateLimit,
@@ -38,6 +40,7 @@ impl ConversationHandler {
     /// Creates the service and starts its background tasks.
     pub(crate) fn start(
         driver: Arc<Driver>,
+        history: HistoryReader,
         presence: Arc<VisitorPresence>,
         attachments: Option<Arc<AttachmentStore>>,
         messages_per_second: u32,
@@ -47,6 +50,7 @@ impl ConversationHandler {
             activity: ActivityBatcher::start(&driver, tasks),
             rate_limit: MessageRateLimit::new(messages_per_second),
             driver,
+            history,
             presence,
             attachments,
         }
@@ -113,6 +117,7 @@ impl ConversationService for ConversationHandler {
         let caller = caller_of(&request, &request.get_ref().staff)?;
         let page = list::list_entries(
             &self.driver,
+            &self.history,
             caller,
             EntryList::Public,
             request.into_inner(),
@@ -127,6 +132,7 @@ impl ConversationService for ConversationHandler {
         let caller = caller_of(&request, &request.get_ref().staff)?;
         let page = list::list_entries(
             &self.driver,
+            &self.history,
             caller,
             EntryList::Internal,
             request.into_inner(),
@@ -156,7 +162,12 @@ impl ConversationService for ConversationHandler {
         let caller = caller_of(&request, &request.get_ref().staff)?;
         let request = request.into_inner();
         let chat = caller
-            .authorize_read(&self.driver, &request.chat_id.into(), EntryList::Public)
+            .authorize_read(
+                &self.driver,
+                &self.history,
+                &request.chat_id.into(),
+                EntryList::Public,
+            )
             .await?;
         self.activity
             .store_read_mark(&chat, caller.participant, request.number)
@@ -173,7 +184,7 @@ impl ConversationService for ConversationHandler {
         let request = request.into_inner();
         let list = EntryList::from_internal(request.internal);
         let chat = caller
-            .authorize_write(&self.driver, &request.chat_id.into(), list)
+            .authorize_write(&self.driver, &self.history, &request.chat_id.into(), list)
             .await?;
         self.activity
             .announce_typing(&self.driver, &chat, caller.participant, list);

@@ -27,7 +27,9 @@ impl ConversationHandler {
         request: SendMessagesRequest,
     ) -> Result<SendReceipt, Status> {
         let id = ChatId::from(request.chat_id);
-        let chat = caller.authorize_proposal(&self.driver, &id).await?;
+        let chat = caller
+            .authorize_proposal(&self.driver, &self.history, &id)
+            .await?;
         let scope = UploadScope {
             chat: &id,
             person: &caller.participant.person,
@@ -84,14 +86,15 @@ impl ConversationHandler {
         origin: WriteOrigin,
         request: RemoveMessageRequest,
     ) -> Result<u32, Status> {
-        let (driver, id, number) = (&self.driver, ChatId::from(request.chat_id), request.number);
+        let Self {
+            driver, history, ..
+        } = self;
+        let id = ChatId::from(request.chat_id);
+        let number = request.number;
         let list = EntryList::from_internal(request.internal);
-        let chat = caller.authorize_read(driver, &id, list).await?;
-        catch_up(driver, &chat, list, number).await?;
-        let mut stored = driver
-            .history()
-            .read_entries(&id, list, number..=number)
-            .await?;
+        let chat = caller.authorize_read(driver, history, &id, list).await?;
+        catch_up(driver, history, &chat, list, number).await?;
+        let mut stored = history.read_entries(&id, list, number..=number).await?;
         let Some(mut entry) = stored.pop() else {
             let problem = format!("entry {number} does not exist; give the number of a message");
             return Err(invalid("number", &problem));

@@ -22,6 +22,7 @@ use crate::base::status::{conflict, invalid};
 use crate::engine::convert::entry_view::entry_to_api;
 use crate::engine::driver::{Driver, WriteError, WriteOrigin};
 use crate::engine::grants::{LINK_LIFETIME_MS, TranscriptLink};
+use crate::engine::history::HistoryReader;
 use crate::features::attachments::AttachmentStore;
 use crate::features::email::parse_recipient;
 use crate::features::transcript::{TranscriptCursor, TranscriptReader};
@@ -34,6 +35,7 @@ const DOWNLOADS_MAX: usize = 256;
 /// Implements `FileService` and the routes for files.
 pub struct FileHandler {
     driver: Arc<Driver>,
+    history: HistoryReader,
     store: Option<Arc<AttachmentStore>>,
     sends_email: bool,
     public_url: String,
@@ -45,11 +47,13 @@ impl FileHandler {
     /// Creates the service.
     pub fn new(
         driver: Arc<Driver>,
+        history: HistoryReader,
         store: Option<Arc<AttachmentStore>>,
         settings: &NodeSettings,
     ) -> Self {
         Self {
             driver,
+            history,
             store,
             sends_email: settings.email.smtp.is_some(),
             public_url: settings.web.public_url.clone().unwrap_or_default(),
@@ -86,7 +90,9 @@ impl FileHandler {
         list: EntryList,
     ) -> Result<Arc<Chat>, Status> {
         self.driver.wait_linearizable().await?;
-        caller.authorize_read(&self.driver, &id.into(), list).await
+        caller
+            .authorize_read(&self.driver, &self.history, &id.into(), list)
+            .await
     }
 }
 
@@ -118,7 +124,7 @@ impl FileService for FileHandler {
         })?;
         let chat = self.read_fresh_chat(&caller, &request.chat_id, EntryList::Internal);
         let mut reader = TranscriptReader::for_staff(chat.await?, cursor);
-        let page = reader.read_page(&self.driver).await?;
+        let page = reader.read_page(&self.history).await?;
         let mut response = GetTranscriptResponse::default();
         if request.page_token.is_empty() {
             response.text = reader.format_heading();
@@ -185,7 +191,7 @@ impl FileService for FileHandler {
             ));
         }
         caller
-            .authorize_read(&self.driver, &chat, EntryList::Public)
+            .authorize_read(&self.driver, &self.history, &chat, EntryList::Public)
             .await?;
         if !self.sends_email {
             return Err(conflict(

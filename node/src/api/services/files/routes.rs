@@ -30,6 +30,7 @@ use crate::base::status::{conflict, invalid, not_found, overloaded, unauthentica
 use crate::engine::convert::entry_view::attachment_to_api;
 use crate::engine::driver::{CallSource, WriteError};
 use crate::engine::grants::{TranscriptLink, UploadScope};
+use crate::engine::history::HistoryError;
 use crate::features::attachments::AttachmentStore;
 use crate::features::attachments::file_type::format_disposition;
 use crate::features::transcript::TranscriptReader;
@@ -66,7 +67,7 @@ impl FileHandler {
             list: EntryList::from_internal(query.internal),
         };
         caller
-            .authorize_write(&self.driver, scope.chat, scope.list)
+            .authorize_write(&self.driver, &self.history, scope.chat, scope.list)
             .await?;
         // Only a declared length distinguishes a whole file from one that a proxy cut short.
         let length = head.headers.get(header::CONTENT_LENGTH);
@@ -94,8 +95,7 @@ impl FileHandler {
         let permit = acquire_transfer(&self.downloads, &head)?;
         let missing = || not_found("number", "attachment", &number.to_string());
         let entry = self
-            .driver
-            .history()
+            .history
             .read_entries(&chat.id, list, number..=number)
             .await?
             .pop();
@@ -121,23 +121,21 @@ impl FileHandler {
     }
 
     async fn download_transcript(&self, head: Parts) -> Result<Response, Status> {
-        let (driver, query) = (self.driver.clone(), head.uri.query().unwrap_or_default());
+        let driver = &self.driver;
+        let query = head.uri.query().unwrap_or_default();
         let expired = || unauthenticated("the link is not valid or has expired; ask for a new one");
         let now = driver.now();
         let link = TranscriptLink::from_query(&driver.state(), query, now).ok_or_else(expired)?;
         let permit = acquire_transfer(&self.downloads, &head)?;
         driver.wait_linearizable().await?;
-        let chat = driver
-            .history()
-            .find_chat(&link.chat)
-            .await?
-            .ok_or_else(expired)?;
+        let history = self.history.clone();
+        let chat = history.find_chat(&link.chat).await?.ok_or_else(expired)?;
         let reader = TranscriptReader::for_visitor(chat, 1..=link.last_number);
         let heading = stream::iter([Ok(reader.format_heading())]);
-        let pages = stream::try_unfold((reader, driver), |(mut reader, driver)| async move {
-            let page = reader.read_page(&driver).await?;
-            let next = (!page.is_empty()).then(|| (reader.format_page(&page), (reader, driver)));
-            Ok::<_, WriteError>(next)
+        let pages = stream::try_unfold((reader, history), |(mut reader, history)| async move {
+            let page = reader.read_page(&history).await?;
+            let next = (!page.is_empty()).then(|| (reader.format_page(&page), (reader, history)));
+            Ok::<_, HistoryError>(next)
         });
         let download = build_download(permit, Body::from_stream(heading.chain(pages)));
         Ok((

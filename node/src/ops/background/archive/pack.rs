@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_proto::log::v1 as log;
-use meridian_raft::state_machine::{ArchiveEditor, HistoryView};
+use meridian_raft::state_machine::ArchiveEditor;
 use meridian_routing::ids::{ChatId, QueueId};
 use meridian_routing::retention::{ArchivePlan, day_of};
 use meridian_routing::state::Chat;
 use meridian_storage::StorageError;
-use meridian_storage::archive::RecordBundle;
+use meridian_storage::archive::{HistoryView, RecordBundle};
 
 use crate::engine::convert::archive::{
     TOMBSTONE_PREFIX, bundle_key, entries_prefix, tombstone_key, visitor_chat_key,

@@ -3,14 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use meridian_raft::state_machine::HistoryView;
 use meridian_routing::ids::ChatId;
 use meridian_routing::retention::day_of;
 use meridian_routing::state::Chat;
-use meridian_runtime::blocking::spawn_blocking;
 use meridian_storage::StorageError;
+use meridian_storage::archive::HistoryView;
 
-use super::{HistoryReader, WriteError};
+use super::{HistoryError, HistoryReader};
 use crate::engine::convert::archive::{
     TOMBSTONE_PREFIX, chat_of_key, digest_visitor, parse_chat_id, tombstone_key, visitor_prefix,
 };
@@ -20,13 +19,14 @@ impl HistoryReader {
     /// Reads a closed chat from this replica's history.
     ///
     /// # Errors
-    /// [`WriteError::Internal`] if reading or decoding fails, or an archive file is missing.
-    pub async fn read_closed_chat(&self, id: &ChatId) -> Result<Option<Chat>, WriteError> {
+    /// [`HistoryError`], also if an archive file is missing.
+    pub async fn read_closed_chat(&self, id: &ChatId) -> Result<Option<Chat>, HistoryError> {
         let mut found = self
             .read_chat_records(id, std::iter::once(history::chat_key(id)))
             .await?;
         let chat = found.pop().map(|bytes| history::decode_chat(&bytes));
-        let chat = chat.transpose().map_err(WriteError::internal)?;
+        let chat = chat.transpose()?;
+
         let state = self.replica.lock_state();
         Ok(chat.filter(|chat| {
             !state
@@ -39,12 +39,12 @@ impl HistoryReader {
     /// Reads up to `max` closed chats of a visitor, newest first.
     ///
     /// # Errors
-    /// [`WriteError::Internal`] if reading or decoding fails.
+    /// [`HistoryError`].
     pub async fn read_visitor_chats(
         &self,
         visitor: &str,
         max: usize,
-    ) -> Result<Vec<Chat>, WriteError> {
+    ) -> Result<Vec<Chat>, HistoryError> {
         // Chat ids sort by the time of their creation.
         let mut ids = self.list_closed_chats(visitor).await?;
         let mut chats = Vec::new();
@@ -60,13 +60,14 @@ impl HistoryReader {
     pub(crate) async fn list_closed_chats(
         &self,
         visitor: &str,
-    ) -> Result<BTreeSet<ChatId>, WriteError> {
-        let (prefix, owner) = (visitor_prefix(visitor), digest_visitor(visitor));
+    ) -> Result<BTreeSet<ChatId>, HistoryError> {
+        let prefix = visitor_prefix(visitor);
+        let owner = digest_visitor(visitor);
+
         let listed = self.with_history_view(move |view| {
-            let (rows, packed) = (
-                view.read_rows(&prefix, &[], usize::MAX)?,
-                view.list_owned(&owner)?,
-            );
+            let rows = view.read_rows(&prefix, &[], usize::MAX)?;
+            let packed = view.list_owned(&owner)?;
+
             let unpacked = rows.keys().filter_map(|key| chat_of_key(key));
             let mut ids = BTreeSet::new();
             for id in unpacked.chain(packed.iter().map(|id| parse_chat_id(id))) {
@@ -84,7 +85,7 @@ impl HistoryReader {
         &self,
         after: &ChatId,
         max: usize,
-    ) -> Result<Vec<ChatId>, WriteError> {
+    ) -> Result<Vec<ChatId>, HistoryError> {
         let after = tombstone_key(after);
         let rows =
             self.with_history_view(move |view| view.read_rows(&[TOMBSTONE_PREFIX], &after, max));
@@ -96,7 +97,7 @@ impl HistoryReader {
     }
 
     /// True if the chat was erased.
-    pub(crate) async fn is_erased(&self, id: &ChatId) -> Result<bool, WriteError> {
+    pub(crate) async fn is_erased(&self, id: &ChatId) -> Result<bool, HistoryError> {
         let key = tombstone_key(id);
         self.with_history_view(move |view| Ok(view.read_row(&key)?.is_some()))
             .await
@@ -107,7 +108,7 @@ impl HistoryReader {
         &self,
         id: &ChatId,
         keys: impl DoubleEndedIterator<Item = Vec<u8>> + Clone + Send + 'static,
-    ) -> Result<Vec<Vec<u8>>, WriteError> {
+    ) -> Result<Vec<Vec<u8>>, HistoryError> {
         let (Some(first), Some(last)) = (keys.clone().next(), keys.clone().next_back()) else {
             return Ok(Vec::new());
         };
@@ -131,11 +132,9 @@ impl HistoryReader {
     async fn with_history_view<T: Send + 'static>(
         &self,
         read: impl FnOnce(&HistoryView) -> Result<T, StorageError> + Send + 'static,
-    ) -> Result<T, WriteError> {
-        self.replica.wait_history().await?;
-        let reader = self.replica.require_group()?.state_reader().clone();
-        let read = spawn_blocking(move || read(&reader.view_history()?)).await;
-        read.map_err(WriteError::internal)?
-            .map_err(WriteError::internal)
+    ) -> Result<T, HistoryError> {
+        self.wait_current().await?;
+        self.read_blocking(move |reader| Ok(read(&reader.view_history()?)?))
+            .await
     }
 }

@@ -1,33 +1,18 @@
-//! Reads the history from rows and archive files, and moves it from the former to the latter.
+//! Orders the use of the archive with flushes and with the installation of snapshots.
 //!
 //! Packing is local, like a database's compaction: it changes the place of a record, not its value.
-//! A row overrides a file, and a newer file overrides an older one.
-
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
 
 use meridian_proto::log::v1 as pb;
-use meridian_storage::archive::{self, ArchiveDir, ArchiveWriter, RecordBundle};
+use meridian_storage::archive::{
+    self, ArchiveDir, ArchiveWriter, HistoryView, Manifest, RecordBundle,
+};
 use meridian_storage::keys::{self, MetaKey};
-use meridian_storage::{Batch, ReadView, StorageError, record};
-use parking_lot::{MutexGuard, RwLockReadGuard};
+use meridian_storage::{Batch, StorageError};
+use parking_lot::MutexGuard;
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard};
 
 use super::{StateReader, StoreInner};
-use crate::manifest::Manifest;
 use crate::snapshots;
-
-/// History records by key.
-pub type HistoryRecords = BTreeMap<Vec<u8>, Vec<u8>>;
-
-/// A consistent view of rows and archive files.
-pub struct HistoryView<'a> {
-    archive: &'a ArchiveDir,
-    manifest: Manifest<'a>,
-    view: Box<dyn ReadView + 'a>,
-    unflushed: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
-    _files: RwLockReadGuard<'a, ()>,
-}
 
 impl StateReader {
     /// Returns a view of all applied history. May block on the disk.
@@ -41,13 +26,14 @@ impl StateReader {
             let buffer = store.history.lock();
             (buffer.clone(), store.db.view())
         };
-        Ok(HistoryView {
-            archive: &store.archive,
-            manifest: snapshots::live_manifest(&store.db, &*view, store.group)?,
+        let manifest = snapshots::live_manifest(&store.db, &*view, store.group)?;
+        Ok(HistoryView::new(
+            &store.archive,
+            manifest,
             view,
             unflushed,
-            _files: files,
-        })
+            files,
+        ))
     }
 
     /// Returns the archive directory.
@@ -109,133 +95,6 @@ impl StateReader {
     }
 }
 
-impl HistoryView<'_> {
-    fn db_key(&self, key: &[u8]) -> Vec<u8> {
-        keys::data(self.manifest.group, self.manifest.generation, key)
-    }
-
-    /// Reads one row.
-    ///
-    /// # Errors
-    /// [`StorageError`].
-    pub fn read_row(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
-        match self.unflushed.get(key) {
-            Some(value) => Ok(value.clone()),
-            None => self
-                .manifest
-                .db
-                .get_in(&*self.view, keys::HISTORY, &self.db_key(key), key),
-        }
-    }
-
-    /// Reads the first `max` rows whose keys start with `prefix` and sort after `after`.
-    ///
-    /// # Errors
-    /// [`StorageError`].
-    pub fn read_rows(
-        &self,
-        prefix: &[u8],
-        after: &[u8],
-        max: usize,
-    ) -> Result<HistoryRecords, StorageError> {
-        let db = self.manifest.db;
-        let first = [after, &[0]].concat().max(prefix.to_vec());
-        let (from, to) = (self.db_key(&first), keys::prefix_end(&self.db_key(prefix)));
-        let mut rows = HistoryRecords::new();
-        let mut stored = self.view.range(keys::HISTORY, &from, &to);
-        while rows.len() < max
-            && let Some(item) = stored.next()
-        {
-            let (db_key, value) = item.map_err(|error| db.engine_error(error))?;
-            let key = keys::data_key(&db_key);
-            if !self.unflushed.contains_key(key) {
-                let place = || db.describe_record(&db_key, keys::HISTORY);
-                rows.insert(key.to_vec(), record::unseal(key, &value, place)?.to_vec());
-            }
-        }
-        let newer = self
-            .unflushed
-            .range(first..)
-            .take_while(|(key, _)| key.starts_with(prefix));
-        rows.extend(newer.filter_map(|(key, value)| Some((key.clone(), value.clone()?))));
-        Ok(rows.into_iter().take(max).collect())
-    }
-
-    /// Returns all archive files, oldest first.
-    ///
-    /// # Errors
-    /// [`StorageError`].
-    pub fn list_files(&self) -> Result<Vec<pb::ArchiveFile>, StorageError> {
-        self.manifest.list_files(&*self.view)
-    }
-
-    /// Returns the files and offsets of the blocks that hold the bundle `id`, oldest first.
-    ///
-    /// # Errors
-    /// [`StorageError`].
-    pub fn locate_bundle(&self, id: &[u8]) -> Result<Vec<(pb::ArchiveFile, u64)>, StorageError> {
-        let mut blocks = Vec::new();
-        for (digest, offset) in self.archive.find_blocks(&*self.view, id)? {
-            let file = self.manifest.find_file(&*self.view, &digest)?;
-            blocks.extend(file.map(|file| (file, offset)));
-        }
-        blocks.sort_by_key(|(file, _)| file.sequence);
-        Ok(blocks)
-    }
-
-    /// Reads the packed records of the bundle `id` whose keys are in `range`.
-    ///
-    /// A client can make a bundle very large, so a binary search finds the blocks to read.
-    ///
-    /// # Errors
-    /// [`StorageError`].
-    pub fn read_packed(
-        &self,
-        id: &[u8],
-        range: RangeInclusive<&[u8]>,
-    ) -> Result<HistoryRecords, StorageError> {
-        let read_part = |(file, offset): &(pb::ArchiveFile, u64)| {
-            let bundles = archive::read_block_at(&self.archive.file_path(&file.digest), *offset)?;
-            let own = bundles.into_iter().filter(|bundle| bundle.key.id == id);
-            Ok::<Vec<_>, StorageError>(own.flat_map(|bundle| bundle.records).collect())
-        };
-        let reaches = |part: &[pb::KeyValue], key: &[u8]| part.iter().any(|r| &r.key[..] >= key);
-        let mut records = HistoryRecords::new();
-        for blocks in self.locate_bundle(id)?.chunk_by(|a, b| a.0 == b.0) {
-            let (mut low, mut high) = (0, blocks.len() - 1);
-            while low < high {
-                let middle = usize::midpoint(low, high);
-                match reaches(&read_part(&blocks[middle])?, range.start()) {
-                    true => high = middle,
-                    false => low = middle + 1,
-                }
-            }
-            for block in &blocks[low..] {
-                let part = read_part(block)?;
-                let is_last = reaches(&part, range.end());
-                let wanted = part.into_iter().filter(|r| range.contains(&&r.key[..]));
-                records.extend(wanted.map(|r| (r.key, r.value)));
-                if is_last {
-                    break;
-                }
-            }
-        }
-        Ok(records)
-    }
-
-    /// Returns the ids of the packed bundles of `owner`.
-    ///
-    /// # Errors
-    /// [`StorageError`].
-    pub fn list_owned(&self, owner: &[u8]) -> Result<BTreeSet<Vec<u8>>, StorageError> {
-        let mut ids = BTreeSet::new();
-        for (digest, id) in self.archive.find_owned(&*self.view, owner)? {
-            ids.extend(self.manifest.find_file(&*self.view, &digest)?.map(|_| id));
-        }
-        Ok(ids)
-    }
-}
-
 /// Changes the archive. No snapshot is installed while it exists. All methods block.
 pub struct ArchiveEditor {
     reader: StateReader,
@@ -252,7 +111,7 @@ impl ArchiveEditor {
         let store = &self.reader.0;
         store.flush_state(&mut store.live.lock())?;
         let mut view = self.reader.view_history()?;
-        view.unflushed.clear();
+        view.hide_unflushed();
         Ok(view)
     }
 

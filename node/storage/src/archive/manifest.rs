@@ -4,23 +4,31 @@
 //! snapshot, the header carries them.
 
 use meridian_proto::log::v1 as pb;
-use meridian_storage::{Batch, Db, ReadView, StorageError, keys, record};
 use prost::Message as _;
 
+use crate::{Batch, Db, ReadView, StorageError, keys, record};
+
 /// The state machine's history keys must not start with these bytes.
-pub(crate) const PREFIX: &[u8] = b"\xffarchive";
+pub const MANIFEST_PREFIX: &[u8] = b"\xffarchive";
 
 /// The manifest of one generation.
 #[derive(Clone, Copy)]
-pub(crate) struct Manifest<'a> {
+pub struct Manifest<'a> {
+    /// The database.
     pub db: &'a Db,
+    /// The Raft group.
     pub group: u32,
+    /// The generation of the history.
     pub generation: u64,
 }
 
 impl Manifest<'_> {
     fn row_key(&self, digest: &[u8]) -> Vec<u8> {
-        keys::data(self.group, self.generation, &[PREFIX, digest].concat())
+        keys::data(
+            self.group,
+            self.generation,
+            &[MANIFEST_PREFIX, digest].concat(),
+        )
     }
 
     fn decode_row(&self, key: &[u8], value: &[u8]) -> Result<pb::ArchiveFile, StorageError> {
@@ -29,6 +37,9 @@ impl Manifest<'_> {
     }
 
     /// Returns all files, oldest first.
+    ///
+    /// # Errors
+    /// [`StorageError`].
     pub fn list_files(&self, view: &dyn ReadView) -> Result<Vec<pb::ArchiveFile>, StorageError> {
         let from = self.row_key(&[]);
         let mut files = Vec::new();
@@ -40,7 +51,7 @@ impl Manifest<'_> {
         Ok(files)
     }
 
-    pub fn find_file(
+    pub(super) fn find_file(
         &self,
         view: &dyn ReadView,
         digest: &[u8],
@@ -53,6 +64,9 @@ impl Manifest<'_> {
     }
 
     /// Removes and adds files in one batch.
+    ///
+    /// # Errors
+    /// [`StorageError`].
     pub fn replace_files(
         &self,
         removed: &[pb::ArchiveFile],
@@ -67,9 +81,10 @@ impl Manifest<'_> {
             let sealed = record::seal(keys::data_key(&key), &file.encode_to_vec());
             batch.put(keys::HISTORY, key, sealed);
         }
-        match batch.is_empty() {
-            true => Ok(()),
-            false => self.db.write(batch),
+
+        if batch.is_empty() {
+            return Ok(());
         }
+        self.db.write(batch)
     }
 }

@@ -1,0 +1,62 @@
+//! Errors of reads from the history, and their gRPC statuses.
+
+use meridian_storage::StorageError;
+use tokio::task::JoinError;
+use tonic::Status;
+
+use crate::base::status::{StatusReason, status_with_reason};
+use crate::engine::convert::CodecError;
+use crate::engine::local_replica::ReplicaError;
+
+/// An error of a read from the history.
+#[derive(Debug, thiserror::Error)]
+pub enum HistoryError {
+    /// This replica cannot be read now. A retry may succeed.
+    #[error(transparent)]
+    Unavailable(#[from] ReplicaError),
+    /// A row or an archive file is unreadable.
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    /// A record is malformed.
+    #[error(transparent)]
+    Decode(#[from] CodecError),
+    /// A record that must exist is not stored.
+    #[error("{0}")]
+    Missing(String),
+    /// The reading task panicked or was cancelled.
+    #[error(transparent)]
+    Task(#[from] JoinError),
+}
+
+impl From<HistoryError> for Status {
+    fn from(error: HistoryError) -> Self {
+        match error {
+            HistoryError::Unavailable(error) => error.into(),
+            fault => status_with_reason(StatusReason::Internal, fault.to_string()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tonic::Code;
+
+    use super::*;
+    use crate::engine::driver::WriteError;
+
+    #[test]
+    fn an_unavailable_replica_fails_reads_as_it_fails_writes() {
+        for error in [
+            ReplicaError::Starting,
+            ReplicaError::Stopping,
+            ReplicaError::Lagging,
+        ] {
+            let read = Status::from(HistoryError::from(error));
+            let write = Status::from(WriteError::from(error));
+
+            assert_eq!(read.code(), Code::Unavailable);
+            assert_eq!(read.message(), write.message());
+            assert_eq!(read.details(), write.details());
+        }
+    }
+}
