@@ -37,6 +37,7 @@ use crate::engine::driver::{Driver, ForwardHandler, WriteError, WriteOrigin};
 use crate::engine::history::HistoryReader;
 use crate::engine::leadership::LeadershipTracker;
 use crate::engine::local_replica::LocalReplica;
+use crate::engine::prepare::prepare_command;
 use crate::engine::replica::RoutingStateMachine;
 use crate::engine::subscriptions::Subscriptions;
 use crate::features::attachments::AttachmentStore;
@@ -448,13 +449,9 @@ async fn announce_start(driver: Arc<Driver>) {
     let id = driver.new_id();
     let mut last_error = String::new();
     loop {
-        let (id, actor) = (id.clone().into(), format!("node:{node}"));
-        let written = driver.write(
-            id,
-            actor,
-            WriteOrigin::default(),
-            Command::NodeLost { node },
-        );
+        let actor = format!("node:{node}");
+        let command = prepare_command(driver.replica(), Command::NodeLost { node });
+        let written = driver.write(id.clone().into(), actor, WriteOrigin::default(), command);
         tokio::select! {
             written = written => match written {
                 Ok(_) => return driver.lifecycle().set_ready(),

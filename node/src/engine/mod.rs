@@ -10,6 +10,7 @@ pub mod language;
 pub mod leadership;
 pub mod local_replica;
 pub mod membership;
+pub mod prepare;
 pub mod replica;
 pub mod sessions;
 pub mod subscriptions;

@@ -13,6 +13,7 @@ use meridian_node::base::credentials::AccessRole;
 use meridian_node::base::env::Environment;
 use meridian_node::base::settings::NodeSettings;
 use meridian_node::engine::driver::WriteOrigin;
+use meridian_node::engine::prepare::prepare_command;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::agent_action::Action;
@@ -104,6 +105,7 @@ impl AuthFixture {
         };
         let command = Command::PutApiKey(key);
         let (id, operator) = (driver.new_id().into(), "operator:test".into());
+        let command = prepare_command(driver.replica(), command);
         let put = driver.write(id, operator, WriteOrigin::default(), command);
         put.await.expect("a key");
     }

@@ -15,6 +15,7 @@ use crate::base::status::invalid;
 use crate::engine::convert::view;
 use crate::engine::driver::Driver;
 use crate::engine::history::HistoryReader;
+use crate::engine::prepare::prepare_command;
 
 /// Default and maximum number of audit records per page.
 const AUDIT_PAGE_SIZES: (u32, u32) = (100, 1_000);
@@ -73,6 +74,7 @@ impl AccessService for AccessHandler {
         let (id, name) = (request_key(&request.request_id, &request)?, key.id.clone());
         let command = Command::PutApiKey(key);
         let actor = audit_actor(&principal, request.actor)?;
+        let command = prepare_command(self.driver.replica(), command);
         self.driver.write(id, actor, origin, command).await?;
         let state = self.driver.state();
         Ok(Response::new(CreateApiKeyResponse {
@@ -103,6 +105,7 @@ impl AccessService for AccessHandler {
             id: request.api_key_id,
         };
         let actor = audit_actor(&principal, request.actor)?;
+        let command = prepare_command(self.driver.replica(), command);
         self.driver.write(id, actor, origin, command).await?;
         Ok(Response::new(DeleteApiKeyResponse {}))
     }
@@ -119,6 +122,7 @@ impl AccessService for AccessHandler {
             replace: true,
         };
         let actor = audit_actor(&principal, request.actor)?;
+        let command = prepare_command(self.driver.replica(), command);
         self.driver.write(id, actor, origin, command).await?;
         Ok(Response::new(RevokeTokensResponse {}))
     }

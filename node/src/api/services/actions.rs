@@ -12,6 +12,7 @@ use crate::base::status::{invalid, reject_status};
 use crate::engine::convert::api;
 use crate::engine::convert::command::RequestKey;
 use crate::engine::driver::{Driver, WriteOrigin};
+use crate::engine::prepare::prepare_command;
 
 /// Default time until an escalated chat is due, in ms: one day.
 const DEFAULT_ESCALATION_DUE_MS: u32 = 86_400_000;
@@ -156,6 +157,7 @@ pub(super) async fn execute_action(
     }
     let origin = with_chat_trace(driver, &command, origin);
     let actor = session_actor(agent, epoch);
+    let command = prepare_command(driver.replica(), command);
     let written = driver.write(id, actor, origin, command).await?;
     Ok(written.index)
 }

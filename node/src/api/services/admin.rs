@@ -36,6 +36,7 @@ use crate::engine::convert::{api, view};
 use crate::engine::driver::{Driver, WriteError, WriteOrigin};
 use crate::engine::history::HistoryReader;
 use crate::engine::membership;
+use crate::engine::prepare::prepare_command;
 use crate::ops::replay::{ReplayPoint, check_replay};
 
 /// Maximum size of an unpaginated configuration: the message limit minus the envelope.
@@ -134,12 +135,9 @@ impl AdminHandler {
         let driver = self.driver.clone();
         tokio::spawn(async move {
             let command = Command::Record { what };
-            let recorded = driver.write(
-                driver.new_id().into(),
-                actor,
-                WriteOrigin::default(),
-                command,
-            );
+            let id = driver.new_id().into();
+            let command = prepare_command(driver.replica(), command);
+            let recorded = driver.write(id, actor, WriteOrigin::default(), command);
             if let Err(error) = recorded.await {
                 tracing::warn!(%error, "failed to record an operator action in the audit log");
             }
@@ -225,14 +223,10 @@ impl AdminService for AdminHandler {
                 ..Default::default()
             }));
         }
+        let command = prepare_command(self.driver.replica(), Command::Configure(plan.changes));
         let written = self
             .driver
-            .write(
-                id.clone(),
-                actor.clone(),
-                origin,
-                Command::Configure(plan.changes),
-            )
+            .write(id.clone(), actor.clone(), origin, command)
             .await?;
         // The same request may have been in flight twice. Only the first takes effect.
         let first = self
@@ -289,6 +283,7 @@ impl AdminService for AdminHandler {
             until,
             why: request.reason,
         };
+        let command = prepare_command(self.driver.replica(), command);
         let written = self.driver.write(id, actor, origin, command).await?;
         Ok(Response::new(SetEmergencyCloseResponse {
             emergency_closes: view::emergency_closes_to_api(&self.driver.state()),
@@ -453,6 +448,7 @@ impl AdminService for AdminHandler {
         let status = self.linearizable_status().await?;
         let is_retry = self.driver.state().cached_request(&actor, &id.id).is_some();
         let command = nodes::invite_command(&request, &status, is_retry)?;
+        let command = prepare_command(self.driver.replica(), command);
         let log_index = self.driver.write(id, actor, origin, command).await?.index;
         Ok(Response::new(InviteNodeResponse { log_index }))
     }
@@ -569,6 +565,7 @@ impl AdminService for AdminHandler {
         let id = request_key(&request.request_id, &request)?;
         let actor = audit_actor(&principal, request.actor.clone())?;
         let command = leadership::pin_command(&request, &self.linearizable_status().await?)?;
+        let command = prepare_command(self.driver.replica(), command);
         let log_index = self.driver.write(id, actor, origin, command).await?.index;
         let leadership = Some(leadership::fetch_leadership(&self.driver).await?);
         Ok(Response::new(PinLeaderResponse {
@@ -588,6 +585,7 @@ impl AdminService for AdminHandler {
         let group = self.driver.group()?;
         let command = time::set_time_command(&request, group.agreed_time())?;
         let before_ms = self.driver.now();
+        let command = prepare_command(self.driver.replica(), command);
         let log_index = self.driver.write(id, actor, origin, command).await?.index;
         Ok(Response::new(SetTimeResponse {
             before_ms,

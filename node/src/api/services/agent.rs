@@ -30,6 +30,7 @@ use crate::base::telemetry;
 use crate::engine::convert::command::RequestKey;
 use crate::engine::convert::view;
 use crate::engine::driver::{CallSource, Driver, WriteError, WriteOrigin};
+use crate::engine::prepare::prepare_command;
 use crate::engine::subscriptions::ChangeSignal;
 use crate::ops::background::drain::DrainTimer;
 
@@ -182,6 +183,7 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
     let actor = format_actor("agent", agent.as_str());
     let origin = opening.origin;
     let source = origin.source;
+    let command = prepare_command(driver.replica(), command);
     let written = driver.write(opening.id, actor, origin, command).await;
     let epoch = match written.map(|w| w.answer) {
         Ok(Answer::Session { epoch }) => epoch,

@@ -18,6 +18,7 @@ use crate::admission::access::Principal;
 use crate::base::dial::PeerDialer;
 use crate::base::status::{conflict, invalid, not_found, reject_status};
 use crate::engine::driver::Driver;
+use crate::engine::prepare::prepare_command;
 
 /// Default duration of a drain, in ms.
 const DEFAULT_DRAIN_MS: u32 = 300_000;
@@ -154,9 +155,11 @@ pub(super) async fn handle_drain(
         let spare = peer::forwarded_request::Request::CheckQuorumWithout(peer::Nodes { nodes });
         driver.change_cluster(spare).await?;
     }
-    let log_index = match request.dry_run {
-        true => 0,
-        false => driver.write(id, actor, origin, command).await?.index,
+    let log_index = if request.dry_run {
+        0
+    } else {
+        let command = prepare_command(driver.replica(), command);
+        driver.write(id, actor, origin, command).await?.index
     };
     let mut members = members::members_to_api(driver, &group.status());
     members.retain(|member| nodes.contains(&member.node_id));

@@ -20,6 +20,7 @@ use crate::engine::convert::entry_view::entry_to_api;
 use crate::engine::convert::view;
 use crate::engine::driver::{Driver, WriteOrigin};
 use crate::engine::history::HistoryReader;
+use crate::engine::prepare::prepare_command;
 
 /// Entries in one part of an export. The longest ones still fit into a gRPC message.
 const PART_ENTRIES: u32 = 100;
@@ -84,6 +85,7 @@ impl PrivacyHandler {
         command: Command,
     ) -> Result<(), Status> {
         let id = self.driver.new_id().into();
+        let command = prepare_command(self.driver.replica(), command);
         self.driver
             .write(id, actor.to_owned(), origin.clone(), command)
             .await?;

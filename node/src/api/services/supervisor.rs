@@ -25,11 +25,11 @@ use crate::admission::access::Principal;
 use crate::base::status::{
     invalid, not_found, permission_denied, reject_status, replay_status, stream_ended,
 };
-use crate::engine::card_numbers::mask_command;
 use crate::engine::convert::command::RequestKey;
 use crate::engine::convert::{api, view};
 use crate::engine::driver::{Driver, WriteOrigin};
 use crate::engine::history::HistoryReader;
+use crate::engine::prepare::prepare_command;
 use crate::ops::replay::{ReplayPoint, inspect_state_at};
 
 /// Minimum interval between updates to watchers of queues and agents.
@@ -122,6 +122,7 @@ impl SupervisorHandler {
         }
         let actor = format_actor("supervisor", supervisor);
         if !self.is_foreign_chat(principal, supervisor, &chat).await? {
+            let command = prepare_command(self.driver.replica(), command);
             self.driver.write(id, actor, origin, command).await?;
         } else if !self.is_completed(&actor, &id, command) {
             return Err(permission_denied("you do not supervise this chat's queue"));
@@ -158,8 +159,8 @@ impl SupervisorHandler {
     /// Returns true if this request has succeeded, perhaps by moving its chat to a foreign queue.
     ///
     /// Such a retry must not be proposed. It would run if its cached answer expired meanwhile.
-    fn is_completed(&self, actor: &str, request: &RequestKey, mut command: Command) -> bool {
-        let digest = mask_command(&mut command, || self.driver.state()).unwrap_or(request.digest);
+    fn is_completed(&self, actor: &str, request: &RequestKey, command: Command) -> bool {
+        let digest = prepare_command(self.driver.replica(), command).request_digest(request);
         let state = self.driver.state();
         state
             .cached_request(actor, &request.id)

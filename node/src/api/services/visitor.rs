@@ -28,6 +28,7 @@ use crate::engine::convert::{api, view};
 use crate::engine::driver::{Driver, WriteError, WriteOrigin};
 use crate::engine::history::HistoryReader;
 use crate::engine::language;
+use crate::engine::prepare::prepare_command;
 use crate::features::visitor_presence::VisitorPresence;
 
 /// Minimum length and minimum number of distinct characters of an unguessable request id.
@@ -331,9 +332,9 @@ impl VisitorService for VisitorHandler {
             contact: request.contact,
             at: request.call_back_at_ms,
         };
-        self.driver
-            .write(id, format_actor("chat", chat.as_str()), origin, command)
-            .await?;
+        let actor = format_actor("chat", chat.as_str());
+        let command = prepare_command(self.driver.replica(), command);
+        self.driver.write(id, actor, origin, command).await?;
         Ok(Response::new(LeaveMessageResponse {
             chat: Some(self.load_visitor_chat(&chat).await?),
         }))
@@ -362,15 +363,9 @@ impl VisitorService for VisitorHandler {
         }
         let (new, unreadable) = self.new_chat(request)?;
         let place = self.reserve_slot(&principal, (&id, &origin), &new)?;
-        let written = self
-            .driver
-            .write(
-                id,
-                format_actor(VISITOR, &new.visitor),
-                origin,
-                Command::StartChat(new),
-            )
-            .await?;
+        let actor = format_actor(VISITOR, &new.visitor);
+        let command = prepare_command(self.driver.replica(), Command::StartChat(new));
+        let written = self.driver.write(id, actor, origin, command).await?;
         let Answer::Chat { chat, ignored, .. } = written.answer else {
             return Err(Status::internal("a chat was started without an id"));
         };
@@ -425,14 +420,12 @@ impl VisitorService for VisitorHandler {
         let id = request_key(&request.request_id, &request)?;
         let chat = ChatId::from(request.chat_id);
         self.authorize_chat(&principal, &chat).await?;
-        self.driver
-            .write(
-                id,
-                format_actor("chat", chat.as_str()),
-                origin,
-                Command::LeaveChat { chat: chat.clone() },
-            )
-            .await?;
+        let actor = format_actor("chat", chat.as_str());
+        let command = prepare_command(
+            self.driver.replica(),
+            Command::LeaveChat { chat: chat.clone() },
+        );
+        self.driver.write(id, actor, origin, command).await?;
         Ok(Response::new(LeaveChatResponse {
             chat: Some(self.load_visitor_chat(&chat).await?),
         }))
@@ -453,6 +446,7 @@ impl VisitorService for VisitorHandler {
             rating: request.rating,
             comment: request.comment,
         };
+        let command = prepare_command(self.driver.replica(), command);
         self.driver.write(id, actor, origin, command).await?;
         Ok(Response::new(RateChatResponse {
             chat: Some(self.load_visitor_chat(&chat).await?),

@@ -120,6 +120,11 @@ impl Driver {
         self.replica.lock_state()
     }
 
+    /// Returns this node's replica.
+    pub fn replica(&self) -> &LocalReplica {
+        &self.replica
+    }
+
     /// Returns the signals for readiness, isolation and shutdown.
     pub fn lifecycle(&self) -> &Lifecycle {
         &self.lifecycle

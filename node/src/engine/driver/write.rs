@@ -12,10 +12,9 @@ use super::error::WriteError;
 use super::{Driver, WRITE_TIMEOUT};
 use crate::base::metrics;
 use crate::base::telemetry;
-use crate::engine::card_numbers;
 use crate::engine::convert::command::{self, RequestKey};
-use crate::engine::driver::write_queue::{QueueFull, WritePriority};
-use crate::engine::language;
+use crate::engine::driver::write_queue::{QueueFull, WritePermit, WritePriority};
+use crate::engine::prepare::{PreparedCommand, prepare_command};
 
 /// The address and connection of a call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,40 +57,20 @@ impl Driver {
         mut request: RequestKey,
         actor: String,
         origin: WriteOrigin,
-        command: Command,
+        prepared: PreparedCommand,
     ) -> Result<WriteOutcome, WriteError> {
-        // Erasure cannot reach logs and traces, so they never name a visitor.
-        let traced_actor = if actor.starts_with("visitor:") {
-            "visitor"
-        } else {
-            &actor
-        };
-        let span = tracing::info_span!(
-            "write",
-            request_id = request.id,
-            actor = traced_actor,
-            command = command.name()
-        );
+        request.digest = prepared.request_digest(&request);
+        let command = prepared.command();
+
+        let span = open_write_span(&request, &actor, command);
         telemetry::set_parent(&span, &origin.traceparent);
+
         let began = Instant::now();
-        let mut command = language::attach_resolved_tags(&self.state(), command);
-        if let Some(digest) = card_numbers::mask_command(&mut command, || self.state()) {
-            // A digest of the original request would reveal the number to a brute-force search.
-            request.digest = digest;
-        }
         // Boxed to keep the caller's future small: there is one per stream.
-        let written = Box::pin(self.write_traced(&request, &actor, &origin, &command));
-        let written = written.instrument(span).await;
-        let result = match &written {
-            Ok(_) => "done",
-            Err(
-                WriteError::Rejected(_) | WriteError::NotYet(_) | WriteError::ChangeRejected(_),
-            ) => "rejected",
-            Err(WriteError::Busy) => "busy",
-            Err(WriteError::Internal(_)) => "fault",
-            Err(_) => "unavailable",
-        };
-        metrics::observe_write(command.name(), result, began.elapsed());
+        let write = Box::pin(self.write_traced(&request, &actor, &origin, command));
+        let written = write.instrument(span).await;
+
+        metrics::observe_write(command.name(), label_result(&written), began.elapsed());
         written
     }
 
@@ -103,29 +82,8 @@ impl Driver {
         command: &Command,
     ) -> Result<WriteOutcome, WriteError> {
         command.validate().map_err(WriteError::Rejected)?;
-        let _permit = match origin.source {
-            Some(source) => {
-                let priority = match command {
-                    Command::SendMessages(_) => WritePriority::Message,
-                    _ if origin.visitor => WritePriority::Visitor,
-                    _ => WritePriority::Staff,
-                };
-                let permit = self.writes.acquire(source, priority);
-                tokio::select! {
-                    biased;
-                    permit = timeout(WRITE_TIMEOUT, permit) => match permit {
-                        Ok(Ok(permit)) => permit,
-                        Ok(Err(QueueFull)) | Err(_) => return Err(WriteError::Busy),
-                    },
-                    // Fail all queued writes together. Otherwise each would wait for the earlier
-                    // ones to time out.
-                    () = self.lifecycle.wait_isolated() => {
-                        return Err(self.no_leader_error("earlier writes are waiting for a leader".to_owned()));
-                    }
-                }
-            }
-            None => self.writes.acquire_unqueued(),
-        };
+        let _permit = self.acquire_permit(origin, command).await?;
+
         // Start the timeout after queueing. With only the remainder, the leader would appear slow.
         let until = self.request_deadline();
         // The entry carries this span's context, so that every replica's work joins the trace.
@@ -134,39 +92,81 @@ impl Driver {
         let done = self
             .send_to_leader(LeaderRequest::Command(bytes), until)
             .await?;
+
         // A commit proves contact with a majority. Other responses do not: the leader may be
         // isolated too.
         self.lifecycle.set_isolated_since(None);
+
         let index = done.index;
         let answer = command::decode_reply(&done.reply).map_err(WriteError::internal)?;
         // The caller must be able to read its write here, and local streams must see it.
         self.replica.wait_applied(index).await?;
+
         answer
             .map(|answer| WriteOutcome { index, answer })
             .map_err(WriteError::Rejected)
     }
 
-    /// Executes a write of the node itself, with a new request id.
+    /// Waits for a write's turn in the fair queue.
+    async fn acquire_permit(
+        &self,
+        origin: &WriteOrigin,
+        command: &Command,
+    ) -> Result<WritePermit, WriteError> {
+        let Some(source) = origin.source else {
+            return Ok(self.writes.acquire_unqueued());
+        };
+        let priority = match command {
+            Command::SendMessages(_) => WritePriority::Message,
+            _ if origin.visitor => WritePriority::Visitor,
+            _ => WritePriority::Staff,
+        };
+
+        let permit = self.writes.acquire(source, priority);
+        tokio::select! {
+            biased;
+            permit = timeout(WRITE_TIMEOUT, permit) => match permit {
+                Ok(Ok(permit)) => Ok(permit),
+                Ok(Err(QueueFull)) | Err(_) => Err(WriteError::Busy),
+            },
+            // Fail all queued writes together. Otherwise each would wait for the earlier ones to
+            // time out.
+            () = self.lifecycle.wait_isolated() => {
+                Err(self.no_leader_error("earlier writes are waiting for a leader".to_owned()))
+            }
+        }
+    }
+
+    /// Prepares and executes a write of the node itself, with a new request id.
     ///
     /// # Errors
     /// [`WriteError`].
     pub async fn write_as_node(&self, command: Command) -> Result<WriteOutcome, WriteError> {
-        let (id, actor) = (self.new_id().into(), format!("node:{}", self.node));
-        self.write(id, actor, WriteOrigin::default(), command).await
+        let id = self.new_id().into();
+        let actor = format!("node:{}", self.node);
+        let prepared = prepare_command(&self.replica, command);
+
+        self.write(id, actor, WriteOrigin::default(), prepared)
+            .await
     }
 
-    /// Proposes a command without forwarding or retrying. For tasks that only the leader runs.
+    /// Prepares and proposes a command without forwarding or retrying. For tasks that only the
+    /// leader runs.
     ///
     /// # Errors
     /// [`WriteError`], immediately if this node is not the leader.
     pub async fn propose_as_leader(&self, command: Command) -> Result<WriteOutcome, WriteError> {
         // No request id: the command is never retried, so it needs no deduplication.
-        let (request, actor) = (RequestKey::default(), format!("node:{}", self.node));
-        let bytes = command::encode(0, &request, &actor, "", &command);
+        let request = RequestKey::default();
+        let actor = format!("node:{}", self.node);
+        let prepared = prepare_command(&self.replica, command);
+        let bytes = command::encode(0, &request, &actor, "", prepared.command());
+
         let done = self
             .propose(&bytes, Span::none())
             .await
             .map_err(|e| WriteError::NoLeader(format!("{e:?}")))?;
+
         let index = done.index;
         let answer = command::decode_reply(&done.reply).map_err(WriteError::internal)?;
         answer
@@ -187,5 +187,33 @@ impl Driver {
     /// Waits until no write is in flight.
     pub async fn wait_idle(&self) {
         self.writes.wait_idle().await;
+    }
+}
+
+fn open_write_span(request: &RequestKey, actor: &str, command: &Command) -> Span {
+    // Erasure cannot reach logs and traces, so they never name a visitor.
+    let actor = if actor.starts_with("visitor:") {
+        "visitor"
+    } else {
+        actor
+    };
+    tracing::info_span!(
+        "write",
+        request_id = request.id,
+        actor,
+        command = command.name()
+    )
+}
+
+/// Returns the metric label for the result of a write.
+fn label_result(written: &Result<WriteOutcome, WriteError>) -> &'static str {
+    match written {
+        Ok(_) => "done",
+        Err(WriteError::Rejected(_) | WriteError::NotYet(_) | WriteError::ChangeRejected(_)) => {
+            "rejected"
+        }
+        Err(WriteError::Busy) => "busy",
+        Err(WriteError::Internal(_)) => "fault",
+        Err(_) => "unavailable",
     }
 }

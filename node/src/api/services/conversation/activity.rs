@@ -14,6 +14,7 @@ use tonic::Status;
 use crate::base::tasks::Tasks;
 use crate::engine::convert::command::RequestKey;
 use crate::engine::driver::{Driver, WriteError, WriteOrigin};
+use crate::engine::prepare::prepare_command;
 use crate::engine::typing::TypingNotice;
 
 /// Minimum time between two batches, unless the first was full.
@@ -87,12 +88,9 @@ async fn propose_marks(driver: Arc<Driver>, mut pending: mpsc::Receiver<PendingM
         let next = (batch.len() < READ_MARKS_MAX).then(|| Instant::now() + BATCH_INTERVAL);
         let (marks, callers): (_, Vec<_>) = batch.drain(..).unzip();
         // Marks are idempotent, so they need no request id.
-        let written = driver.write(
-            RequestKey::default(),
-            String::new(),
-            WriteOrigin::default(),
-            Command::MarkRead(marks),
-        );
+        let id = RequestKey::default();
+        let command = prepare_command(driver.replica(), Command::MarkRead(marks));
+        let written = driver.write(id, String::new(), WriteOrigin::default(), command);
         let result = written.await.map(drop);
         for caller in callers {
             // The caller may have disconnected.

@@ -17,6 +17,7 @@ use crate::base::status::{invalid, rate_limited, reject_status};
 use crate::engine::convert::command::RequestKey;
 use crate::engine::driver::{Driver, WriteOrigin};
 use crate::engine::grants::UploadScope;
+use crate::engine::prepare::prepare_command;
 
 impl ConversationHandler {
     /// Appends the messages of a request that are not stored yet.
@@ -69,6 +70,7 @@ impl ConversationHandler {
                 delay,
             ));
         }
+        let command = prepare_command(self.driver.replica(), command);
         let written = self
             .driver
             .write(RequestKey::default(), String::new(), origin, command)
@@ -115,6 +117,7 @@ impl ConversationHandler {
                     entry,
                 }),
             };
+            let command = prepare_command(driver.replica(), command);
             driver.write(key, actor, origin, command).await?;
             if let (Some(store), Some(file)) = (&self.attachments, file) {
                 store.delete_file(&chat.id, &file.id).await;

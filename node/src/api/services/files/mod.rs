@@ -23,6 +23,7 @@ use crate::engine::convert::entry_view::entry_to_api;
 use crate::engine::driver::{Driver, WriteError, WriteOrigin};
 use crate::engine::grants::{LINK_LIFETIME_MS, TranscriptLink};
 use crate::engine::history::HistoryReader;
+use crate::engine::prepare::prepare_command;
 use crate::features::attachments::AttachmentStore;
 use crate::features::email::parse_recipient;
 use crate::features::transcript::{TranscriptCursor, TranscriptReader};
@@ -208,7 +209,10 @@ impl FileService for FileHandler {
             ..origin
         };
         let actor = format_actor("chat", chat.as_str());
-        let command = Command::EmailTranscript { chat, address };
+        let command = prepare_command(
+            self.driver.replica(),
+            Command::EmailTranscript { chat, address },
+        );
         self.driver.write(key, actor, origin, command).await?;
         Ok(Response::new(EmailTranscriptResponse {}))
     }
