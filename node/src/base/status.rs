@@ -262,7 +262,6 @@ pub(crate) fn permission_denied(message: impl Into<String>) -> Status {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::driver::WriteError;
 
     #[test]
     fn details_include_epoch_and_resource() {
