@@ -1,6 +1,7 @@
 //! The time that a majority of clocks agrees on.
 
-use meridian_routing::ids::Millis;
+/// Milliseconds since 1970, or the difference of two such times.
+pub type Millis = i64;
 
 /// A clock further than this from the majority counts as wrong, not merely drifting.
 pub const CLOCK_OFFSET_MAX: Millis = 5_000;

@@ -9,10 +9,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use meridian_mutants::{self as mutants, Mutant};
 use meridian_proto::log::v1 as log_pb;
 use meridian_proto::peer::v1 as pb;
 use meridian_proto::peer::v1::peer_server::PeerServer;
-use meridian_routing::mutants::{self, Mutant};
 use meridian_runtime::blocking::spawn_blocking;
 use meridian_runtime::clock::{Clock, WallClock};
 use meridian_storage::snapshot::SnapshotFile;

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures::Stream;
+use meridian_mutants::{self as mutants, Mutant};
 use meridian_proto::log::v1 as pb;
-use meridian_routing::mutants::{self, Mutant};
 use meridian_storage::keys::{self, MetaKey};
 use meridian_storage::{Batch, Db, StorageError, record};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};

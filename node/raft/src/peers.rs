@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use meridian_proto::peer::v1 as pb;
 use meridian_proto::peer::v1::peer_client::PeerClient;
-use meridian_routing::ids::Millis;
 use openraft::raft::{StreamAppendError, StreamAppendResult};
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -17,7 +16,7 @@ use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint, Server};
 
 pub use self::ping::{PingError, PingFailure};
-use crate::clocks::ClockReading;
+use crate::clocks::{ClockReading, Millis};
 use crate::progress::{PeerProgress, RoundTrips, in_term};
 use crate::timing::Timing;
 use crate::types::{Config, LogId, NodeId, RaftNode};

@@ -8,8 +8,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use meridian_mutants::{self as mutants, Mutant};
 use meridian_proto::log::v1 as pb;
-use meridian_routing::mutants::{self, Mutant};
 use meridian_storage::archive::{MANIFEST_PREFIX, Manifest};
 use meridian_storage::keys::{self, MetaKey};
 use meridian_storage::snapshot::{SnapshotFile, SnapshotWriter, TEMP_EXTENSION, TempFile};

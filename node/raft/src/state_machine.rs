@@ -10,8 +10,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::{FutureExt, Stream, StreamExt};
+use meridian_mutants::{self as mutants, Mutant};
 use meridian_proto::log::v1 as pb;
-use meridian_routing::mutants::{self, Mutant};
 use meridian_runtime::blocking::{block_in_place, spawn_blocking};
 use meridian_storage::archive::ArchiveDir;
 use meridian_storage::keys::{self, MetaKey};

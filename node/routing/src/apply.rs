@@ -2,19 +2,20 @@
 
 use std::sync::Arc;
 
-use crate::assist::AssistParams;
-use crate::audit::AuditEntry;
+use meridian_mutants::{self as mutants, Mutant};
+
+use crate::chats::assist::AssistParams;
+use crate::command::version::ConfigVersion;
 use crate::command::{Command, StampedCommand};
-use crate::conversation::{EntryRow, StaffResponse};
-use crate::effect::{Answer, Effect, Reject};
+use crate::ids::name::Name;
 use crate::ids::{AgentId, ChatId, Epoch};
-use crate::index::Deadline;
 use crate::limits::*;
-use crate::mutants::{self, Mutant};
-use crate::name::Name;
-use crate::offer::check_length;
+use crate::model::audit::AuditEntry;
+use crate::model::conversation::{EntryRow, StaffResponse};
+use crate::model::effect::{Answer, Effect, Reject};
+use crate::model::validate::check_length;
+use crate::state::index::Deadline;
 use crate::state::{CachedRequest, Chat, EntityKey, State};
-use crate::version::ConfigVersion;
 
 /// The outcome of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]

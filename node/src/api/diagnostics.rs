@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use meridian_proto::livechat::v1::{Finding, Severity};
 use meridian_raft::{PingFailure, RaftGroup, Timing};
-use meridian_routing::command::{CloseTarget, Command, NewChat};
+use meridian_routing::command::{Command, NewChat};
 use meridian_routing::ids::{Millis, NodeId, QueueId};
 use meridian_routing::invariants;
-use meridian_routing::model::{Presence, Queue, WantedLanguage};
+use meridian_routing::model::{CloseTarget, Presence, Queue, WantedLanguage};
 use meridian_routing::state::State;
 
 use crate::base::metrics;

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 
 use clap::{Parser, ValueEnum};
 use ipnet::IpNet;
-use meridian_routing::feature_level;
+use meridian_routing::admin::feature_level;
 use meridian_tls::address::parse_address;
 
 use crate::base::settings::access::AccessSettings;

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use meridian_raft::ReplayError;
-use meridian_routing::effect::{MessageError, Reject};
+use meridian_routing::model::effect::{MessageError, Reject};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 

@@ -2,9 +2,9 @@
 
 use std::ops::{Deref, Range};
 
-use meridian_routing::access::Digest;
 use meridian_routing::command::Command;
 use meridian_routing::ids::{ChatId, QueueId};
+use meridian_routing::model::access::Digest;
 use meridian_routing::state::State;
 use sha2::{Digest as _, Sha256};
 

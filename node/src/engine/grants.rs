@@ -5,9 +5,9 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use meridian_proto::log::v1 as log;
-use meridian_routing::conversation::{Attachment, EntryList, Person};
 use meridian_routing::ids::{ChatId, Millis};
-use meridian_routing::outbox::EmailId;
+use meridian_routing::model::conversation::{Attachment, EntryList, Person};
+use meridian_routing::model::outbox::EmailId;
 use meridian_routing::state::State;
 use prost::Message as _;
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use meridian_language::CLDR_VERSION;
 use meridian_routing::command::{Command, ConfigChange};
 use meridian_routing::ids::Language;
-use meridian_routing::language::ResolvedLanguage;
+use meridian_routing::model::language::ResolvedLanguage;
 use meridian_routing::state::State;
 use parking_lot::Mutex;
 

@@ -1,7 +1,7 @@
 //! Prepares commands for the log: resolves their language tags and masks their card numbers.
 
-use meridian_routing::access::Digest;
 use meridian_routing::command::Command;
+use meridian_routing::model::access::Digest;
 
 use crate::engine::convert::command::RequestKey;
 use crate::engine::local_replica::LocalReplica;

@@ -5,10 +5,10 @@ use std::borrow::Borrow;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use meridian_mutants::{self as mutants, Mutant};
 use meridian_raft::{ApplyOutput, StateMachine, WriteSet};
 use meridian_routing::command::Command;
-use meridian_routing::effect::Effect;
-use meridian_routing::mutants::{self, Mutant};
+use meridian_routing::model::effect::Effect;
 use meridian_routing::state::{Entity, EntityKey, State};
 use parking_lot::RwLock;
 use tokio::sync::watch;

@@ -6,8 +6,8 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
-use meridian_routing::effect::Effect;
 use meridian_routing::ids::*;
+use meridian_routing::model::effect::Effect;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 

@@ -4,8 +4,8 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use meridian_routing::conversation::{EntryList, Participant, Person};
 use meridian_routing::ids::ChatId;
+use meridian_routing::model::conversation::{EntryList, Participant, Person};
 use meridian_routing::state::{Chat, State};
 use parking_lot::Mutex;
 use tokio::time::Instant;

@@ -12,9 +12,9 @@ use meridian_raft::backup::{
     self, HistoryFilter, OfflineStore, ReplayedState, RestoreEdits, RestoreError, SeedNode,
     StateRecord,
 };
-use meridian_routing::conversation::EntryList;
-use meridian_routing::feature_level;
+use meridian_routing::admin::feature_level;
 use meridian_routing::ids::{ChatId, Millis};
+use meridian_routing::model::conversation::EntryList;
 use meridian_routing::state::State;
 use meridian_storage::Storage;
 use meridian_storage::snapshot::{SnapshotFile, TempFile};

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::sync::Arc;
 
-use meridian_routing::mutants::{self, Mutant};
+use meridian_mutants::{self as mutants, Mutant};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 

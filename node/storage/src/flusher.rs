@@ -12,7 +12,7 @@ use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use meridian_routing::mutants::{self, Mutant};
+use meridian_mutants::{self as mutants, Mutant};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 

@@ -3,7 +3,7 @@
 //! `format: u8 | crc32c: u32 BE | payload`. The checksum also covers the key, so a value that ends
 //! up under another key is found out.
 
-use meridian_routing::mutants::{self, Mutant};
+use meridian_mutants::{self as mutants, Mutant};
 
 use crate::error::StorageError;
 

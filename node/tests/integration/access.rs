@@ -93,7 +93,7 @@ impl AuthFixture {
 
     async fn put_key(&self, id: &str, role: AccessRole, subject: &str) {
         let driver = self.node.driver();
-        let key = meridian_routing::access::ApiKey {
+        let key = meridian_routing::model::access::ApiKey {
             id: id.to_owned(),
             role: role.as_str().to_owned(),
             subject: subject.to_owned(),

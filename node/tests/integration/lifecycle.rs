@@ -301,7 +301,7 @@ fn feature_level_argument(level: u32) -> String {
 #[tokio::test]
 async fn the_feature_level_rises_once_every_node_supports_it() {
     let dir = tempfile::tempdir().expect("a directory");
-    let now = meridian_routing::feature_level::SUPPORTED;
+    let now = meridian_routing::admin::feature_level::SUPPORTED;
     let next = now + 1;
     let version = |id| if id == 3 { now } else { next };
     let mut nodes =

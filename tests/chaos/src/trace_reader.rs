@@ -10,7 +10,7 @@ use meridian_node::base::apply_observer::ApplyTraceRecord;
 use meridian_node::engine::replica::RoutingStateMachine;
 use meridian_node::engine::subscriptions::Subscriptions;
 use meridian_raft::StateMachine as _;
-use meridian_routing::feature_level;
+use meridian_routing::admin::feature_level;
 use meridian_workload::history_checker::HistoryChecker;
 use parking_lot::Mutex;
 

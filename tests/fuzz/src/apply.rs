@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 use std::convert::identity;
 
 use meridian_node::engine::convert::{command as commands, entity, history};
-use meridian_routing::access::{ApiKey, Secret};
 use meridian_routing::apply::Outcome;
-use meridian_routing::command::{CloseTarget, Command, StampedCommand};
+use meridian_routing::command::{Command, StampedCommand};
 use meridian_routing::ids::*;
 use meridian_routing::invariants::{self, EntryChecker, TransitionChecker};
 use meridian_routing::limits::TIME_MAX;
+use meridian_routing::model::access::{ApiKey, Secret};
+use meridian_routing::model::nodes::JoinToken;
 use meridian_routing::model::*;
-use meridian_routing::nodes::JoinToken;
 use meridian_routing::state::{Chat, EntityKey, State};
 
 use crate::generators::*;

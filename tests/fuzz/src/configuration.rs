@@ -7,8 +7,8 @@ use meridian_node::api::services::plan::ApplyPlan;
 use meridian_node::engine::convert::api as convert;
 use meridian_proto::livechat::v1 as proto;
 use meridian_routing::command::{Command, ConfigChange, StampedCommand};
-use meridian_routing::effect::Reject;
 use meridian_routing::invariants;
+use meridian_routing::model::effect::Reject;
 use meridian_routing::state::State;
 use prost::Message as _;
 

@@ -3,8 +3,8 @@
 use std::convert::identity;
 
 use meridian_node::engine::convert::{CodecError, command as commands, entity, history};
-use meridian_routing::effect::Reject;
-use meridian_routing::version::ConfigVersion;
+use meridian_routing::command::version::ConfigVersion;
+use meridian_routing::model::effect::Reject;
 
 use crate::assert_names_field;
 

@@ -5,8 +5,8 @@ use meridian_node::engine::grants::{TranscriptLink, UploadScope};
 use meridian_node::features::attachments::file_type::*;
 use meridian_node::features::email::parse_recipient;
 use meridian_node::features::transcript::TranscriptCursor;
-use meridian_routing::access::Secret;
-use meridian_routing::conversation::{Attachment, EntryList, Person};
+use meridian_routing::model::access::Secret;
+use meridian_routing::model::conversation::{Attachment, EntryList, Person};
 use meridian_routing::state::{Entity, State};
 
 /// Fuzzes queries, file names, addresses, page tokens, receipts and links.

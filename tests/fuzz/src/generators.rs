@@ -3,9 +3,9 @@
 //! Names come from small sets. Numbers are mostly typical or near a limit.
 
 use meridian_routing::command::{Command, ConfigChange, NewChat, TransferTo};
-use meridian_routing::conversation::*;
 use meridian_routing::ids::*;
-use meridian_routing::language::ResolvedLanguage;
+use meridian_routing::model::conversation::*;
+use meridian_routing::model::language::ResolvedLanguage;
 use meridian_routing::model::*;
 
 use crate::source::FuzzInput;

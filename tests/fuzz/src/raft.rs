@@ -14,7 +14,7 @@ use meridian_proto::peer::v1 as peer;
 use meridian_proto::peer::v1::forwarded_request::Request;
 use meridian_raft::chunks::SnapshotReceiver;
 use meridian_raft::{PeerHandler as _, Timing, convert, wire};
-use meridian_routing::feature_level;
+use meridian_routing::admin::feature_level;
 use meridian_storage::MemoryStorage;
 use prost::Message;
 use tonic::Code;

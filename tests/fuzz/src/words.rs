@@ -5,8 +5,8 @@ use meridian_language::{
     canonical, cldr_distance, distance, resolve_desired, resolve_spoken, visitor_languages,
 };
 use meridian_node::engine::convert::api;
-use meridian_routing::effect::Reject;
 use meridian_routing::limits;
+use meridian_routing::model::effect::Reject;
 
 use crate::assert_names_field;
 

@@ -70,7 +70,7 @@ impl BatchConfig {
 
     /// Enables a mutant.
     #[cfg(feature = "mutants")]
-    pub fn with_mutant(mut self, mutant: meridian_routing::mutants::Mutant) -> Self {
+    pub fn with_mutant(mut self, mutant: meridian_mutants::Mutant) -> Self {
         self.extra_args = vec![format!("--mutant={mutant:?}")];
         self
     }

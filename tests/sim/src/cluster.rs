@@ -12,7 +12,7 @@ use meridian_node::base::settings::NodeSettings;
 use meridian_node::base::settings::join::JoinSettings;
 use meridian_proto::livechat::v1::*;
 use meridian_raft::{RaftRole, RaftStatus};
-use meridian_routing::feature_level;
+use meridian_routing::admin::feature_level;
 use meridian_runtime::clock::Clock;
 use meridian_storage::MemoryStorage;
 use meridian_workload::damage;

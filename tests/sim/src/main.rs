@@ -45,7 +45,7 @@ struct SimOptions {
     /// Enable a mutant (a deliberate bug) by name
     #[cfg(feature = "mutants")]
     #[arg(long, value_parser = meridian_sim::mutation::parse_mutant)]
-    mutant: Option<meridian_routing::mutants::Mutant>,
+    mutant: Option<meridian_mutants::Mutant>,
     /// Find the first seed that catches each mutant, trying at most this many seeds
     #[cfg(feature = "mutants")]
     #[arg(long, value_name = "SEEDS", conflicts_with_all = ["trace", "seeds", "shrink", "mutant"])]
@@ -72,7 +72,7 @@ fn main() -> ExitCode {
     }
     #[cfg(feature = "mutants")]
     if let Some(mutant) = options.mutant {
-        meridian_routing::mutants::choose(mutant);
+        meridian_mutants::choose(mutant);
     }
     if options.shrink {
         return batch::shrink(seed, config());

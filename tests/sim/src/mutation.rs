@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use meridian_routing::mutants::{ALL, Mutant};
+use meridian_mutants::{ALL, Mutant};
 
 use crate::batch::BatchConfig;
 

@@ -27,7 +27,7 @@ fn seed_determines_the_trace() {
 
 /// Runs seeds that once failed.
 ///
-/// Seeds do not carry over between builds. Mutants (`routing::mutants`) and tests next to each fix
+/// Seeds do not carry over between builds. Mutants (`meridian_mutants`) and tests next to each fix
 /// guard against regressions.
 #[test]
 fn formerly_failing_seeds_pass() {

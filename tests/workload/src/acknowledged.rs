@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_routing::command::StampedCommand;
-use meridian_routing::effect::{Answer, Reject};
+use meridian_routing::model::effect::{Answer, Reject};
 
 /// Actor and request id.
 type ActorRequest = (String, String);

@@ -9,7 +9,7 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::backup_request::AsOf;
 use meridian_proto::livechat::v1::backup_response::Part;
-use meridian_routing::retention::{BACKUP_DAYS, days_to_ms};
+use meridian_routing::model::retention::{BACKUP_DAYS, days_to_ms};
 use serde::Serialize;
 use tonic::Streaming;
 

@@ -3,8 +3,8 @@
 use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
-use meridian_routing::access::Digest;
-use meridian_routing::audit::AuditEntry;
+use meridian_routing::model::access::Digest;
+use meridian_routing::model::audit::AuditEntry;
 use serde::Serialize;
 
 use crate::args::WatchArgs;

@@ -5,8 +5,8 @@
 use std::time::Instant;
 
 use meridian_routing::command::*;
-use meridian_routing::effect::Answer;
 use meridian_routing::ids::*;
+use meridian_routing::model::effect::Answer;
 use meridian_routing::model::*;
 use meridian_routing::state::State;
 

@@ -1,23 +1,10 @@
 //! Manages API keys and the secret that signs tokens.
 
-use crate::access::{ApiKey, Secret};
-use crate::chat::unknown_object;
-use crate::effect::{Answer, Reject};
-use crate::ids::Millis;
 use crate::limits::{API_KEYS_MAX, TIME_MAX};
+use crate::model::access::{ApiKey, Secret};
+use crate::model::effect::{Answer, Reject};
+use crate::model::validate::{check_not_expired, unknown_object};
 use crate::state::{EntityKey, State};
-
-/// Rejects an expiry time that is not in the future.
-pub(crate) fn check_not_expired(until: Millis, now: Millis) -> Result<(), Reject> {
-    if until > now {
-        return Ok(());
-    }
-    Err(Reject::Invalid {
-        field: "until_ms".into(),
-        problem: format!("{until} is in the past"),
-        fix: format!("give a time after {now}"),
-    })
-}
 
 impl State {
     /// Returns the API keys by name.

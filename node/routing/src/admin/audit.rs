@@ -1,13 +1,13 @@
 //! Appends administrative commands to the audit log.
 
-use crate::access::Digest;
-use crate::audit::{AuditChain, AuditEntry};
+use crate::command::version::{ConfigVersion, EditKind};
 use crate::command::{Command, ConfigChange, StampedCommand};
-use crate::emergency_close::CloseTarget;
 use crate::ids::NodeId;
 use crate::limits::{AUDIT_OBJECTS_MAX, TIME_MAX};
+use crate::model::CloseTarget;
+use crate::model::access::Digest;
+use crate::model::audit::{AuditChain, AuditEntry};
 use crate::state::State;
-use crate::version::{ConfigVersion, EditKind};
 
 impl State {
     /// Appends an audit record for an executed command, if its kind is audited.

@@ -1,11 +1,11 @@
 //! Closes and reopens queues and regions.
 
-use crate::chat::unknown_object;
-use crate::effect::{Answer, Reject};
-use crate::emergency_close::{CloseTarget, EmergencyClose};
 use crate::ids::*;
-use crate::index::{Deadline, move_deadline};
 use crate::limits::TIME_MAX;
+use crate::model::effect::{Answer, Reject};
+use crate::model::validate::unknown_object;
+use crate::model::{CloseTarget, EmergencyClose};
+use crate::state::index::{Deadline, move_deadline};
 use crate::state::{EntityKey, State};
 
 impl State {

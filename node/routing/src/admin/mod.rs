@@ -1,8 +1,13 @@
-//! Executes and records administrative commands.
+//! Executes the commands of operators: configuration, emergency closes, time and archive runs.
 
 mod access;
+mod archive;
 mod audit;
+mod checks;
+mod configure;
 mod emergency_close;
+pub mod feature_level;
 mod nodes;
 mod pin;
-mod version;
+pub(crate) mod set_time;
+mod undo;

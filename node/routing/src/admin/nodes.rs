@@ -2,12 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::access::check_not_expired;
-use crate::chat::unknown_object;
-use crate::effect::{Answer, Reject};
 use crate::ids::{Millis, NodeId};
 use crate::limits::{NODES_MAX, TIME_MAX};
-use crate::nodes::{JoinToken, NodeDrain};
+use crate::model::effect::{Answer, Reject};
+use crate::model::nodes::{JoinToken, NodeDrain};
+use crate::model::validate::{check_not_expired, unknown_object};
 use crate::state::State;
 
 fn check_node_limit<T>(

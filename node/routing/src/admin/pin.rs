@@ -1,8 +1,8 @@
 //! Pins leadership to a region.
 
-use crate::effect::{Answer, Reject};
 use crate::ids::RegionId;
-use crate::pin::LeadershipPin;
+use crate::model::effect::{Answer, Reject};
+use crate::model::nodes::LeadershipPin;
 use crate::state::State;
 
 impl State {

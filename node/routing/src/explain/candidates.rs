@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::eligibility::{HoldScope, Ineligibility};
 use crate::ids::*;
-use crate::index::{AgentGroupId, EligibleGroup};
 use crate::limits::CANDIDATES_MAX;
+use crate::matching::sun::SunOrder;
 use crate::matching::{AgentRank, MatchContext};
+use crate::model::eligibility::{HoldScope, Ineligibility};
+use crate::model::reason::{Candidate, DecisionReason};
 use crate::model::*;
-use crate::reason::{Candidate, DecisionReason};
+use crate::state::index::{AgentGroupId, EligibleGroup};
 use crate::state::{Chat, State};
-use crate::sun::SunOrder;
 
 /// Maximum eligible agents recorded with a decision, including the chosen one.
 const ELIGIBLE_SAMPLE: usize = 3;

@@ -1,8 +1,8 @@
 //! Records events in a chat's timeline.
 
 use crate::ids::*;
+use crate::model::timeline::{EventKind, TimelineEvent};
 use crate::state::{Chat, State};
-use crate::timeline::{EventKind, TimelineEvent};
 
 impl State {
     /// Builds an event at the current time, for [`Chat::push_event`].

@@ -1,6 +1,7 @@
 //! Explains routing decisions: past, pending and hypothetical.
 
 mod candidates;
+pub mod estimated_wait;
 mod events;
 pub mod next_step;
 mod reason;

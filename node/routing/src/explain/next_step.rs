@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::eligibility::{HoldScope, ResolvedStep};
 use crate::ids::*;
-use crate::index::{AgentGroupId, ChatGroupRows};
+use crate::model::eligibility::{HoldScope, ResolvedStep};
 use crate::model::*;
+use crate::state::index::{AgentGroupId, ChatGroupRows};
 use crate::state::{Chat, State};
 
 /// The next step of a waiting chat.

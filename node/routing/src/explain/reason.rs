@@ -2,8 +2,8 @@
 
 use crate::ids::AgentId;
 use crate::matching::AgentRank;
+use crate::model::reason::{Affinity, Candidate, CandidateVerdict, DecisionReason};
 use crate::model::*;
-use crate::reason::{Affinity, Candidate, CandidateVerdict, DecisionReason};
 use crate::state::Chat;
 
 impl Candidate {

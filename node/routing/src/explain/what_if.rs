@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 
 use super::next_step::NextStep;
-use crate::chat::unknown_object;
 use crate::command::{Command, StampedCommand};
-use crate::effect::{Effect, Reject};
 use crate::ids::*;
 use crate::limits::GRACE_MS;
+use crate::model::effect::{Effect, Reject};
+use crate::model::reason::{Candidate, DecisionRule};
+use crate::model::validate::unknown_object;
 use crate::model::*;
-use crate::reason::{Candidate, DecisionRule};
 use crate::state::{Chat, ReturnTime, State};
 
 /// The reasons a chat is waiting.

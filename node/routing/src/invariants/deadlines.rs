@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::ids::Millis;
-use crate::index::Deadline;
 use crate::limits::CLOSED_KEPT_MS;
 use crate::model::Phase;
 use crate::state::State;
+use crate::state::index::Deadline;
 
 /// 5 and 9: every open chat has an owner or a next deadline, and none is overdue.
 pub(super) fn check_deadlines(state: &State) -> Result<(), String> {

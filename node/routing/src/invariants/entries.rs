@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::command::Command;
-use crate::conversation::{EntryKind, EntryList, EntryRow, Person};
 use crate::ids::ChatId;
+use crate::model::conversation::{EntryKind, EntryList, EntryRow, Person};
 use crate::state::State;
 
 /// Checks conversations as a reader of their entries would. Pass it every command from the first.

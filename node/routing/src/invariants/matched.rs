@@ -1,9 +1,9 @@
 //! Invariant 5: no chat waits, or is deferred in an open queue, while an eligible agent is free.
 
-use crate::eligibility::{AgentGroup, Eligibility, HoldScope};
 use crate::ids::AgentId;
-use crate::index::ChatGroupId;
+use crate::model::eligibility::{AgentGroup, Eligibility, HoldScope};
 use crate::model::{DeferralReason, PageState, Phase, Presence};
+use crate::state::index::ChatGroupId;
 use crate::state::{Chat, State};
 
 /// Checks up to `pairs_max` pairs of a chat and an agent, without the cached eligibility. Returns

@@ -2,9 +2,9 @@
 
 use super::matched::may_take;
 use crate::ids::{AgentId, ChatId, Millis};
-use crate::reason::DecisionReason;
+use crate::model::reason::DecisionReason;
+use crate::model::timeline::EventKind;
 use crate::state::{Chat, State};
-use crate::timeline::EventKind;
 
 /// A chat's position in line. If it is unchanged, the chat has waited continuously.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +37,7 @@ pub(super) fn check_not_overtaken<'a>(
     let Some(offered) = offered.filter(|e| e.index == state.meta.index) else {
         return Ok(());
     };
-    let named = |c: &crate::reason::Candidate| matches!(c.reason, DecisionReason::Named(_));
+    let named = |c: &crate::model::reason::Candidate| matches!(c.reason, DecisionReason::Named(_));
     if offered.candidates.iter().any(named) {
         return Ok(());
     }

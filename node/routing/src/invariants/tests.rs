@@ -6,9 +6,9 @@ use std::sync::Arc;
 use super::{TransitionChecker, check, check_command_fencing, check_unchanged_by_rejection};
 use crate::command::{Command, ConfigChange, NewChat, StampedCommand};
 use crate::ids::*;
+use crate::model::timeline::EventKind;
 use crate::model::*;
 use crate::state::{AgentState, Chat, State};
-use crate::timeline::EventKind;
 
 /// The fixture's offer timeout in ms.
 const OFFER_MS: u32 = 20_000;

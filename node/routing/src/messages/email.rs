@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::effect::{Answer, Reject};
 use crate::ids::{ChatId, Millis};
-use crate::outbox::*;
+use crate::model::effect::{Answer, Reject};
+use crate::model::outbox::*;
 use crate::state::{EntityKey, State};
 
 impl State {

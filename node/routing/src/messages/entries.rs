@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::conversation::*;
+use meridian_mutants::{self as mutants, Mutant};
+
 use crate::ids::*;
-use crate::index::{Deadline, move_deadline};
+use crate::model::conversation::*;
 use crate::model::{Phase, Purpose};
-use crate::mutants::{self, Mutant};
+use crate::state::index::{Deadline, move_deadline};
 use crate::state::{EntityKey, State};
 
 impl State {

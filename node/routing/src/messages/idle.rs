@@ -1,7 +1,7 @@
 //! Warns a visitor who owes an answer, and then ends the chat.
 
-use crate::conversation::{Conversation, EntryKind};
 use crate::ids::*;
+use crate::model::conversation::{Conversation, EntryKind};
 use crate::state::State;
 
 impl State {

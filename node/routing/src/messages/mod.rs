@@ -4,16 +4,16 @@ mod email;
 mod entries;
 mod idle;
 mod permission;
-mod validate;
 
-use crate::conversation::*;
-use crate::effect::{Answer, MessageError, Reject};
+use meridian_mutants::{self as mutants, Mutant};
+
 use crate::ids::*;
 use crate::limits::{CONVERSATION_BYTES_MAX, ENTRIES_MAX, SENDERS_MAX};
 use crate::model::Phase;
-use crate::mutants::{self, Mutant};
+use crate::model::conversation::*;
+use crate::model::effect::{Answer, MessageError, Reject};
+use crate::model::timeline::EventKind;
 use crate::state::State;
-use crate::timeline::EventKind;
 
 impl State {
     /// Appends the messages of a batch that are not stored yet.
@@ -133,7 +133,7 @@ impl State {
         let chat = self.chat(id)?;
         self.check_may_remove(chat, by, row)?;
         let newest = chat.conversation.newest_number(row.list);
-        crate::offer::check_range("number", number.into(), 1, newest.into())?;
+        crate::model::validate::check_range("number", number.into(), 1, newest.into())?;
         // Offers show copies of these two messages.
         let left_message = chat.conversation.left_message_number;
         match row.list {

@@ -6,10 +6,11 @@
 //! | wrap-up | messages | notes | notes |
 //! | other open phases | messages | | |
 
-use crate::conversation::{EntryList, EntryRow, Participant, Person};
-use crate::effect::{MessageError, Reject};
+use meridian_mutants::{self as mutants, Mutant};
+
+use crate::model::conversation::{EntryList, EntryRow, Participant, Person};
+use crate::model::effect::{MessageError, Reject};
 use crate::model::{Purpose, SupervisionMode};
-use crate::mutants::{self, Mutant};
 use crate::state::{Chat, State};
 
 /// A person's part in a chat.

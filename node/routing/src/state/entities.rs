@@ -3,22 +3,21 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::access::{ApiKey, Digest, Secret};
-use crate::audit::AuditChain;
-use crate::conversation::{Conversation, VisitContext};
-use crate::effect::{Answer, Reject};
-use crate::emergency_close::{CloseTarget, EmergencyClose};
+use meridian_mutants::{self as mutants, Mutant};
+
+use crate::ids::name::Name;
 use crate::ids::*;
-use crate::language::ResolvedLanguage;
+use crate::model::access::{ApiKey, Digest, Secret};
+use crate::model::audit::AuditChain;
+use crate::model::conversation::{Conversation, VisitContext};
+use crate::model::effect::{Answer, Reject};
+use crate::model::language::ResolvedLanguage;
+use crate::model::nodes::{JoinToken, LeadershipPin, NodeDrain};
+use crate::model::outbox::{EmailId, PendingEmail};
+use crate::model::retention::ArchivePlan;
+use crate::model::service_level::QueueStats;
+use crate::model::timeline::TimelineEvent;
 use crate::model::*;
-use crate::mutants::{self, Mutant};
-use crate::name::Name;
-use crate::nodes::{JoinToken, NodeDrain};
-use crate::outbox::{EmailId, PendingEmail};
-use crate::pin::LeadershipPin;
-use crate::retention::ArchivePlan;
-use crate::service_level::QueueStats;
-use crate::timeline::TimelineEvent;
 
 /// Cluster-wide metadata: time, log position and totals.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,9 +32,9 @@ pub struct Meta {
     pub request_next: u64,
     /// The highest epoch of any removed agent. A new agent's epochs start above it.
     pub epoch_floor: Epoch,
-    /// Number of the current [`crate::version::ConfigVersion`]; 0 = never configured.
+    /// Number of the current [`crate::command::version::ConfigVersion`]; 0 = never configured.
     pub version: u64,
-    /// The [`crate::feature_level`] of the cluster.
+    /// The [`crate::admin::feature_level`] of the cluster.
     pub feature_level: u32,
     /// The leadership pin, if any.
     pub pin: Option<LeadershipPin>,

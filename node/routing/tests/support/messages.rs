@@ -2,8 +2,8 @@
 
 use meridian_routing::apply::Outcome;
 use meridian_routing::command::Command;
-use meridian_routing::conversation::*;
 use meridian_routing::ids::ChatId;
+use meridian_routing::model::conversation::*;
 
 use super::Play;
 use super::objects::Args;

@@ -5,15 +5,15 @@ mod objects;
 
 use std::collections::BTreeMap;
 
-use meridian_routing::access::Digest;
 use meridian_routing::apply::Outcome;
 use meridian_routing::command::*;
-use meridian_routing::conversation::{ConversationEntry, EntryList};
-use meridian_routing::effect::*;
 use meridian_routing::ids::*;
 use meridian_routing::invariants::EntryChecker;
+use meridian_routing::model::access::Digest;
+use meridian_routing::model::conversation::{ConversationEntry, EntryList};
+use meridian_routing::model::effect::*;
+use meridian_routing::model::nodes::JoinToken;
 use meridian_routing::model::*;
-use meridian_routing::nodes::JoinToken;
 use meridian_routing::state::State;
 use objects::*;
 use sha2::{Digest as _, Sha256};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use meridian_routing::command::*;
 use meridian_routing::ids::*;
-use meridian_routing::language::ResolvedLanguage;
+use meridian_routing::model::language::ResolvedLanguage;
 use meridian_routing::model::*;
 
 use super::millis;

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use meridian_proto::livechat::v1::StaffMember;
 use meridian_routing::command::Command;
-use meridian_routing::conversation::{EntryList, Participant, Person};
 use meridian_routing::ids::{AgentId, ChatId};
+use meridian_routing::model::conversation::{EntryList, Participant, Person};
+use meridian_routing::model::timeline::EventKind;
 use meridian_routing::state::{Chat, State};
-use meridian_routing::timeline::EventKind;
 use tonic::Status;
 
 use super::{Principal, Scope};

@@ -1,8 +1,8 @@
 //! Tests that each finding appears with its problem and disappears with its fix.
 
 use meridian_raft::peers::PingError;
-use meridian_routing::access::ApiKey;
 use meridian_routing::command::{Command, ConfigChange, NewChat, StampedCommand};
+use meridian_routing::model::access::ApiKey;
 use meridian_routing::model::{
     Agent, LanguageLevel, Level, Region, Schedule, Span, WantedLanguage,
 };

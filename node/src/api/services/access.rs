@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use meridian_proto::livechat::v1::access_service_server::AccessService;
 use meridian_proto::livechat::v1::*;
-use meridian_routing::access::{self, Secret};
 use meridian_routing::command::Command;
 use meridian_routing::limits::TIME_MAX;
+use meridian_routing::model::access::{self, Secret};
 use tonic::{Request, Response, Status};
 
 use super::{audit_actor, origin_of, parse_digest, principal_of, request_key};

@@ -7,7 +7,7 @@ use meridian_proto::peer::v1 as peer;
 use meridian_raft::{RaftMember, RaftStatus};
 use meridian_routing::command::Command;
 use meridian_routing::ids::{NodeId, RegionId};
-use meridian_routing::pin::LeadershipPin;
+use meridian_routing::model::nodes::LeadershipPin;
 use meridian_routing::state::Meta;
 use tonic::Status;
 
@@ -179,7 +179,7 @@ pub(super) fn check_removable(
 mod tests {
     use super::*;
     use meridian_raft::{RaftMember, RaftNode, RaftRole};
-    use meridian_routing::nodes::NodeDrain;
+    use meridian_routing::model::nodes::NodeDrain;
 
     /// Returns a status with leader 1 in eu, voter 2 in us and learner 3 in ap.
     fn three_region_status() -> RaftStatus {

@@ -26,8 +26,8 @@ use std::sync::Arc;
 
 use futures::StreamExt as _;
 use meridian_proto::livechat::v1::Consistency;
-use meridian_routing::access::Digest;
 use meridian_routing::limits::{NAME_BYTES_MAX, REQUEST_ID_BYTES_MAX};
+use meridian_routing::model::access::Digest;
 use prost::Message;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;

@@ -9,7 +9,7 @@ use meridian_raft::clocks::{CLOCK_OFFSET_MAX, ClockReading};
 use meridian_raft::{RaftMember, RaftStatus};
 use meridian_routing::command::Command;
 use meridian_routing::ids::NodeId;
-use meridian_routing::nodes::JoinToken;
+use meridian_routing::model::nodes::JoinToken;
 use tonic::{Request, Status};
 
 use super::members::{self, validate_member};

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use meridian_proto::livechat::v1::page_service_server::PageService;
 use meridian_proto::livechat::v1::*;
-use meridian_routing::conversation::EntryList;
 use meridian_routing::ids::{AgentId, ChatId};
+use meridian_routing::model::conversation::EntryList;
+use meridian_routing::model::reason::{CandidateVerdict, DecisionReason};
 use meridian_routing::model::{Phase, Presence};
-use meridian_routing::reason::{CandidateVerdict, DecisionReason};
 use meridian_routing::state::{Chat, State};
 use tonic::{Request, Response, Status};
 

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use meridian_proto::livechat::v1::privacy_service_server::PrivacyService;
 use meridian_proto::livechat::v1::*;
 use meridian_routing::command::Command;
-use meridian_routing::conversation::{EntryList, Person};
 use meridian_routing::ids::ChatId;
 use meridian_routing::limits::{AUDIT_BYTES_MAX, CHAT_ID_BYTES_MAX};
-use meridian_routing::retention::{BACKUP_DAYS, ERASED_CHATS_MAX, LOG_DAYS, days_to_ms};
+use meridian_routing::model::conversation::{EntryList, Person};
+use meridian_routing::model::retention::{BACKUP_DAYS, ERASED_CHATS_MAX, LOG_DAYS, days_to_ms};
 use tokio::sync::mpsc;
 use tonic::{Request, Response, Status};
 

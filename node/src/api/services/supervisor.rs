@@ -13,7 +13,7 @@ use meridian_routing::explain::what_if::WaitExplanation;
 use meridian_routing::ids::*;
 use meridian_routing::limits;
 use meridian_routing::model::SupervisionMode;
-use meridian_routing::reason::{Candidate, DecisionRule};
+use meridian_routing::model::reason::{Candidate, DecisionRule};
 use meridian_routing::state::State;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;

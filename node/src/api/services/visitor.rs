@@ -7,12 +7,12 @@ use meridian_calendar as calendar;
 use meridian_proto::livechat::v1::visitor_service_server::VisitorService;
 use meridian_proto::livechat::v1::*;
 use meridian_routing::command::{Command, NewChat};
-use meridian_routing::conversation::{EntryList, VisitContext};
-use meridian_routing::effect::{Answer, UnmetPreference};
-use meridian_routing::estimated_wait;
+use meridian_routing::explain::estimated_wait;
 use meridian_routing::ids::*;
 use meridian_routing::limits::CHAT_LANGUAGES_MAX;
 use meridian_routing::model::Phase;
+use meridian_routing::model::conversation::{EntryList, VisitContext};
+use meridian_routing::model::effect::{Answer, UnmetPreference};
 use tonic::{Request, Response, Status};
 
 use super::waiting_limit::{Reservation, WaitingLimit};

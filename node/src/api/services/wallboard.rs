@@ -8,10 +8,9 @@ use std::time::Duration;
 
 use meridian_calendar::zone_coordinates;
 use meridian_proto::livechat::v1::*;
-use meridian_routing::emergency_close::CloseTarget;
 use meridian_routing::ids::{Millis, RegionId};
-use meridian_routing::model::{Phase, Presence};
-use meridian_routing::service_level::MinuteStats;
+use meridian_routing::model::service_level::MinuteStats;
+use meridian_routing::model::{CloseTarget, Phase, Presence};
 use meridian_routing::state::{AgentState, State};
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, sleep_until};

@@ -5,9 +5,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use meridian_routing::chat_groups::LanguageDemand;
+use meridian_routing::matching::chat_groups::LanguageDemand;
+use meridian_routing::model::service_level::MinuteStats;
 use meridian_routing::model::{Presence, Queue};
-use meridian_routing::service_level::MinuteStats;
 use meridian_routing::state::{State, Totals};
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;

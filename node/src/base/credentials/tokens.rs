@@ -5,8 +5,8 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hmac::{Hmac, KeyInit as _, Mac as _};
-use meridian_routing::access::{ApiKey, Digest, Secret};
 use meridian_routing::ids::{ChatId, Millis, NodeId};
+use meridian_routing::model::access::{ApiKey, Digest, Secret};
 use meridian_routing::state::State;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -155,7 +155,7 @@ fn decode_hex(text: &str) -> Option<Vec<u8>> {
 mod tests {
     use super::*;
     use meridian_routing::command::{Command, StampedCommand};
-    use meridian_routing::nodes::JoinToken;
+    use meridian_routing::model::nodes::JoinToken;
 
     fn state_after(commands: Vec<Command>) -> State {
         let mut state = State::default();

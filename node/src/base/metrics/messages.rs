@@ -1,7 +1,7 @@
 //! Counts messages and records the staff's response times.
 
 use meridian_routing::apply::Outcome;
-use meridian_routing::conversation::{EntryList, Person, StaffResponse};
+use meridian_routing::model::conversation::{EntryList, Person, StaffResponse};
 use meridian_routing::state::State;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Histogram, Meter};

@@ -1,7 +1,7 @@
 //! Converts API keys and digests to and from the storage format.
 
 use meridian_proto::log::v1 as log;
-use meridian_routing::access::{ApiKey, Digest};
+use meridian_routing::model::access::{ApiKey, Digest};
 
 use super::CodecError;
 use super::model::CodecResult;

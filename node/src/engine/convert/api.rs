@@ -5,9 +5,9 @@ mod schedule;
 use meridian_calendar as calendar;
 use meridian_proto::livechat::v1 as api;
 use meridian_routing::command::{ConfigChange, TransferTo};
-use meridian_routing::effect::Reject;
 use meridian_routing::ids::*;
 use meridian_routing::limits;
+use meridian_routing::model::effect::Reject;
 use meridian_routing::model::*;
 
 pub use schedule::resolve_schedule;
@@ -17,7 +17,7 @@ use super::config::{ConfigValue as _, read_from_api};
 use crate::base::credentials::visitor_jwt::parse_public_key;
 use crate::base::settings::web::normalize_origin;
 use meridian_language::LanguageError;
-use meridian_routing::language::UNDETERMINED;
+use meridian_routing::model::language::UNDETERMINED;
 
 /// Number of days for which schedules are resolved.
 pub const HORIZON_DAYS: u32 = 366;

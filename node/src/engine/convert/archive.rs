@@ -2,7 +2,7 @@
 
 use meridian_proto::log::v1 as log;
 use meridian_routing::ids::ChatId;
-use meridian_routing::retention::{ArchivePlan, QueueRetention};
+use meridian_routing::model::retention::{ArchivePlan, QueueRetention};
 use meridian_routing::state::Chat;
 use sha2::{Digest as _, Sha256};
 

@@ -1,11 +1,10 @@
 //! Converts chats, queue statistics and emergency closes to and from the storage format.
 
 use meridian_proto::log::v1 as log;
-use meridian_routing::emergency_close::{CloseTarget, EmergencyClose};
 use meridian_routing::ids::*;
 use meridian_routing::limits;
+use meridian_routing::model::service_level::{MinuteStats, QueueStats};
 use meridian_routing::model::*;
-use meridian_routing::service_level::{MinuteStats, QueueStats};
 use meridian_routing::state::Chat;
 
 use super::CodecError;

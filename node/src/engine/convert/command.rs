@@ -4,10 +4,10 @@ mod read;
 
 use meridian_proto::log::v1 as log;
 use meridian_proto::log::v1::stamped_command::Command as Wire;
-use meridian_routing::access::{Digest, Secret};
 use meridian_routing::command::*;
 use meridian_routing::ids::*;
-use meridian_routing::model::Escalation;
+use meridian_routing::model::access::{Digest, Secret};
+use meridian_routing::model::{CloseTarget, Escalation};
 use prost::Message;
 use sha2::{Digest as _, Sha256};
 

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Arguments;
 
 use meridian_proto::livechat::v1 as api;
-use meridian_routing::effect::Reject;
 use meridian_routing::ids::*;
+use meridian_routing::model::effect::Reject;
 use meridian_routing::model::*;
 
 use super::CodecError;

@@ -2,8 +2,8 @@
 
 use meridian_proto::log::v1 as log;
 use meridian_routing::command::Command;
-use meridian_routing::conversation::*;
 use meridian_routing::ids::ChatId;
+use meridian_routing::model::conversation::*;
 use prost::Message as _;
 
 use super::CodecError;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use meridian_proto::log::v1 as log;
-use meridian_routing::access::Secret;
-use meridian_routing::audit::AuditChain;
-use meridian_routing::emergency_close::CloseTarget;
 use meridian_routing::ids::*;
-use meridian_routing::pin::LeadershipPin;
+use meridian_routing::model::CloseTarget;
+use meridian_routing::model::access::Secret;
+use meridian_routing::model::audit::AuditChain;
+use meridian_routing::model::nodes::LeadershipPin;
 use meridian_routing::state::{CachedRequest, Entity, EntityKey, LastAgent, Meta, Totals};
 use prost::Message as _;
 

@@ -1,7 +1,7 @@
 //! Converts the entries of conversations to public API messages.
 
 use meridian_proto::livechat::v1 as api;
-use meridian_routing::conversation::{Attachment, Author, ConversationEntry, Person};
+use meridian_routing::model::conversation::{Attachment, Author, ConversationEntry, Person};
 
 /// Converts an entry. A visitor gets no ids of the staff or of their senders.
 pub fn entry_to_api(entry: ConversationEntry, reader: &Person) -> api::ConversationEntry {

@@ -2,10 +2,10 @@
 
 use meridian_proto::log::v1 as log;
 use meridian_routing::apply::Outcome;
-use meridian_routing::audit::AuditEntry;
+use meridian_routing::command::version::{ConfigVersion, EditKind, UndoEntry};
 use meridian_routing::ids::ChatId;
+use meridian_routing::model::audit::AuditEntry;
 use meridian_routing::state::Chat;
-use meridian_routing::version::{ConfigVersion, EditKind, UndoEntry};
 use prost::Message as _;
 
 use super::access::read_exact_digest;

@@ -2,8 +2,8 @@
 
 use meridian_proto::log::v1 as log;
 use meridian_routing::ids::*;
-use meridian_routing::language::ResolvedLanguage;
 use meridian_routing::limits::LANGUAGE_WEIGHT_MAX;
+use meridian_routing::model::language::ResolvedLanguage;
 use meridian_routing::model::*;
 use meridian_routing::state::{AgentCounters, AgentState};
 

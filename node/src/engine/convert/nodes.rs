@@ -1,7 +1,7 @@
 //! Converts node drains and join tokens to and from the storage format.
 
 use meridian_proto::log::v1 as log;
-use meridian_routing::nodes::{JoinToken, NodeDrain};
+use meridian_routing::model::nodes::{JoinToken, NodeDrain};
 
 use super::access::read_exact_digest;
 use super::model::CodecResult;

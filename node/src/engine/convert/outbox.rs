@@ -1,7 +1,7 @@
 //! Encodes the outbox.
 
 use meridian_proto::log::v1 as log;
-use meridian_routing::outbox::{EmailId, EmailKind, PendingEmail};
+use meridian_routing::model::outbox::{EmailId, EmailKind, PendingEmail};
 use meridian_routing::state::Entity;
 
 use super::CodecError;

@@ -2,21 +2,20 @@
 
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
-use meridian_routing::access::ApiKey;
-use meridian_routing::audit::AuditEntry;
-use meridian_routing::conversation::ResponseTimes;
-use meridian_routing::effect::UnmetPreference;
-use meridian_routing::emergency_close::{CloseTarget, EmergencyClose};
-use meridian_routing::estimated_wait::WaitRange;
+use meridian_routing::command::version::{ConfigVersion, EditKind, UndoEntry};
+use meridian_routing::explain::estimated_wait::WaitRange;
 use meridian_routing::ids::{AgentId, Millis, NodeId};
 use meridian_routing::limits::TIME_MAX;
+use meridian_routing::model::access::ApiKey;
+use meridian_routing::model::audit::AuditEntry;
+use meridian_routing::model::conversation::ResponseTimes;
+use meridian_routing::model::effect::UnmetPreference;
+use meridian_routing::model::nodes::{JoinToken, NodeDrain};
+use meridian_routing::model::reason::Candidate;
+use meridian_routing::model::reason::DecisionRule;
+use meridian_routing::model::timeline::{EventKind, TimelineEvent};
 use meridian_routing::model::*;
-use meridian_routing::nodes::{JoinToken, NodeDrain};
-use meridian_routing::reason::Candidate;
-use meridian_routing::reason::DecisionRule;
 use meridian_routing::state::{AgentState, Chat, State};
-use meridian_routing::timeline::{EventKind, TimelineEvent};
-use meridian_routing::version::{ConfigVersion, EditKind, UndoEntry};
 
 /// Converts a presence to the API enum.
 pub fn presence_to_api(presence: Presence) -> api::Presence {

@@ -1,7 +1,7 @@
 //! Errors of writes and reads, and their gRPC statuses for clients and peers.
 
 use meridian_raft::{MemberError, NodeId, ProposeError, ReadError};
-use meridian_routing::effect::Reject;
+use meridian_routing::model::effect::Reject;
 use tonic::Status;
 
 use crate::base::status::{StatusReason, conflict, reject_status, status_with_reason};

@@ -1,7 +1,7 @@
 //! Linearizable reads.
 
+use meridian_mutants::{self as mutants, Mutant};
 use meridian_raft::NodeId;
-use meridian_routing::mutants::{self, Mutant};
 
 use super::Driver;
 use super::error::{AttemptError, WriteError, retryable};

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
 use meridian_routing::command::Command;
-use meridian_routing::effect::Answer;
+use meridian_routing::model::effect::Answer;
 use tokio::time::{Instant, timeout};
 use tracing::{Instrument as _, Span};
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use meridian_routing::ids::ChatId;
-use meridian_routing::retention::day_of;
+use meridian_routing::model::retention::day_of;
 use meridian_routing::state::Chat;
 use meridian_storage::StorageError;
 use meridian_storage::archive::HistoryView;

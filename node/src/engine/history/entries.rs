@@ -2,8 +2,8 @@
 
 use std::ops::RangeInclusive;
 
-use meridian_routing::conversation::{ConversationEntry, EntryList};
 use meridian_routing::ids::ChatId;
+use meridian_routing::model::conversation::{ConversationEntry, EntryList};
 
 use super::{HistoryError, HistoryReader};
 use crate::engine::convert::conversation::{decode_entry, entry_key};

@@ -11,10 +11,10 @@ use std::sync::Arc;
 
 use meridian_proto::log::v1 as log;
 use meridian_raft::state_machine::StateReader;
-use meridian_routing::audit::AuditEntry;
+use meridian_routing::command::version::ConfigVersion;
 use meridian_routing::ids::ChatId;
+use meridian_routing::model::audit::AuditEntry;
 use meridian_routing::state::{Chat, State};
-use meridian_routing::version::ConfigVersion;
 use meridian_runtime::blocking::spawn_blocking;
 
 pub use self::error::HistoryError;

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::process::Stdio;
 use std::time::Duration;
 
-use meridian_routing::conversation::ScanVerdict;
+use meridian_routing::model::conversation::ScanVerdict;
 use tokio::process::Command;
 use tokio::time::timeout;
 

@@ -8,7 +8,7 @@ use lettre::message::Mailbox;
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
 use lettre::{Address, Message};
 use meridian_routing::ids::Millis;
-use meridian_routing::outbox::{EmailId, EmailKind, PendingEmail};
+use meridian_routing::model::outbox::{EmailId, EmailKind, PendingEmail};
 
 use self::smtp::SmtpRelay;
 use crate::base::env::Network;

@@ -5,8 +5,8 @@ mod text;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use meridian_routing::conversation::{ConversationEntry, EntryKind, EntryList, Person};
 use meridian_routing::ids::Millis;
+use meridian_routing::model::conversation::{ConversationEntry, EntryKind, EntryList, Person};
 use meridian_routing::state::Chat;
 
 use crate::engine::history::{HistoryError, HistoryReader};

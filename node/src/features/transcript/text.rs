@@ -2,7 +2,7 @@
 
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use jiff::{SignedDuration, Timestamp};
-use meridian_routing::conversation::*;
+use meridian_routing::model::conversation::*;
 
 use super::{MergedEntry, TranscriptReader};
 

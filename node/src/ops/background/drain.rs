@@ -1,7 +1,7 @@
 //! Ends the streams of a drained node.
 //!
 //! A drained node accepts no new agents or visitors. It sends connected ones to other nodes when
-//! they are idle. The drain is replicated ([`meridian_routing::nodes`]), so it outlives the
+//! they are idle. The drain is replicated ([`meridian_routing::model::nodes`]), so it outlives the
 //! operator's call and a restart. [`crate::engine::leadership`] moves leadership away.
 
 use std::time::Duration;

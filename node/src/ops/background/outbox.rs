@@ -15,7 +15,7 @@ use governor::{Quota, RateLimiter};
 use meridian_routing::command::Command;
 use meridian_routing::ids::Millis;
 use meridian_routing::limits::DAY_MS;
-use meridian_routing::outbox::{EmailId, FINISHED_EMAILS_MAX, PendingEmail};
+use meridian_routing::model::outbox::{EmailId, FINISHED_EMAILS_MAX, PendingEmail};
 use tokio::time::{Instant, sleep};
 
 use crate::base::metrics::files::count_email;
@@ -180,7 +180,7 @@ impl RecipientLimit {
 
 #[cfg(test)]
 mod tests {
-    use meridian_routing::outbox::EmailKind;
+    use meridian_routing::model::outbox::EmailKind;
 
     use super::*;
 

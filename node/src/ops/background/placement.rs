@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_raft::{NodeId, RaftGroup, RaftRole, RaftStatus};
-use meridian_routing::pin::LeadershipPin;
+use meridian_routing::model::nodes::LeadershipPin;
 use tokio::time::sleep;
 
 use crate::base::metrics;

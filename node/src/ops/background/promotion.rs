@@ -1,7 +1,7 @@
 //! Adds new nodes to the cluster.
 //!
 //! A node started with `--join` sends a join request ([`super::join_request`]) and catches up as a
-//! learner. If it is invited ([`meridian_routing::nodes`]), the leader promotes it when
+//! learner. If it is invited ([`meridian_routing::model::nodes`]), the leader promotes it when
 //! [`crate::engine::membership`] allows.
 
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use std::time::Duration;
 use meridian_raft::{NodeId, RaftGroup, RaftRole, RaftStatus};
 use meridian_routing::command::Command;
 use meridian_routing::ids::Millis;
-use meridian_routing::nodes::JoinToken;
+use meridian_routing::model::nodes::JoinToken;
 use tokio::time::sleep;
 
 use crate::engine::driver::Driver;

@@ -7,11 +7,11 @@ use std::time::Duration;
 use meridian_calendar as calendar;
 use meridian_proto::livechat::v1 as pb;
 use meridian_raft::{RaftMember, RaftRole};
-use meridian_routing::access::Secret;
 use meridian_routing::command::{Command, ConfigChange};
-use meridian_routing::effect::Reject;
 use meridian_routing::ids::*;
 use meridian_routing::model::Schedule;
+use meridian_routing::model::access::Secret;
+use meridian_routing::model::effect::Reject;
 use prost::Message as _;
 use tokio::time::{Instant, sleep};
 

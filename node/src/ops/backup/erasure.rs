@@ -6,7 +6,7 @@ use meridian_proto::log::v1 as log;
 use meridian_raft::backup::{RestoreError, StateRecord};
 use meridian_routing::command::{Command, StampedCommand};
 use meridian_routing::ids::ChatId;
-use meridian_routing::retention::ERASED_CHATS_MAX;
+use meridian_routing::model::retention::ERASED_CHATS_MAX;
 use meridian_routing::state::{Entity, State};
 use meridian_storage::archive::decode_block;
 use meridian_storage::snapshot::SnapshotFile;

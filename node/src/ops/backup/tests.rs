@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use meridian_routing::admin::feature_level;
 use meridian_routing::command::Command;
-use meridian_routing::feature_level;
 use meridian_storage::{Db, RocksStorage};
 
 use super::*;

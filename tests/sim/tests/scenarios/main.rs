@@ -11,7 +11,7 @@ use meridian_node::base::settings::NodeSettings;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
-use meridian_routing::feature_level;
+use meridian_routing::admin::feature_level;
 use meridian_sim::cluster::{ORIGIN_MS, SimEnvironment, SimNode, sim_settings};
 use meridian_sim::net::SimNetwork;
 use meridian_workload::fixture::{AGENTS, RunCalendar, region_name, test_configuration};

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_routing::command::Command;
-use meridian_routing::conversation::{EntryList, Participant, Person, ReadMark};
 use meridian_routing::limits::READ_MARKS_MAX;
+use meridian_routing::model::conversation::{EntryList, Participant, Person, ReadMark};
 use meridian_routing::state::Chat;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};

@@ -5,9 +5,9 @@ use std::time::Duration;
 use meridian_proto::livechat::v1::{
     Author, ConversationActivity, ConversationCursor, EntryBatch, VisitorChat,
 };
-use meridian_routing::conversation::{EntryList, Person};
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::Phase;
+use meridian_routing::model::conversation::{EntryList, Person};
 use meridian_routing::state::{Chat, State};
 use tokio::time::Instant;
 use tonic::Status;

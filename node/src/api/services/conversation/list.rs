@@ -4,8 +4,8 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use meridian_proto::livechat::v1::{ConversationEntry, ListEntriesRequest, ListEntriesResponse};
-use meridian_routing::conversation::{EntryList, Person};
 use meridian_routing::ids::ChatId;
+use meridian_routing::model::conversation::{EntryList, Person};
 use meridian_routing::state::Chat;
 use tonic::Status;
 

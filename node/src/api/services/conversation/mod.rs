@@ -13,7 +13,7 @@ use std::sync::Arc;
 use futures::stream::BoxStream;
 use meridian_proto::livechat::v1::conversation_service_server::ConversationService;
 use meridian_proto::livechat::v1::*;
-use meridian_routing::conversation::{EntryList, Person};
+use meridian_routing::model::conversation::{EntryList, Person};
 use tonic::{Request, Response, Status};
 
 use self::activity::ActivityBatcher;

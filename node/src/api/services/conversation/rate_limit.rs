@@ -4,8 +4,8 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use meridian_routing::conversation::Person;
 use meridian_routing::ids::ChatId;
+use meridian_routing::model::conversation::Person;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 

@@ -1,11 +1,11 @@
 //! Appends and removes messages.
 
+use meridian_mutants::{self as mutants, Mutant};
 use meridian_proto::livechat::v1::{OutgoingMessage, RemoveMessageRequest, SendMessagesRequest};
 use meridian_routing::command::Command;
-use meridian_routing::conversation::*;
-use meridian_routing::effect::{Answer, Reject};
 use meridian_routing::ids::ChatId;
-use meridian_routing::mutants::{self, Mutant};
+use meridian_routing::model::conversation::*;
+use meridian_routing::model::effect::{Answer, Reject};
 use tonic::Status;
 
 use super::ConversationHandler;

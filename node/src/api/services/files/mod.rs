@@ -8,8 +8,8 @@ use std::sync::Arc;
 use meridian_proto::livechat::v1::file_service_server::FileService;
 use meridian_proto::livechat::v1::*;
 use meridian_routing::command::Command;
-use meridian_routing::conversation::{EntryList, Person};
 use meridian_routing::ids::{ChatId, Millis};
+use meridian_routing::model::conversation::{EntryList, Person};
 use meridian_routing::state::Chat;
 use tonic::{Request, Response, Status};
 

@@ -7,9 +7,9 @@ use meridian_calendar::{
     self as calendar, CalendarError, ClosedPeriod, WeeklyPlan, WeeklyShift, WorkingHours,
 };
 use meridian_proto::livechat::v1 as api;
-use meridian_routing::effect::Reject;
 use meridian_routing::ids::*;
 use meridian_routing::limits;
+use meridian_routing::model::effect::Reject;
 use meridian_routing::model::*;
 use prost::Message as _;
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use meridian_proto::log::v1 as log;
 use meridian_raft::state_machine::ArchiveEditor;
 use meridian_routing::ids::{ChatId, QueueId};
-use meridian_routing::retention::{ArchivePlan, day_of};
+use meridian_routing::model::retention::{ArchivePlan, day_of};
 use meridian_routing::state::Chat;
 use meridian_storage::StorageError;
 use meridian_storage::archive::{HistoryView, RecordBundle};

@@ -1,0 +1,146 @@
+//! Mutants: deliberate bugs that prove the tests detect invariant violations.
+//!
+//! They are active only with the `enabled` feature, which release builds never enable. One mutant
+//! can be selected per process.
+
+/// A deliberate bug.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(u8)]
+pub enum Mutant {
+    /// An offer is accepted regardless of its assignment number.
+    AcceptsOldOffers = 1,
+    /// An agent can accept a chat that was not offered to them.
+    AcceptsWithoutOffer,
+    /// An older session may still act.
+    SessionsUnfenced,
+    /// A resumed session keeps its epoch.
+    SessionsUnnumbered,
+    /// A retried request is executed again.
+    RequestsRepeat,
+    /// Cached answers are not persisted.
+    AnswersForgotten,
+    /// A requeued chat loses its arrival time.
+    ArrivalLost,
+    /// A chat is dropped when its agent goes offline.
+    ChatLost,
+    /// An offer stays open for a day.
+    OffersStand,
+    /// Agents who become free are not matched.
+    FreeUnseen,
+    /// Agents take one unit above their capacity.
+    OverCapacity,
+    /// The newest chat is served first.
+    NewestFirst,
+    /// A chat that is over is not counted.
+    Uncounted,
+    /// Time follows the leader's timestamp, even backwards.
+    TimeRunsBack,
+    /// Entries are acknowledged before they are on disk.
+    AckBeforeSync,
+    /// A vote is given before it is on disk.
+    VoteBeforeSync,
+    /// A vote is not persisted.
+    VoteForgotten,
+    /// Entries that another leader replaces stay in the log.
+    ReplacedEntriesStay,
+    /// A failed fsync is treated as a success.
+    SyncFailureIgnored,
+    /// A linearizable read skips the leadership check.
+    ReadsStale,
+    /// A decision depends on the node that makes it.
+    ReplicasDiffer,
+    /// A snapshot omits data.
+    SnapshotLacks,
+    /// A restart omits data.
+    RestartLacks,
+    /// Data read from disk is not checked for corruption.
+    DamageBelieved,
+    /// Only the last request of each caller is deduplicated.
+    LastRequestAlone,
+    /// A snapshot takes effect before it is complete.
+    InstalledInPieces,
+    /// Files beside the database are not synced.
+    FilesUnsynced,
+    /// A restarted node applies log entries twice.
+    AppliedTwice,
+    /// Chat groups are matched in reverse serving order.
+    LaterFirst,
+    /// The wrap-up deadline is not scheduled.
+    DeadlineForgotten,
+    /// A reused request id gets the cached answer regardless of content.
+    RepeatsUncompared,
+    /// A node trusts its own clock instead of the majority's.
+    OwnClockBelieved,
+    /// A chat that waited for the longest time leaves the line.
+    DeferredLeavesLine,
+    /// A hand-over skips an entry number.
+    EntryNumberSkipped,
+    /// A retried message is stored again.
+    MessagesRepeat,
+    /// Notes go into the public list.
+    NotesPublic,
+    /// An agent can still write after a hand-over.
+    FormerOwnerWrites,
+}
+
+/// All mutants.
+pub const ALL: [Mutant; 37] = [
+    Mutant::AcceptsOldOffers,
+    Mutant::AcceptsWithoutOffer,
+    Mutant::SessionsUnfenced,
+    Mutant::SessionsUnnumbered,
+    Mutant::RequestsRepeat,
+    Mutant::AnswersForgotten,
+    Mutant::ArrivalLost,
+    Mutant::ChatLost,
+    Mutant::OffersStand,
+    Mutant::FreeUnseen,
+    Mutant::OverCapacity,
+    Mutant::NewestFirst,
+    Mutant::Uncounted,
+    Mutant::TimeRunsBack,
+    Mutant::AckBeforeSync,
+    Mutant::VoteBeforeSync,
+    Mutant::VoteForgotten,
+    Mutant::ReplacedEntriesStay,
+    Mutant::SyncFailureIgnored,
+    Mutant::ReadsStale,
+    Mutant::ReplicasDiffer,
+    Mutant::SnapshotLacks,
+    Mutant::RestartLacks,
+    Mutant::DamageBelieved,
+    Mutant::LastRequestAlone,
+    Mutant::InstalledInPieces,
+    Mutant::FilesUnsynced,
+    Mutant::AppliedTwice,
+    Mutant::LaterFirst,
+    Mutant::DeadlineForgotten,
+    Mutant::RepeatsUncompared,
+    Mutant::OwnClockBelieved,
+    Mutant::DeferredLeavesLine,
+    Mutant::EntryNumberSkipped,
+    Mutant::MessagesRepeat,
+    Mutant::NotesPublic,
+    Mutant::FormerOwnerWrites,
+];
+
+#[cfg(feature = "enabled")]
+static CHOSEN: std::sync::atomic::AtomicU8 = std::sync::atomic::AtomicU8::new(0);
+
+/// Returns true if this mutant is selected.
+#[cfg(feature = "enabled")]
+pub fn is(mutant: Mutant) -> bool {
+    CHOSEN.load(std::sync::atomic::Ordering::Relaxed) == mutant as u8
+}
+
+/// Returns false: mutants are disabled in this build.
+#[cfg(not(feature = "enabled"))]
+pub const fn is(_mutant: Mutant) -> bool {
+    false
+}
+
+/// Selects a mutant for the whole process.
+#[cfg(feature = "enabled")]
+pub fn choose(mutant: Mutant) {
+    CHOSEN.store(mutant as u8, std::sync::atomic::Ordering::Relaxed);
+}

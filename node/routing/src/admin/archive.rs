@@ -1,0 +1,120 @@
+//! Plans archive runs and erases chats.
+
+use std::collections::BTreeSet;
+
+use crate::ids::{ChatId, Millis};
+use crate::limits::REQUEST_KEPT_MS;
+use crate::model::Queue;
+use crate::model::effect::{Answer, Reject};
+use crate::model::retention::{EXPIRY_STEP_DAYS, LOG_DAYS, day_of};
+use crate::state::{CachedRequest, EntityKey, State};
+
+/// Maximum cached answers that one run evicts, to bound its cost.
+const EVICTIONS_MAX: usize = 20_000;
+
+impl State {
+    /// Starts counting days with the first chat. A cluster without chats needs no archive runs.
+    pub(crate) fn begin_archive_days(&mut self) {
+        let (now, plan) = (self.meta.now, &mut self.meta.archive);
+        if plan.log_days.is_empty() {
+            (plan.pack_before, plan.expiry_day) = (now, day_of(now));
+            plan.log_days.insert(day_of(now), 0);
+        }
+    }
+
+    /// Copies a queue's retention into the plan, where it outlives the queue.
+    pub(crate) fn record_retention(&mut self, queue: &Queue) {
+        let queues = &mut self.meta.archive.queues;
+        if queue.retention_days > 0 || queues.contains_key(&queue.id) {
+            queues.entry(queue.id.clone()).or_default().days = queue.retention_days;
+        }
+    }
+
+    /// Moves all cut-offs to `before`.
+    pub(crate) fn plan_archive_run(&mut self, before: Millis) -> Result<Answer, Reject> {
+        self.begin_archive_days();
+        let (now, plan) = (self.meta.now, &mut self.meta.archive);
+        (plan.index, plan.pack_before) = (self.meta.index, before.clamp(0, now));
+        let today = day_of(plan.pack_before);
+        plan.expiry_day = today.min(plan.expiry_day.saturating_add(EXPIRY_STEP_DAYS));
+        for queue in plan.queues.values_mut() {
+            if queue.days > 0 {
+                queue.first_day = queue.first_day.max(plan.expiry_day - i64::from(queue.days));
+            }
+            // New chats must not count as expired after the time was set back.
+            queue.first_day = queue.first_day.min(today);
+        }
+        let first_of_today = plan.log_days.split_off(&today).into_values().next();
+        plan.log_days
+            .insert(today, first_of_today.unwrap_or(plan.index));
+        // Nodes have the last of the days to carry out the run.
+        plan.log_days.retain(|day, _| today - day < LOG_DAYS - 1);
+        // Cached answers name visitors, and an idle cluster would never evict them.
+        let old = self
+            .requests
+            .iter()
+            .take_while(|(_, r)| r.at + REQUEST_KEPT_MS < now);
+        self.evict_requests(old.map(|(number, _)| *number).take(EVICTIONS_MAX).collect());
+        Ok(Answer::Done)
+    }
+
+    /// Closes and removes chats, with their cached answers and their visitors' last agents. Reports
+    /// every id as erased, because the state does not know the chats in the history.
+    pub(crate) fn erase_chats(
+        &mut self,
+        chats: &[ChatId],
+        visitors: &[String],
+    ) -> Result<Answer, Reject> {
+        let chats: BTreeSet<&ChatId> = chats.iter().collect();
+        let known: Vec<_> = chats
+            .iter()
+            .filter_map(|id| self.chats.get(*id).cloned())
+            .collect();
+        known
+            .iter()
+            .try_for_each(|chat| self.check_visitor_chat(&chat.id))?;
+        for chat in &known {
+            self.on_visitor_left(&chat.id, "the chat was erased")?;
+            if !self.chats[&chat.id].is_closed() {
+                self.complete_wrap_up(&chat.id);
+            }
+            self.evict_chat(&chat.id);
+        }
+        let visitors = visitors
+            .iter()
+            .chain(known.iter().map(|chat| &chat.visitor));
+        for visitor in visitors {
+            self.set_last_agent(visitor.clone(), None);
+        }
+        let concerns_erased = |request: &CachedRequest| match &request.answer {
+            Answer::Chat { chat, .. } => chats.contains(chat),
+            _ => {
+                let chat = request.actor.as_str().strip_prefix("chat:");
+                chat.is_some_and(|chat| chats.contains(&ChatId::from(chat)))
+            }
+        };
+        let cached = self
+            .requests
+            .iter()
+            .filter(|(_, request)| concerns_erased(request));
+        self.evict_requests(cached.map(|(number, _)| *number).collect());
+        chats.iter().for_each(|chat| self.discard_emails(chat));
+        self.meta.archive.erased_chats += chats.len() as u64;
+        self.work.erased = chats
+            .into_iter()
+            .map(|id| (id.clone(), self.meta.index))
+            .collect();
+        Ok(Answer::Done)
+    }
+
+    fn evict_requests(&mut self, numbers: Vec<u64>) {
+        for number in numbers {
+            if let Some(request) = self.requests.remove(&number) {
+                self.index
+                    .requests
+                    .remove(&(request.id.clone(), request.actor.clone()));
+                self.work.dirty.push(EntityKey::Request(number));
+            }
+        }
+    }
+}

@@ -1,0 +1,368 @@
+//! Validates a set of configuration changes against the configuration that would result.
+
+mod agent;
+mod queue;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::command::ConfigChange;
+use crate::ids::*;
+use crate::limits::*;
+use crate::model::effect::Reject;
+use crate::model::validate::*;
+use crate::model::*;
+use crate::state::State;
+
+/// The current configuration with pending changes overlaid.
+pub(crate) struct PendingConfig<'a> {
+    state: &'a State,
+    workspace: &'a Workspace,
+    regions: BTreeMap<&'a RegionId, Option<&'a Region>>,
+    schedules: BTreeMap<&'a ScheduleId, Option<&'a Schedule>>,
+    pub(crate) queues: BTreeMap<&'a QueueId, Option<&'a Queue>>,
+    agents: BTreeMap<&'a AgentId, Option<&'a Agent>>,
+}
+
+fn check_timestamp(field: &str, time: Millis) -> CheckResult {
+    if (0..=TIME_MAX).contains(&time) {
+        return Ok(());
+    }
+    let problem = format!("{time} is not a valid time");
+    Err(invalid(field, problem, format!("give 0 to {TIME_MAX}")))
+}
+
+// `check_fields` of each configuration type, generated from the options in config.proto.
+include!(concat!(env!("OUT_DIR"), "/config_checks.rs"));
+
+impl<'a> PendingConfig<'a> {
+    pub(crate) fn new(state: &'a State, changes: &'a [ConfigChange]) -> Result<Self, Reject> {
+        let workspaces = changes
+            .iter()
+            .filter(|c| matches!(c, ConfigChange::PutWorkspace(_)));
+        if workspaces.count() > 1 {
+            return Err(invalid("workspace", "is given twice", "remove one"));
+        }
+        let mut view = PendingConfig {
+            state,
+            workspace: &state.workspace,
+            regions: BTreeMap::new(),
+            schedules: BTreeMap::new(),
+            queues: BTreeMap::new(),
+            agents: BTreeMap::new(),
+        };
+        for change in changes {
+            let twice = match change {
+                ConfigChange::PutWorkspace(workspace) => {
+                    view.workspace = workspace;
+                    None
+                }
+                ConfigChange::PutRegion(r) => view
+                    .regions
+                    .insert(&r.id, Some(r))
+                    .map(|_| ("regions", r.id.as_str())),
+                // These changes never add or remove an object.
+                ConfigChange::ExtendSchedule(_)
+                | ConfigChange::LearnLanguage(_)
+                | ConfigChange::IfVersion(_) => None,
+                ConfigChange::PutSchedule(s) => view
+                    .schedules
+                    .insert(&s.id, Some(s))
+                    .map(|_| ("schedules", s.id.as_str())),
+                ConfigChange::PutQueue(q) => view
+                    .queues
+                    .insert(&q.id, Some(q))
+                    .map(|_| ("queues", q.id.as_str())),
+                ConfigChange::PutAgent(a) => view
+                    .agents
+                    .insert(&a.id, Some(a))
+                    .map(|_| ("agents", a.id.as_str())),
+                ConfigChange::RemoveRegion(id) => {
+                    state
+                        .regions
+                        .get(id)
+                        .ok_or_else(|| unknown_object("remove_regions", "region", id.as_str()))?;
+                    view.regions
+                        .insert(id, None)
+                        .map(|_| ("regions", id.as_str()))
+                }
+                ConfigChange::RemoveSchedule(id) => {
+                    state.schedules.get(id).ok_or_else(|| {
+                        unknown_object("remove_schedules", "schedule", id.as_str())
+                    })?;
+                    view.schedules
+                        .insert(id, None)
+                        .map(|_| ("schedules", id.as_str()))
+                }
+                ConfigChange::RemoveQueue(id) => {
+                    state
+                        .queues
+                        .get(id)
+                        .ok_or_else(|| unknown_object("remove_queues", "queue", id.as_str()))?;
+                    view.queues
+                        .insert(id, None)
+                        .map(|_| ("queues", id.as_str()))
+                }
+                ConfigChange::RemoveAgent(id) => {
+                    state
+                        .agents
+                        .get(id)
+                        .ok_or_else(|| unknown_object("remove_agents", "agent", id.as_str()))?;
+                    view.agents
+                        .insert(id, None)
+                        .map(|_| ("agents", id.as_str()))
+                }
+            };
+            if let Some((field, id)) = twice {
+                return Err(invalid(
+                    field,
+                    format!("'{id}' is named twice"),
+                    "remove one",
+                ));
+            }
+        }
+        Ok(view)
+    }
+
+    fn require_region(&self, field: &str, id: &RegionId) -> CheckResult {
+        let known = self
+            .regions
+            .get(id)
+            .map_or_else(|| self.state.regions.contains_key(id), Option::is_some);
+        if known {
+            Ok(())
+        } else {
+            Err(unknown_object(field, "region", id.as_str()))
+        }
+    }
+    fn require_schedule(&self, field: &str, id: &ScheduleId) -> CheckResult {
+        let known = self
+            .schedules
+            .get(id)
+            .map_or_else(|| self.state.schedules.contains_key(id), Option::is_some);
+        if known {
+            Ok(())
+        } else {
+            Err(unknown_object(field, "schedule", id.as_str()))
+        }
+    }
+    fn require_queue(&self, field: &str, id: &QueueId) -> CheckResult {
+        let unknown = || unknown_object(field, "queue", id.as_str());
+        self.queue(id).map(drop).ok_or_else(unknown)
+    }
+    fn queue(&self, id: &QueueId) -> Option<&'a Queue> {
+        self.queues
+            .get(id)
+            .copied()
+            .unwrap_or_else(|| self.state.queues.get(id))
+    }
+    fn all_regions(&self) -> impl Iterator<Item = &'a Region> {
+        let unchanged = self
+            .state
+            .regions
+            .values()
+            .filter(|r| !self.regions.contains_key(&r.id));
+        unchanged.chain(self.regions.values().copied().flatten())
+    }
+    pub(crate) fn all_queues(&self) -> impl Iterator<Item = &'a Queue> {
+        let unchanged = self
+            .state
+            .queues
+            .values()
+            .filter(|q| !self.queues.contains_key(&q.id));
+        unchanged.chain(self.queues.values().copied().flatten())
+    }
+    fn all_agents(&self) -> impl Iterator<Item = &'a Agent> {
+        let unchanged = self
+            .state
+            .agents
+            .values()
+            .map(|a| &a.config)
+            .filter(|a| !self.agents.contains_key(&a.id));
+        unchanged.chain(self.agents.values().copied().flatten())
+    }
+
+    pub(crate) fn check_put(&self, change: &ConfigChange, place: usize) -> CheckResult {
+        match change {
+            ConfigChange::PutWorkspace(workspace) => workspace.check_fields("workspace", self),
+            ConfigChange::PutRegion(region) => {
+                let at = format!("regions[{place}]");
+                region.check_fields(&at, self)?;
+                agent::check_neighbours(region, &at)
+            }
+            ConfigChange::PutSchedule(schedule) | ConfigChange::ExtendSchedule(schedule) => {
+                check_schedule(schedule, &format!("schedules[{place}]"))
+            }
+            ConfigChange::LearnLanguage(resolved) => {
+                check_resolved(resolved, &format!("languages[{}]", resolved.language))
+            }
+            ConfigChange::IfVersion(version) => self.check_version(*version),
+            ConfigChange::PutQueue(queue) => self.check_queue(queue, &format!("queues[{place}]")),
+            ConfigChange::PutAgent(agent) => self.check_agent(agent, &format!("agents[{place}]")),
+            _ => Ok(()),
+        }
+    }
+
+    /// Rejects changes that were made from another version of the configuration.
+    fn check_version(&self, made_from: u64) -> CheckResult {
+        let now = self.state.meta.version;
+        if made_from == now {
+            return Ok(());
+        }
+        Err(Reject::Conflict(format!(
+            "the configuration is at version {now}, not {made_from}; read it again and repeat the change"
+        )))
+    }
+
+    /// Rejects the removal of an object that is still in use, and checks the region limit.
+    pub(crate) fn check_removals(&self) -> CheckResult {
+        let gone = |kind: &str, id: &dyn std::fmt::Display, by: String| {
+            invalid(
+                format!("remove_{kind}s"),
+                format!("{kind} '{id}' is still used by {by}"),
+                "change or remove that first",
+            )
+        };
+        let regions: BTreeSet<_> = self
+            .regions
+            .iter()
+            .filter(|(_, put)| put.is_none())
+            .map(|(id, _)| *id)
+            .collect();
+        let schedules: BTreeSet<_> = self
+            .schedules
+            .iter()
+            .filter(|(_, put)| put.is_none())
+            .map(|(id, _)| *id)
+            .collect();
+        let queues: BTreeSet<_> = self
+            .queues
+            .iter()
+            .filter(|(_, put)| put.is_none())
+            .map(|(id, _)| *id)
+            .collect();
+        for region in self.all_regions() {
+            if let Some(near) = region.neighbours.iter().find(|n| regions.contains(n)) {
+                let by = format!("region '{}' as a neighbour", region.id);
+                return Err(gone("region", near, by));
+            }
+        }
+        if let Some(region) = self.all_regions().find(|r| schedules.contains(&r.schedule)) {
+            return Err(gone(
+                "schedule",
+                &region.schedule,
+                format!("region '{}'", region.id),
+            ));
+        }
+        for queue in self.all_queues() {
+            let by = || format!("queue '{}'", queue.id);
+            if let Some(schedule) = queue.schedule.as_ref().filter(|s| schedules.contains(s)) {
+                return Err(gone("schedule", schedule, by()));
+            }
+            if let Some(region) = queue
+                .steps
+                .iter()
+                .flat_map(|s| s.regions.iter().chain(&s.prefer_regions))
+                .find(|r| regions.contains(r))
+            {
+                return Err(gone("region", region, by()));
+            }
+            if let Some(other) = queue.overflow.iter().find(|o| queues.contains(&o.queue)) {
+                return Err(gone("queue", &other.queue, by()));
+            }
+        }
+        if !(regions.is_empty() && schedules.is_empty() && queues.is_empty()) {
+            for agent in self.all_agents() {
+                let by = || format!("agent '{}'", agent.id);
+                if regions.contains(&agent.region) {
+                    return Err(gone("region", &agent.region, by()));
+                }
+                if let Some(schedule) = agent.schedule.as_ref().filter(|s| schedules.contains(s)) {
+                    return Err(gone("schedule", schedule, by()));
+                }
+                if let Some(queue) = agent.queues.iter().find(|s| queues.contains(&s.queue)) {
+                    return Err(gone("queue", &queue.queue, by()));
+                }
+            }
+        }
+        for widget in &self.workspace.widgets {
+            if let Some(queue) = widget.queues.iter().find(|queue| queues.contains(queue)) {
+                return Err(gone("queue", queue, format!("widget '{}'", widget.id)));
+            }
+        }
+        for queue in queues {
+            let open = self.state.queue_counts(queue);
+            if open != Default::default() {
+                return Err(invalid(
+                    "remove_queues",
+                    format!("queue '{queue}' still has open chats"),
+                    "wait until they are closed or transfer them",
+                ));
+            }
+        }
+        for agent in self
+            .agents
+            .iter()
+            .filter(|(_, put)| put.is_none())
+            .map(|(id, _)| *id)
+        {
+            if self.state.load(agent) > 0 {
+                return Err(invalid(
+                    "remove_agents",
+                    format!("agent '{agent}' still has open chats"),
+                    "let the agent sign off first",
+                ));
+            }
+        }
+        check_range(
+            "regions",
+            self.all_regions().count() as u64,
+            0,
+            REGIONS_MAX as u64,
+        )
+    }
+}
+
+fn check_schedule(schedule: &Schedule, at: &str) -> CheckResult {
+    check_id(&format!("{at}.id"), schedule.id.as_str())?;
+    let last = schedule.offer_cutoff_ms.into();
+    check_range(&format!("{at}.offer_cutoff"), last, 0, DAY_MS.into())?;
+    let handover = schedule.handover_ms.into();
+    check_range(&format!("{at}.handover"), handover, 0, DAY_MS.into())?;
+    check_range(
+        &format!("{at}.spans"),
+        schedule.spans.len() as u64,
+        0,
+        SPANS_MAX as u64,
+    )?;
+    check_length(
+        &format!("{at}.zone_data"),
+        &schedule.zone_data,
+        0,
+        NAME_BYTES_MAX,
+    )?;
+    check_range(
+        &format!("{at}.source"),
+        schedule.source.len() as u64,
+        0,
+        SOURCE_BYTES_MAX as u64,
+    )?;
+    let mut before = Millis::MIN;
+    for (i, span) in schedule.spans.iter().enumerate() {
+        if span.start >= span.end {
+            return Err(invalid(
+                format!("{at}.spans[{i}]"),
+                "ends before it begins",
+                "give the start first",
+            ));
+        }
+        if span.start < before {
+            return Err(invalid(
+                format!("{at}.spans[{i}]"),
+                "overlaps the span before",
+                "order the spans and merge overlaps",
+            ));
+        }
+        before = span.end;
+    }
+    Ok(())
+}

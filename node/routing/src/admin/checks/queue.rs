@@ -1,0 +1,103 @@
+//! Validates a queue's relaxation steps and overflow rules.
+
+use super::PendingConfig;
+use crate::ids::*;
+use crate::limits::*;
+use crate::model::validate::{CheckResult, invalid, unknown_object};
+use crate::model::*;
+
+impl PendingConfig<'_> {
+    pub(super) fn check_queue(&self, queue: &Queue, at: &str) -> CheckResult {
+        queue.check_fields(at, self)?;
+        if (1..=queue.idle_warning_ms).contains(&queue.idle_close_ms) {
+            return Err(invalid(
+                format!("{at}.idle_close"),
+                "does not come after the warning",
+                "give a shorter idle_warning, or 0s for none",
+            ));
+        }
+        for i in 0..queue.steps.len() {
+            self.check_step(queue, i, &format!("{at}.steps[{i}]"))?;
+        }
+        self.check_overflow(queue, at)
+    }
+
+    fn check_step(&self, queue: &Queue, i: usize, at: &str) -> CheckResult {
+        let step = &queue.steps[i];
+        let after = format!("{at}.after");
+        match i.checked_sub(1).map(|before| queue.steps[before].after_ms) {
+            None if step.after_ms != 0 => {
+                let problem = "the first step must apply from the start";
+                return Err(invalid(after, problem, "give 0s"));
+            }
+            Some(before) if step.after_ms <= before => {
+                let problem = "does not come after the step before";
+                return Err(invalid(after, problem, "order the steps by rising time"));
+            }
+            _ => {}
+        }
+        if step.skip_if_unstaffed && i + 1 == queue.steps.len() {
+            return Err(invalid(
+                format!("{at}.skip_if_unstaffed"),
+                "the last step has none after it",
+                "leave it out, or add a step",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Rejects overflow paths that form a cycle, are too long or reach too many queues.
+    pub(crate) fn check_overflow(&self, queue: &Queue, at: &str) -> CheckResult {
+        let mut reached = 1;
+        self.walk_overflow(queue, &mut vec![&queue.id], &mut reached, at)
+    }
+
+    fn walk_overflow<'b>(
+        &'b self,
+        queue: &'b Queue,
+        path: &mut Vec<&'b QueueId>,
+        reached: &mut usize,
+        at: &str,
+    ) -> CheckResult {
+        for (i, overflow) in queue.overflow.iter().enumerate() {
+            // Report errors further along the path at its first queue.
+            let field = match path.len() {
+                1 => format!("{at}.overflow[{i}].queue"),
+                _ => format!("{at}.overflow"),
+            };
+            let target = self
+                .queue(&overflow.queue)
+                .ok_or_else(|| unknown_object(&field, "queue", overflow.queue.as_str()))?;
+            let format_path = || {
+                let names: Vec<_> = path.iter().map(|q| q.as_str()).collect();
+                names.join(" -> ")
+            };
+            if path.contains(&&overflow.queue) {
+                return Err(invalid(
+                    field,
+                    format!("forms a cycle: {} -> {}", format_path(), overflow.queue),
+                    "remove the overflow from the last queue",
+                ));
+            }
+            if path.len() > OVERFLOW_HOPS_MAX {
+                return Err(invalid(
+                    field,
+                    format!("is too long: {}", format_path()),
+                    format!("use at most {OVERFLOW_HOPS_MAX} hops"),
+                ));
+            }
+            *reached += 1;
+            if *reached > REACH_MAX {
+                return Err(invalid(
+                    field,
+                    format!("reaches more than {REACH_MAX} queues"),
+                    "remove some overflow rules",
+                ));
+            }
+            path.push(&overflow.queue);
+            self.walk_overflow(target, path, reached, at)?;
+            path.pop();
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,240 @@
+//! Applies sets of configuration changes atomically.
+
+use std::sync::Arc;
+
+use crate::admin::checks::PendingConfig;
+use crate::command::version::ConfigVersion;
+use crate::command::{ConfigChange, count_requested_changes};
+use crate::ids::*;
+use crate::model::effect::{Answer, Effect, Reject};
+use crate::model::timeline::EventKind;
+use crate::model::*;
+use crate::state::{AgentState, EntityKey, State};
+
+impl State {
+    pub(crate) fn configure(
+        &mut self,
+        changes: &[ConfigChange],
+        actor: &str,
+    ) -> Result<Answer, Reject> {
+        self.validate_changes(changes)?;
+        let mut languages_changed = false;
+        let mut recorded = Vec::new();
+        for change in changes {
+            recorded.extend(self.undo_entry(change));
+            match change {
+                ConfigChange::LearnLanguage(resolved) => {
+                    languages_changed |= self.store_language(resolved)
+                }
+                change => self.apply_change(change),
+            }
+        }
+        if !recorded.is_empty() {
+            self.meta.version += 1;
+            self.work.version = Some(ConfigVersion {
+                number: self.meta.version,
+                index: self.meta.index,
+                at: self.meta.now,
+                actor: actor.to_owned(),
+                changes: recorded,
+            });
+        }
+        // Do not notify subscribers of new language tags: they do not use them, and any visitor can
+        // add one.
+        self.work.configured |= count_requested_changes(changes) > 0;
+        if !changes.is_empty() {
+            self.update_indexes(changes, languages_changed);
+        }
+        Ok(Answer::Done)
+    }
+
+    /// Updates only the indexes that the changes affect.
+    fn update_indexes(&mut self, changes: &[ConfigChange], languages_changed: bool) {
+        let (mut demands, mut hours) = (languages_changed, false);
+        for change in changes {
+            match change {
+                ConfigChange::PutWorkspace(_)
+                | ConfigChange::PutRegion(_)
+                | ConfigChange::PutQueue(_)
+                | ConfigChange::RemoveQueue(_) => demands = true,
+                ConfigChange::PutSchedule(_)
+                | ConfigChange::ExtendSchedule(_)
+                | ConfigChange::RemoveSchedule(_) => hours = true,
+                ConfigChange::PutAgent(Agent { id, .. }) | ConfigChange::RemoveAgent(id) => {
+                    self.assign_group(id);
+                    // Chats held for the agent depend on their team and agent group.
+                    demands |= self.index.held_group_counts.contains_key(id);
+                }
+                ConfigChange::RemoveRegion(_)
+                | ConfigChange::LearnLanguage(_)
+                | ConfigChange::IfVersion(_) => {}
+            }
+        }
+        if self.most_agent_groups_empty() || self.required_orderings() != self.index.orders {
+            self.reindex();
+        } else if demands {
+            self.rebuild_chat_groups();
+        }
+        if changes
+            .iter()
+            .any(|c| matches!(c, ConfigChange::PutWorkspace(_)))
+        {
+            // The break rule may have changed.
+            let off = self.workspace.break_after_ms == 0;
+            for id in self.agents.keys().cloned().collect::<Vec<_>>() {
+                match off && self.agents[&id].break_due {
+                    true => self.edit_agent(&id, |a| a.break_due = false),
+                    false => self.refresh_agent(&id),
+                }
+            }
+        }
+        if demands || hours {
+            self.reschedule_deferred_chats();
+        }
+        for change in changes {
+            if let ConfigChange::PutAgent(Agent { id, .. }) = change {
+                self.withdraw_excess_offers(id);
+            }
+        }
+        // Cached return times may be stale under the new schedules.
+        self.work.due.clear();
+    }
+
+    /// Withdraws offers that exceed a lowered capacity. Active chats stay.
+    pub(crate) fn withdraw_excess_offers(&mut self, id: &AgentId) {
+        let offers: Vec<ChatId> = self
+            .held_chats(id)
+            .filter(|c| matches!(c.phase, Phase::Offered { .. }))
+            .map(|c| c.id.clone())
+            .collect();
+        for chat in offers {
+            if self.excess_load(id) == 0 {
+                break;
+            }
+            self.withdraw(
+                &chat,
+                id,
+                EventKind::OfferWithdrawn,
+                "the agent's capacity was lowered",
+                false,
+            );
+        }
+        let excess = self.excess_load(id);
+        if let Some(agent) = self.agents.get_mut(id).map(Arc::make_mut) {
+            agent.excess = excess;
+        }
+    }
+
+    /// Validates a set of changes without applying it.
+    ///
+    /// # Errors
+    /// The first invalid field. Objects are named by kind and by index among the puts of that kind,
+    /// such as `agents[3].capacity`.
+    pub fn validate_changes(&self, changes: &[ConfigChange]) -> Result<(), Reject> {
+        let view = PendingConfig::new(self, changes)?;
+        let mut places = [0; 4];
+        for change in changes {
+            let kind = match change {
+                ConfigChange::PutRegion(_) => 0,
+                // A stale extension is ignored, so it needs no validation.
+                ConfigChange::ExtendSchedule(s) if !self.is_current_extension(s) => continue,
+                ConfigChange::PutSchedule(_) | ConfigChange::ExtendSchedule(_) => 1,
+                ConfigChange::PutQueue(_) => 2,
+                ConfigChange::PutAgent(_) => 3,
+                _ => {
+                    view.check_put(change, 0)?;
+                    continue;
+                }
+            };
+            view.check_put(change, places[kind])?;
+            places[kind] += 1;
+        }
+        // An unchanged queue may overflow into a changed one.
+        for queue in view
+            .all_queues()
+            .filter(|q| !view.queues.contains_key(&q.id))
+        {
+            view.check_overflow(queue, &format!("queue '{}'", queue.id))?;
+        }
+        view.check_removals()
+    }
+
+    /// Returns true if `resolved` has the current schedule's source and zone data at least as new.
+    fn is_current_extension(&self, resolved: &Schedule) -> bool {
+        self.schedules.get(&resolved.id).is_some_and(|present| {
+            present.source == resolved.source && present.zone_data <= resolved.zone_data
+        })
+    }
+
+    fn apply_change(&mut self, change: &ConfigChange) {
+        let key = match change {
+            ConfigChange::ExtendSchedule(schedule) if !self.is_current_extension(schedule) => {
+                return;
+            }
+            ConfigChange::LearnLanguage(_) | ConfigChange::IfVersion(_) => return,
+            ConfigChange::PutWorkspace(workspace) => {
+                self.workspace = workspace.clone();
+                EntityKey::Workspace
+            }
+            ConfigChange::PutRegion(region) => {
+                self.regions.insert(region.id.clone(), region.clone());
+                EntityKey::Region(region.id.clone())
+            }
+            ConfigChange::PutSchedule(schedule) | ConfigChange::ExtendSchedule(schedule) => {
+                let (id, now) = (&schedule.id, self.meta.now);
+                let edge = self.schedules.get(id).and_then(|s| s.next_change(now));
+                self.schedules.insert(id.clone(), schedule.clone());
+                self.reschedule(id, edge);
+                EntityKey::Schedule(id.clone())
+            }
+            ConfigChange::PutQueue(queue) => {
+                self.record_retention(queue);
+                self.queues.insert(queue.id.clone(), queue.clone());
+                EntityKey::Queue(queue.id.clone())
+            }
+            ConfigChange::PutAgent(agent) => {
+                let floor = self.meta.epoch_floor;
+                let state = self
+                    .agents
+                    .entry(agent.id.clone())
+                    .or_insert_with(|| Arc::new(AgentState::new(agent.clone(), floor)));
+                Arc::make_mut(state).config = agent.clone();
+                self.work.touched.push(agent.id.clone());
+                EntityKey::Agent(agent.id.clone())
+            }
+            ConfigChange::RemoveRegion(id) => {
+                self.regions.remove(id);
+                self.remove_emergency_close(&CloseTarget::Region(id.clone()));
+                EntityKey::Region(id.clone())
+            }
+            ConfigChange::RemoveSchedule(id) => {
+                let gone = self.schedules.remove(id);
+                self.reschedule(id, gone.and_then(|s| s.next_change(self.meta.now)));
+                EntityKey::Schedule(id.clone())
+            }
+            ConfigChange::RemoveQueue(id) => {
+                self.queues.remove(id);
+                self.remove_emergency_close(&CloseTarget::Queue(id.clone()));
+                if self.stats.remove(id).is_some() {
+                    self.work.dirty.push(EntityKey::Stats(id.clone()));
+                }
+                self.schedule_window_slide(id);
+                EntityKey::Queue(id.clone())
+            }
+            ConfigChange::RemoveAgent(id) => {
+                if let Some(agent) = self.agents.remove(id) {
+                    // Keep old sessions fenced if an agent with this id is added again.
+                    self.meta.epoch_floor = self.meta.epoch_floor.max(agent.epoch);
+                    if agent.node != 0 {
+                        self.work.effects.push(Effect::SessionFenced {
+                            agent: id.clone(),
+                            epoch: agent.epoch,
+                        });
+                    }
+                }
+                EntityKey::Agent(id.clone())
+            }
+        };
+        self.work.dirty.push(key);
+    }
+}

@@ -1,0 +1,173 @@
+//! Corrects the cluster's time, forwards or backwards.
+//!
+//! Cluster-generated timestamps, such as arrivals and deadlines, shift by the same amount.
+//! User-chosen times, such as schedules, call-backs and expiry dates, do not.
+//!
+//! [`Meta::correction`] is added to all later leader timestamps. A command stamped before the
+//! correction but logged after it is therefore corrected too.
+
+use std::sync::Arc;
+
+use crate::ids::{Millis, ScheduleId};
+use crate::limits::TIME_MAX;
+use crate::model::effect::{Answer, Reject};
+use crate::model::{DeferralReason, PageState, Phase};
+use crate::state::{AgentState, Chat, Meta, State};
+
+const MINUTE_MS: Millis = 60_000;
+
+/// Shifts a timestamp. The sentinels 0 ("never") and [`TIME_MAX`] ("forever") are unchanged.
+pub(crate) fn shift_time(at: Millis, by: Millis) -> Millis {
+    match at {
+        0 | TIME_MAX => at,
+        at => at.saturating_add(by).max(1),
+    }
+}
+
+impl Meta {
+    /// Converts cluster time to a leader timestamp.
+    pub fn stamp_of(&self, at: Millis) -> Millis {
+        at.saturating_sub(self.correction)
+    }
+
+    /// Converts a leader timestamp to cluster time.
+    pub fn time_of(&self, stamp: Millis) -> Millis {
+        stamp.saturating_add(self.correction)
+    }
+
+    fn move_times(&mut self, by: Millis) {
+        if let Some(pin) = &mut self.pin {
+            pin.at = shift_time(pin.at, by);
+        }
+        for drain in self.drains.values_mut() {
+            (drain.until, drain.at) = (shift_time(drain.until, by), shift_time(drain.at, by));
+        }
+        for join_token in self.invited.values_mut() {
+            join_token.at = shift_time(join_token.at, by);
+        }
+    }
+}
+
+impl AgentState {
+    fn move_times(&mut self, by: Millis) {
+        for at in [
+            &mut self.grace_until,
+            &mut self.ignored_at,
+            &mut self.idle_since,
+            &mut self.working_since,
+            &mut self.stopped_at,
+        ] {
+            *at = shift_time(*at, by);
+        }
+    }
+}
+
+impl Phase {
+    fn move_times(&mut self, by: Millis) {
+        match self {
+            Phase::Offered { until, .. } | Phase::WrapUp { until, .. } => {
+                *until = shift_time(*until, by)
+            }
+            Phase::Escalated { due, .. } => *due = shift_time(*due, by),
+            // `due` is either a shift start or a relative delay. A chat that is due too early is
+            // deferred again.
+            Phase::Deferred {
+                due,
+                why: DeferralReason::MaxWait,
+            } => *due = shift_time(*due, by).min(*due),
+            Phase::Deferred {
+                due,
+                why: DeferralReason::PageGone,
+            } => *due = shift_time(*due, by),
+            // An opening time, or a time that the visitor chose.
+            Phase::Deferred { .. } => {}
+            Phase::Waiting | Phase::Active { .. } | Phase::Closed(_) => {}
+        }
+    }
+}
+
+impl Chat {
+    fn move_times(&mut self, by: Millis) {
+        self.phase.move_times(by);
+        if let PageState::Disconnected(until) = &mut self.page {
+            *until = shift_time(*until, by);
+        }
+        let times = [
+            &mut self.arrived,
+            &mut self.since,
+            &mut self.answered,
+            &mut self.closed,
+            &mut self.conversation.unanswered_since,
+            &mut self.conversation.idle_due,
+        ];
+        let exclusions = self.exclusions.iter_mut().chain(&mut self.transferred_by);
+        let exclusions = exclusions.map(|(_, until)| until);
+        let events = self.events.iter_mut().map(|event| &mut event.at);
+        for at in times.into_iter().chain(exclusions).chain(events) {
+            *at = shift_time(*at, by);
+        }
+    }
+}
+
+impl State {
+    /// Sets the cluster's time.
+    pub(crate) fn set_time(&mut self, to: Millis) -> Result<Answer, Reject> {
+        let from = self.meta.now;
+        let by = to - from;
+        self.meta.now = to;
+        self.meta.correction = self.meta.correction.saturating_add(by);
+        self.meta.move_times(by);
+        for agent in self.agents.values_mut() {
+            Arc::make_mut(agent).move_times(by);
+        }
+        for chat in self.chats.values_mut() {
+            Arc::make_mut(chat).move_times(by);
+        }
+        for last in self.visitors.values_mut() {
+            last.until = shift_time(last.until, by);
+        }
+        for request in self.requests.values_mut() {
+            let request = Arc::make_mut(request);
+            request.at = shift_time(request.at, by);
+            if let Answer::Chat { phase, .. } = &mut request.answer {
+                phase.move_times(by);
+            }
+        }
+        for email in self.outbox.values_mut() {
+            email.due = shift_time(email.due, by);
+        }
+        for key in self.api_keys.values_mut() {
+            key.at = shift_time(key.at, by);
+        }
+        for minute in self.stats.values_mut().flat_map(|s| &mut s.minutes) {
+            // Round down so that no minute is in the future.
+            minute.minute += by.div_euclid(MINUTE_MS);
+        }
+        self.reindex();
+        self.work.dirty.extend(self.keys());
+        self.work.touched.extend(self.agents.keys().cloned());
+        self.work.configured = true;
+        // Moving time back can lower the capacity of an agent in ramp-up.
+        for id in self.index.holdings.keys().cloned().collect::<Vec<_>>() {
+            if self.excess_load(&id) > self.agents[&id].excess {
+                self.withdraw_excess_offers(&id);
+            }
+        }
+        for (schedule, end) in self.ended_between(from, to) {
+            self.start_shift_handovers(&schedule, end);
+        }
+        self.reschedule_deferred_chats();
+        // User-chosen times may now be due.
+        self.fire_due_deadlines();
+        Ok(Answer::Done)
+    }
+
+    /// Schedules that were open at `from` and are closed at `to`, with the time at which they
+    /// closed.
+    fn ended_between(&self, from: Millis, to: Millis) -> Vec<(ScheduleId, Millis)> {
+        let schedules = self.schedules.values();
+        let open = schedules.filter(|s| from < to && s.contains(from) && !s.contains(to));
+        open.filter_map(|s| Some((s.id.clone(), s.next_edge(from)?)))
+            .collect()
+    }
+}

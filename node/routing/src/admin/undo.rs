@@ -1,0 +1,199 @@
+//! Records the changes that undo a configuration version.
+
+use std::sync::Arc;
+
+use crate::command::ConfigChange;
+use crate::command::version::{ConfigVersion, EditKind, UndoEntry};
+use crate::ids::*;
+use crate::state::{AgentState, State};
+
+impl State {
+    /// Returns the undo entry for a pending change; `None` if it changes no versioned object.
+    pub(crate) fn undo_entry(&self, change: &ConfigChange) -> Option<UndoEntry> {
+        use ConfigChange::*;
+        let put = |undo: Option<ConfigChange>, gone: ConfigChange| match undo {
+            Some(undo) if undo == *change => None,
+            Some(undo) => Some((EditKind::Replaced, undo)),
+            None => Some((EditKind::Added, gone)),
+        };
+        let (how, undo) = match change {
+            PutWorkspace(w) if *w == self.workspace => None,
+            PutWorkspace(_) => Some((EditKind::Replaced, PutWorkspace(self.workspace.clone()))),
+            PutRegion(r) => put(self.region_as_put(&r.id), RemoveRegion(r.id.clone())),
+            PutSchedule(s) => put(self.schedule_as_put(&s.id), RemoveSchedule(s.id.clone())),
+            PutQueue(q) => put(self.queue_as_put(&q.id), RemoveQueue(q.id.clone())),
+            PutAgent(a) => put(self.agent_as_put(&a.id), RemoveAgent(a.id.clone())),
+            RemoveRegion(id) => self.region_as_put(id).map(|undo| (EditKind::Removed, undo)),
+            RemoveSchedule(id) => self
+                .schedule_as_put(id)
+                .map(|undo| (EditKind::Removed, undo)),
+            RemoveQueue(id) => self.queue_as_put(id).map(|undo| (EditKind::Removed, undo)),
+            RemoveAgent(id) => self.agent_as_put(id).map(|undo| (EditKind::Removed, undo)),
+            ExtendSchedule(_) | LearnLanguage(_) | IfVersion(_) => None,
+        }?;
+        Some(UndoEntry { kind: how, undo })
+    }
+
+    fn region_as_put(&self, id: &RegionId) -> Option<ConfigChange> {
+        self.regions.get(id).cloned().map(ConfigChange::PutRegion)
+    }
+    fn schedule_as_put(&self, id: &ScheduleId) -> Option<ConfigChange> {
+        let schedule = self.schedules.get(id).cloned();
+        schedule.map(ConfigChange::PutSchedule)
+    }
+    fn queue_as_put(&self, id: &QueueId) -> Option<ConfigChange> {
+        self.queues.get(id).cloned().map(ConfigChange::PutQueue)
+    }
+    fn agent_as_put(&self, id: &AgentId) -> Option<ConfigChange> {
+        let agent = self.agents.get(id).map(|a| a.config.clone());
+        agent.map(ConfigChange::PutAgent)
+    }
+
+    /// Copies the configuration, without chats or indexes, for use with [`Self::undo`].
+    pub fn clone_configuration(&self) -> State {
+        State {
+            meta: self.meta.clone(),
+            workspace: self.workspace.clone(),
+            regions: self.regions.clone(),
+            schedules: self.schedules.clone(),
+            queues: self.queues.clone(),
+            agents: self.agents.clone(),
+            languages: self.languages.clone(),
+            ..State::default()
+        }
+    }
+
+    /// Reverts a version. Call it on a [`Self::clone_configuration`] copy, newest version first.
+    pub fn undo(&mut self, version: ConfigVersion) {
+        for change in version.changes.into_iter().rev() {
+            match change.undo {
+                ConfigChange::PutWorkspace(w) => self.workspace = w,
+                ConfigChange::PutRegion(r) => drop(self.regions.insert(r.id.clone(), r)),
+                ConfigChange::PutSchedule(s) => drop(self.schedules.insert(s.id.clone(), s)),
+                ConfigChange::PutQueue(q) => drop(self.queues.insert(q.id.clone(), q)),
+                ConfigChange::PutAgent(a) => {
+                    let fresh = Arc::new(AgentState::new(a.clone(), 0));
+                    self.agents.insert(a.id, fresh);
+                }
+                ConfigChange::RemoveRegion(id) => drop(self.regions.remove(&id)),
+                ConfigChange::RemoveSchedule(id) => drop(self.schedules.remove(&id)),
+                ConfigChange::RemoveQueue(id) => drop(self.queues.remove(&id)),
+                ConfigChange::RemoveAgent(id) => drop(self.agents.remove(&id)),
+                ConfigChange::ExtendSchedule(_)
+                | ConfigChange::LearnLanguage(_)
+                | ConfigChange::IfVersion(_) => {}
+            }
+        }
+        self.meta.version = version.number.saturating_sub(1);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::{Command, StampedCommand};
+    use crate::model::*;
+
+    fn configure(state: &mut State, changes: Vec<ConfigChange>) -> Option<ConfigVersion> {
+        let stamped = StampedCommand {
+            index: state.meta().index + 1,
+            at: 0,
+            request_id: String::new(),
+            request_digest: [0; 32],
+            actor: "operator:ann".into(),
+            command: Command::Configure(changes),
+        };
+        let outcome = state.apply(&stamped);
+        outcome.result.expect("the changes are accepted");
+        outcome.version
+    }
+
+    fn dump_config(state: &State) -> String {
+        let agents: Vec<_> = state.agents().values().map(|a| &a.config).collect();
+        let (w, r, q) = (state.workspace(), state.regions(), state.queues());
+        format!("{w:?} {r:?} {:?} {q:?} {agents:?}", state.schedules())
+    }
+
+    #[test]
+    fn undo_restores_every_previous_version() {
+        use ConfigChange::*;
+        let schedule = Schedule {
+            id: "s".into(),
+            spans: vec![Span { start: 0, end: 9 }],
+            horizon: 9,
+            zone_data: String::new(),
+            source: vec![],
+            offer_cutoff_ms: 0,
+            handover_ms: 0,
+            requeue_on_timeout: false,
+        };
+        let region = |zone: &str| Region {
+            id: "eu".into(),
+            time_zone: zone.into(),
+            schedule: "s".into(),
+            neighbours: vec![],
+        };
+        let queue = |id: &str| Queue {
+            id: id.into(),
+            ..Queue::default()
+        };
+        let agent = |capacity| Agent {
+            id: "ann".into(),
+            name: "Ann".into(),
+            region: "eu".into(),
+            capacity,
+            queues: vec!["q".into()],
+            languages: vec![LanguageLevel {
+                language: "en".into(),
+                level: Level::Native,
+            }],
+            ..Agent::default()
+        };
+        let steps = [
+            vec![
+                PutSchedule(schedule.clone()),
+                PutRegion(region("Etc/UTC")),
+                PutQueue(queue("q")),
+                PutQueue(queue("r")),
+                PutAgent(agent(1)),
+            ],
+            vec![PutAgent(agent(2)), RemoveQueue("r".into())],
+            vec![
+                PutWorkspace(Workspace {
+                    name: "new".into(),
+                    ..Workspace::default()
+                }),
+                PutRegion(region("Europe/Berlin")),
+            ],
+            vec![RemoveAgent("ann".into()), RemoveQueue("q".into())],
+        ];
+        let mut state = State::default();
+        let (mut versions, mut former) = (Vec::new(), Vec::new());
+        for changes in steps {
+            former.push(dump_config(&state));
+            versions.push(configure(&mut state, changes).expect("a version"));
+        }
+        assert_eq!(versions[1].actor, "operator:ann");
+        assert_eq!(
+            versions[1]
+                .changes
+                .iter()
+                .map(|c| c.kind)
+                .collect::<Vec<_>>(),
+            [EditKind::Replaced, EditKind::Removed]
+        );
+        // Neither an identical put nor a schedule extension creates a version.
+        assert_eq!(
+            configure(&mut state, vec![PutRegion(region("Europe/Berlin"))]),
+            None
+        );
+        assert_eq!(configure(&mut state, vec![ExtendSchedule(schedule)]), None);
+        assert_eq!(state.meta().version, 4);
+        let mut then = state.clone_configuration();
+        for (version, before) in versions.into_iter().zip(former).rev() {
+            then.undo(version);
+            assert_eq!(dump_config(&then), before);
+        }
+        assert_eq!(then.meta().version, 0);
+    }
+}

@@ -1,0 +1,70 @@
+//! Reminds agents of breaks and enforces minimum staffing.
+
+use crate::ids::*;
+use crate::model::effect::Reject;
+use crate::state::{AgentState, State};
+
+impl State {
+    /// Returns the time of the agent's break reminder; `None` = no rule, not at work, or already
+    /// reminded.
+    pub(crate) fn break_reminder_at(&self, agent: &AgentState) -> Option<Millis> {
+        self.break_due(agent).filter(|_| !agent.break_due)
+    }
+
+    /// Returns the time the agent's break is due; `None` = no rule, or not at work.
+    pub fn break_due(&self, agent: &AgentState) -> Option<Millis> {
+        let after = Millis::from(self.workspace.break_after_ms);
+        let works = agent.working_since != 0 && agent.stopped_at == 0 && !agent.config.bot;
+        (after > 0 && works).then(|| agent.working_since + after)
+    }
+
+    /// Marks the agent's break as due.
+    pub(crate) fn mark_break_due(&mut self, id: &AgentId) {
+        self.edit_agent(id, |a| a.break_due = true);
+    }
+
+    /// Records that an agent starts working. Resets the work period only after a pause long enough
+    /// to be a break.
+    pub(crate) fn begin_work(&mut self, id: &AgentId) {
+        let (now, rest) = (self.meta.now, Millis::from(self.workspace.break_ms));
+        self.edit_agent(id, |a| {
+            let rested = a.stopped_at != 0 && now - a.stopped_at >= rest;
+            if a.working_since == 0 || rested {
+                a.working_since = now;
+                a.break_due = false;
+            }
+            a.stopped_at = 0;
+        });
+    }
+
+    /// Records that an agent stops working.
+    pub(crate) fn stop_work(&mut self, id: &AgentId) {
+        let now = self.meta.now;
+        self.edit_agent(id, |a| {
+            if a.stopped_at == 0 && a.working_since != 0 {
+                a.stopped_at = now;
+            }
+        });
+    }
+
+    /// Rejects a break that would leave an open queue understaffed. A due break is always allowed.
+    pub(crate) fn check_break_allowed(&self, id: &AgentId) -> Result<(), Reject> {
+        let Some(agent) = self.agents.get(id) else {
+            return Ok(());
+        };
+        if !self.index.at_work(id) || agent.break_due {
+            return Ok(());
+        }
+        let queues = agent.config.queues.iter();
+        let queues = queues.filter_map(|s| self.queues.get(&s.queue));
+        let mut needed = queues.filter(|q| q.staff_min > 0 && self.queue_open(q));
+        let short = needed.find(|q| self.index.queue_at_work(&q.id) <= q.staff_min as usize);
+        match short {
+            None => Ok(()),
+            Some(queue) => Err(Reject::Conflict(format!(
+                "queue '{}' needs {} at work; take the break when another is back",
+                queue.id, queue.staff_min
+            ))),
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! Assigns agents to agent groups and updates the groups when configuration changes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::ids::*;
+use crate::model::eligibility::{AgentGroup, Eligibility, HoldScope};
+use crate::state::State;
+use crate::state::index::available_agents::AvailableAgents;
+use crate::state::index::{
+    AgentGroupId, AgentGroupRows, AgentRow, ChatGroupId, Deadline, EligibleGroup, move_deadline,
+};
+
+impl State {
+    /// Moves an agent to the group for their current configuration. Unindexes an agent who was
+    /// removed.
+    pub(crate) fn assign_group(&mut self, id: &AgentId) {
+        self.set_at_work(id, false);
+        let old = self.index.agents.remove(id);
+        if let Some(row) = &old {
+            let due = &mut self.index.deadlines;
+            move_deadline(due, row.break_reminder, None, || {
+                Deadline::Break(id.clone())
+            });
+            move_deadline(due, row.ramp, None, || Deadline::Ramp(id.clone()));
+            let agent_group = &mut self.index.agent_groups[row.agent_group];
+            agent_group.members.remove(id);
+            if let Some(ready) = &row.ready {
+                agent_group.ready.remove(id, ready);
+            }
+            if let Some(count) = agent_group.schedules.get_mut(&row.schedule) {
+                *count -= 1;
+                if *count == 0 {
+                    agent_group.schedules.remove(&row.schedule);
+                }
+            }
+            if let Some(schedule) = &row.schedule
+                && let Some(agents) = self.index.by_schedule.get_mut(schedule)
+            {
+                agents.remove(id);
+                if agents.is_empty() {
+                    self.index.by_schedule.remove(schedule);
+                }
+            }
+        }
+        let Some(agent) = self.agents.get(id) else {
+            // The agent was removed, so drop the session's index entries too.
+            if let Some(row) = old {
+                let due = &mut self.index.deadlines;
+                move_deadline(due, row.grace, None, || Deadline::Grace(id.clone()));
+                self.index.leave_node(row.node, id);
+            }
+            return;
+        };
+        let schedule = agent.config.schedule.clone();
+        let ramp = agent.config.ramp_end(self.meta.now);
+        let agent_group =
+            self.intern_agent_group(AgentGroup::from_agent(&agent.config, self.meta.now));
+        let due = &mut self.index.deadlines;
+        move_deadline(due, None, ramp, || Deadline::Ramp(id.clone()));
+        let rows = &mut self.index.agent_groups[agent_group];
+        rows.members.insert(id.clone());
+        *rows.schedules.entry(schedule.clone()).or_default() += 1;
+        if let Some(schedule) = &schedule {
+            self.index
+                .by_schedule
+                .entry(schedule.clone())
+                .or_default()
+                .insert(id.clone());
+        }
+        self.index.agents.insert(
+            id.clone(),
+            Box::new(AgentRow {
+                agent_group,
+                schedule,
+                ready: None,
+                at_work: false,
+                ramp,
+                break_reminder: None,
+                grace: old.as_ref().and_then(|row| row.grace),
+                node: old.map_or(0, |row| row.node),
+            }),
+        );
+        self.refresh_agent(id);
+    }
+
+    /// Returns the id of an agent group, creating it if needed. Adds a new group to every chat
+    /// group it is eligible for.
+    fn intern_agent_group(&mut self, key: AgentGroup) -> AgentGroupId {
+        if let Some(agent_group) = self.index.agent_group_ids.get(&key) {
+            return *agent_group;
+        }
+        let (key, agent_group) = (Arc::new(key), self.index.agent_groups.len());
+        for served in &key.queues {
+            let agent_groups = &mut self.index.queue_agent_groups;
+            let agent_groups = agent_groups.entry(served.queue.clone()).or_default();
+            agent_groups.insert((key.clone(), agent_group));
+        }
+        self.index.agent_group_ids.insert(key.clone(), agent_group);
+        self.index.agent_groups.push(AgentGroupRows {
+            key: key.clone(),
+            members: BTreeSet::new(),
+            schedules: BTreeMap::new(),
+            ready: AvailableAgents::default(),
+            at_work: 0,
+            chat_groups: BTreeSet::new(),
+        });
+        let mut chat_groups = BTreeSet::new();
+        let line_ids: Vec<ChatGroupId> = self.index.chat_group_ids.values().copied().collect();
+        for id in line_ids {
+            let rows = &self.index.chat_groups[id];
+            let entries = |stage| {
+                self.eligibilities(&rows.key, stage, &key)
+                    .unwrap_or_default()
+            };
+            let fits: Vec<_> = rows.steps.iter().map(entries).collect();
+            let rows = &mut self.index.chat_groups[id];
+            for (stage, entries) in fits.into_iter().enumerate() {
+                for entry in entries {
+                    let agent_groups = &self.index.agent_groups;
+                    let of = |e: Eligibility, key| (e.fit, key, e.reach);
+                    let new = of(entry, &*key);
+                    let before =
+                        |r: &EligibleGroup| of(r.entry, &*agent_groups[r.agent_group].key) < new;
+                    let at = rows.fits[stage].partition_point(before);
+                    rows.fits[stage].insert(at, EligibleGroup { entry, agent_group });
+                    let held = &rows.steps[stage].tiers[usize::from(entry.fit.tier)].only;
+                    if !rows.waiting[stage].is_empty() && !matches!(held, HoldScope::Agent(_)) {
+                        chat_groups.insert((id, stage));
+                    }
+                }
+            }
+        }
+        self.index.agent_groups[agent_group].chat_groups = chat_groups;
+        agent_group
+    }
+
+    /// Returns true if enough agent groups are empty to justify a reindex.
+    pub(crate) fn most_agent_groups_empty(&self) -> bool {
+        let empty = self
+            .index
+            .agent_groups
+            .iter()
+            .filter(|b| b.members.is_empty());
+        let empty = empty.count();
+        empty > 64 && empty * 2 > self.index.agent_groups.len()
+    }
+
+    /// Moves an agent to a new group when a ramp-up step ends.
+    pub(crate) fn ramp_up(&mut self, id: &AgentId) {
+        self.assign_group(id);
+        self.work.touched.push(id.clone());
+        if self.index.held_group_counts.contains_key(id) {
+            self.rebuild_chat_groups();
+        }
+    }
+
+    /// Updates a schedule's deadline and agents after it changed or reached a boundary. `before` is
+    /// the previous deadline.
+    pub(crate) fn reschedule(&mut self, id: &ScheduleId, before: Option<Millis>) {
+        let now = self.meta.now;
+        let after = self.schedules.get(id).and_then(|s| s.next_change(now));
+        let due = &mut self.index.deadlines;
+        move_deadline(due, before, after, || Deadline::Shift(id.clone()));
+        for agent in self.index.by_schedule.get(id).cloned().unwrap_or_default() {
+            self.refresh_agent(&agent);
+            self.work.touched.push(agent);
+        }
+    }
+}

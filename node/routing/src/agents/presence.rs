@@ -1,0 +1,227 @@
+//! Sessions and presence. A session is a lease on an agent: (agent, node, epoch). A newer epoch
+//! fences every older one, so a forgotten tab can take nothing.
+
+use std::sync::Arc;
+
+use meridian_mutants::{self as mutants, Mutant};
+
+use crate::ids::*;
+use crate::model::effect::{Answer, Effect, Reject};
+use crate::model::timeline::EventKind;
+use crate::model::validate::unknown_object;
+use crate::model::*;
+use crate::state::{AgentState, State};
+
+impl State {
+    fn agent(&self, id: &AgentId) -> Result<&AgentState, Reject> {
+        let agent = self.agents.get(id);
+        agent
+            .map(Arc::as_ref)
+            .ok_or_else(|| unknown_object("agent_id", "agent", id.as_str()))
+    }
+
+    /// Checks that `epoch` is the agent's live session.
+    ///
+    /// # Errors
+    /// [`Reject::Fenced`] when it is over, [`Reject::Unknown`] when there is no such agent.
+    pub fn check_session(&self, id: &AgentId, epoch: Epoch) -> Result<(), Reject> {
+        let agent = self.agent(id)?;
+        let live = !matches!(agent.presence, Presence::Offline | Presence::Disconnected);
+        if (agent.epoch == epoch || mutants::is(Mutant::SessionsUnfenced)) && live {
+            return Ok(());
+        }
+        Err(Reject::Fenced {
+            agent: id.clone(),
+            given: epoch,
+            current: agent.epoch,
+        })
+    }
+
+    pub(crate) fn open_session(
+        &mut self,
+        id: &AgentId,
+        node: NodeId,
+        resume: Epoch,
+        grace_ms: u32,
+    ) -> Result<Answer, Reject> {
+        let agent = self.agent(id)?;
+        let live = !matches!(agent.presence, Presence::Offline | Presence::Disconnected);
+        // This client slept while the agent moved to another one. It must open a fresh session.
+        if live && (1..agent.epoch_first).contains(&resume) {
+            return Err(Reject::Fenced {
+                agent: id.clone(),
+                given: resume,
+                current: agent.epoch,
+            });
+        }
+        let resumed = resume != 0 && resume == agent.epoch;
+        let presence = match agent.presence {
+            Presence::Disconnected if resumed => agent.presence_before,
+            // The client reconnected before the loss of its session was detected.
+            Presence::Available | Presence::Break | Presence::Draining if resumed => agent.presence,
+            _ => Presence::Break,
+        };
+        let old = match mutants::is(Mutant::SessionsUnnumbered) && resumed {
+            true => agent.epoch - 1,
+            false => agent.epoch,
+        };
+        let epoch_first = match resume {
+            0 => old + 1,
+            // Later sessions belong to the same client, which may have missed their responses.
+            _ => agent.epoch_first.min(resume),
+        };
+        if live {
+            self.work.effects.push(Effect::SessionFenced {
+                agent: id.clone(),
+                epoch: old,
+            });
+        }
+        self.withdraw_offers(id, "the agent opened a new session");
+        self.edit_agent(id, |a| {
+            a.epoch = old + 1;
+            a.epoch_first = epoch_first;
+            a.node = node;
+            a.presence = presence;
+            a.grace_ms = grace_ms;
+            a.grace_until = 0;
+            a.ignored = 0;
+            a.overtime &= resumed;
+        });
+        Ok(Answer::Session { epoch: old + 1 })
+    }
+
+    pub(crate) fn lose_session(&mut self, id: &AgentId, epoch: Epoch) -> Result<Answer, Reject> {
+        self.check_session(id, epoch)?;
+        self.mark_session_lost(id);
+        Ok(Answer::Done)
+    }
+
+    /// Marks a session as lost. Offers are requeued immediately, and chats when the grace ends.
+    fn mark_session_lost(&mut self, id: &AgentId) {
+        let now = self.meta.now;
+        self.edit_agent(id, |a| {
+            // An agent who was not responding resumes on a break.
+            a.presence_before = if a.presence == Presence::NotResponding {
+                Presence::Break
+            } else {
+                a.presence
+            };
+            a.presence = Presence::Disconnected;
+            a.grace_until = now + Millis::from(a.grace_ms);
+            a.node = 0;
+        });
+        self.withdraw_offers(id, "the agent's session was lost");
+    }
+
+    /// Restarts a grace that expired while there was no leader.
+    pub(crate) fn renew_grace(&mut self, id: &AgentId) {
+        let now = self.meta.now;
+        self.edit_agent(id, |a| a.grace_until = now + Millis::from(a.grace_ms));
+    }
+
+    pub(crate) fn node_lost(&mut self, node: NodeId) -> Result<Answer, Reject> {
+        let agents: Vec<AgentId> = self
+            .sessions_of(node)
+            .map(|a| a.config.id.clone())
+            .collect();
+        for agent in agents {
+            self.mark_session_lost(&agent);
+        }
+        self.disconnect_pages(node);
+        Ok(Answer::Done)
+    }
+
+    pub(crate) fn close_session(&mut self, id: &AgentId, epoch: Epoch) -> Result<Answer, Reject> {
+        self.check_session(id, epoch)?;
+        self.sign_off(id, "the agent signed off");
+        Ok(Answer::Done)
+    }
+
+    /// Sets the agent offline and releases all their chats.
+    pub(crate) fn sign_off(&mut self, id: &AgentId, detail: &str) {
+        self.stop_work(id);
+        self.edit_agent(id, |a| {
+            a.presence = Presence::Offline;
+            a.presence_before = Presence::Offline;
+            a.grace_until = 0;
+            a.node = 0;
+            a.ignored = 0;
+            a.overtime = false;
+        });
+        self.withdraw_offers(id, detail);
+        let held: Vec<ChatId> = self.held_chats(id).map(|c| c.id.clone()).collect();
+        for chat in held {
+            // Skip chats that were handed over meanwhile.
+            let Some(held) = self.chats.get(&chat).filter(|c| c.holders().contains(id)) else {
+                continue;
+            };
+            match held.phase {
+                Phase::WrapUp { .. } => self.complete_wrap_up(&chat),
+                _ if held.assist.is_some() => self.end_assist(&chat, detail),
+                _ if let Some((assist, agent)) = self.joined_agent(&chat) => {
+                    self.take_over(&chat, &assist, &agent)
+                }
+                _ => {
+                    self.end_all_assists(&chat, detail);
+                    let event = self.new_event(EventKind::AgentLost, Some(id), detail);
+                    self.reset_to_waiting(&chat, event, |_| {});
+                    if mutants::is(Mutant::ChatLost) {
+                        self.evict_chat(&chat);
+                    }
+                }
+            }
+        }
+    }
+
+    pub(crate) fn set_presence(
+        &mut self,
+        id: &AgentId,
+        epoch: Epoch,
+        presence: Presence,
+        overtime: bool,
+    ) -> Result<Answer, Reject> {
+        if !matches!(
+            presence,
+            Presence::Available | Presence::Break | Presence::Draining
+        ) {
+            return Err(Reject::Invalid {
+                field: "presence".into(),
+                problem: "cannot be chosen".into(),
+                fix: "give available, break or draining".into(),
+            });
+        }
+        self.check_session(id, epoch)?;
+        if presence == Presence::Break {
+            self.check_break_allowed(id)?;
+        }
+        let now = self.meta.now;
+        if presence == Presence::Available {
+            self.begin_work(id);
+        } else if presence == Presence::Break {
+            self.stop_work(id);
+        }
+        self.edit_agent(id, |a| {
+            if a.presence != Presence::Available {
+                a.idle_since = now;
+            }
+            a.presence = presence;
+            a.overtime = overtime && presence == Presence::Available;
+            a.ignored = 0;
+        });
+        if presence != Presence::Available {
+            self.withdraw_offers(id, "the agent stopped taking chats");
+        }
+        Ok(Answer::Done)
+    }
+
+    pub(crate) fn withdraw_offers(&mut self, id: &AgentId, detail: &str) {
+        let offers: Vec<ChatId> = self
+            .held_chats(id)
+            .filter(|c| matches!(c.phase, Phase::Offered { .. }))
+            .map(|c| c.id.clone())
+            .collect();
+        for chat in offers {
+            self.withdraw(&chat, id, EventKind::OfferWithdrawn, detail, false);
+        }
+    }
+}

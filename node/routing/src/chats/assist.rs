@@ -1,0 +1,394 @@
+//! Assists: requests for a second agent to take over, advise on or join a chat.
+//!
+//! An assist waits, is offered and takes capacity like a chat. Its parent chat is unaffected while
+//! it waits. It ends with the parent and is recorded only in the parent's timeline.
+
+use std::sync::Arc;
+
+use crate::chats::transfer::ResolvedTarget;
+use crate::command::TransferTo;
+use crate::ids::*;
+use crate::limits::*;
+use crate::model::conversation::{Conversation, EntryKind};
+use crate::model::effect::{Answer, Reject};
+use crate::model::timeline::EventKind;
+use crate::model::validate::unknown_object;
+use crate::model::*;
+use crate::state::{Chat, EntityKey, State};
+
+/// The parameters of an assist request.
+pub(crate) struct AssistParams<'a> {
+    pub chat: &'a ChatId,
+    pub purpose: Purpose,
+    pub to: &'a TransferTo,
+    /// In ms; 0 = [`PATIENCE_DEFAULT_MS`].
+    pub patience_ms: u32,
+    pub note: &'a str,
+}
+
+impl Purpose {
+    /// All variants, for decoding a stored discriminant.
+    pub const ALL: [Self; 4] = [
+        Self::Handover,
+        Self::Consult,
+        Self::Join,
+        Self::ShiftHandover,
+    ];
+
+    /// Returns the phrase that follows "asked" in a timeline.
+    fn description(self) -> &'static str {
+        match self {
+            Self::Handover => "to hand over",
+            Self::Consult => "for advice",
+            Self::Join => "to join",
+            Self::ShiftHandover => "to take over at the end of the shift",
+        }
+    }
+
+    /// Returns true if the assisting agent becomes the owner.
+    pub(crate) fn takes_over(self) -> bool {
+        matches!(self, Self::Handover | Self::ShiftHandover)
+    }
+}
+
+impl State {
+    /// Returns the assists of a chat in request order.
+    pub fn assists_of(&self, chat: &ChatId) -> impl Iterator<Item = &Chat> {
+        let ids = self.index.assists.get(chat);
+        ids.into_iter()
+            .flatten()
+            .filter_map(|(_, id)| self.chat(id).ok())
+    }
+
+    pub(crate) fn request_assist(
+        &mut self,
+        agent: &AgentId,
+        epoch: Epoch,
+        params: &AssistParams<'_>,
+    ) -> Result<Answer, Reject> {
+        let id = params.chat;
+        self.check_active_owner(agent, epoch, id)?;
+        self.check_visitor_chat(id)?;
+        if self.assists_of(id).count() >= ASSISTS_MAX {
+            return Err(Reject::Full {
+                field: "chat_id".into(),
+                limit: ASSISTS_MAX as u64,
+                retry_ms: PATIENCE_DEFAULT_MS,
+            });
+        }
+        if params.purpose.takes_over() && self.handover_pending(id) {
+            return Err(Reject::Conflict(format!(
+                "chat '{id}' is being handed over already; wait for that to end"
+            )));
+        }
+        let to = self.resolve_target(id, params.to, Some(agent))?;
+        if let ResolvedTarget::Queue { place: None } = &to {
+            return Err(Reject::Conflict(
+                "the queue is closed now; choose another queue or an agent".into(),
+            ));
+        }
+        if let ResolvedTarget::Agent(other) = &to
+            && self.takes_part(id, other, None)
+        {
+            return Err(Reject::Conflict(format!(
+                "agent '{other}' already assists with chat '{id}', or has an offer to; transfer \
+                 the chat to make them its owner"
+            )));
+        }
+        let assist = self.start_assist(params, to, agent);
+        if self.chats.contains_key(&assist) {
+            return Ok(self.chat_answer(&assist));
+        }
+        // The queue auto-accepted the handover, so the assist no longer exists.
+        Ok(self.chat_answer(id))
+    }
+
+    /// Returns true if a handover of the chat is pending.
+    pub(crate) fn handover_pending(&self, chat: &ChatId) -> bool {
+        let purpose = |c: &Chat| c.assist.as_ref().map(|(_, purpose)| *purpose);
+        self.assists_of(chat)
+            .any(|c| purpose(c).is_some_and(Purpose::takes_over))
+    }
+
+    /// Rejects an id that is unknown or names an assist.
+    pub(crate) fn check_visitor_chat(&self, id: &ChatId) -> Result<(), Reject> {
+        match self.chats.get(id) {
+            Some(chat) if chat.assist.is_none() => Ok(()),
+            _ => Err(unknown_object("chat_id", "chat", id.as_str())),
+        }
+    }
+
+    /// Creates an assist, routes it and returns its id.
+    pub(crate) fn start_assist(
+        &mut self,
+        params: &AssistParams<'_>,
+        to: ResolvedTarget,
+        by: &AgentId,
+    ) -> ChatId {
+        let now = self.meta.now;
+        let detail = format!("{}, from {}", params.purpose.description(), params.to);
+        let event = self.new_event(EventKind::Asked, Some(by), &detail);
+        self.edit_chat(params.chat, |c| {
+            c.assist_count += 1;
+            c.push_event(event);
+        });
+        let chat = &self.chats[params.chat];
+        let id = ChatId::from(format!("{}~{}", chat.id, chat.assist_count));
+        // Exclude agents who already take part.
+        let there = self.assists_of(params.chat).flat_map(Chat::holders);
+        let there = there.chain(chat.holders()).map(|a| (a.clone(), TIME_MAX));
+        let bot = self.agents.get(by).is_some_and(|a| a.config.bot);
+        let mut assist = Chat {
+            id: id.clone(),
+            phase: Phase::Waiting,
+            visitor: String::new(),
+            preferred_agent: None,
+            last_agent: None,
+            people_only: chat.people_only || bot,
+            assist: Some((params.chat.clone(), params.purpose)),
+            patience_ms: match params.patience_ms {
+                0 => PATIENCE_DEFAULT_MS,
+                given => given,
+            },
+            assist_count: 0,
+            supervisions: Vec::new(),
+            estimate_ms: None,
+            note: params.note.to_owned(),
+            since: now,
+            assignment: 0,
+            deferrals: 0,
+            exclusions: there.collect(),
+            answered: 0,
+            answered_by: None,
+            conversation: Conversation::default(),
+            events: Vec::new(),
+            index: self.meta.index,
+            ..Chat::clone(chat)
+        };
+        if let TransferTo::Agent(agent) = params.to {
+            assist.preferred_agent = Some(agent.clone());
+        }
+        // The visitor's lease applies only to the parent chat.
+        assist.make_asynchronous();
+        params.to.apply_to(&mut assist);
+        assist.push_event(self.new_event(
+            EventKind::Arrived,
+            Some(by),
+            params.purpose.description(),
+        ));
+        self.chats.insert(id.clone(), Arc::new(assist));
+        self.route_to_target(&id, to, by);
+        id
+    }
+
+    /// Updates the parent chat after an agent accepts an assist.
+    pub(crate) fn on_assist_accepted(&mut self, id: &ChatId, agent: &AgentId) {
+        let Some((chat, purpose)) = self.chats[id].assist.clone() else {
+            return;
+        };
+        if purpose.takes_over() {
+            return self.take_over(&chat, id, agent);
+        }
+        let event = self.new_event(EventKind::Joined, Some(agent), purpose.description());
+        self.append_chat_event(&chat, event);
+        self.announce_assist(&chat, EntryKind::Joined, agent, purpose);
+    }
+
+    /// Makes the assisting agent the owner and releases the previous owner.
+    pub(crate) fn take_over(&mut self, chat: &ChatId, assist: &ChatId, agent: &AgentId) {
+        let before = self.chats[chat].holders().first().cloned();
+        let note = self.chats[assist].note.clone();
+        self.remove_assist(assist);
+        let from = before
+            .as_ref()
+            .map_or(String::new(), |a| format!("from {a}"));
+        let event = self.new_event(EventKind::HandedOver, Some(agent), &from);
+        self.edit_chat(chat, |c| {
+            c.phase = Phase::Active {
+                agent: agent.clone(),
+            };
+            c.answered_by = Some(agent.clone());
+            if !note.is_empty() {
+                c.note = note;
+            }
+            c.push_event(event);
+        });
+        self.reset_idle_time(before.as_ref());
+    }
+
+    /// Ends an assist, accepted or not.
+    pub(crate) fn end_assist(&mut self, id: &ChatId, why: &str) {
+        let Some((chat, purpose)) = self.chats.get(id).and_then(|c| c.assist.clone()) else {
+            return;
+        };
+        let assistant = self.chats[id].active_agent().cloned();
+        self.withdraw_silently(id);
+        self.remove_assist(id);
+        let what = match assistant {
+            Some(_) => EventKind::Parted,
+            None => EventKind::Unassisted,
+        };
+        let event = self.new_event(what, assistant.as_ref(), why);
+        self.append_chat_event(&chat, event);
+        if let Some(agent) = &assistant {
+            self.announce_assist(&chat, EntryKind::Left, agent, purpose);
+        }
+        self.reset_idle_time(assistant.as_ref());
+        if assistant.is_none() && purpose == Purpose::ShiftHandover {
+            self.on_shift_handover_failed(&chat);
+        }
+    }
+
+    /// Ends all assists of a chat.
+    pub(crate) fn end_all_assists(&mut self, chat: &ChatId, why: &str) {
+        let ids: Vec<ChatId> = self.assists_of(chat).map(|c| c.id.clone()).collect();
+        for id in ids {
+            // Skip the handling of a failed shift handover: the chat is leaving its agent anyway.
+            if let Some(assist) = self.chats.get(&id)
+                && !matches!(assist.phase, Phase::Active { .. })
+            {
+                self.withdraw_silently(&id);
+                self.remove_assist(&id);
+            } else {
+                self.end_assist(&id, why);
+            }
+        }
+    }
+
+    /// Counts open chats, excluding assists.
+    pub(crate) fn open_chats(&self) -> u64 {
+        let open = |c: &&Arc<Chat>| !c.is_closed() && c.assist.is_none();
+        self.chats.values().filter(open).count() as u64
+    }
+
+    /// Returns the assist and agent that joined a chat and could take it over.
+    pub(crate) fn joined_agent(&self, chat: &ChatId) -> Option<(ChatId, AgentId)> {
+        let joined = |c: &&Chat| matches!(c.assist, Some((_, Purpose::Join)));
+        let mut assists = self.assists_of(chat).filter(joined);
+        assists.find_map(|c| match &c.phase {
+            Phase::Active { agent } => Some((c.id.clone(), agent.clone())),
+            _ => None,
+        })
+    }
+
+    /// Returns true if the agent holds the assist's parent chat or another of its assists.
+    pub(crate) fn takes_part_in_parent(&self, assist: &Chat, agent: &AgentId) -> bool {
+        let of = assist.assist.as_ref();
+        of.is_some_and(|(chat, _)| self.takes_part(chat, agent, Some(&assist.id)))
+    }
+
+    /// Returns true if the agent holds the chat or one of its assists other than `except`. Offers
+    /// count.
+    fn takes_part(&self, chat: &ChatId, agent: &AgentId, except: Option<&ChatId>) -> bool {
+        let assists = self.assists_of(chat).filter(|c| Some(&c.id) != except);
+        let mut there = self.chat(chat).ok().into_iter().chain(assists);
+        there.any(|c| c.holders().contains(agent))
+    }
+
+    /// Removes an assist from the state.
+    fn remove_assist(&mut self, id: &ChatId) {
+        let holders = self.unindex_chat(id);
+        self.chats.remove(id);
+        self.work.dirty.push(EntityKey::Chat(id.clone()));
+        for agent in holders {
+            self.work.touched.push(agent.clone());
+            self.refresh_agent(&agent);
+        }
+    }
+
+    /// Hands over the active chats of a schedule's agents if its working day ended at `at`. Does
+    /// nothing unless the schedule enables handover.
+    pub(crate) fn start_shift_handovers(&mut self, schedule: &ScheduleId, at: Millis) {
+        let Some(s) = self.schedules.get(schedule) else {
+            return;
+        };
+        if s.handover_ms == 0 || !s.day_ended(at) {
+            return;
+        }
+        let patience_ms = s.handover_ms;
+        let agents = self.index.by_schedule.get(schedule).cloned();
+        for agent in agents.into_iter().flatten() {
+            if self.agents.get(&agent).is_some_and(|a| a.overtime) {
+                continue;
+            }
+            let open = |c: &&Chat| matches!(c.phase, Phase::Active { .. }) && c.assist.is_none();
+            let held: Vec<ChatId> = self
+                .held_chats(&agent)
+                .filter(open)
+                .map(|c| c.id.clone())
+                .collect();
+            for chat in held {
+                if !self.handover_pending(&chat) {
+                    self.request_shift_handover(&agent, &chat, patience_ms);
+                }
+            }
+        }
+    }
+
+    /// Hands a chat over at the end of a shift.
+    ///
+    /// The assist is held for the first working region in sun order for half of `patience_ms`. If
+    /// no region is working, it is held for the agent's own: colleagues may have a later shift.
+    fn request_shift_handover(&mut self, agent: &AgentId, chat: &ChatId, patience_ms: u32) {
+        let order = self.sun_order().into_iter();
+        let at_work = order.filter(|(region, _)| self.region_at_work(region));
+        let next = at_work.min_by_key(|(_, place)| *place);
+        let own = || self.agents.get(agent).map(|a| a.config.region.clone());
+        let to = match next.map(|(region, _)| region).or_else(own) {
+            Some(region) => TransferTo::Region(RegionHold {
+                region,
+                hold_ms: patience_ms / 2,
+            }),
+            None => TransferTo::Queue(self.chats[chat].queue.clone()),
+        };
+        let params = AssistParams {
+            chat,
+            purpose: Purpose::ShiftHandover,
+            to: &to,
+            patience_ms,
+            note: "",
+        };
+        match self.resolve_target(chat, &to, Some(agent)) {
+            Ok(ResolvedTarget::Queue { place: None }) | Err(_) => {
+                self.on_shift_handover_failed(chat)
+            }
+            Ok(destination) => {
+                self.start_assist(&params, destination, agent);
+            }
+        }
+    }
+
+    /// Requeues a chat after a failed end-of-shift handover, if the schedule requires that.
+    fn on_shift_handover_failed(&mut self, chat: &ChatId) {
+        let Phase::Active { agent } = self.chats[chat].phase.clone() else {
+            return;
+        };
+        let agent_state = self.agents.get(&agent);
+        let schedule = agent_state.and_then(|a| a.config.schedule.as_ref());
+        let schedule = schedule.and_then(|s| self.schedules.get(s));
+        if !schedule.is_some_and(|s| s.requeue_on_timeout) {
+            return;
+        }
+        self.end_all_assists(chat, "the chat went back to the line");
+        let event = self.new_event(
+            EventKind::ShiftOver,
+            Some(&agent),
+            "no agent took over in time",
+        );
+        let until = self.meta.now + self.exclusion_period(&self.chats[chat]);
+        self.reset_to_waiting(chat, event, |c| {
+            c.transferred_by = Some((agent.clone(), until))
+        });
+        self.reset_idle_time(Some(&agent));
+        self.enqueue_or_defer(chat, self.nearest_open_queue_id(&self.chats[chat].queue));
+    }
+}
+
+impl Schedule {
+    /// Returns true if a working day ends exactly at `at`.
+    fn day_ended(&self, at: Millis) -> bool {
+        let next = self.spans.partition_point(|s| s.end <= at);
+        let last = next.checked_sub(1).map(|n| self.spans[n]);
+        last.is_some_and(|span| span.end == at && self.day_end(span) == at)
+    }
+}

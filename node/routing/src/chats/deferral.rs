@@ -1,0 +1,362 @@
+//! Deferred chats: their visitor was given the out-of-hours answer. They keep their place by their
+//! arrival.
+//!
+//! | why | returns to the line |
+//! |---|---|
+//! | the queue is closed | when it opens |
+//! | it waited too long | it stays in line, unless the visitor's page is gone |
+//! | the visitor asked for a later call | at that time |
+//! | the visitor's page is gone | when the page returns, or when the visitor leaves a contact |
+
+use meridian_mutants::{self as mutants, Mutant};
+
+use crate::ids::*;
+use crate::limits::*;
+use crate::model::effect::Reject;
+use crate::model::timeline::{EventKind, TimelineEvent};
+use crate::model::*;
+use crate::state::index::ChatGroupRows;
+use crate::state::{Chat, ReturnTime, State};
+
+impl State {
+    /// Returns the queue if it is open, otherwise the nearest open overflow queue. Ignores overflow
+    /// conditions.
+    pub(crate) fn nearest_open_queue<'a>(&'a self, queue: &'a Queue) -> Option<&'a Queue> {
+        if self.queue_open(queue) {
+            return Some(queue);
+        }
+        let reach = self.reachable_queues(queue);
+        let queues = reach.iter().filter_map(|r| self.queues.get(&r.queue));
+        queues.into_iter().find(|q| self.queue_open(q))
+    }
+
+    /// Returns the earliest opening of a closed queue or any of its overflow queues.
+    pub fn next_opening(&self, queue: &Queue) -> Option<Millis> {
+        let reach = self.reachable_queues(queue);
+        let queues = reach.iter().filter_map(|r| self.queues.get(&r.queue));
+        queues.filter_map(|q| self.opening_time(q)).min()
+    }
+
+    /// Returns the time a closed queue opens, given its schedule and any emergency close.
+    fn opening_time(&self, queue: &Queue) -> Option<Millis> {
+        let now = self.meta.now;
+        let closed_until = self.queue_emergency_close(&queue.id).map(|c| c.until);
+        if closed_until == Some(TIME_MAX) {
+            return None;
+        }
+        let schedule = queue.schedule.as_ref().map(|s| self.schedules.get(s));
+        match (schedule, closed_until) {
+            (None, at) => at,
+            (Some(None), _) => None,
+            (Some(Some(s)), Some(at)) if s.contains(at) => Some(at),
+            (Some(Some(s)), at) => s.next_start(at.unwrap_or(now)),
+        }
+    }
+
+    /// Returns the id of [`Self::nearest_open_queue`].
+    pub(crate) fn nearest_open_queue_id(&self, queue: &QueueId) -> Option<QueueId> {
+        let open = self
+            .queues
+            .get(queue)
+            .and_then(|q| self.nearest_open_queue(q));
+        open.map(|q| q.id.clone())
+    }
+
+    /// Makes a chat wait again. It keeps its arrival time; relaxation and the maximum wait restart.
+    /// The caller must release the previous owner and enqueue the chat.
+    pub(crate) fn reset_to_waiting(
+        &mut self,
+        id: &ChatId,
+        event: TimelineEvent,
+        change: impl FnOnce(&mut Chat),
+    ) {
+        let now = self.meta.now;
+        self.edit_chat(id, |c| {
+            c.phase = Phase::Waiting;
+            c.since = now;
+            if mutants::is(Mutant::ArrivalLost) {
+                c.arrived = now;
+            }
+            change(c);
+            c.push_event(event);
+        });
+    }
+
+    /// Puts a chat in the queue found by [`Self::nearest_open_queue`], or defers it if there is
+    /// none.
+    pub(crate) fn enqueue_or_defer(&mut self, id: &ChatId, place: Option<QueueId>) {
+        let Some(queue) = place else {
+            self.edit_chat(id, |_| {});
+            return self.defer(id, DeferralReason::Closed);
+        };
+        let mut moved = self.new_event(EventKind::Overflowed, None, "");
+        self.edit_chat(id, |c| {
+            if c.queue != queue {
+                moved.detail = format!("queue '{}' is closed, goes to '{queue}'", c.queue);
+                c.queue = queue;
+                c.push_event(moved);
+            }
+        });
+    }
+
+    /// Rejects a chat that exceeds the capacity of every reachable agent. Accepts any weight if
+    /// there are no agents yet.
+    pub(crate) fn check_weight(
+        &self,
+        queue: &Queue,
+        weight: u32,
+        interrupting: bool,
+    ) -> Result<(), Reject> {
+        // Every agent has at least one unit.
+        if weight <= 1 {
+            return Ok(());
+        }
+        let reach = self.reachable_queues(queue);
+        let agent_groups = reach
+            .iter()
+            .filter_map(|r| self.index.queue_agent_groups.get(&r.queue));
+        let agent_groups = agent_groups
+            .flatten()
+            .map(|(_, b)| &self.index.agent_groups[*b]);
+        let most = agent_groups
+            .filter(|b| !b.members.is_empty())
+            .map(|b| b.key.load_limit(interrupting))
+            .max();
+        match most {
+            Some(most) if weight > most => Err(Reject::Invalid {
+                field: "weight".into(),
+                problem: format!(
+                    "{weight} exceeds the capacity of every agent of the queue and its overflow \
+                     queues"
+                ),
+                fix: format!("give 1 to {most}"),
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Rejects a new chat if the queue is full. Deferred chats count.
+    pub(crate) fn check_full(&self, queue: &Queue) -> Result<(), Reject> {
+        let counts = self.queue_counts(&queue.id);
+        if counts.waiting + counts.deferred < queue.max_size {
+            return Ok(());
+        }
+        Err(Reject::Full {
+            field: format!("queues[{}].max_size", queue.id),
+            limit: queue.max_size.into(),
+            retry_ms: queue.offer_timeout_ms,
+        })
+    }
+
+    /// Handles the end of the maximum wait: offers the chat if an agent is free, otherwise defers
+    /// it.
+    pub(crate) fn on_max_wait(&mut self, id: &ChatId) {
+        self.match_waiting_chats();
+        if self.chats[id].in_line() {
+            self.defer(id, DeferralReason::MaxWait);
+        }
+    }
+
+    /// Builds an event for a chat that no agent took, with the candidates considered.
+    pub(crate) fn unserved_event(
+        &self,
+        id: &ChatId,
+        what: EventKind,
+        detail: &str,
+    ) -> TimelineEvent {
+        let context = self.match_context(id);
+        let candidates = context.map(|s| self.collect_candidates(&s, None, &self.sun_order()));
+        TimelineEvent {
+            candidates: candidates.unwrap_or_default(),
+            ..self.new_event(what, None, detail)
+        }
+    }
+
+    /// Defers a chat until an agent is expected, or expires it if it is too old.
+    pub(crate) fn defer(&mut self, id: &ChatId, why: DeferralReason) {
+        let why = match self.nearest_open_queue_id(&self.chats[id].queue) {
+            Some(_) => why,
+            None => DeferralReason::Closed,
+        };
+        let detail = why.description();
+        if self.chats[id].assist.is_some() {
+            return self.end_assist(id, "no agent accepted in time");
+        }
+        let chat = &self.chats[id];
+        // A repeated deferral for the same reason only moves the due time.
+        let already_deferred = chat.deferred() == Some(why);
+        if self.meta.now - chat.arrived > CHAT_AGE_MS_MAX {
+            let event = self.unserved_event(id, EventKind::Expired, detail);
+            self.append_chat_event(id, event);
+            self.meta.totals.expired += 1;
+            return self.close_chat(id, ChatOutcome::Expired);
+        }
+        let times = Millis::from((chat.deferrals + 1).min(DEFER_BUSY_TIMES_MAX));
+        let due = match self.return_time(id) {
+            ReturnTime::At(at) => at,
+            ReturnTime::Busy => self.meta.now + DEFER_BUSY_MS * times,
+            ReturnTime::Unknown => self.meta.now + DEFER_UNKNOWN_MS,
+        };
+        let event =
+            (!already_deferred).then(|| self.unserved_event(id, EventKind::Deferred, detail));
+        self.edit_chat(id, |c| {
+            c.phase = Phase::Deferred { due, why };
+            c.deferrals += 1;
+            if let Some(event) = event {
+                c.push_event(event);
+            }
+        });
+        self.meta.totals.deferrals += u64::from(!already_deferred);
+    }
+
+    /// Returns the next opening of the chat's queue. For an open queue, returns the next shift
+    /// start of an agent eligible at the last step.
+    fn return_time(&mut self, id: &ChatId) -> ReturnTime {
+        let Some(queue) = self.queues.get(&self.chats[id].queue) else {
+            return ReturnTime::Unknown;
+        };
+        if self.nearest_open_queue(queue).is_none() {
+            let next = self.next_opening(queue);
+            return next.map_or(ReturnTime::Unknown, ReturnTime::At);
+        }
+        let Some((chat_group, _)) = self.index.chat_group_of(id) else {
+            return ReturnTime::Busy;
+        };
+        if let Some(known) = self.work.due.get(&chat_group) {
+            return *known;
+        }
+        let next = self.next_shift(&self.index.chat_groups[chat_group]);
+        self.work.due.insert(chat_group, next);
+        next
+    }
+
+    /// Returns when a deferred or escalated chat is expected to be served or to return to the line,
+    /// if that is known.
+    pub fn expected_return(&self, chat: &Chat) -> Option<Millis> {
+        let (due, why) = match chat.phase {
+            Phase::Escalated { due, .. } => return Some(due),
+            Phase::Deferred { due, why } => (due, why),
+            _ => return None,
+        };
+        match why {
+            // The queue may be closed at that time.
+            DeferralReason::CallBack => {
+                let schedule = self.queues.get(&chat.queue)?.schedule.as_ref();
+                let schedule = schedule.and_then(|id| self.schedules.get(id));
+                let closed = schedule.filter(|s| !s.contains(due));
+                Some(closed.and_then(|s| s.next_start(due)).unwrap_or(due))
+            }
+            DeferralReason::Closed => self.next_opening(self.queues.get(&chat.queue)?),
+            DeferralReason::MaxWait => {
+                let (chat_group, _) = self.index.chat_group_of(&chat.id)?;
+                match self.next_shift(&self.index.chat_groups[chat_group]) {
+                    ReturnTime::At(at) => Some(at),
+                    ReturnTime::Busy | ReturnTime::Unknown => None,
+                }
+            }
+            DeferralReason::PageGone => None,
+        }
+    }
+
+    /// Returns the next shift start of an agent who is eligible for a chat group at its last step.
+    pub(crate) fn next_shift(&self, rows: &ChatGroupRows) -> ReturnTime {
+        let now = self.meta.now;
+        let agent_groups = rows
+            .fits
+            .last()
+            .into_iter()
+            .flatten()
+            .map(|r| r.agent_group);
+        let schedules = agent_groups.flat_map(|b| self.index.agent_groups[b].schedules.keys());
+        let mut next = ReturnTime::Unknown;
+        for schedule in schedules {
+            let schedule = schedule.as_ref().map(|id| self.schedules.get(id));
+            let start = match schedule {
+                // An agent without a schedule may start at any time.
+                None => None,
+                Some(None) => continue,
+                Some(Some(s)) if s.contains(now) => None,
+                Some(Some(s)) => match s.next_start(now) {
+                    Some(at) => Some(at),
+                    None => continue,
+                },
+            };
+            next = match (next, start) {
+                (_, None) => return ReturnTime::Busy,
+                (ReturnTime::At(before), Some(at)) => ReturnTime::At(before.min(at)),
+                (_, Some(at)) => ReturnTime::At(at),
+            };
+        }
+        next
+    }
+
+    /// Returns a deferred chat to the line with its arrival time. Relaxation restarts.
+    pub(crate) fn return_to_line(&mut self, id: &ChatId) {
+        let chat = &self.chats[id];
+        let Some(place) = self.nearest_open_queue_id(&chat.queue) else {
+            return self.defer(id, DeferralReason::Closed);
+        };
+        if chat.page_gone() {
+            return self.await_page(id);
+        }
+        let event = self.new_event(EventKind::Returned, None, "");
+        self.reset_to_waiting(id, event, |_| {});
+        self.enqueue_or_defer(id, Some(place));
+    }
+
+    /// Gives the visitor of a deferred chat one lease period to reconnect. The chat is not offered
+    /// meanwhile.
+    pub(crate) fn await_page(&mut self, id: &ChatId) {
+        let now = self.meta.now;
+        self.edit_chat(id, |c| {
+            let due = now + Millis::from(c.lease_ms);
+            let why = DeferralReason::PageGone;
+            c.phase = Phase::Deferred { due, why };
+        });
+    }
+
+    /// Handles a deferred chat that is due.
+    pub(crate) fn on_deferral_due(&mut self, id: &ChatId, overdue: bool) {
+        match self.chats[id].deferred() {
+            Some(DeferralReason::PageGone) if overdue => self.await_page(id),
+            Some(DeferralReason::PageGone) => self.expire_lease(id),
+            Some(DeferralReason::MaxWait) if self.chats[id].in_line() => self.on_max_wait(id),
+            _ => self.return_to_line(id),
+        }
+    }
+
+    /// Moves the due times of deferred chats earlier after queues or schedules change.
+    pub(crate) fn reschedule_deferred_chats(&mut self) {
+        let now = self.meta.now;
+        let deferred = self.chats.values().filter_map(|c| match c.phase {
+            Phase::Deferred { due, why } => Some((c, due, why)),
+            _ => None,
+        });
+        let mut sooner = Vec::new();
+        for (chat, due, why) in deferred {
+            let Some(queue) = self.queues.get(&chat.queue) else {
+                continue;
+            };
+            // Requested call-back times and leases are never shortened.
+            if chat.call_back > now || why == DeferralReason::PageGone {
+                continue;
+            }
+            let next = match self.nearest_open_queue(queue) {
+                Some(_) if why == DeferralReason::Closed => now,
+                Some(_) => continue,
+                None => match self.next_opening(queue) {
+                    Some(at) => at,
+                    // Sooner only after the time was set back.
+                    None if why == DeferralReason::Closed => now + DEFER_UNKNOWN_MS,
+                    None => continue,
+                },
+            };
+            if next < due {
+                sooner.push((chat.id.clone(), Phase::Deferred { due: next, why }));
+            }
+        }
+        for (id, phase) in sooner {
+            self.edit_chat(&id, |c| c.phase = phase);
+        }
+    }
+}

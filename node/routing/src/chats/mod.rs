@@ -1,0 +1,418 @@
+//! The chat lifecycle: start, leave, end, wrap-up and rating.
+
+pub(crate) mod assist;
+mod deferral;
+mod preference;
+mod stats;
+mod transfer;
+mod visitor_lease;
+
+use std::sync::Arc;
+
+use meridian_mutants::{self as mutants, Mutant};
+
+use crate::chats::preference::Preferences;
+use crate::command::NewChat;
+use crate::ids::*;
+use crate::limits::*;
+use crate::model::conversation::{Conversation, EntryKind};
+use crate::model::effect::{Answer, Reject, UnmetPreference};
+use crate::model::timeline::EventKind;
+use crate::model::validate::unknown_object;
+use crate::model::*;
+use crate::state::index::{Deadline, move_deadline};
+use crate::state::{Chat, EntityKey, LastAgent, State};
+
+/// A new chat that may be started.
+pub(crate) struct Admission {
+    pub chat: Chat,
+    /// The queue it would wait in; `None` if all reachable queues are closed.
+    pub place: Option<QueueId>,
+    /// Preferences that it is started without.
+    pub ignored: Vec<UnmetPreference>,
+}
+
+impl State {
+    pub(crate) fn chat(&self, id: &ChatId) -> Result<&Chat, Reject> {
+        let chat = self.chats.get(id).map(|chat| &**chat);
+        chat.ok_or_else(|| unknown_object("chat_id", "chat", id.as_str()))
+    }
+
+    pub(crate) fn chat_answer(&self, id: &ChatId) -> Answer {
+        Answer::Chat {
+            chat: id.clone(),
+            phase: self.chats[id].phase.clone(),
+            ignored: Vec::new(),
+        }
+    }
+
+    /// Builds a new chat and selects its queue: the requested one, or an open overflow queue.
+    pub(crate) fn admit(&self, new: &NewChat) -> Result<Admission, Reject> {
+        let queue = self
+            .queues
+            .get(&new.queue)
+            .ok_or_else(|| unknown_object("queue_id", "queue", new.queue.as_str()))?;
+        let Preferences {
+            region,
+            preferred_agent,
+            skills,
+            ignored,
+        } = self.resolve_preferences(new, queue);
+        let channel = match new.channel.as_str() {
+            "" => CHANNEL_DEFAULT,
+            given => given,
+        };
+        let (weight, interrupting) = self.load_of(channel, &new.kind, new.weight);
+        self.check_weight(queue, weight, interrupting)?;
+        let now = self.meta.now;
+        let mut languages: Vec<WantedLanguage> = Vec::new();
+        for wanted in &new.languages {
+            if !languages.iter().any(|l| l.language == wanted.language) {
+                languages.push(wanted.clone());
+            }
+        }
+        let chat = Chat {
+            id: new.chat.clone(),
+            queue: new.queue.clone(),
+            phase: Phase::Waiting,
+            languages,
+            region,
+            visitor: new.visitor.clone(),
+            skills,
+            priority: new.priority,
+            vip: new.vip,
+            channel: channel.to_owned(),
+            kind: new.kind.clone(),
+            weight,
+            interrupting,
+            preferred_agent,
+            last_agent: self.last_agent(queue, &new.visitor),
+            region_hold: None,
+            people_only: false,
+            assist: None,
+            patience_ms: 0,
+            assist_count: 0,
+            lease_ms: new.lease_ms,
+            page: match new.lease_ms {
+                0 => PageState::Unknown,
+                lease => PageState::Disconnected(now + Millis::from(lease)),
+            },
+            message: String::new(),
+            contact: String::new(),
+            call_back: 0,
+            supervisions: Vec::new(),
+            via: QueueId::default(),
+            estimate_ms: None,
+            topic: new.topic.clone(),
+            note: String::new(),
+            arrived: now,
+            since: now,
+            assignment: 0,
+            deferrals: 0,
+            exclusions: Vec::new(),
+            transferred_by: None,
+            answered: 0,
+            answered_by: None,
+            closed: 0,
+            rating: 0,
+            comment: String::new(),
+            visit: new.visit.clone(),
+            conversation: Conversation::default(),
+            events: Vec::new(),
+            index: self.meta.index,
+        };
+        Ok(Admission {
+            chat,
+            place: self.nearest_open_queue(queue).map(|q| q.id.clone()),
+            ignored,
+        })
+    }
+
+    pub(crate) fn start_chat(&mut self, new: &NewChat) -> Result<Answer, Reject> {
+        if self.chats.contains_key(&new.chat) {
+            return Err(Reject::Conflict(format!(
+                "chat '{}' exists already; choose another id",
+                new.chat
+            )));
+        }
+        let Admission {
+            mut chat,
+            place,
+            ignored,
+        } = self.admit(new)?;
+        if let Some(queue) = self.queues.get(place.as_ref().unwrap_or(&new.queue)) {
+            self.check_full(queue)?;
+        }
+        let mut meanings = false;
+        for resolved in &new.resolved {
+            meanings |= self.store_language(resolved);
+        }
+        if meanings {
+            self.rebuild_chat_groups();
+        }
+        let without = ignored
+            .iter()
+            .map(|i| format!("without {} '{}': {}", i.field, i.value, i.reason));
+        let without: Vec<_> = without.collect();
+        chat.push_event(self.new_event(EventKind::Arrived, None, &without.join("; ")));
+        self.meta.totals.accepted += 1;
+        self.begin_archive_days();
+        self.count_accepted(place.as_ref().unwrap_or(&new.queue));
+        self.chats.insert(new.chat.clone(), Arc::new(chat));
+        self.append_visitor_text(&new.chat, &new.topic);
+        self.enqueue_or_defer(&new.chat, place);
+        // Match first, so that the answer does not report a wait that is already over.
+        self.match_waiting_chats();
+        let chat = &self.chats[&new.chat];
+        if chat.phase == Phase::Waiting {
+            let wait = self.estimated_wait(chat);
+            self.edit_chat(&new.chat, |c| c.estimate_ms = wait.map(|w| w.mean));
+        }
+        Ok(Answer::Chat {
+            chat: new.chat.clone(),
+            phase: self.chats[&new.chat].phase.clone(),
+            ignored,
+        })
+    }
+
+    pub(crate) fn leave_chat(&mut self, id: &ChatId) -> Result<Answer, Reject> {
+        self.check_visitor_chat(id)?;
+        self.on_visitor_left(id, "the visitor left")
+    }
+
+    /// Ends or abandons a chat because the visitor left or their lease expired.
+    pub(crate) fn on_visitor_left(&mut self, id: &ChatId, detail: &str) -> Result<Answer, Reject> {
+        match self.chat(id)?.phase.clone() {
+            Phase::Closed(_) | Phase::WrapUp { .. } => {}
+            Phase::Active { agent } => self.start_wrap_up(id, &agent, detail),
+            Phase::Offered { .. }
+            | Phase::Waiting
+            | Phase::Deferred { .. }
+            | Phase::Escalated { .. } => {
+                self.withdraw_all(id, EventKind::OfferWithdrawn, detail, false);
+                // Once an agent has answered, leaving is an end, not an abandon.
+                if self.chats[id].answered > 0 {
+                    let event = self.unserved_event(id, EventKind::Ended, detail);
+                    self.append_chat_event(id, event);
+                    self.meta.totals.answered += 1;
+                    self.close_chat(id, ChatOutcome::Answered);
+                } else {
+                    let event = self.unserved_event(id, EventKind::Abandoned, "");
+                    self.append_chat_event(id, event);
+                    self.meta.totals.abandoned += 1;
+                    let queue = self.chats[id].queue.clone();
+                    self.count_abandoned(&queue);
+                    self.close_chat(id, ChatOutcome::Abandoned);
+                }
+            }
+        }
+        Ok(self.chat_answer(id))
+    }
+
+    /// Ends the conversation and starts wrap-up. Closes the chat immediately if the queue has no
+    /// wrap-up.
+    pub(crate) fn start_wrap_up(&mut self, id: &ChatId, agent: &AgentId, detail: &str) {
+        self.end_all_assists(id, "the chat ended");
+        let queue = self.queues.get(&self.chats[id].queue);
+        let (wrap_up, sticky) = queue.map_or((0, 0), |q| (q.wrap_up_ms, q.sticky_ms));
+        let until = self.meta.now + Millis::from(wrap_up);
+        let event = self.new_event(EventKind::Ended, Some(agent), detail);
+        let visitor = self.chats[id].visitor.clone();
+        self.edit_chat(id, |c| {
+            c.phase = Phase::WrapUp {
+                agent: agent.clone(),
+                until,
+            };
+            c.push_event(event);
+        });
+        if sticky > 0 && !visitor.is_empty() {
+            let last = LastAgent {
+                agent: agent.clone(),
+                until: self.meta.now + Millis::from(sticky),
+            };
+            self.set_last_agent(visitor, Some(last));
+        }
+        if wrap_up == 0 {
+            self.complete_wrap_up(id);
+        }
+    }
+
+    pub(crate) fn set_last_agent(&mut self, visitor: String, last: Option<LastAgent>) {
+        let after = last.as_ref().map(|l| l.until);
+        let old = match last {
+            Some(last) => self.visitors.insert(visitor.clone(), last),
+            None => self.visitors.remove(&visitor),
+        };
+        let (due, before) = (&mut self.index.deadlines, old.map(|l| l.until));
+        move_deadline(due, before, after, || Deadline::Visitor(visitor.clone()));
+        self.work.dirty.push(EntityKey::Visitor(visitor));
+    }
+
+    /// Closes a chat whose wrap-up was finished or timed out.
+    pub(crate) fn complete_wrap_up(&mut self, id: &ChatId) {
+        let agent = self.chats[id].holders().first().cloned();
+        let (queue, took) = {
+            let chat = &self.chats[id];
+            (chat.queue.clone(), self.meta.now - chat.answered)
+        };
+        self.count_handled(&queue, took);
+        let event = self.new_event(EventKind::WrappedUp, agent.as_ref(), "");
+        self.append_chat_event(id, event);
+        if !mutants::is(Mutant::Uncounted) {
+            self.meta.totals.answered += 1;
+        }
+        self.close_chat(id, ChatOutcome::Answered);
+        let now = self.meta.now;
+        if let Some(agent) = agent {
+            self.edit_agent(&agent, |a| {
+                a.idle_since = now;
+                a.tally.handled += 1;
+                a.tally.handle_ms += took.unsigned_abs();
+            });
+        }
+    }
+
+    /// Returns a chat's weight and whether it is interrupting, from the most specific matching
+    /// load. A nonzero `requested` overrides the weight.
+    fn load_of(&self, channel: &str, kind: &str, requested: u32) -> (u32, bool) {
+        let of_channel = self
+            .workspace
+            .capacity_costs
+            .iter()
+            .filter(|l| l.channel == channel);
+        let fits = of_channel.filter(|l| l.kind.is_empty() || l.kind == kind);
+        let load = fits.max_by_key(|l| !l.kind.is_empty());
+        let (weight, interrupting) = load.map_or((1, false), |l| (l.weight, l.interrupting));
+        (if requested > 0 { requested } else { weight }, interrupting)
+    }
+
+    /// Returns the visitor's last agent, if the queue is sticky and the entry has not expired.
+    fn last_agent(&self, queue: &Queue, visitor: &str) -> Option<AgentId> {
+        let last = self.visitors.get(visitor)?;
+        let counts = queue.sticky_ms > 0 && last.until > self.meta.now;
+        counts.then(|| last.agent.clone())
+    }
+
+    /// Restarts the idle time of an agent who released a chat.
+    pub(crate) fn reset_idle_time(&mut self, agent: Option<&AgentId>) {
+        let now = self.meta.now;
+        if let Some(agent) = agent {
+            self.edit_agent(agent, |a| a.idle_since = now);
+        }
+    }
+
+    pub(crate) fn close_chat(&mut self, id: &ChatId, how: ChatOutcome) {
+        let now = self.meta.now;
+        self.edit_chat(id, |c| {
+            c.phase = Phase::Closed(how);
+            c.closed = now;
+            c.exclusions.clear();
+            c.supervisions.clear();
+        });
+        self.announce(id, EntryKind::Closed, None);
+        self.work.history.insert(id.clone(), self.chats[id].clone());
+    }
+
+    /// Removes a closed chat from the state. It remains in the history.
+    pub(crate) fn evict_chat(&mut self, id: &ChatId) {
+        self.unindex_chat(id);
+        self.chats.remove(id);
+        self.work.dirty.push(EntityKey::Chat(id.clone()));
+    }
+
+    /// Checks that the agent's current session owns the chat.
+    fn check_owner(
+        &self,
+        agent: &AgentId,
+        epoch: Epoch,
+        id: &ChatId,
+        phase: impl Fn(&Phase) -> bool,
+        wanted: &str,
+    ) -> Result<(), Reject> {
+        self.check_session(agent, epoch)?;
+        let chat = self.chat(id)?;
+        if chat.holders().contains(agent) && phase(&chat.phase) {
+            return Ok(());
+        }
+        Err(Reject::Conflict(format!(
+            "chat '{id}' is not {wanted} with agent '{agent}'; look at the chat again"
+        )))
+    }
+
+    /// Checks that the agent's current session is talking to the chat's visitor.
+    pub(crate) fn check_active_owner(
+        &self,
+        agent: &AgentId,
+        epoch: Epoch,
+        id: &ChatId,
+    ) -> Result<(), Reject> {
+        let active = |p: &Phase| matches!(p, Phase::Active { .. });
+        self.check_owner(agent, epoch, id, active, "active")
+    }
+
+    pub(crate) fn end_chat(
+        &mut self,
+        agent: &AgentId,
+        epoch: Epoch,
+        id: &ChatId,
+    ) -> Result<Answer, Reject> {
+        self.check_active_owner(agent, epoch, id)?;
+        if let Some((chat, _)) = self.chats[id].assist.clone() {
+            self.end_assist(id, "");
+            return Ok(self.chat_answer(&chat));
+        }
+        self.start_wrap_up(id, agent, "");
+        Ok(self.chat_answer(id))
+    }
+
+    pub(crate) fn finish_wrap_up(
+        &mut self,
+        agent: &AgentId,
+        epoch: Epoch,
+        id: &ChatId,
+    ) -> Result<Answer, Reject> {
+        let wraps_up = |p: &Phase| matches!(p, Phase::WrapUp { .. });
+        self.check_owner(agent, epoch, id, wraps_up, "in wrap-up")?;
+        self.complete_wrap_up(id);
+        Ok(self.chat_answer(id))
+    }
+
+    pub(crate) fn rate_chat(
+        &mut self,
+        id: &ChatId,
+        rating: u32,
+        comment: &str,
+    ) -> Result<Answer, Reject> {
+        self.check_visitor_chat(id)?;
+        let chat = self.chat(id)?;
+        if matches!(
+            chat.phase,
+            Phase::Closed(ChatOutcome::Abandoned | ChatOutcome::Expired)
+        ) {
+            return Err(Reject::Conflict(format!(
+                "no agent answered chat '{id}', so there is nothing to rate"
+            )));
+        }
+        if !matches!(
+            chat.phase,
+            Phase::Closed(ChatOutcome::Answered) | Phase::WrapUp { .. }
+        ) {
+            return Err(Reject::Conflict(format!(
+                "chat '{id}' is not over; rate it once it has ended"
+            )));
+        }
+        if chat.rating > 0 {
+            return Err(Reject::Conflict(format!("chat '{id}' is rated already")));
+        }
+        let event = self.new_event(EventKind::Rated, None, &format!("{rating} of 5"));
+        self.edit_chat(id, |c| {
+            c.rating = rating;
+            c.comment = comment.to_owned();
+            c.push_event(event);
+        });
+        if self.chats[id].is_closed() {
+            self.work.history.insert(id.clone(), self.chats[id].clone());
+        }
+        Ok(Answer::Done)
+    }
+}

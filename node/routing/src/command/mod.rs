@@ -1,0 +1,495 @@
+//! The commands that change the state, and their stateless validation.
+
+mod validate;
+mod validate_messages;
+pub mod version;
+
+use crate::ids::*;
+use crate::model::access::{ApiKey, Digest, Secret};
+use crate::model::conversation::{EntryRow, MessageBatch, Participant, ReadMark, VisitContext};
+use crate::model::language::ResolvedLanguage;
+use crate::model::nodes::JoinToken;
+use crate::model::outbox::EmailId;
+use crate::model::*;
+
+/// A committed command with its log index, the leader's timestamp and request metadata.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StampedCommand {
+    /// Raft log index of the entry; recorded in explanations.
+    pub index: u64,
+    /// The leader's time. The state uses the largest value seen. Only [`Command::SetTime`] can move
+    /// time backwards, by offsetting later timestamps.
+    pub at: Millis,
+    /// Client request id, 1..=64 bytes; empty for commands that are never retried. A retry within
+    /// [`crate::limits::REQUEST_KEPT_MS`] gets the cached answer and is not executed again.
+    pub request_id: String,
+    /// Digest of the whole request. A retry with a different digest is rejected, so the cached
+    /// answer cannot leak.
+    pub request_digest: Digest,
+    /// The caller, for the audit log: agent and session, visitor, chat, operator or node. At most
+    /// [`crate::limits::ACTOR_BYTES_MAX`] bytes. Request ids are scoped to the actor.
+    pub actor: String,
+    /// The command.
+    pub command: Command,
+}
+
+/// A change to the replicated state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Command {
+    /// Applies a set of configuration changes atomically.
+    Configure(Vec<ConfigChange>),
+    /// A visitor starts a chat.
+    StartChat(NewChat),
+    /// The visitor leaves: abandons a waiting chat, ends an active one.
+    LeaveChat {
+        /// The chat.
+        chat: ChatId,
+    },
+    /// The visitor rates a chat that ended, 1..=5, once; text up to `limits::TEXT_BYTES_MAX`.
+    RateChat {
+        /// The chat.
+        chat: ChatId,
+        /// 1 (bad) to 5 (good).
+        rating: u32,
+        /// The visitor's comment; may be empty.
+        comment: String,
+    },
+    /// Opens an agent session on a node. Its new epoch fences all older ones.
+    ///
+    /// The agent keeps chats and presence if `resume` is the current epoch and the grace has not
+    /// ended. A `resume` that predates the last fresh session is rejected while the agent is
+    /// connected.
+    OpenSession {
+        /// The agent.
+        agent: AgentId,
+        /// The node that holds the stream.
+        node: NodeId,
+        /// Epoch to resume, 0 for none.
+        resume: Epoch,
+        /// Time for which a lost session keeps its chats, in ms.
+        grace_ms: u32,
+    },
+    /// The stream of a session broke; its grace begins.
+    LoseSession {
+        /// The agent.
+        agent: AgentId,
+        /// The session's epoch; an older one changes nothing.
+        epoch: Epoch,
+    },
+    /// Signs the agent off without a grace. Open chats return to their place in line.
+    CloseSession {
+        /// The agent.
+        agent: AgentId,
+        /// The session's epoch.
+        epoch: Epoch,
+    },
+    /// A node is gone: every session it held is lost, as by `LoseSession`.
+    NodeLost {
+        /// The node.
+        node: NodeId,
+    },
+    /// The agent chooses a presence.
+    SetPresence {
+        /// The agent.
+        agent: AgentId,
+        /// The session's epoch.
+        epoch: Epoch,
+        /// The chosen presence.
+        presence: Presence,
+        /// True if the agent also takes chats off shift. Applies only to `Available`.
+        overtime: bool,
+    },
+    /// The agent takes an offered chat.
+    AcceptOffer {
+        /// The agent.
+        agent: AgentId,
+        /// The session's epoch.
+        epoch: Epoch,
+        /// The chat offered.
+        chat: ChatId,
+        /// The assignment number of the offer. A stale one is rejected.
+        assignment: u64,
+    },
+    /// The agent declines an offer. The chat keeps its place in line.
+    DeclineOffer {
+        /// The agent.
+        agent: AgentId,
+        /// The session's epoch.
+        epoch: Epoch,
+        /// The chat offered.
+        chat: ChatId,
+        /// The assignment epoch in the offer.
+        assignment: u64,
+        /// The reason, at most 256 bytes.
+        reason: String,
+    },
+    /// The owner ends the chat; wrap-up begins.
+    EndChat {
+        /// The agent.
+        agent: AgentId,
+        /// The session's epoch.
+        epoch: Epoch,
+        /// The owned chat.
+        chat: ChatId,
+    },
+    /// The owner finishes wrap-up; the units come free.
+    FinishWrapUp {
+        /// The agent.
+        agent: AgentId,
+        /// The session's epoch.
+        epoch: Epoch,
+        /// The chat in wrap-up.
+        chat: ChatId,
+    },
+    /// The owner transfers the chat. It keeps its arrival time.
+    TransferChat {
+        /// The agent.
+        agent: AgentId,
+        /// The session's epoch.
+        epoch: Epoch,
+        /// The owned chat.
+        chat: ChatId,
+        /// The target.
+        to: TransferTo,
+        /// A note for the next agent, at most `limits::TEXT_BYTES_MAX`.
+        note: String,
+        /// True if the chat returns to this agent when no other agent takes it.
+        take_back: bool,
+    },
+    /// The owner requests a second agent to take over, advise or join. The owner keeps the chat
+    /// meanwhile.
+    RequestAssist {
+        /// The agent.
+        agent: AgentId,
+        /// The session's epoch.
+        epoch: Epoch,
+        /// The owned chat.
+        chat: ChatId,
+        /// The purpose; must not be `ShiftHandover`.
+        purpose: Purpose,
+        /// The target of the request.
+        to: TransferTo,
+        /// Maximum wait for an agent, in ms; 0 = `limits::PATIENCE_DEFAULT_MS`.
+        patience_ms: u32,
+        /// A note for the assisting agent, at most `limits::TEXT_BYTES_MAX`.
+        note: String,
+    },
+    /// The visitor's page subscribed to a chat through a node.
+    VisitorSeen {
+        /// The chat.
+        chat: ChatId,
+        /// The node that holds the subscription.
+        node: NodeId,
+    },
+    /// The visitor's page disconnected from a node. Starts the lease of a live chat.
+    VisitorGone {
+        /// The chat.
+        chat: ChatId,
+        /// The node. The command does nothing unless the page is connected to it.
+        node: NodeId,
+    },
+    /// The visitor leaves a message and a contact. The chat becomes asynchronous.
+    LeaveMessage {
+        /// The chat; it must not be with an agent.
+        chat: ChatId,
+        /// The message, at most `limits::TEXT_BYTES_MAX`.
+        text: String,
+        /// The visitor's contact details, 1..=`limits::CONTACT_BYTES_MAX` bytes.
+        contact: String,
+        /// When to call back; 0 = as soon as possible.
+        at: Millis,
+    },
+    /// The owner continues on an external channel. The chat stays open until it is resolved.
+    Escalate {
+        /// The agent.
+        agent: AgentId,
+        /// The session's epoch.
+        epoch: Epoch,
+        /// The owned chat.
+        chat: ChatId,
+        /// The external channel, reference and deadline.
+        escalation: Escalation,
+    },
+    /// An agent, a supervisor or the external system resolves an escalated chat.
+    ResolveEscalation {
+        /// The chat.
+        chat: ChatId,
+        /// The outcome, at most `limits::TEXT_BYTES_MAX`.
+        outcome: String,
+    },
+    /// Starts or ends an emergency close of a queue or region.
+    EmergencyClose {
+        /// The queue or region.
+        target: CloseTarget,
+        /// End time; 0 = reopen now; `limits::TIME_MAX` = until reopened.
+        until: Millis,
+        /// The reason, at most `limits::REASON_BYTES_MAX`.
+        why: String,
+    },
+    /// The actor starts, changes or stops supervising a chat.
+    Supervise {
+        /// The chat.
+        chat: ChatId,
+        /// The mode; `None` stops supervising.
+        mode: Option<SupervisionMode>,
+    },
+    /// The actor, a supervisor, moves an open chat regardless of its owner.
+    MoveChat {
+        /// The chat.
+        chat: ChatId,
+        /// The target.
+        to: TransferTo,
+        /// A note for the next agent, at most `limits::TEXT_BYTES_MAX`; empty = the last one stays.
+        note: String,
+    },
+    /// Appends messages or notes. Sequences make retries safe, so it needs no request id.
+    SendMessages(MessageBatch),
+    /// Removes the content of a message.
+    RemoveMessage {
+        /// The participant who removes it.
+        by: Participant,
+        /// The stored row without its content. The proposer reads it, because the core has no rows.
+        row: Box<EntryRow>,
+    },
+    /// Queues the visitor's transcript in the [`crate::model::outbox`].
+    EmailTranscript {
+        /// The chat.
+        chat: ChatId,
+        /// The recipient.
+        address: String,
+    },
+    /// Deletes delivered or abandoned emails from the outbox.
+    FinishEmails(Vec<EmailId>),
+    /// Advances 1..=`limits::READ_MARKS_MAX` read marks.
+    MarkRead(Vec<ReadMark>),
+    /// Starts an archive run; see [`crate::model::retention`].
+    ArchiveChats {
+        /// Chats closed before this time are packed.
+        before: Millis,
+    },
+    /// Closes and erases chats.
+    EraseChats {
+        /// The chats, 1..=[`crate::model::retention::ERASED_CHATS_MAX`].
+        chats: Vec<ChatId>,
+        /// Their visitors, whose last agents are forgotten.
+        visitors: Vec<String>,
+    },
+    /// Time passed: every deadline at or before `at` fires. Proposed only when one is due.
+    Tick,
+    /// Raises the [`crate::admin::feature_level`]. Proposed only once every member supports it.
+    SetFeatureLevel {
+        /// The new level.
+        level: u32,
+    },
+    /// Pins leadership to a region, or unpins it; see [`crate::model::nodes`].
+    PinLeader {
+        /// The region, 1..=`limits::ID_BYTES_MAX` bytes; `None` unpins.
+        region: Option<RegionId>,
+    },
+    /// Creates an API key. `by` and `at` are ignored.
+    PutApiKey(ApiKey),
+    /// Revokes an API key.
+    RemoveApiKey {
+        /// The name of the key.
+        id: String,
+    },
+    /// Sets the signing key for visitor tokens.
+    SignTokens {
+        /// The secret.
+        secret: Secret,
+        /// True to replace an existing secret, which invalidates all tokens.
+        replace: bool,
+    },
+    /// Audits an action that has no command of its own, such as a backup; see
+    /// [`crate::model::audit`].
+    Record {
+        /// Description of the action, 1..=`limits::AUDIT_BYTES_MAX` bytes.
+        what: String,
+    },
+    /// Starts or ends the drain of nodes; see [`crate::model::nodes`].
+    DrainNodes {
+        /// The nodes, 1..=`limits::NODES_MAX`.
+        nodes: Vec<NodeId>,
+        /// Time allowed, in ms, within `limits::DRAIN_MS`; `None` ends the drain.
+        within_ms: Option<u32>,
+    },
+    /// An operator invites a node.
+    InviteNode {
+        /// The new node. It must not reuse the id of a lost node.
+        node: NodeId,
+        /// The join token. `by` and `at` are ignored.
+        join_token: JoinToken,
+    },
+    /// Deletes a join token.
+    DeleteJoinToken {
+        /// The invited node.
+        node: NodeId,
+        /// The reason, 1..=`limits::REASON_BYTES_MAX` bytes.
+        why: String,
+    },
+    /// Corrects the cluster's time. Cluster-generated timestamps shift with it; user-chosen times
+    /// do not.
+    SetTime {
+        /// The right time, 1..=`limits::TIME_MAX`.
+        to: Millis,
+    },
+}
+
+impl Command {
+    /// Returns the command's name for logs and metrics.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Configure(_) => "configure",
+            Self::StartChat(_) => "start_chat",
+            Self::LeaveChat { .. } => "leave_chat",
+            Self::RateChat { .. } => "rate_chat",
+            Self::OpenSession { .. } => "open_session",
+            Self::LoseSession { .. } => "lose_session",
+            Self::CloseSession { .. } => "close_session",
+            Self::NodeLost { .. } => "node_lost",
+            Self::SetPresence { .. } => "set_presence",
+            Self::AcceptOffer { .. } => "accept_offer",
+            Self::DeclineOffer { .. } => "decline_offer",
+            Self::EndChat { .. } => "end_chat",
+            Self::FinishWrapUp { .. } => "finish_wrap_up",
+            Self::TransferChat { .. } => "transfer_chat",
+            Self::RequestAssist { .. } => "request_assist",
+            Self::VisitorSeen { .. } => "visitor_seen",
+            Self::VisitorGone { .. } => "visitor_gone",
+            Self::LeaveMessage { .. } => "leave_message",
+            Self::Escalate { .. } => "escalate",
+            Self::ResolveEscalation { .. } => "resolve_escalation",
+            Self::EmergencyClose { .. } => "set_emergency_close",
+            Self::Supervise { .. } => "supervise",
+            Self::MoveChat { .. } => "move_chat",
+            Self::SendMessages(_) => "send_messages",
+            Self::RemoveMessage { .. } => "remove_message",
+            Self::EmailTranscript { .. } => "email_transcript",
+            Self::FinishEmails(_) => "finish_emails",
+            Self::MarkRead(_) => "mark_read",
+            Self::ArchiveChats { .. } => "archive_chats",
+            Self::EraseChats { .. } => "erase_chats",
+            Self::Tick => "tick",
+            Self::SetFeatureLevel { .. } => "set_feature_level",
+            Self::PinLeader { .. } => "pin_leader",
+            Self::PutApiKey(_) => "put_api_key",
+            Self::RemoveApiKey { .. } => "remove_api_key",
+            Self::SignTokens { .. } => "set_token_secret",
+            Self::Record { .. } => "record_audit",
+            Self::DrainNodes { .. } => "drain_nodes",
+            Self::InviteNode { .. } => "invite_node",
+            Self::DeleteJoinToken { .. } => "delete_join_token",
+            Self::SetTime { .. } => "set_time",
+        }
+    }
+}
+
+/// Counts the changes that the caller requested. Excludes version preconditions and language data
+/// added by the proposer.
+pub(crate) fn count_requested_changes(changes: &[ConfigChange]) -> u64 {
+    let is_requested = |c: &&ConfigChange| {
+        !matches!(
+            c,
+            ConfigChange::LearnLanguage(_) | ConfigChange::IfVersion(_)
+        )
+    };
+    changes.iter().filter(is_requested).count() as u64
+}
+
+/// One change of configuration. `Put` adds or replaces the whole object.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ConfigChange {
+    /// The organisation's settings.
+    PutWorkspace(Workspace),
+    /// A region.
+    PutRegion(Region),
+    /// A schedule as UTC spans.
+    PutSchedule(Schedule),
+    /// Replaces a schedule with one resolved further ahead or with newer zone data. Ignored if the
+    /// schedule was removed or changed meanwhile, or already has newer zone data.
+    ExtendSchedule(Schedule),
+    /// A queue.
+    PutQueue(Queue),
+    /// An agent.
+    PutAgent(Agent),
+    /// Locale data for a language tag. Ignored if the stored data is at least as new.
+    LearnLanguage(ResolvedLanguage),
+    /// Rejects the whole set unless the configuration is at this version.
+    IfVersion(u64),
+    /// Removes a region nothing refers to.
+    RemoveRegion(RegionId),
+    /// Removes a schedule nothing refers to.
+    RemoveSchedule(ScheduleId),
+    /// Removes a queue without open chats that nothing refers to.
+    RemoveQueue(QueueId),
+    /// Removes an agent without open chats.
+    RemoveAgent(AgentId),
+}
+
+/// The parameters of a new chat.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NewChat {
+    /// Chosen by the node that took the request.
+    pub chat: ChatId,
+    /// The queue.
+    pub queue: QueueId,
+    /// The visitor's languages, best first, 1..=8.
+    pub languages: Vec<WantedLanguage>,
+    /// Locale data for the tags that the proposer did not find in the state.
+    pub resolved: Vec<ResolvedLanguage>,
+    /// The visitor's region, when known.
+    pub region: Option<RegionId>,
+    /// Opaque id that identifies a returning visitor; at most 128 bytes, may be empty.
+    pub visitor: String,
+    /// Skills wanted.
+    pub skills: Vec<SkillLevel>,
+    /// 0 (lowest) ..= 9 (urgent).
+    pub priority: u32,
+    /// True for a VIP visitor. The queue defines the priority bonus.
+    pub vip: bool,
+    /// Channel; empty = [`crate::limits::CHANNEL_DEFAULT`].
+    pub channel: String,
+    /// Kind; may be empty.
+    pub kind: String,
+    /// Capacity units the chat takes, 1..=100; 0 = use the workspace's capacity costs.
+    pub weight: u32,
+    /// The agent it belongs to; offered to them first.
+    pub preferred_agent: Option<AgentId>,
+    /// First message or topic, at most `limits::TEXT_BYTES_MAX`.
+    pub topic: String,
+    /// Information from the visitor's page.
+    pub visit: Box<VisitContext>,
+    /// The chat ends if the visitor's page is disconnected for this many ms; within
+    /// `limits::LEASE_MS`. 0 = asynchronous: the visitor may return days later.
+    pub lease_ms: u32,
+}
+
+/// The target of a transfer, move or assist.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TransferTo {
+    /// The waiting line of a queue.
+    Queue(QueueId),
+    /// A named agent first; after one unanswered offer, the chat's queue.
+    Agent(AgentId),
+    /// Agents of the chat's queue who have these skills in addition to those already required.
+    Skills(Vec<SkillLevel>),
+    /// The agents of a region, exclusively for a time.
+    Region(RegionHold),
+}
+
+impl std::fmt::Display for TransferTo {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Queue(queue) => write!(f, "queue '{queue}'"),
+            Self::Agent(agent) => write!(f, "agent '{agent}'"),
+            Self::Skills(skills) => {
+                let names: Vec<_> = skills
+                    .iter()
+                    .map(|s| format!("{} {}", s.skill, s.level))
+                    .collect();
+                write!(f, "skills '{}'", names.join(", "))
+            }
+            Self::Region(to) => write!(f, "region '{}'", to.region),
+        }
+    }
+}

@@ -1,0 +1,323 @@
+//! Validates commands without the state.
+
+use crate::command::{Command, NewChat, TransferTo, count_requested_changes};
+use crate::ids::*;
+use crate::limits::*;
+use crate::model::effect::Reject;
+use crate::model::outbox::FINISHED_EMAILS_MAX;
+use crate::model::retention::ERASED_CHATS_MAX;
+use crate::model::validate::{
+    check_id, check_length, check_range, check_resolved, check_skills, check_unique,
+};
+use crate::model::*;
+
+impl Command {
+    /// Validates lengths, counts and bounds, without the state.
+    ///
+    /// Nodes call this before proposing, so that oversized commands are not replicated. The core
+    /// calls it again because it does not trust the proposer.
+    ///
+    /// # Errors
+    /// [`Reject::Invalid`] with the first invalid field.
+    pub fn validate(&self) -> Result<(), Reject> {
+        let id = |field: &str, id: &str| check_length(field, id, 1, ID_BYTES_MAX);
+        let chat_id = |chat: &ChatId| check_length("chat_id", chat.as_str(), 1, CHAT_ID_BYTES_MAX);
+        let node_id = |node: NodeId| check_range("node_id", node, 1, u64::MAX);
+        match self {
+            Self::StartChat(new) => new.validate(),
+            Self::LeaveChat { chat } => chat_id(chat),
+            Self::ArchiveChats { .. } => Ok(()),
+            Self::EraseChats { chats, visitors } => {
+                check_range("chats", chats.len() as u64, 1, ERASED_CHATS_MAX as u64)?;
+                check_range(
+                    "visitors",
+                    visitors.len() as u64,
+                    0,
+                    ERASED_CHATS_MAX as u64,
+                )?;
+                for visitor in visitors {
+                    check_length("visitor_id", visitor, 0, NAME_BYTES_MAX)?;
+                }
+                chats.iter().try_for_each(chat_id)
+            }
+            Self::RateChat {
+                chat,
+                rating,
+                comment,
+            } => {
+                chat_id(chat)?;
+                check_range("rating", (*rating).into(), 1, 5)?;
+                check_length("comment", comment, 0, TEXT_BYTES_MAX)
+            }
+            Self::OpenSession {
+                agent,
+                node,
+                grace_ms,
+                ..
+            } => {
+                id("agent_id", agent.as_str())?;
+                check_range("node", *node, 1, u64::MAX)?;
+                let (least, most) = GRACE_MS;
+                check_range("grace_ms", (*grace_ms).into(), least.into(), most.into())
+            }
+            Self::LoseSession { agent, .. }
+            | Self::CloseSession { agent, .. }
+            | Self::SetPresence { agent, .. } => id("agent_id", agent.as_str()),
+            Self::AcceptOffer { agent, chat, .. }
+            | Self::EndChat { agent, chat, .. }
+            | Self::FinishWrapUp { agent, chat, .. } => {
+                id("agent_id", agent.as_str())?;
+                chat_id(chat)
+            }
+            Self::DeclineOffer {
+                agent,
+                chat,
+                reason,
+                ..
+            } => {
+                id("agent_id", agent.as_str())?;
+                chat_id(chat)?;
+                check_length("reason", reason, 0, REASON_BYTES_MAX)
+            }
+            Self::TransferChat {
+                agent,
+                chat,
+                to,
+                note,
+                ..
+            } => {
+                id("agent_id", agent.as_str())?;
+                chat_id(chat)?;
+                to.validate("to")?;
+                check_length("note", note, 0, TEXT_BYTES_MAX)
+            }
+            Self::RequestAssist {
+                agent,
+                chat,
+                purpose,
+                to,
+                patience_ms,
+                note,
+                ..
+            } => {
+                id("agent_id", agent.as_str())?;
+                chat_id(chat)?;
+                if *purpose == Purpose::ShiftHandover {
+                    return Err(Reject::Invalid {
+                        field: "purpose".into(),
+                        problem: "a shift handover is automatic".into(),
+                        fix: "request a handover".into(),
+                    });
+                }
+                to.validate("to")?;
+                if *patience_ms != 0 {
+                    let (least, most) = PATIENCE_MS;
+                    let given = (*patience_ms).into();
+                    check_range("patience_ms", given, least.into(), most.into())?;
+                }
+                check_length("note", note, 0, TEXT_BYTES_MAX)
+            }
+            Self::VisitorSeen { chat, node } | Self::VisitorGone { chat, node } => {
+                chat_id(chat)?;
+                check_range("node", *node, 1, u64::MAX)
+            }
+            Self::LeaveMessage {
+                chat,
+                text,
+                contact,
+                ..
+            } => {
+                chat_id(chat)?;
+                check_length("text", text, 0, TEXT_BYTES_MAX)?;
+                check_length("contact", contact, 1, CONTACT_BYTES_MAX)
+            }
+            Self::Escalate {
+                agent,
+                chat,
+                escalation,
+                ..
+            } => {
+                id("agent_id", agent.as_str())?;
+                chat_id(chat)?;
+                check_id("channel", &escalation.channel)?;
+                check_length("reference", &escalation.reference, 1, CONTACT_BYTES_MAX)?;
+                let (least, most) = ESCALATION_MS;
+                let due = escalation.due_ms.into();
+                check_range("due_ms", due, least.into(), most.into())?;
+                check_length("note", &escalation.note, 0, TEXT_BYTES_MAX)
+            }
+            Self::ResolveEscalation { chat, outcome } => {
+                chat_id(chat)?;
+                check_length("outcome", outcome, 0, TEXT_BYTES_MAX)
+            }
+            Self::EmergencyClose {
+                target: what, why, ..
+            } => {
+                match what {
+                    CloseTarget::Queue(queue) => id("queue_id", queue.as_str())?,
+                    CloseTarget::Region(region) => id("region_id", region.as_str())?,
+                }
+                check_length("reason", why, 0, REASON_BYTES_MAX)
+            }
+            Self::SendMessages(batch) => {
+                chat_id(&batch.chat)?;
+                batch.validate()
+            }
+            Self::RemoveMessage { by, row } => {
+                chat_id(&row.chat)?;
+                by.validate()?;
+                row.validate_removed()
+            }
+            Self::EmailTranscript { chat, address } => {
+                chat_id(chat)?;
+                check_length("address", address, 1, CONTACT_BYTES_MAX)
+            }
+            Self::FinishEmails(ids) => {
+                check_range("ids", ids.len() as u64, 1, FINISHED_EMAILS_MAX as u64)?;
+                ids.iter().try_for_each(|id| chat_id(&id.chat))
+            }
+            Self::MarkRead(marks) => {
+                check_range("marks", marks.len() as u64, 1, READ_MARKS_MAX as u64)?;
+                marks
+                    .iter()
+                    .try_for_each(|mark| chat_id(&mark.chat).and(mark.by.validate()))
+            }
+            Self::Supervise { chat, .. } => chat_id(chat),
+            Self::MoveChat { chat, to, note } => {
+                chat_id(chat)?;
+                to.validate("to")?;
+                check_length("note", note, 0, TEXT_BYTES_MAX)
+            }
+            Self::Configure(changes) => check_range(
+                "changes",
+                count_requested_changes(changes),
+                0,
+                CHANGES_MAX as u64,
+            ),
+            Self::PinLeader {
+                region: Some(region),
+            } => id("region_id", region.as_str()),
+            Self::PutApiKey(key) => {
+                check_id("id", &key.id)?;
+                check_length("role", &key.role, 1, ROLE_BYTES_MAX)?;
+                check_range(
+                    "queue_ids",
+                    key.queues.len() as u64,
+                    0,
+                    KEY_QUEUES_MAX as u64,
+                )?;
+                for queue in &key.queues {
+                    check_id("queue_ids", queue.as_str())?;
+                }
+                check_length("subject", &key.subject, 0, NAME_BYTES_MAX)
+            }
+            Self::RemoveApiKey { id: key } => id("id", key),
+            Self::Record { what } => check_length("action", what, 1, AUDIT_BYTES_MAX),
+            Self::DrainNodes { nodes, within_ms } => {
+                check_range("nodes", nodes.len() as u64, 1, NODES_MAX as u64)?;
+                nodes.iter().try_for_each(|node| node_id(*node))?;
+                let (least, most) = DRAIN_MS;
+                let within = within_ms.unwrap_or(least).into();
+                check_range("within_ms", within, least.into(), most.into())
+            }
+            Self::InviteNode { node, join_token } => {
+                node_id(*node)?;
+                join_token.replaces.map_or(Ok(()), node_id)
+            }
+            Self::DeleteJoinToken { node, why } => {
+                node_id(*node)?;
+                check_length("reason", why, 1, REASON_BYTES_MAX)
+            }
+            Self::SetTime { to } => {
+                // A negative time is as wrong as 0.
+                let to = u64::try_from(*to).unwrap_or(0);
+                check_range("to_ms", to, 1, TIME_MAX.unsigned_abs())
+            }
+            Self::PinLeader { region: None }
+            | Self::SignTokens { .. }
+            | Self::NodeLost { .. }
+            | Self::Tick
+            | Self::SetFeatureLevel { .. } => Ok(()),
+        }
+    }
+}
+
+impl NewChat {
+    fn validate(&self) -> Result<(), Reject> {
+        check_length("chat_id", self.chat.as_str(), 1, ID_BYTES_MAX)?;
+        check_length("queue_id", self.queue.as_str(), 1, ID_BYTES_MAX)?;
+        let count = self.languages.len() as u64;
+        check_range("languages", count, 1, CHAT_LANGUAGES_MAX as u64)?;
+        for (i, language) in self.languages.iter().enumerate() {
+            let field = format!("languages[{i}]");
+            check_length(&field, language.language.as_str(), 2, LANGUAGE_BYTES_MAX)?;
+            check_range(
+                &format!("{field}.weight"),
+                language.weight.into(),
+                1,
+                LANGUAGE_WEIGHT_MAX.into(),
+            )?;
+        }
+        let count = self.resolved.len() as u64;
+        check_range("resolved", count, 0, CHAT_LANGUAGES_MAX as u64)?;
+        for (i, resolved) in self.resolved.iter().enumerate() {
+            check_resolved(resolved, &format!("resolved[{i}]"))?;
+        }
+        if let Some(region) = &self.region {
+            check_length("region_id", region.as_str(), 1, ID_BYTES_MAX)?;
+        }
+        check_length("visitor_id", &self.visitor, 0, NAME_BYTES_MAX)?;
+        let count = self.skills.len() as u64;
+        check_range("skills", count, 0, CHAT_SKILLS_MAX as u64)?;
+        for (i, skill) in self.skills.iter().enumerate() {
+            check_id(&format!("skills[{i}].skill"), skill.skill.as_str())?;
+            let field = format!("skills[{i}].level");
+            check_range(&field, skill.level.into(), 1, SKILL_LEVEL_MAX.into())?;
+        }
+        check_unique("skills", ".skill", self.skills.iter().map(|s| &s.skill))?;
+        check_range("priority", self.priority.into(), 0, PRIORITY_MAX.into())?;
+        check_range("weight", self.weight.into(), 0, WEIGHT_MAX.into())?;
+        for (field, word) in [("channel", &self.channel), ("kind", &self.kind)] {
+            if !word.is_empty() {
+                check_id(field, word)?;
+            }
+        }
+        if let Some(owner) = &self.preferred_agent {
+            check_length("preferred_agent_id", owner.as_str(), 1, ID_BYTES_MAX)?;
+        }
+        if self.lease_ms != 0 {
+            let (least, most) = LEASE_MS;
+            check_range("lease_ms", self.lease_ms.into(), least.into(), most.into())?;
+        }
+        self.visit.validate()?;
+        check_length("topic", &self.topic, 0, TEXT_BYTES_MAX)
+    }
+}
+
+impl TransferTo {
+    fn validate(&self, at: &str) -> Result<(), Reject> {
+        match self {
+            Self::Queue(queue) => {
+                check_length(&format!("{at}.queue_id"), queue.as_str(), 1, ID_BYTES_MAX)
+            }
+            Self::Agent(other) => {
+                check_length(&format!("{at}.agent_id"), other.as_str(), 1, ID_BYTES_MAX)
+            }
+            Self::Skills(skills) => {
+                let field = format!("{at}.skills");
+                check_range(&field, skills.len() as u64, 1, CHAT_SKILLS_MAX as u64)?;
+                check_skills(&field, skills, CHAT_SKILLS_MAX)
+            }
+            Self::Region(to) => {
+                check_length(
+                    &format!("{at}.region_id"),
+                    to.region.as_str(),
+                    1,
+                    ID_BYTES_MAX,
+                )?;
+                let hold = to.hold_ms.into();
+                check_range(&format!("{at}.hold_ms"), hold, 1, DAY_MS.into())
+            }
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! Validates the parts of conversation commands without the state.
+
+use crate::limits::*;
+use crate::model::conversation::*;
+use crate::model::effect::Reject;
+use crate::model::validate::{check_length, check_range};
+
+impl MessageBatch {
+    pub(crate) fn validate(&self) -> Result<(), Reject> {
+        self.by.validate()?;
+        check_length("sender_id", &self.sender, 1, ID_BYTES_MAX)?;
+        check_range(
+            "first_sequence",
+            self.first_sequence.into(),
+            1,
+            u32::MAX.into(),
+        )?;
+        check_range(
+            "messages",
+            self.messages.len() as u64,
+            1,
+            BATCH_MESSAGES_MAX as u64,
+        )?;
+        for (i, message) in self.messages.iter().enumerate() {
+            message.validate().map_err(|mut reject| {
+                if let Reject::Invalid { field, .. } = &mut reject {
+                    *field = format!("messages[{i}].{field}");
+                }
+                reject
+            })?;
+        }
+        Ok(())
+    }
+}
+
+impl MessageContent {
+    fn validate(&self) -> Result<(), Reject> {
+        let Some(file) = &self.attachment else {
+            return check_length("text", &self.text, 1, MESSAGE_BYTES_MAX);
+        };
+        check_length("text", &self.text, 0, MESSAGE_BYTES_MAX)?;
+        check_length("attachment.id", &file.id, 0, NAME_BYTES_MAX)?;
+        check_length("attachment.name", &file.name, 1, FILE_NAME_BYTES_MAX)?;
+        check_length("attachment.media_type", &file.media_type, 0, NAME_BYTES_MAX)
+    }
+}
+
+impl Participant {
+    pub(crate) fn validate(&self) -> Result<(), Reject> {
+        match &self.person {
+            Person::Visitor => Ok(()),
+            Person::Agent(id) => check_length("staff.agent_id", id.as_str(), 1, ID_BYTES_MAX),
+            Person::Supervisor(actor) => check_length("staff.actor", actor, 1, ACTOR_BYTES_MAX),
+        }
+    }
+}
+
+impl EntryRow {
+    /// Checks that the row is a message without content.
+    pub(crate) fn validate_removed(&self) -> Result<(), Reject> {
+        if self.entry.is_removed() {
+            return Ok(());
+        }
+        Err(Reject::Invalid {
+            field: "number".into(),
+            problem: format!("entry {} cannot be removed", self.entry.number),
+            fix: "give the number of a message".into(),
+        })
+    }
+}
+
+impl VisitContext {
+    pub(crate) fn validate(&self) -> Result<(), Reject> {
+        check_length("time_zone", &self.time_zone, 0, ID_BYTES_MAX)?;
+        check_length("page_url", &self.page_url, 0, PAGE_URL_BYTES_MAX)?;
+        check_length(
+            "previous_chat_id",
+            &self.previous_chat,
+            0,
+            CHAT_ID_BYTES_MAX,
+        )
+    }
+}

@@ -1,0 +1,301 @@
+//! Estimates the availability and waiting time for a chat.
+//!
+//! The estimate uses Little's law. Eligible agents at work have `slots` in total, and a chat takes
+//! `handle` on average ([`State::average_handle_ms`]). A slot is thus freed every `handle / slots`,
+//! and `ahead` other chats are served first:
+//!
+//! ```text
+//! wait  = (ahead + 1) × handle / slots
+//! range = wait ± wait / √(ahead + 1)
+//! ```
+//!
+//! A chat ahead counts in proportion to the agents it shares with this chat. The estimate is the
+//! minimum over all remaining steps, including the time until each applies.
+//!
+//! The range is one standard deviation of the Erlang distribution.
+//! [`crate::model::service_level::MinuteStats::error_ms`] tracks the error of estimates given at
+//! arrival.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::chats::Admission;
+use crate::command::NewChat;
+use crate::ids::*;
+use crate::limits::ESTIMATE_GROUPS_MAX;
+use crate::matching::MatchResult;
+use crate::model::effect::Reject;
+use crate::model::eligibility::ChatGroup;
+use crate::state::index::{AgentGroupId, ChatGroupRows};
+use crate::state::{Chat, ReturnTime, State};
+
+/// An estimated wait, in ms.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct WaitRange {
+    /// The mean.
+    pub mean: u32,
+    /// The mean minus one standard deviation.
+    pub low: u32,
+    /// The mean plus one standard deviation.
+    pub high: u32,
+}
+
+impl WaitRange {
+    /// Adds `ms` to the estimate.
+    fn delayed_by(self, ms: u64) -> Self {
+        let ms = u32::try_from(ms).unwrap_or(u32::MAX);
+        Self {
+            mean: self.mean.saturating_add(ms),
+            low: self.low.saturating_add(ms),
+            high: self.high.saturating_add(ms),
+        }
+    }
+}
+
+/// The estimate for a chat that would start now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NewChatEstimate {
+    /// The availability of agents for the chat.
+    pub availability: Availability,
+    /// Position in line, from 1; 0 if the chat would not wait.
+    pub place: u32,
+    /// Estimated wait; `None` if unknown or if the chat would not wait.
+    pub wait: Option<WaitRange>,
+    /// The next opening of the queue, or shift start of an eligible agent; `None` if unknown or not
+    /// applicable.
+    pub opens: Option<Millis>,
+}
+
+/// The availability of agents for a new chat.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Availability {
+    /// An agent could take the chat immediately.
+    Open,
+    /// The chat would wait for an agent who is at work.
+    Busy,
+    /// The chat would wait, and no eligible agent is at work.
+    Unstaffed,
+    /// The queue is full; the chat would be rejected.
+    Full,
+    /// The queue is closed; the chat would be deferred until it opens.
+    Closed,
+}
+
+impl State {
+    /// Estimates the remaining wait of a chat. Returns `None` without an eligible agent at work or
+    /// a recently handled chat in the queue.
+    pub fn estimated_wait(&self, chat: &Chat) -> Option<WaitRange> {
+        let (chat_group, stage) = self.index.chat_group_of(&chat.id)?;
+        self.estimated_wait_at(chat, &self.index.chat_groups[chat_group], stage)
+    }
+
+    /// Estimates the wait of a real or hypothetical chat in the given group and step.
+    fn estimated_wait_at(
+        &self,
+        chat: &Chat,
+        rows: &ChatGroupRows,
+        stage: usize,
+    ) -> Option<WaitRange> {
+        let waited = self.meta.now - chat.since;
+        let mut best: Option<WaitRange> = None;
+        for (at, step) in rows.steps.iter().enumerate().skip(stage) {
+            let until = (step.after - waited).max(0).unsigned_abs();
+            if best.is_some_and(|best| until >= u64::from(best.mean)) {
+                break;
+            }
+            let later = at > stage;
+            if let Some(wait) = self.estimate_for_step(chat, rows, at, later) {
+                let wait = wait.delayed_by(until);
+                best = best.filter(|best| best.mean <= wait.mean).or(Some(wait));
+            }
+        }
+        best
+    }
+
+    /// Estimates the wait of the queue's next waiting chat, averaged over all chat groups.
+    pub fn estimated_queue_wait(&self, queue: &QueueId) -> Option<WaitRange> {
+        let counts = self.queue_counts(queue);
+        let busy = counts.offered + counts.active + counts.wrap_up;
+        let place = u64::from(self.index.line_length(queue)) + 1;
+        (busy > 0).then(|| self.estimate_for_position(queue, place * 1_000, busy.into()))?
+    }
+
+    /// Estimates the wait for one of `slots` slots. `place` is the position in thousandths.
+    fn estimate_for_position(&self, queue: &QueueId, place: u64, slots: u64) -> Option<WaitRange> {
+        let handle = self.average_handle_ms(queue)?;
+        let mean = place * handle / (slots * 1_000);
+        let spread = mean * 1_000 / (place * 1_000).isqrt().max(1);
+        let bounded = |ms: u64| u32::try_from(ms).unwrap_or(u32::MAX);
+        Some(WaitRange {
+            mean: bounded(mean),
+            low: bounded(mean.saturating_sub(spread)),
+            high: bounded(mean + spread),
+        })
+    }
+
+    /// Estimates the time until an agent has capacity for a chat at a step.
+    fn estimate_for_step(
+        &self,
+        chat: &Chat,
+        rows: &ChatGroupRows,
+        stage: usize,
+        later: bool,
+    ) -> Option<WaitRange> {
+        let index = &self.index;
+        let conditions = self.evaluate_conditions(rows, stage);
+        let mut slots: BTreeMap<AgentGroupId, u64> = BTreeMap::new();
+        let mut free = 0;
+        for row in rows.fits[stage]
+            .iter()
+            .filter(|r| conditions.allows(&r.entry))
+        {
+            let agent_group = &index.agent_groups[row.agent_group];
+            let at_work = match rows.held_for(stage, row) {
+                Some(agent) => usize::from(index.at_work(agent)),
+                None => agent_group.at_work,
+            };
+            let room = u64::from(agent_group.key.load_limit(chat.interrupting) / chat.weight);
+            if at_work > 0 && room > 0 && !slots.contains_key(&row.agent_group) {
+                slots.insert(row.agent_group, at_work as u64 * room);
+                free += agent_group.ready.len() as u64;
+            }
+        }
+        let all: u64 = slots.values().sum();
+        if all == 0 {
+            return None;
+        }
+        let place = 1_000 + self.chats_ahead(chat, rows, &slots)?;
+        // Free agents count only at later steps. If one could take the chat now, it would not be
+        // waiting.
+        match place.saturating_sub(if later { free * 1_000 } else { 0 }) {
+            0 => Some(WaitRange::default()),
+            place => self.estimate_for_position(&chat.queue, place, all),
+        }
+    }
+
+    /// Estimates the number of chats that get one of `slots` first, in thousandths.
+    ///
+    /// Each chat group contributes by its length, since the groups of a queue are served evenly.
+    /// Returns `None` if there are too many groups.
+    fn chats_ahead(
+        &self,
+        chat: &Chat,
+        rows: &ChatGroupRows,
+        slots: &BTreeMap<AgentGroupId, u64>,
+    ) -> Option<u64> {
+        let index = &self.index;
+        let key = (self.sort_key(chat), chat.id.clone());
+        // Chats of one group that are ahead, in thousandths.
+        let ahead = |queue: &QueueId, waiting: usize| {
+            let order = index.order.get(queue).filter(|order| !order.is_empty());
+            order.map_or(0, |o| (o.rank(&key) * waiting * 1_000 / o.len()) as u64)
+        };
+        let own = index.chat_group_ids.get(&rows.key);
+        let alike = own.map_or(0, |own| {
+            index.chat_groups[*own]
+                .waiting
+                .iter()
+                .map(BTreeSet::len)
+                .sum()
+        });
+        let mut sum = ahead(&rows.key.queue, alike);
+        let chat_groups = slots
+            .keys()
+            .flat_map(|agent_group| &index.agent_groups[*agent_group].chat_groups);
+        let chat_groups: BTreeSet<_> = chat_groups
+            .filter(|(chat_group, _)| Some(chat_group) != own)
+            .collect();
+        if chat_groups.len() > ESTIMATE_GROUPS_MAX {
+            return None;
+        }
+        for (chat_group, stage) in chat_groups {
+            let other = &index.chat_groups[*chat_group];
+            let (mut ours, mut all) = (0, 0);
+            for row in &other.fits[*stage] {
+                let agent_group = &index.agent_groups[row.agent_group];
+                let theirs = agent_group.at_work as u64 * u64::from(agent_group.key.capacity);
+                all += theirs;
+                ours += if slots.contains_key(&row.agent_group) {
+                    theirs
+                } else {
+                    0
+                };
+            }
+            let waiting = other.waiting[*stage].len();
+            sum += ahead(&other.key.queue, waiting) * ours / all.max(1);
+        }
+        Some(sum)
+    }
+
+    /// Returns true if any agent, at work or not, is eligible for the chat at the first step.
+    ///
+    /// # Errors
+    /// The queue is unknown, or the chat exceeds every agent's capacity.
+    pub fn has_agents_for(&self, new: &NewChat) -> Result<bool, Reject> {
+        let Admission { chat, .. } = self.admit(new)?;
+        let rows = self.build_chat_group_rows(ChatGroup {
+            extra_languages: new.resolved.clone(),
+            ..self.chat_group_key(&chat)
+        });
+        let mut first = rows.fits.first().into_iter().flatten();
+        Ok(first.any(|row| !self.index.agent_groups[row.agent_group].members.is_empty()))
+    }
+
+    /// Estimates availability and wait for a chat that would start now. Does not store its locale
+    /// data.
+    ///
+    /// # Errors
+    /// The queue is unknown, or the chat exceeds every agent's capacity.
+    pub fn estimate_new_chat(&self, new: &NewChat) -> Result<NewChatEstimate, Reject> {
+        let Admission { chat, place, .. } = self.admit(new)?;
+        let none = |availability| NewChatEstimate {
+            availability,
+            place: 0,
+            wait: None,
+            opens: None,
+        };
+        let Some(place) = place else {
+            let queue = self.queues.get(&chat.queue);
+            return Ok(NewChatEstimate {
+                opens: queue.and_then(|q| self.next_opening(q)),
+                ..none(Availability::Closed)
+            });
+        };
+        let chat = Chat {
+            queue: place,
+            ..chat
+        };
+        if let Some(Err(_)) = self.queues.get(&chat.queue).map(|q| self.check_full(q)) {
+            return Ok(none(Availability::Full));
+        }
+        let rows = self.build_chat_group_rows(ChatGroup {
+            extra_languages: new.resolved.clone(),
+            ..self.chat_group_key(&chat)
+        });
+        let context = self.build_match_context(&chat, &rows, 0);
+        if let MatchResult::Best(_) = self.find_best_agent(&context, &self.sun_order(), &[]) {
+            return Ok(none(Availability::Open));
+        }
+        let order = self.index.order.get(&chat.queue);
+        let place = order.map_or(0, |o| o.rank(&(self.sort_key(&chat), chat.id.clone())));
+        let place = place as u32 + 1;
+        let mut staffed = rows.fits.iter().flatten();
+        if staffed.any(|r| self.index.agent_groups[r.agent_group].at_work > 0) {
+            return Ok(NewChatEstimate {
+                availability: Availability::Busy,
+                place,
+                wait: self.estimated_wait_at(&chat, &rows, 0),
+                opens: None,
+            });
+        }
+        let opens = match self.next_shift(&rows) {
+            ReturnTime::At(at) => Some(at),
+            ReturnTime::Busy | ReturnTime::Unknown => None,
+        };
+        Ok(NewChatEstimate {
+            availability: Availability::Unstaffed,
+            place,
+            wait: None,
+            opens,
+        })
+    }
+}

@@ -1,0 +1,314 @@
+//! Indexes waiting chats by chat group and step, with the agent groups eligible for each.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::ids::*;
+use crate::limits::CHAT_GROUPS_MAX;
+use crate::model::Phase;
+use crate::model::eligibility::{AgentGroup, ChatGroup, HoldScope, HoldTarget, ResolvedStep};
+use crate::state::index::{AgentGroupId, ChatGroupId, ChatGroupRows, Deadline, EligibleGroup};
+use crate::state::{Chat, State};
+
+/// Chats of a queue that wait for one language.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LanguageDemand {
+    /// Number of waiting chats.
+    pub waiting: u32,
+    /// Waiting chats with no eligible agent at work, now or at a later step.
+    pub uncovered: u32,
+}
+
+impl State {
+    /// Counts waiting chats by queue and first language, without scanning chats or agents.
+    pub fn language_demand(&self) -> BTreeMap<(&QueueId, &Language), LanguageDemand> {
+        let index = &self.index;
+        let at_work = |row: &EligibleGroup| index.agent_groups[row.agent_group].at_work > 0;
+        let mut awaited = BTreeMap::<_, LanguageDemand>::new();
+        for rows in &index.chat_groups {
+            let Some((language, _)) = rows.key.languages.first() else {
+                continue;
+            };
+            let stages = rows.waiting.iter().enumerate();
+            for (stage, waiting) in stages.filter(|(_, waiting)| !waiting.is_empty()) {
+                let covered = rows.fits[stage..].iter().flatten().any(at_work);
+                let count = waiting.len() as u32;
+                let sum = awaited.entry((&rows.key.queue, language)).or_default();
+                sum.waiting += count;
+                sum.uncovered += if covered { 0 } else { count };
+            }
+        }
+        awaited
+    }
+
+    /// Rebuilds all chat groups and the positions of waiting chats after routing requirements
+    /// change.
+    pub(crate) fn rebuild_chat_groups(&mut self) {
+        let waiting: Vec<ChatId> = self
+            .index
+            .chats
+            .iter()
+            .filter(|(_, row)| row.chat_group.is_some())
+            .map(|(id, _)| id.clone())
+            .collect();
+        for id in &waiting {
+            self.unindex_chat(id);
+        }
+        let index = &mut self.index;
+        index.chat_group_ids.clear();
+        index.chat_groups.clear();
+        index.free_chat_group_ids.clear();
+        index.heavy.clear();
+        index.held.clear();
+        index.held_group_counts.clear();
+        index.overflow_dependents.clear();
+        index.overflow_thresholds.clear();
+        for agent_group in &mut index.agent_groups {
+            agent_group.chat_groups.clear();
+        }
+        self.work.chat_groups.clear();
+        for id in &waiting {
+            self.index_chat(id);
+        }
+        for id in self.queues.keys().cloned().collect::<Vec<_>>() {
+            self.schedule_window_slide(&id);
+        }
+    }
+
+    /// Returns the wait after which a chat is deferred or an assist is cancelled.
+    pub(crate) fn max_wait(&self, chat: &Chat) -> Millis {
+        let queue = self.queues.get(&chat.queue).map_or(0, |q| q.max_wait_ms);
+        let patience = match chat.patience_ms {
+            0 => queue,
+            patience => patience,
+        };
+        Millis::from(patience)
+    }
+
+    /// Adds a chat to its group at the step for its waiting time, and appends its deadlines.
+    /// Returns the group, step and sort key.
+    pub(crate) fn join_chat_group(
+        &mut self,
+        id: &ChatId,
+        deadlines: &mut Vec<(Millis, Deadline)>,
+    ) -> (ChatGroupId, usize, i64) {
+        let (now, chat) = (self.meta.now, &self.chats[id]);
+        let (since, arrived, order) = (chat.since, chat.arrived, self.sort_key(chat));
+        let (queue, key) = (chat.queue.clone(), self.chat_group_key(chat));
+        let refused = chat.exclusions.iter().chain(&chat.transferred_by);
+        let refused = refused.filter(|(_, until)| *until > now);
+        deadlines.extend(refused.map(|(_, until)| (*until, Deadline::Reoffer(id.clone()))));
+        let waits = chat.phase == Phase::Waiting;
+        if waits {
+            deadlines.push((since + self.max_wait(chat), Deadline::MaxWait(id.clone())));
+        }
+        let at = self.intern_chat_group(key);
+        let index = &mut self.index;
+        let rows = &mut index.chat_groups[at];
+        let passed = |s: &ResolvedStep| s.after <= now - since;
+        let stage = rows.steps.iter().rposition(passed).unwrap_or(0);
+        if let Some(next) = rows.steps.get(stage + 1) {
+            deadlines.push((since + next.after, Deadline::NextStep(id.clone())));
+        }
+        if rows.waiting[stage].is_empty() {
+            for row in &rows.fits[stage] {
+                match rows.held_for(stage, row) {
+                    Some(agent) => {
+                        let held = index.held.entry(agent.clone()).or_default();
+                        held.insert((at, stage));
+                    }
+                    None => {
+                        index.agent_groups[row.agent_group]
+                            .chat_groups
+                            .insert((at, stage));
+                    }
+                }
+            }
+            if rows.key.weight > 1 {
+                index.heavy.insert((at, stage));
+            }
+        }
+        rows.waiting[stage].insert((order, id.clone()));
+        let is_first = rows.waiting[stage].first().is_some_and(|(_, c)| c == id);
+        let order_of_queue = index.order.entry(queue.clone()).or_default();
+        order_of_queue.insert((order, id.clone()));
+        if waits {
+            let arrivals = index.arrivals.entry(queue).or_default();
+            arrivals.insert((arrived, id.clone()));
+        }
+        self.work.chat_groups.insert((at, stage));
+        // Only the first chat of a group reserves capacity.
+        if is_first {
+            self.recheck_reservation(at, stage);
+        }
+        (at, stage, order)
+    }
+
+    /// Marks for matching the agents who may have reserved capacity for a group of heavy chats.
+    fn recheck_reservation(&mut self, chat_group: ChatGroupId, stage: usize) {
+        let index = &self.index;
+        let rows = &index.chat_groups[chat_group];
+        if rows.key.weight > 1 {
+            let ready = |r: &&EligibleGroup| !index.agent_groups[r.agent_group].ready.is_empty();
+            let fits = rows.fits[stage].iter().filter(ready);
+            self.work.agent_groups.extend(fits.map(|r| r.agent_group));
+        }
+    }
+
+    /// Rechecks the reservations of heavy chats at affected steps.
+    ///
+    /// A condition that stops holding can put an agent out of a heavy chat's reach. Lighter chats
+    /// may then use the reserved capacity.
+    pub(crate) fn recheck_reservations(&mut self, is_affected: impl Fn(&ResolvedStep) -> bool) {
+        let heavy = self.index.heavy.iter().copied();
+        let affected = heavy
+            .filter(|&(group, stage)| is_affected(&self.index.chat_groups[group].steps[stage]));
+        for (chat_group, stage) in affected.collect::<Vec<_>>() {
+            self.recheck_reservation(chat_group, stage);
+        }
+    }
+
+    /// Removes a chat from its group. Frees an empty group if there are more than
+    /// [`CHAT_GROUPS_MAX`].
+    pub(crate) fn leave_chat_group(
+        &mut self,
+        chat_group: ChatGroupId,
+        stage: usize,
+        key: &(i64, ChatId),
+    ) {
+        self.recheck_reservation(chat_group, stage);
+        let index = &mut self.index;
+        let rows = &mut index.chat_groups[chat_group];
+        rows.waiting[stage].remove(key);
+        if !rows.waiting[stage].is_empty() {
+            return;
+        }
+        for row in &rows.fits[stage] {
+            match rows.held_for(stage, row) {
+                Some(agent) => {
+                    if let Some(held) = index.held.get_mut(agent) {
+                        held.remove(&(chat_group, stage));
+                        if held.is_empty() {
+                            index.held.remove(agent);
+                        }
+                    }
+                }
+                None => {
+                    index.agent_groups[row.agent_group]
+                        .chat_groups
+                        .remove(&(chat_group, stage));
+                }
+            }
+        }
+        index.heavy.remove(&(chat_group, stage));
+        if index.chat_group_ids.len() > CHAT_GROUPS_MAX
+            && rows.waiting.iter().all(BTreeSet::is_empty)
+        {
+            self.free_chat_group(chat_group);
+        }
+    }
+
+    fn free_chat_group(&mut self, chat_group: ChatGroupId) {
+        let index = &mut self.index;
+        let rows = &mut index.chat_groups[chat_group];
+        index.chat_group_ids.remove(&rows.key);
+        for condition in rows.steps.iter().flat_map(ResolvedStep::conditions) {
+            if let Some(chat_groups) = index.overflow_dependents.get_mut(&condition.queue) {
+                chat_groups.remove(&chat_group);
+            }
+        }
+        if let Some(HoldTarget::Agent(agent)) = &rows.key.held
+            && let Some(count) = index.held_group_counts.get_mut(agent)
+        {
+            *count -= 1;
+            if *count == 0 {
+                index.held_group_counts.remove(agent);
+            }
+        }
+        (rows.steps, rows.fits, rows.waiting) = Default::default();
+        index.free_chat_group_ids.push(chat_group);
+    }
+
+    /// Returns the id of a chat group, creating the group if needed.
+    fn intern_chat_group(&mut self, key: ChatGroup) -> ChatGroupId {
+        if let Some(id) = self.index.chat_group_ids.get(&key) {
+            return *id;
+        }
+        let rows = self.build_chat_group_rows(key.clone());
+        let index = &mut self.index;
+        let id = match index.free_chat_group_ids.pop() {
+            Some(id) => {
+                index.chat_groups[id] = rows;
+                id
+            }
+            None => {
+                index.chat_groups.push(rows);
+                index.chat_groups.len() - 1
+            }
+        };
+        for condition in index.chat_groups[id]
+            .steps
+            .iter()
+            .flat_map(ResolvedStep::conditions)
+        {
+            let watched = index
+                .overflow_dependents
+                .entry(condition.queue.clone())
+                .or_default();
+            watched.insert(id);
+            if condition.waiting_min > 0 {
+                let sizes = index
+                    .overflow_thresholds
+                    .entry(condition.queue.clone())
+                    .or_default();
+                sizes.insert(condition.waiting_min);
+            }
+        }
+        if let Some(HoldTarget::Agent(agent)) = &key.held {
+            *index.held_group_counts.entry(agent.clone()).or_default() += 1;
+        }
+        index.chat_group_ids.insert(key, id);
+        id
+    }
+
+    /// Builds the index rows of an empty chat group.
+    pub(crate) fn build_chat_group_rows(&self, key: ChatGroup) -> ChatGroupRows {
+        let stages = self.resolve_steps(&key);
+        let mut fits = Vec::new();
+        for stage in &stages {
+            let reach = stage
+                .reach
+                .iter()
+                .filter_map(|r| self.index.queue_agent_groups.get(&r.queue))
+                .flatten();
+            let agent_groups: BTreeSet<&(Arc<AgentGroup>, AgentGroupId)> = reach.collect();
+            let mut fitting = Vec::new();
+            for (b, agent_group) in agent_groups {
+                let entries = self.eligibilities(&key, stage, b).unwrap_or_default();
+                fitting.extend(entries.into_iter().map(|entry| EligibleGroup {
+                    entry,
+                    agent_group: *agent_group,
+                }));
+            }
+            // The sort is stable, so equal fits stay ordered by group key, then by nearest path.
+            fitting.sort_by_key(|r| r.entry.fit);
+            fits.push(fitting);
+        }
+        ChatGroupRows {
+            waiting: vec![BTreeSet::new(); stages.len()],
+            key,
+            steps: stages,
+            fits,
+        }
+    }
+}
+
+impl ChatGroupRows {
+    /// Returns the single agent that a row is restricted to at a step, if any.
+    pub(crate) fn held_for(&self, stage: usize, row: &EligibleGroup) -> Option<&AgentId> {
+        match &self.steps[stage].tiers[usize::from(row.entry.fit.tier)].only {
+            HoldScope::Agent(agent) => Some(agent),
+            HoldScope::Team(_) | HoldScope::Region(_) | HoldScope::Anyone => None,
+        }
+    }
+}

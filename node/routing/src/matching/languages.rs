@@ -1,0 +1,164 @@
+//! Stores resolved languages and looks up the distances between them.
+
+use std::collections::BTreeSet;
+
+use crate::ids::*;
+use crate::limits::LANGUAGES_MAX;
+use crate::model::Agent;
+use crate::model::language::{ResolvedLanguage, UNDETERMINED};
+use crate::state::{EntityKey, State};
+
+impl State {
+    /// Returns the distance from `wanted` to `spoken`.
+    ///
+    /// Unresolved tags match only if they are equal or one is a subtag prefix of the other. `extra`
+    /// holds locale data supplied by a read-only query.
+    pub(crate) fn language_distance(
+        &self,
+        extra: &[ResolvedLanguage],
+        wanted: &Language,
+        spoken: &Language,
+    ) -> Option<u32> {
+        if wanted == spoken || wanted.as_str() == UNDETERMINED {
+            return Some(0);
+        }
+        let known = |tag: &Language| self.resolved_language(extra, tag);
+        match known(wanted).zip(known(spoken)) {
+            Some((wanted, spoken)) => wanted.distance(spoken),
+            None => prefix_distance(wanted, spoken),
+        }
+    }
+
+    /// Returns the smallest [`ResolvedLanguage::distance`] to any of the agent's languages; `None`
+    /// if all are unrelated.
+    pub fn agent_language_distance(&self, wanted: &Language, agent: &Agent) -> Option<u32> {
+        let spoken = agent.languages.iter();
+        spoken
+            .filter_map(|l| self.language_distance(&[], wanted, &l.language))
+            .min()
+    }
+
+    /// Looks up a tag's locale data in the state, then in `extra`.
+    pub(crate) fn resolved_language<'a>(
+        &'a self,
+        extra: &'a [ResolvedLanguage],
+        tag: &Language,
+    ) -> Option<&'a ResolvedLanguage> {
+        let known = self.languages.get(tag);
+        known.or_else(|| extra.iter().find(|meaning| meaning.language == *tag))
+    }
+
+    /// Returns true if the tag is resolved with locale data at least as new as `data`.
+    pub fn language_known(&self, language: &Language, data: &str) -> bool {
+        let known = self.languages.get(language);
+        known.is_some_and(|k| k.data.as_str() >= data)
+    }
+
+    /// Returns the tags used by agents and fallback rules.
+    pub fn languages_spoken(&self) -> BTreeSet<&Language> {
+        let agents = self.agents.values().flat_map(|a| &a.config.languages);
+        let fallbacks = self.workspace.fallbacks.iter();
+        let fallbacks = fallbacks.flat_map(|f| std::iter::once(&f.language).chain(&f.accept));
+        agents.map(|l| &l.language).chain(fallbacks).collect()
+    }
+
+    /// Stores a tag's locale data. Returns true if this may change the eligibility of existing
+    /// groups.
+    pub(crate) fn store_language(&mut self, resolved: &ResolvedLanguage) -> bool {
+        let tag = &resolved.language;
+        if self.language_known(tag, &resolved.data) {
+            return false;
+        }
+        if !self.languages.contains_key(tag) && self.languages.len() >= LANGUAGES_MAX {
+            self.evict_unused_languages();
+            if self.languages.len() >= LANGUAGES_MAX {
+                return false;
+            }
+        }
+        self.languages.insert(tag.clone(), resolved.clone());
+        self.work.dirty.push(EntityKey::Language(tag.clone()));
+        let wanted = |chat_group: &crate::model::eligibility::ChatGroup| {
+            chat_group.languages.iter().any(|(l, _)| l == tag)
+        };
+        self.index.chat_group_ids.keys().any(wanted)
+            || self
+                .index
+                .agent_groups
+                .iter()
+                .any(|b| b.key.languages.iter().any(|(l, _)| l == tag))
+    }
+
+    /// Removes tags that no agent, fallback rule or open chat uses.
+    fn evict_unused_languages(&mut self) {
+        let mut used: BTreeSet<Language> = self.languages_spoken().into_iter().cloned().collect();
+        let open = self.chats.values().filter(|c| !c.is_closed());
+        used.extend(open.flat_map(|c| &c.languages).map(|w| w.language.clone()));
+        let gone: Vec<Language> = self.languages.keys().cloned().collect();
+        for tag in gone.into_iter().filter(|tag| !used.contains(tag)) {
+            self.languages.remove(&tag);
+            self.work.dirty.push(EntityKey::Language(tag));
+        }
+    }
+}
+
+fn prefix_distance(a: &Language, b: &Language) -> Option<u32> {
+    let (short, long) = if a.as_str().len() < b.as_str().len() {
+        (a.as_str(), b.as_str())
+    } else {
+        (b.as_str(), a.as_str())
+    };
+    let rest = long.strip_prefix(short)?;
+    rest.starts_with('-').then_some(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::{Command, ConfigChange, StampedCommand};
+    use crate::model::Workspace;
+    use crate::model::effect::Effect;
+
+    #[test]
+    fn a_language_is_not_a_prefix_of_another_word() {
+        assert_eq!(prefix_distance(&"de".into(), &"den".into()), None);
+        assert_eq!(prefix_distance(&"pt".into(), &"pt-BR".into()), Some(1));
+        assert_eq!(prefix_distance(&"pt-PT".into(), &"pt-BR".into()), None);
+    }
+
+    #[test]
+    fn new_language_tag_emits_no_effect() {
+        let mut state = State::default();
+        let mut configure = |index, change| {
+            let command = Command::Configure(vec![change]);
+            let stamped = StampedCommand {
+                index,
+                at: 0,
+                request_id: String::new(),
+                request_digest: [0; 32],
+                actor: String::new(),
+                command,
+            };
+            let outcome = state.apply(&stamped);
+            outcome.result.expect("the change is valid");
+            outcome.effects
+        };
+        let named = ResolvedLanguage {
+            language: "en-AQ".into(),
+            data: "1".to_owned(),
+            key: "en-Latn".to_owned(),
+            region: "AQ".to_owned(),
+            group: 0,
+            paradigm: false,
+            near: vec![("en-Latn".to_owned(), 0)],
+            regions: vec![],
+            elsewhere: 0,
+        };
+        assert_eq!(configure(1, ConfigChange::LearnLanguage(named)), []);
+        let acme = Workspace {
+            name: "acme".to_owned(),
+            ..Workspace::default()
+        };
+        let changed = configure(2, ConfigChange::PutWorkspace(acme));
+        assert_eq!(changed, [Effect::ConfigChanged]);
+    }
+}

@@ -1,0 +1,357 @@
+//! Makes, accepts, declines, withdraws and times out offers.
+
+use std::sync::Arc;
+
+use meridian_mutants::{self as mutants, Mutant};
+
+use crate::ids::*;
+use crate::limits::*;
+use crate::matching::AgentRank;
+use crate::model::effect::{Answer, Effect, Reject};
+use crate::model::reason::Candidate;
+use crate::model::timeline::{EventKind, TimelineEvent};
+use crate::model::*;
+use crate::state::{AgentState, Chat, EntityKey, State};
+
+impl State {
+    /// Offers a waiting chat to agents, best first, and reserves capacity of each. The first to
+    /// accept gets it.
+    pub(crate) fn make_offer(
+        &mut self,
+        chat: &ChatId,
+        to: &[AgentRank],
+        detail: &str,
+        candidates: Vec<Candidate>,
+    ) {
+        let Some((best, c)) = to.first().zip(self.chats.get(chat)) else {
+            return;
+        };
+        let queue = self.queues.get(&c.queue);
+        let auto_accept = queue.is_some_and(|q| q.auto_accept);
+        let share_of = queue.filter(|q| q.strategy == Strategy::Weighted);
+        let share_of = share_of.map(|q| q.id.clone());
+        let assignment = c.assignment + 1;
+        let until = self.meta.now + self.offer_timeout(c);
+        let mut agents: Vec<AgentId> = to.iter().map(|p| p.agent.clone()).collect();
+        agents.sort();
+        let mut detail = detail.to_owned();
+        if agents.len() > 1 {
+            let comma = if detail.is_empty() { "" } else { ", " };
+            detail = format!("{detail}{comma}to {} agents at once", agents.len());
+        }
+        let event = TimelineEvent {
+            candidates,
+            ..self.new_event(EventKind::Offered, Some(&best.agent), &detail)
+        };
+        // Must precede `edit_chat`, which refreshes the agents' index rows.
+        self.advance_turns(&agents, share_of);
+        self.edit_chat(chat, |c| {
+            c.assignment = assignment;
+            c.via = best.via.clone();
+            c.phase = Phase::Offered {
+                to: agents.clone(),
+                until,
+            };
+            c.push_event(event);
+        });
+        self.meta.totals.offers += agents.len() as u64;
+        if auto_accept {
+            self.assign_chat(chat, &best.agent, "automatically");
+            return;
+        }
+        for agent in agents {
+            self.work.effects.push(Effect::OfferMade {
+                agent,
+                chat: chat.clone(),
+                assignment,
+                until,
+            });
+        }
+    }
+
+    /// Advances each agent's round-robin turn and, for a weighted queue, their pass. The caller
+    /// must refresh their index rows.
+    fn advance_turns(&mut self, agents: &[AgentId], share_of: Option<QueueId>) {
+        let (index, weighted, mut at) = (self.meta.index, share_of.is_some(), 0);
+        if let Some(queue) = share_of {
+            let stats = self.stats.entry(queue.clone()).or_default();
+            let passes = agents.iter().filter_map(|a| self.agents.get(a));
+            let least = passes.map(|a| a.pass).min().unwrap_or(0);
+            stats.pass = stats.pass.max(least);
+            at = stats.pass;
+            self.work.dirty.push(EntityKey::Stats(queue));
+        }
+        for id in agents {
+            let Some(agent) = self.agents.get_mut(id).map(Arc::make_mut) else {
+                continue;
+            };
+            agent.turn = index;
+            agent.tally.offers += 1;
+            if weighted {
+                agent.pass = agent.pass.max(at) + STRIDE / u64::from(agent.config.share.max(1));
+            }
+            self.work.dirty.push(EntityKey::Agent(id.clone()));
+        }
+    }
+
+    fn offer_timeout(&self, chat: &Chat) -> Millis {
+        let queue = self.queues.get(&chat.queue);
+        if mutants::is(Mutant::OffersStand) {
+            return Millis::from(DAY_MS);
+        }
+        Millis::from(queue.map_or(HOUR_MS, |q| q.offer_timeout_ms))
+    }
+
+    /// Returns the time for which a chat is not offered again to an agent who declined it.
+    pub(crate) fn exclusion_period(&self, chat: &Chat) -> Millis {
+        let queue = self.queues.get(&chat.queue);
+        Millis::from(queue.map_or(REOFFER_AFTER_MS, |q| q.reoffer_after_ms))
+    }
+
+    /// Restarts the timeout of an offer that expired while there was no leader.
+    pub(crate) fn renew_offer(&mut self, chat: &ChatId) {
+        let fresh = self.meta.now + self.offer_timeout(&self.chats[chat]);
+        self.edit_chat(chat, |c| {
+            if let Phase::Offered { until, .. } = &mut c.phase {
+                *until = fresh;
+            }
+        });
+    }
+
+    /// Withdraws an offer from all agents. The chat returns to its place in line.
+    pub(crate) fn withdraw_all(
+        &mut self,
+        chat: &ChatId,
+        what: EventKind,
+        detail: &str,
+        exclude: bool,
+    ) {
+        for agent in self.chats[chat].holders().to_vec() {
+            self.withdraw(chat, &agent, what, detail, exclude);
+        }
+    }
+
+    /// Withdraws an offer from one agent. After the last agent, the chat returns to its place in
+    /// line. With `exclude`, the agent is temporarily not offered the chat again.
+    pub(crate) fn withdraw(
+        &mut self,
+        chat: &ChatId,
+        agent: &AgentId,
+        what: EventKind,
+        detail: &str,
+        exclude: bool,
+    ) {
+        let c = &self.chats[chat];
+        let Phase::Offered { to, until } = &c.phase else {
+            return;
+        };
+        let assignment = c.assignment;
+        let others: Vec<AgentId> = to.iter().filter(|a| *a != agent).cloned().collect();
+        if others.len() == to.len() {
+            return;
+        }
+        let phase = if others.is_empty() {
+            Phase::Waiting
+        } else {
+            Phase::Offered {
+                to: others,
+                until: *until,
+            }
+        };
+        let event = self.new_event(what, Some(agent), detail);
+        let (now, period) = (self.meta.now, self.exclusion_period(c));
+        self.edit_chat(chat, |c| {
+            c.phase = phase;
+            c.exclusions
+                .retain(|(who, until)| *until > now && who != agent);
+            if exclude && period > 0 {
+                c.exclusions.push((agent.clone(), now + period));
+                if c.exclusions.len() > EXCLUSIONS_MAX {
+                    c.exclusions.remove(0);
+                }
+            }
+            c.push_event(event);
+        });
+        self.work.effects.push(Effect::OfferWithdrawn {
+            agent: agent.clone(),
+            chat: chat.clone(),
+            assignment,
+        });
+        // An assist addressed to a specific agent is not offered to others.
+        let c = &self.chats[chat];
+        if c.phase == Phase::Waiting
+            && c.assist.is_some()
+            && c.preferred_agent.as_ref() == Some(agent)
+        {
+            self.end_assist(chat, "the agent did not accept");
+        }
+    }
+
+    /// Withdraws an offer from all agents without a timeline event. For a chat that is about to be
+    /// removed.
+    pub(crate) fn withdraw_silently(&mut self, chat: &ChatId) {
+        let c = &self.chats[chat];
+        let Phase::Offered { to, .. } = &c.phase else {
+            return;
+        };
+        for agent in to {
+            self.work.effects.push(Effect::OfferWithdrawn {
+                agent: agent.clone(),
+                chat: chat.clone(),
+                assignment: c.assignment,
+            });
+        }
+    }
+
+    /// Withdraws an expired offer and counts it as ignored by each agent.
+    pub(crate) fn expire_offer(&mut self, chat: &ChatId) {
+        let Phase::Offered { to, until } = self.chats[chat].phase.clone() else {
+            return;
+        };
+        let made = until - self.offer_timeout(&self.chats[chat]);
+        let queue = self.queues.get(&self.chats[chat].queue);
+        let max_missed_offers = queue.map_or(MAX_MISSED_OFFERS_DEFAULT, |q| q.max_missed_offers);
+        self.withdraw_all(chat, EventKind::OfferTimedOut, "", true);
+        for agent in to {
+            self.count_ignored_offer(&agent, made, max_missed_offers);
+        }
+    }
+
+    /// Counts an ignored offer. After `max_missed_offers` in a row, marks the agent as not
+    /// responding.
+    fn count_ignored_offer(&mut self, agent: &AgentId, made: Millis, max_missed_offers: u32) {
+        let now = self.meta.now;
+        let mut gone = false;
+        self.edit_agent(agent, |a: &mut AgentState| {
+            a.idle_since = now;
+            a.tally.ignored += 1;
+            // Concurrent offers count only once.
+            if a.ignored > 0 && made < a.ignored_at {
+                return;
+            }
+            a.ignored += 1;
+            a.ignored_at = now;
+            if a.ignored >= max_missed_offers && a.presence == Presence::Available {
+                a.presence = Presence::NotResponding;
+                gone = true;
+            }
+        });
+        if gone {
+            self.withdraw_offers(agent, "the agent does not respond");
+        }
+    }
+
+    /// Checks that the session is live and that this offer is still open to the agent.
+    fn check_offer(
+        &self,
+        agent: &AgentId,
+        epoch: Epoch,
+        chat: &ChatId,
+        assignment: u64,
+    ) -> Result<(), Reject> {
+        self.check_session(agent, epoch)?;
+        let c = self.chat(chat)?;
+        match &c.phase {
+            Phase::Offered { to, .. } if to.contains(agent) && c.assignment == assignment => Ok(()),
+            Phase::Offered { to, .. }
+                if to.contains(agent) && mutants::is(Mutant::AcceptsOldOffers) =>
+            {
+                Ok(())
+            }
+            Phase::Offered { .. } | Phase::Active { .. }
+                if mutants::is(Mutant::AcceptsWithoutOffer) =>
+            {
+                Ok(())
+            }
+            _ => Err(Reject::Conflict(format!(
+                "offer {assignment} of chat '{chat}' is no longer open to agent '{agent}'; wait for the next offer"
+            ))),
+        }
+    }
+
+    pub(crate) fn accept_offer(
+        &mut self,
+        agent: &AgentId,
+        epoch: Epoch,
+        chat: &ChatId,
+        assignment: u64,
+    ) -> Result<Answer, Reject> {
+        self.check_offer(agent, epoch, chat, assignment)?;
+        let others = self.chats[chat].holders().to_vec();
+        for other in others.iter().filter(|a| *a != agent) {
+            self.withdraw(
+                chat,
+                other,
+                EventKind::OfferWithdrawn,
+                "another agent was first",
+                false,
+            );
+        }
+        let of = self.chats[chat].assist.clone().map(|(of, _)| of);
+        self.assign_chat(chat, agent, "");
+        // An accepted handover no longer exists, so answer with the parent chat.
+        let theirs = of.filter(|_| !self.chats.contains_key(chat));
+        Ok(self.chat_answer(theirs.as_ref().unwrap_or(chat)))
+    }
+
+    /// Makes the agent the owner of an offered chat.
+    fn assign_chat(&mut self, chat: &ChatId, agent: &AgentId, detail: &str) {
+        let event = self.new_event(EventKind::Accepted, Some(agent), detail);
+        let now = self.meta.now;
+        if self.chats[chat].answered == 0 && self.chats[chat].assist.is_none() {
+            self.count_answered(chat);
+        }
+        self.edit_chat(chat, |c| {
+            c.phase = Phase::Active {
+                agent: agent.clone(),
+            };
+            c.answered_by = Some(agent.clone());
+            if c.answered == 0 {
+                c.answered = now;
+            }
+            c.exclusions.clear();
+            c.transferred_by = None;
+            c.push_event(event);
+        });
+        self.edit_agent(agent, |a| {
+            a.ignored = 0;
+            a.idle_since = now;
+            a.tally.accepted += 1;
+        });
+        self.on_assist_accepted(chat, agent);
+    }
+
+    pub(crate) fn decline_offer(
+        &mut self,
+        agent: &AgentId,
+        epoch: Epoch,
+        chat: &ChatId,
+        assignment: u64,
+        reason: &str,
+    ) -> Result<Answer, Reject> {
+        self.check_offer(agent, epoch, chat, assignment)?;
+        let queue = self.queues.get(&self.chats[chat].queue);
+        let reasons = queue.map_or(&[][..], |q| &q.decline_reasons);
+        if !reasons.is_empty() && !reasons.iter().any(|r| r == reason) {
+            return Err(Reject::Invalid {
+                field: "reason".into(),
+                problem: format!("'{reason}' is none of the queue's reasons"),
+                fix: format!("give one of: {}", reasons.join("; ")),
+            });
+        }
+        let of = self.chats[chat].assist.clone().map(|(of, _)| of);
+        let bot = self.agents.get(agent).is_some_and(|a| a.config.bot);
+        self.withdraw(chat, agent, EventKind::Declined, reason, true);
+        if bot && self.chats.contains_key(chat) {
+            self.edit_chat(chat, |c| c.people_only = true);
+        }
+        let now = self.meta.now;
+        self.edit_agent(agent, |a| {
+            a.ignored = 0;
+            a.idle_since = now;
+            a.tally.declined += 1;
+        });
+        let gone = of.filter(|_| !self.chats.contains_key(chat));
+        Ok(self.chat_answer(gone.as_ref().unwrap_or(chat)))
+    }
+}

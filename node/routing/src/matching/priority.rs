@@ -1,0 +1,61 @@
+//! Defines the serving order of chats.
+//!
+//! Each chat has a sort key that is constant while it waits. Queues therefore stay sorted, and no
+//! chat starves.
+//!
+//! ```text
+//! sort key   = arrived − head start                    ServingOrder::Arrival
+//!            = arrived + service level threshold − head start    ServingOrder::Deadline
+//! head start = points × ageing of the chat's queue
+//! points     = chat.priority + queue.priority + (queue.vip_priority for a VIP)
+//! ```
+//!
+//! This is "priority + time waited / ageing" expressed in milliseconds, so that keys compare across
+//! queues. Only a chat that arrives within [`State::overtaking_max`] of another can overtake it.
+
+use meridian_mutants::{self as mutants, Mutant};
+
+use crate::ids::*;
+use crate::limits::PRIORITY_MAX;
+use crate::model::*;
+use crate::state::{Chat, State};
+
+impl State {
+    /// Returns the chat's sort key. Smaller keys are served first.
+    pub(crate) fn sort_key(&self, chat: &Chat) -> i64 {
+        let Some(queue) = self.queues.get(&chat.queue) else {
+            return chat.arrived;
+        };
+        let vip = if chat.vip { queue.vip_priority } else { 0 };
+        let points = Millis::from(chat.priority + queue.priority + vip);
+        let due = match self.workspace.order {
+            ServingOrder::Arrival if mutants::is(Mutant::NewestFirst) => -chat.arrived,
+            ServingOrder::Arrival => chat.arrived,
+            ServingOrder::Deadline => chat.arrived + Millis::from(queue.service_level_threshold_ms),
+        };
+        due - points * Millis::from(queue.ageing_ms)
+    }
+
+    /// Returns the largest arrival gap, in ms, across which one chat can overtake another. It is
+    /// the spread of head starts plus the spread of service level thresholds.
+    pub fn overtaking_max(&self) -> Millis {
+        let start = |q: &Queue| {
+            Millis::from(PRIORITY_MAX + q.priority + q.vip_priority) * Millis::from(q.ageing_ms)
+        };
+        let head = self.queues.values().map(start).max().unwrap_or(0);
+        // The smallest head start is that of a chat with priority 0.
+        let least = |q: &Queue| Millis::from(q.priority) * Millis::from(q.ageing_ms);
+        let least = self.queues.values().map(least).min().unwrap_or(0);
+        let targets = self
+            .queues
+            .values()
+            .map(|q| Millis::from(q.service_level_threshold_ms));
+        let spread = match self.workspace.order {
+            ServingOrder::Arrival => 0,
+            ServingOrder::Deadline => {
+                targets.clone().max().unwrap_or(0) - targets.min().unwrap_or(0)
+            }
+        };
+        head - least + spread
+    }
+}

@@ -1,0 +1,236 @@
+//! Resolves a queue's relaxation steps, holds and overflow rules into one sequence of steps. Also
+//! evaluates their dynamic conditions.
+
+use crate::ids::*;
+use crate::limits::{OVERFLOW_HOPS_MAX, REACH_MAX};
+use crate::model::eligibility::{
+    ChatGroup, Eligibility, HoldScope, HoldTarget, OverflowCondition, ReachableQueue, ResolvedStep,
+    Tier,
+};
+use crate::model::*;
+use crate::state::State;
+use crate::state::index::ChatGroupRows;
+
+impl State {
+    /// Returns the resolved steps of a chat group, ordered by waiting time.
+    pub(crate) fn resolve_steps(&self, chat_group: &ChatGroup) -> Vec<ResolvedStep> {
+        let Some(queue) = self.queues.get(&chat_group.queue) else {
+            return Vec::new();
+        };
+        let reach = self.reachable_queues(queue);
+        let holds = match &chat_group.held {
+            None => Vec::new(),
+            Some(HoldTarget::Agent(agent)) => self.agent_holds(queue, agent),
+            Some(HoldTarget::Region(to)) => {
+                let only = HoldScope::Region(to.region.clone());
+                vec![(only, Millis::from(to.hold_ms))]
+            }
+        };
+        let mut times: Vec<Millis> = queue
+            .steps
+            .iter()
+            .map(|s| Millis::from(s.after_ms))
+            .collect();
+        times.extend(reach.iter().map(|r| r.after));
+        times.extend(holds.iter().map(|(_, until)| *until));
+        times.sort_unstable();
+        times.dedup();
+        let stage = |after| ResolvedStep {
+            after,
+            tiers: tiers_at(queue, &holds, after),
+            reach: reach.iter().filter(|r| r.after <= after).cloned().collect(),
+        };
+        times.into_iter().map(stage).collect()
+    }
+
+    /// Returns the holds for an agent and their team, each with the waiting time at which it ends.
+    fn agent_holds(&self, queue: &Queue, agent: &AgentId) -> Vec<(HoldScope, Millis)> {
+        let mut holds = Vec::new();
+        let mut until = Millis::from(queue.preferred_agent_timeout_ms);
+        if until > 0 {
+            holds.push((HoldScope::Agent(agent.clone()), until));
+        }
+        let team = self.agents.get(agent).map(|a| a.config.team.clone());
+        if let Some(team) = team.filter(|t| queue.preferred_team_timeout_ms > 0 && !t.is_empty()) {
+            until += Millis::from(queue.preferred_team_timeout_ms);
+            holds.push((HoldScope::Team(team), until));
+        }
+        holds
+    }
+
+    /// Returns the ids of the queue and of all queues it can overflow into.
+    pub fn reachable_queue_ids(&self, queue: &Queue) -> Vec<QueueId> {
+        self.reachable_queues(queue)
+            .into_iter()
+            .map(|r| r.queue)
+            .collect()
+    }
+
+    /// Returns the queue and its overflow queues, nearest first, once per path.
+    pub(crate) fn reachable_queues(&self, queue: &Queue) -> Vec<ReachableQueue> {
+        let mut reach = vec![ReachableQueue {
+            queue: queue.id.clone(),
+            hops: 0,
+            after: 0,
+            conditions: Vec::new(),
+        }];
+        let mut next = 0;
+        while let Some(from) = reach.get(next).cloned() {
+            next += 1;
+            let Some(at) = self.queues.get(&from.queue) else {
+                continue;
+            };
+            if usize::from(from.hops) >= OVERFLOW_HOPS_MAX {
+                continue;
+            }
+            for overflow in &at.overflow {
+                if reach.len() >= REACH_MAX {
+                    return reach;
+                }
+                let mut conditions = from.conditions.clone();
+                let condition = OverflowCondition {
+                    queue: at.id.clone(),
+                    waiting_min: overflow.waiting_min,
+                    no_agent: overflow.no_agent,
+                    service_level_below: overflow.service_level_below,
+                };
+                if condition.can_block() && !conditions.contains(&condition) {
+                    conditions.push(condition);
+                }
+                reach.push(ReachableQueue {
+                    queue: overflow.queue.clone(),
+                    hops: from.hops + 1,
+                    after: from.after + Millis::from(overflow.after_ms),
+                    conditions,
+                });
+            }
+        }
+        reach
+    }
+
+    /// Evaluates the dynamic conditions of a step.
+    pub(crate) fn evaluate_conditions(&self, rows: &ChatGroupRows, stage: usize) -> Conditions {
+        let at = &rows.steps[stage];
+        let mut blocked = 0;
+        for (n, reach) in at.reach.iter().enumerate() {
+            let open = reach.conditions.iter().all(|g| self.condition_holds(g));
+            blocked |= u64::from(!open) << n;
+        }
+        // The first tier with an agent at work disables all later tiers.
+        let last = at.tiers.len() as u16 - 1;
+        let tier = (0..last).find(|way| self.is_tier_staffed(rows, stage, *way, blocked));
+        Conditions {
+            blocked,
+            tier: tier.unwrap_or(last),
+        }
+    }
+
+    /// Returns true if any agent of the tier is at work, free or not.
+    fn is_tier_staffed(&self, rows: &ChatGroupRows, stage: usize, tier: u16, blocked: u64) -> bool {
+        let of_way = rows.fits[stage].iter().filter(|r| r.entry.fit.tier == tier);
+        let mut open = of_way.filter(|r| blocked & (1 << r.entry.reach) == 0);
+        match &rows.steps[stage].tiers[usize::from(tier)].only {
+            HoldScope::Agent(agent) => open.next().is_some() && self.index.at_work(agent),
+            _ => open.any(|r| self.index.agent_groups[r.agent_group].at_work > 0),
+        }
+    }
+
+    /// Returns true if an overflow condition currently holds.
+    pub(crate) fn condition_holds(&self, condition: &OverflowCondition) -> bool {
+        let level = |below: u32| {
+            let level = self.recent_stats(&condition.queue).service_level();
+            level.is_some_and(|level| level < below)
+        };
+        (condition.waiting_min == 0
+            || self.index.line_length(&condition.queue) >= condition.waiting_min)
+            && (!condition.no_agent || self.index.queue_at_work(&condition.queue) == 0)
+            && (condition.service_level_below == 0 || level(condition.service_level_below))
+    }
+
+    /// Marks for matching the chat groups whose overflow conditions depend on this queue.
+    pub(crate) fn recheck_overflow(&mut self, queue: &QueueId) {
+        self.recheck_reservations(|step| step.conditions().any(|c| c.queue == *queue));
+        let chat_groups = self
+            .index
+            .overflow_dependents
+            .get(queue)
+            .into_iter()
+            .flatten();
+        for chat_group in chat_groups {
+            let waiting = self.index.chat_groups[*chat_group]
+                .waiting
+                .iter()
+                .enumerate();
+            let some = waiting.filter(|(_, set)| !set.is_empty());
+            self.work
+                .chat_groups
+                .extend(some.map(|(stage, _)| (*chat_group, stage)));
+        }
+    }
+}
+
+/// The current result of a step's dynamic conditions.
+pub(crate) struct Conditions {
+    /// Bit set of reachable queues whose conditions fail; at most [`REACH_MAX`] bits.
+    blocked: u64,
+    /// Index of the last enabled tier.
+    pub(crate) tier: u16,
+}
+
+impl Conditions {
+    pub(crate) fn allows(&self, entry: &Eligibility) -> bool {
+        entry.fit.tier <= self.tier && self.allows_queue(entry)
+    }
+    pub(crate) fn allows_queue(&self, entry: &Eligibility) -> bool {
+        self.blocked & (1 << entry.reach) == 0
+    }
+}
+
+impl ResolvedStep {
+    /// Returns true if the step has no dynamic conditions.
+    pub(crate) fn is_unconditional(&self) -> bool {
+        self.tiers.len() == 1 && self.conditions().next().is_none()
+    }
+
+    /// Returns the overflow conditions of all reachable queues.
+    pub(crate) fn conditions(&self) -> impl Iterator<Item = &OverflowCondition> {
+        self.reach.iter().flat_map(|r| &r.conditions)
+    }
+}
+
+impl OverflowCondition {
+    /// Returns true if the condition can ever fail.
+    fn can_block(&self) -> bool {
+        self.waiting_min > 0 || self.no_agent || self.service_level_below > 0
+    }
+}
+
+/// Returns the tiers that apply after a waiting time, in fallback order.
+fn tiers_at(queue: &Queue, holds: &[(HoldScope, Millis)], after: Millis) -> Vec<Tier> {
+    let step = queue
+        .steps
+        .iter()
+        .rposition(|s| Millis::from(s.after_ms) <= after)
+        .unwrap_or(0);
+    let held = holds.iter().filter(|(_, until)| *until > after);
+    let mut tiers: Vec<Tier> = held
+        .map(|(only, _)| Tier {
+            step,
+            only: only.clone(),
+        })
+        .collect();
+    tiers.push(Tier {
+        step,
+        only: HoldScope::Anyone,
+    });
+    let skips = |step: &usize| queue.steps[*step].skip_if_unstaffed && step + 1 < queue.steps.len();
+    let mut at = step;
+    while queue.steps.get(at).is_some() && skips(&at) {
+        at += 1;
+        tiers.push(Tier {
+            step: at,
+            only: HoldScope::Anyone,
+        });
+    }
+    tiers
+}

@@ -1,0 +1,323 @@
+//! Decides whether an agent group is eligible for a chat group, and how well it fits.
+//!
+//! The result does not depend on current availability. It is computed once per pair of groups and
+//! cached.
+
+use crate::ids::*;
+use crate::limits::{LANGUAGE_FORM_MAX, SKILL_LEVEL_MAX};
+use crate::model::eligibility::{
+    AgentGroup, ChatGroup, Eligibility, FALLBACK, Fit, HoldScope, HoldTarget, Ineligibility,
+    POSITION_WEIGHT, RELATED, ReachableQueue, ResolvedStep,
+};
+use crate::model::language::ResolvedLanguage;
+use crate::model::*;
+use crate::state::{Chat, State};
+
+impl State {
+    pub(crate) fn chat_group_key(&self, chat: &Chat) -> ChatGroup {
+        let queue = self.queues.get(&chat.queue);
+        let by_region = queue.is_some_and(|q| q.steps.iter().any(|s| s.nearest_regions.is_some()));
+        let holds = queue
+            .is_some_and(|q| q.preferred_agent_timeout_ms > 0 || q.preferred_team_timeout_ms > 0);
+        let toward = chat.region_hold.clone().filter(|t| t.hold_ms > 0);
+        let owner = chat.first_choice_agent().filter(|_| holds).cloned();
+        let held = match toward {
+            Some(toward) => Some(HoldTarget::Region(toward)),
+            None => owner.map(HoldTarget::Agent),
+        };
+        ChatGroup {
+            queue: chat.queue.clone(),
+            weight: chat.weight,
+            interrupting: chat.interrupting,
+            region: chat.region.clone().filter(|_| by_region),
+            languages: chat
+                .languages
+                .iter()
+                .map(|w| (w.language.clone(), w.weight))
+                .collect(),
+            extra_languages: Vec::new(),
+            skills: chat
+                .skills
+                .iter()
+                .map(|s| (s.skill.clone(), s.level))
+                .collect(),
+            held,
+            people_only: chat.people_only,
+        }
+    }
+
+    /// Returns every route by which an agent group is eligible at a step, best first. Returns the
+    /// reason if there is none.
+    pub(crate) fn eligibilities(
+        &self,
+        chat_group: &ChatGroup,
+        stage: &ResolvedStep,
+        agent_group: &AgentGroup,
+    ) -> Result<Vec<Eligibility>, Ineligibility> {
+        if agent_group.bot && chat_group.people_only {
+            return Err(Ineligibility::Bot);
+        }
+        let mut entries = Vec::new();
+        let mut misfit = Ineligibility::Held;
+        for (tier, rule) in stage.tiers.iter().enumerate() {
+            match &rule.only {
+                HoldScope::Agent(agent) => {
+                    let agent = self.agents.get(agent);
+                    if agent.is_none_or(|a| {
+                        AgentGroup::from_agent(&a.config, self.meta.now) != *agent_group
+                    }) {
+                        continue;
+                    }
+                }
+                HoldScope::Team(team) if *team != agent_group.team => continue,
+                HoldScope::Region(region) if *region != agent_group.region => continue,
+                _ => {}
+            }
+            let step = self
+                .queues
+                .get(&chat_group.queue)
+                .and_then(|q| q.steps.get(rule.step));
+            let Some(step) = step else { continue };
+            for (reach, queue) in stage.reach.iter().enumerate() {
+                match self.score_fit(chat_group, step, queue, agent_group) {
+                    Ok(fit) => entries.push(Eligibility {
+                        fit: Fit {
+                            tier: tier as u16,
+                            ..fit
+                        },
+                        reach: reach as u8,
+                    }),
+                    // Report the reason from the route that passed the most checks.
+                    Err(why) => misfit = misfit.max(why),
+                }
+            }
+        }
+        if entries.is_empty() {
+            return Err(misfit);
+        }
+        entries.sort();
+        Ok(entries)
+    }
+
+    /// Scores an agent group for one step and reachable queue. Checks run in the order of
+    /// [`Ineligibility`].
+    fn score_fit(
+        &self,
+        chat_group: &ChatGroup,
+        step: &RelaxationStep,
+        reach: &ReachableQueue,
+        agent_group: &AgentGroup,
+    ) -> Result<Fit, Ineligibility> {
+        let served = agent_group
+            .queue_assignment(&reach.queue)
+            .ok_or(Ineligibility::Queue)?;
+        if served.rank > step.rank_max {
+            return Err(Ineligibility::Rank);
+        }
+        if !self.allows_region(step, chat_group, &agent_group.region) {
+            return Err(Ineligibility::Region);
+        }
+        let language = self
+            .language_rank(
+                step,
+                (&chat_group.languages, &chat_group.extra_languages),
+                &agent_group.languages,
+            )
+            .ok_or(Ineligibility::Language)?;
+        let level = |skill: &SkillId| {
+            let has = agent_group.skills.iter().find(|(has, _)| has == skill);
+            has.map_or(0, |(_, level)| *level)
+        };
+        let skilled = chat_group.skills.iter().all(|(skill, wanted)| {
+            let wanted = wanted.saturating_sub(step.lower_skills_by);
+            step.drop_skills.contains(skill) || level(skill) >= wanted
+        });
+        if !skilled {
+            return Err(Ineligibility::Skill);
+        }
+        if chat_group.weight > agent_group.load_limit(chat_group.interrupting) {
+            return Err(Ineligibility::Capacity);
+        }
+        let preferred = step.prefer_regions.iter();
+        let region = preferred
+            .clone()
+            .position(|r| *r == agent_group.region)
+            .unwrap_or(preferred.len());
+        let lacking = step.prefer_skills.iter();
+        let lacking = lacking.filter(|s| level(&s.skill) < s.level).count();
+        let most = self.queues.get(&chat_group.queue);
+        let unskilled = if most.is_some_and(|q| q.strategy == Strategy::MostSkilled) {
+            let short = chat_group
+                .skills
+                .iter()
+                .map(|(s, _)| SKILL_LEVEL_MAX - level(s));
+            short.sum::<u32>() as u16
+        } else {
+            0
+        };
+        Ok(Fit {
+            tier: 0,
+            person: u8::from(!agent_group.bot),
+            hop: reach.hops,
+            rank: served.rank as u8,
+            language,
+            region: region as u8,
+            missing_skills: lacking as u8,
+            skill_gap: unskilled,
+        })
+    }
+
+    /// Returns true if the step allows agents of the region.
+    fn allows_region(
+        &self,
+        step: &RelaxationStep,
+        chat_group: &ChatGroup,
+        region: &RegionId,
+    ) -> bool {
+        let Some(near) = step.nearest_regions else {
+            return step.regions.is_empty() || step.regions.contains(region);
+        };
+        let Some(own) = &chat_group.region else {
+            return true;
+        };
+        let neighbours = self.regions.get(own).map(|r| &r.neighbours);
+        own == region
+            || neighbours.is_some_and(|n| n.iter().take(near as usize).any(|r| r == region))
+    }
+}
+
+impl State {
+    /// Ranks the spoken languages by the wanted ones; `None` if none is near enough. The result is
+    /// a place times [`POSITION_WEIGHT`], plus the distance.
+    ///
+    /// All languages that the visitor listed come first, in any of their forms. Related languages
+    /// follow, then the workspace's fallbacks.
+    fn language_rank(
+        &self,
+        step: &RelaxationStep,
+        (wanted, meanings): (&[(Language, u32)], &[ResolvedLanguage]),
+        spoken: &[(Language, Level)],
+    ) -> Option<u32> {
+        let near = |tag: &Language| {
+            let able = spoken
+                .iter()
+                .filter(|(_, level)| *level >= step.language_level);
+            let distance = able.filter_map(|(has, _)| self.language_distance(meanings, tag, has));
+            distance
+                .filter(|d| *d <= step.language_distance_max())
+                .min()
+        };
+        let counts = |place: u32, weight: u32| {
+            place == 0 || step.fallback_languages || weight >= step.language_weight_min()
+        };
+        let listed = (0..).zip(wanted).filter_map(|(place, (tag, weight))| {
+            let distance = near(tag).filter(|_| counts(place, *weight))?;
+            let related = if distance > LANGUAGE_FORM_MAX {
+                RELATED
+            } else {
+                0
+            };
+            Some(related + place * POSITION_WEIGHT + distance)
+        });
+        if let Some(rank) = listed.min() {
+            return Some(rank);
+        }
+        if !step.fallback_languages {
+            return None;
+        }
+        let accepted = wanted
+            .iter()
+            .flat_map(|(tag, _)| self.fallbacks(tag, meanings));
+        let mut ranks = (0..).zip(accepted);
+        ranks.find_map(|(place, tag)| Some(FALLBACK + place * POSITION_WEIGHT + near(tag)?))
+    }
+
+    /// Returns the fallbacks for a tag, or else for its nearest variant in the same script. For
+    /// example, a rule for `no` applies to `nb`.
+    fn fallbacks(&self, wanted: &Language, extra_languages: &[ResolvedLanguage]) -> &[Language] {
+        let rules = self.workspace.fallbacks.iter();
+        let script = |tag: &Language| {
+            let (_, script) = self
+                .resolved_language(extra_languages, tag)?
+                .key
+                .split_once('-')?;
+            Some(script)
+        };
+        let same = |from: &Language| match script(from).zip(script(wanted)) {
+            Some((from, wanted)) => from == wanted,
+            None => true,
+        };
+        let nearest = rules
+            .filter_map(|rule| {
+                Some((
+                    self.language_distance(extra_languages, wanted, &rule.language)?,
+                    rule,
+                ))
+            })
+            .filter(|(distance, rule)| *distance <= LANGUAGE_FORM_MAX && same(&rule.language))
+            .min_by_key(|(distance, _)| *distance);
+        nearest.map_or(&[], |(_, rule)| &rule.accept)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn step(fallback_languages: bool) -> RelaxationStep {
+        RelaxationStep {
+            language_weight: 50,
+            fallback_languages,
+            ..RelaxationStep::default()
+        }
+    }
+    /// Ranks `spoken` for `wanted`. The last wanted language has weight 100, the others 1000.
+    fn rank(fallback: bool, wanted: &[&str], spoken: &[(&str, Level)]) -> Option<u32> {
+        let state = State {
+            workspace: Workspace {
+                name: "w".into(),
+                fallbacks: vec![crate::model::LanguageFallback {
+                    language: "ca".into(),
+                    accept: vec!["es".into(), "fr".into()],
+                }],
+                ..Workspace::default()
+            },
+            ..State::default()
+        };
+        let last = wanted.len() - 1;
+        let weight = |i| if i == last { 100 } else { 1_000 };
+        let wanted = wanted.iter().enumerate();
+        let wanted: Vec<_> = wanted.map(|(i, t)| ((*t).into(), weight(i))).collect();
+        let spoken: Vec<_> = spoken.iter().map(|(t, l)| ((*t).into(), *l)).collect();
+        state.language_rank(&step(fallback), (&wanted, &[]), &spoken)
+    }
+
+    #[test]
+    fn exact_beats_parent_beats_later_languages_beat_fallbacks() {
+        use Level::*;
+        assert_eq!(rank(false, &["pt-BR"], &[("pt-BR", Native)]), Some(0));
+        assert_eq!(rank(false, &["pt-BR"], &[("pt", Fluent)]), Some(1));
+        assert_eq!(
+            rank(false, &["pt-BR", "es"], &[("es", Native)]),
+            None,
+            "too little wanted"
+        );
+        assert_eq!(
+            rank(false, &["pt-BR", "es", "fr"], &[("es", Native)]),
+            Some(POSITION_WEIGHT),
+            "wanted enough"
+        );
+        assert_eq!(
+            rank(true, &["pt-BR", "es"], &[("es", Native)]),
+            Some(POSITION_WEIGHT)
+        );
+        assert_eq!(
+            rank(true, &["ca"], &[("fr", Native), ("es", Working)]),
+            Some(FALLBACK + POSITION_WEIGHT),
+            "es is not fluent"
+        );
+        assert_eq!(rank(true, &["ca"], &[("es", Fluent)]), Some(FALLBACK));
+        assert_eq!(rank(true, &["ca-ES"], &[("es", Fluent)]), Some(FALLBACK));
+        assert_eq!(rank(false, &["und"], &[("es", Fluent)]), Some(0));
+    }
+}

@@ -1,0 +1,349 @@
+//! The data types of conversations.
+//!
+//! The state keeps a [`Conversation`] per chat: numbers, read marks, senders and times. The text
+//! leaves the core as [`EntryRow`]s, so memory does not grow with messages.
+
+use crate::ids::*;
+use crate::model::access::Digest;
+
+/// One of the two lists of a chat. Each is numbered from 1 without gaps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum EntryList {
+    /// Entries for all participants.
+    Public,
+    /// Entries for human staff only.
+    Internal,
+}
+
+impl EntryList {
+    /// Converts the `internal` flag of a request.
+    pub fn from_internal(internal: bool) -> Self {
+        if internal {
+            Self::Internal
+        } else {
+            Self::Public
+        }
+    }
+}
+
+/// An entry of a conversation.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ConversationEntry {
+    /// Position in its list, from 1.
+    pub number: u32,
+    /// Time of the command that appended it.
+    pub at: Millis,
+    /// Kind.
+    pub kind: EntryKind,
+    /// The author of a message, or the subject of another entry.
+    pub author: Option<Author>,
+    /// The content of a message; `None` for other kinds and after removal.
+    pub content: Option<MessageContent>,
+    /// For [`EntryKind::Removal`]: the number of the removed message.
+    pub removed_number: u32,
+    /// For an internal entry: the number of the public entry that it follows.
+    pub after_number: u32,
+    /// The sender id of a message; empty for the first message and a left message.
+    pub sender: String,
+    /// The sender's own number of the message.
+    pub sequence: u32,
+}
+
+impl ConversationEntry {
+    /// Returns true for a message whose content was removed.
+    pub fn is_removed(&self) -> bool {
+        self.kind == EntryKind::Message && self.content.is_none()
+    }
+}
+
+/// The kind of an entry. The numbers are those of the public API.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum EntryKind {
+    /// A message or a note.
+    #[default]
+    Message = 1,
+    /// The author removed a message.
+    Removal = 2,
+    /// The author joined.
+    Joined = 3,
+    /// The author, who did not own the chat, left.
+    Left = 4,
+    /// The author no longer owns the chat.
+    HandedOver = 5,
+    /// The chat will end soon unless the visitor writes.
+    IdleWarning = 6,
+    /// Wrap-up began.
+    Ended = 7,
+    /// The chat closed. No entry follows.
+    Closed = 8,
+}
+
+impl EntryKind {
+    /// All variants, for decoding a stored discriminant.
+    pub const ALL: [Self; 8] = [
+        Self::Message,
+        Self::Removal,
+        Self::Joined,
+        Self::Left,
+        Self::HandedOver,
+        Self::IdleWarning,
+        Self::Ended,
+        Self::Closed,
+    ];
+}
+
+/// A person or bot in a conversation.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Person {
+    /// The chat's visitor.
+    Visitor,
+    /// An agent or bot.
+    Agent(AgentId),
+    /// A supervisor, by the actor of [`crate::command::Command::Supervise`].
+    Supervisor(String),
+}
+
+/// The author of an entry, as configured at that time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Author {
+    /// Identity.
+    pub person: Person,
+    /// An agent's display name; otherwise empty.
+    pub name: String,
+    /// True for a bot.
+    pub bot: bool,
+}
+
+/// The person on whose behalf a command acts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Participant {
+    /// Identity.
+    pub person: Person,
+    /// An agent's session epoch; otherwise 0.
+    pub epoch: Epoch,
+}
+
+impl Participant {
+    /// The chat's visitor.
+    pub const VISITOR: Self = Self {
+        person: Person::Visitor,
+        epoch: 0,
+    };
+}
+
+/// The content of a message: text, an attachment, or both.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MessageContent {
+    /// Plain text, at most [`crate::limits::MESSAGE_BYTES_MAX`].
+    pub text: String,
+    /// The attached file.
+    pub attachment: Option<Attachment>,
+}
+
+impl From<&str> for MessageContent {
+    fn from(text: &str) -> Self {
+        Self {
+            text: text.to_owned(),
+            attachment: None,
+        }
+    }
+}
+
+/// The description of an attached file. The file itself never passes through the log.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Attachment {
+    /// Identifies the file in the attachment store.
+    pub id: String,
+    /// File name, 1..=[`crate::limits::FILE_NAME_BYTES_MAX`] bytes.
+    pub name: String,
+    /// Size in bytes.
+    pub size: u32,
+    /// Media type.
+    pub media_type: String,
+    /// Digest of the content.
+    pub sha256: Digest,
+    /// The scanner's verdict.
+    pub verdict: ScanVerdict,
+}
+
+/// The scanner's verdict on an attachment. The numbers are those of the public API.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ScanVerdict {
+    /// No scanner is configured.
+    #[default]
+    Unscanned = 0,
+    /// The scanner found nothing.
+    Clean = 1,
+    /// The scanner rejected the file.
+    Blocked = 2,
+}
+
+impl ScanVerdict {
+    /// All variants, for decoding a stored discriminant.
+    pub const ALL: [Self; 3] = [Self::Unscanned, Self::Clean, Self::Blocked];
+}
+
+/// An entry to store. The row of a removed message replaces the earlier one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EntryRow {
+    /// The chat.
+    pub chat: ChatId,
+    /// The list.
+    pub list: EntryList,
+    /// The entry.
+    pub entry: ConversationEntry,
+}
+
+/// Consecutive messages of one sender.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MessageBatch {
+    /// The chat.
+    pub chat: ChatId,
+    /// The author.
+    pub by: Participant,
+    /// The list to append to.
+    pub list: EntryList,
+    /// Random id of the sending page, 1..=[`crate::limits::ID_BYTES_MAX`] bytes.
+    pub sender: String,
+    /// The sender's own number of the first message, from 1.
+    pub first_sequence: u32,
+    /// 1..=[`crate::limits::BATCH_MESSAGES_MAX`] messages.
+    pub messages: Vec<MessageContent>,
+}
+
+/// The answer to a [`MessageBatch`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SendReceipt {
+    /// The sender's highest stored sequence.
+    pub last_sequence: u32,
+    /// The entry number of that message.
+    pub last_number: u32,
+    /// The newest number of the list.
+    pub newest_number: u32,
+}
+
+/// A participant's position in the public list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReadMark {
+    /// The chat.
+    pub chat: ChatId,
+    /// The reader.
+    pub by: Participant,
+    /// The last number read.
+    pub number: u32,
+}
+
+/// The replicated state of one conversation.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Conversation {
+    /// The newest public number.
+    pub public_count: u32,
+    /// The newest internal number.
+    pub internal_count: u32,
+    /// Total text of both lists, in bytes. Removed messages still count.
+    pub text_bytes: u32,
+    /// The last public number that the visitor has read.
+    pub visitor_read: u32,
+    /// The last public number that the chat's agent has read.
+    pub agent_read: u32,
+    /// The number of the staff's last public message; 0 = none.
+    pub last_staff_number: u32,
+    /// The number of the visitor's last message; 0 = none.
+    pub last_visitor_number: u32,
+    /// The number of the entry that [`crate::state::Chat::message`] repeats; 0 = none.
+    pub left_message_number: u32,
+    /// Time of the first message that the other side has not answered; 0 = none.
+    pub unanswered_since: Millis,
+    /// Time of the next idle warning or end; 0 = none.
+    pub idle_due: Millis,
+    /// True if the chat ends at `idle_due`, false if the visitor gets a warning first.
+    pub idle_ends: bool,
+    /// Response times.
+    pub times: ResponseTimes,
+    /// Recent senders, least recently used first.
+    pub senders: Vec<SenderPosition>,
+    /// Number of transcripts queued for email.
+    pub transcript_emails: u32,
+    /// Rolling checksum of all entries. It makes the state hash cover the stored text.
+    pub checksum: u32,
+}
+
+/// The last stored message of a sender.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SenderPosition {
+    /// The person. Sender ids of different people never collide.
+    pub person: Person,
+    /// The sender id.
+    pub id: String,
+    /// The sender's own number of the message.
+    pub sequence: u32,
+    /// Its entry number.
+    pub number: u32,
+}
+
+/// Response times of a chat. A response counts from the other side's first unanswered message.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ResponseTimes {
+    /// Time from the chat's arrival to the staff's first message, in ms.
+    pub first_ms: Option<u64>,
+    /// Number of the staff's later responses.
+    pub staff_count: u32,
+    /// Their total time, in ms.
+    pub staff_ms: u64,
+    /// Number of the visitor's responses.
+    pub visitor_count: u32,
+    /// Their total time, in ms.
+    pub visitor_ms: u64,
+}
+
+/// The time of one response by the staff, for metrics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StaffResponse {
+    /// The first message, in ms since the chat's arrival.
+    First(u64),
+    /// A later response, in ms since the visitor's message.
+    Later(u64),
+}
+
+impl Conversation {
+    /// Returns the newest number of a list.
+    pub fn newest_number(&self, list: EntryList) -> u32 {
+        match list {
+            EntryList::Public => self.public_count,
+            EntryList::Internal => self.internal_count,
+        }
+    }
+
+    /// Returns the current position of a batch's sender. An unknown sender is at sequence 0.
+    pub(crate) fn receipt_for(&self, batch: &MessageBatch) -> SendReceipt {
+        let mut senders = self.senders.iter();
+        let known = senders.find(|s| s.id == batch.sender && s.person == batch.by.person);
+        SendReceipt {
+            last_sequence: known.map_or(0, |s| s.sequence),
+            last_number: known.map_or(0, |s| s.number),
+            newest_number: self.newest_number(batch.list),
+        }
+    }
+
+    /// Returns the answer to a batch if all its messages are already stored.
+    pub fn find_repeat(&self, batch: &MessageBatch) -> Option<SendReceipt> {
+        // The receipt would reveal the number of notes.
+        if batch.by.person == Person::Visitor && batch.list == EntryList::Internal {
+            return None;
+        }
+        let receipt = self.receipt_for(batch);
+        let end = u64::from(batch.first_sequence) + batch.messages.len() as u64;
+        (end <= u64::from(receipt.last_sequence) + 1).then_some(receipt)
+    }
+}
+
+/// Information from the visitor's page. Routing does not use it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct VisitContext {
+    /// The visitor's IANA time zone; empty = unknown.
+    pub time_zone: String,
+    /// The page on which the chat started; may be empty.
+    pub page_url: String,
+    /// The closed chat that this one continues. It is unverified and grants no access.
+    pub previous_chat: String,
+}

@@ -1,0 +1,251 @@
+//! The inputs and results of eligibility: agent groups, chat groups, steps and fit.
+
+use meridian_mutants::{self as mutants, Mutant};
+
+use crate::ids::*;
+use crate::limits::{CHAT_LANGUAGES_MAX, LANGUAGE_DISTANCE_MAX};
+use crate::model::language::ResolvedLanguage;
+use crate::model::*;
+
+/// The attributes shared by agents that are interchangeable for routing.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct AgentGroup {
+    pub region: RegionId,
+    pub team: String,
+    pub bot: bool,
+    /// Current capacity, which is lower during ramp-up.
+    pub capacity: u32,
+    pub interrupt_capacity: u32,
+    pub queues: Vec<QueueAssignment>,
+    pub languages: Vec<(Language, Level)>,
+    pub skills: Vec<(SkillId, u32)>,
+}
+
+/// The attributes shared by chats that are interchangeable for routing.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ChatGroup {
+    pub queue: QueueId,
+    pub weight: u32,
+    pub interrupting: bool,
+    /// Set only if a relaxation step of the queue uses the chat's region.
+    pub region: Option<RegionId>,
+    /// Languages with the visitor's weights.
+    pub languages: Vec<(Language, u32)>,
+    /// Locale data for tags that the state lacks. Set only by read-only queries.
+    pub extra_languages: Vec<ResolvedLanguage>,
+    pub skills: Vec<(SkillId, u32)>,
+    /// The agent or region that the chats are held for, if any.
+    pub held: Option<HoldTarget>,
+    /// True if bots are excluded.
+    pub people_only: bool,
+}
+
+/// The agent or region that a chat group is held for.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum HoldTarget {
+    /// An agent, then the agent's team.
+    Agent(AgentId),
+    /// A region.
+    Region(RegionHold),
+}
+
+/// The relaxation step, holds and overflow queues that apply to a chat group after a waiting time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ResolvedStep {
+    /// Waiting time from which the step applies.
+    pub after: Millis,
+    /// Tiers of eligible agents. A later tier applies only while no agent of an earlier one is at
+    /// work.
+    pub tiers: Vec<Tier>,
+    /// The queue itself, then those it overflows into, nearest first.
+    pub reach: Vec<ReachableQueue>,
+}
+
+/// One tier of eligible agents within a resolved step.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Tier {
+    /// Index of the queue's relaxation step.
+    pub step: usize,
+    /// The agents that the tier is restricted to.
+    pub only: HoldScope,
+}
+
+/// The agents that a chat is restricted to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HoldScope {
+    /// The agent it belongs to.
+    Agent(AgentId),
+    /// The team of the agent it belongs to.
+    Team(String),
+    /// The region it should go to.
+    Region(RegionId),
+    /// No restriction.
+    Anyone,
+}
+
+impl std::fmt::Display for HoldScope {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Agent(agent) => write!(f, "agent '{agent}'"),
+            Self::Team(team) => write!(f, "team '{team}'"),
+            Self::Region(region) => write!(f, "region '{region}'"),
+            Self::Anyone => f.write_str("anyone"),
+        }
+    }
+}
+
+/// A queue whose agents may take the chats of a chat group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ReachableQueue {
+    pub queue: QueueId,
+    /// Overflow hops away.
+    pub hops: u8,
+    /// Waiting time from which the queue is reachable.
+    pub after: Millis,
+    /// Conditions along the overflow path. All must hold.
+    pub conditions: Vec<OverflowCondition>,
+}
+
+/// The conditions of an overflow rule, other than the waiting time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct OverflowCondition {
+    /// The queue that overflows.
+    pub queue: QueueId,
+    pub waiting_min: u32,
+    pub no_agent: bool,
+    pub service_level_below: u32,
+}
+
+/// The score of an agent group for a chat group. Compared field by field; smaller is better.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Fit {
+    /// Index of the tier that admits the group.
+    pub tier: u16,
+    /// 0 = a bot.
+    pub person: u8,
+    /// Overflow hops away: 0 = the chat's own queue.
+    pub hop: u8,
+    /// Rank in that queue, 1 = first line.
+    pub rank: u8,
+    /// 0 = the first language exactly; otherwise as [`State::language_rank`] gives it.
+    pub language: u32,
+    /// Place among the regions that the step prefers.
+    pub region: u8,
+    /// Number of preferred skills that are missing.
+    pub missing_skills: u8,
+    /// Total levels below the maximum in the wanted skills. 0 unless the strategy is `MostSkilled`.
+    pub skill_gap: u16,
+}
+
+/// One route by which an agent group is eligible for a chat group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Eligibility {
+    pub fit: Fit,
+    /// Index into the step's reachable queues.
+    pub reach: u8,
+}
+
+/// The reason an agent group is not eligible for a chat group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Ineligibility {
+    /// The chat is held for other agents.
+    Held = 1,
+    /// The agent is a bot, and the chat excludes bots.
+    Bot = 2,
+    /// The agent serves no reachable queue.
+    Queue = 3,
+    /// The agent's rank is not allowed at this step.
+    Rank = 4,
+    /// The agent's region is not allowed at this step.
+    Region = 5,
+    /// Speaks none of the languages well enough at this step.
+    Language = 6,
+    /// Lacks a skill at this step.
+    Skill = 7,
+    /// The chat takes more units than the agent has in all.
+    Capacity = 8,
+}
+
+impl Ineligibility {
+    /// All variants, for decoding a stored discriminant.
+    pub const ALL: [Self; 8] = [
+        Self::Held,
+        Self::Bot,
+        Self::Queue,
+        Self::Rank,
+        Self::Region,
+        Self::Language,
+        Self::Skill,
+        Self::Capacity,
+    ];
+}
+
+impl AgentGroup {
+    pub(crate) fn from_agent(agent: &Agent, now: Millis) -> Self {
+        let mut agent_group = Self {
+            region: agent.region.clone(),
+            team: agent.team.clone(),
+            bot: agent.bot,
+            capacity: agent.capacity_at(now),
+            interrupt_capacity: agent.interrupt_capacity,
+            queues: agent.queues.clone(),
+            languages: agent
+                .languages
+                .iter()
+                .map(|l| (l.language.clone(), l.level))
+                .collect(),
+            skills: agent
+                .skills
+                .iter()
+                .map(|s| (s.skill.clone(), s.level))
+                .collect(),
+        };
+        agent_group.queues.sort();
+        agent_group.languages.sort();
+        agent_group.skills.sort();
+        agent_group
+    }
+
+    /// Returns the group's assignment to a queue, if any.
+    pub(crate) fn queue_assignment(&self, queue: &QueueId) -> Option<&QueueAssignment> {
+        self.queues.iter().find(|s| s.queue == *queue)
+    }
+
+    /// Returns the load limit for a chat. Interrupting chats may also use the interrupt capacity.
+    pub(crate) fn load_limit(&self, interrupting: bool) -> u32 {
+        load_limit(self.capacity, self.interrupt_capacity, interrupting)
+    }
+}
+
+fn load_limit(capacity: u32, interrupt_capacity: u32, interrupting: bool) -> u32 {
+    let more = u32::from(mutants::is(Mutant::OverCapacity));
+    capacity + more + if interrupting { interrupt_capacity } else { 0 }
+}
+
+impl Agent {
+    /// Returns the [`AgentGroup::load_limit`] of the agent's group at `now`.
+    pub(crate) fn load_limit_at(&self, now: Millis, interrupting: bool) -> u32 {
+        load_limit(self.capacity_at(now), self.interrupt_capacity, interrupting)
+    }
+
+    /// Returns the capacity at `now`, which is lower during ramp-up.
+    pub fn capacity_at(&self, now: Millis) -> u32 {
+        let ramp = self.ramp_up.iter().find(|r| r.until_ms > now);
+        ramp.map_or(self.capacity, |r| r.capacity)
+    }
+
+    /// Returns the end of the current ramp-up step.
+    pub(crate) fn ramp_end(&self, now: Millis) -> Option<Millis> {
+        let ramp = self.ramp_up.iter().find(|r| r.until_ms > now);
+        ramp.map(|r| r.until_ms)
+    }
+}
+
+/// The weight of one list position in [`Fit::language`]. It exceeds every distance.
+pub(crate) const POSITION_WEIGHT: u32 = LANGUAGE_DISTANCE_MAX + 1;
+
+/// The first rank of languages related to those that the visitor listed.
+pub(crate) const RELATED: u32 = CHAT_LANGUAGES_MAX as u32 * POSITION_WEIGHT;
+
+/// The first rank of the workspace's fallbacks.
+pub(crate) const FALLBACK: u32 = 2 * RELATED;

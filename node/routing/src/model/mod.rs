@@ -1,0 +1,292 @@
+//! The domain model: data types that do not know the state.
+//!
+//! This file has the configuration objects and the phases of chats.
+
+pub mod access;
+pub mod audit;
+pub mod conversation;
+pub mod effect;
+pub mod eligibility;
+pub mod language;
+pub mod nodes;
+pub mod outbox;
+pub mod reason;
+pub mod retention;
+pub mod service_level;
+pub mod timeline;
+pub(crate) mod validate;
+
+use crate::ids::*;
+
+// `Workspace`, `Region`, `Queue`, `Agent` and their parts, generated from config.proto.
+include!(concat!(env!("OUT_DIR"), "/config_types.rs"));
+
+impl RelaxationStep {
+    /// Returns the maximum distance between an agent's language and an accepted one.
+    pub fn language_distance_max(&self) -> u32 {
+        match self.language_match {
+            LanguageMatch::Exact => 0,
+            LanguageMatch::Near => crate::limits::LANGUAGE_FORM_MAX,
+            LanguageMatch::Far => crate::limits::LANGUAGE_READABLE_MAX,
+            LanguageMatch::Script => crate::limits::LANGUAGE_DISTANCE_MAX,
+        }
+    }
+
+    /// Returns the minimum weight of a visitor's secondary languages, in thousandths.
+    pub fn language_weight_min(&self) -> u32 {
+        match self.language_weight {
+            0 => crate::limits::LANGUAGE_WEIGHT_MAX + 1,
+            percent => percent.saturating_mul(10),
+        }
+    }
+}
+
+/// A language a visitor asks for.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct WantedLanguage {
+    /// Canonical tag.
+    pub language: Language,
+    /// The `q` value of Accept-Language in thousandths, 100..=1000 in steps of 100.
+    pub weight: u32,
+}
+
+/// Half-open span of UTC time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Span {
+    /// First millisecond inside.
+    pub start: Millis,
+    /// First millisecond after.
+    pub end: Millis,
+}
+
+/// Working hours resolved to UTC spans: ordered, not overlapping, not empty, at most
+/// `limits::SPANS_MAX`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Schedule {
+    /// Id.
+    pub id: ScheduleId,
+    /// The spans.
+    pub spans: Vec<Span>,
+    /// End of the resolved period. The node proposes an extension to go beyond it.
+    pub horizon: Millis,
+    /// Version of the zone data the spans were made with, such as `2026f`.
+    pub zone_data: String,
+    /// The source text the spans came from, opaque to the core, so that every node can resolve
+    /// again.
+    pub source: Vec<u8>,
+    /// Offers stop this long before the working day ends, so that agents can finish; at most a day.
+    pub offer_cutoff_ms: u32,
+    /// Maximum wait for a handover of active chats at the end of the working day. The agent keeps
+    /// them meanwhile. 0 = no handover; at most a day.
+    pub handover_ms: u32,
+    /// True if a chat is requeued when its handover times out. Otherwise it stays with the agent.
+    pub requeue_on_timeout: bool,
+}
+
+impl From<&str> for QueueAssignment {
+    fn from(queue: &str) -> Self {
+        Self {
+            queue: queue.into(),
+            ..Self::default()
+        }
+    }
+}
+
+/// An agent's status, chosen by the agent or set by session events.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Presence {
+    /// No session.
+    Offline,
+    /// Connected, takes chats while on shift.
+    Available,
+    /// Connected, on a break; open chats stay.
+    Break,
+    /// Connected, finishes open chats, takes no new ones.
+    Draining,
+    /// Connected, but ignored offers in a row; back with `SetPresence(Available)`.
+    NotResponding,
+    /// The session is lost and its grace runs.
+    Disconnected,
+}
+
+/// The reason a chat was closed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum ChatOutcome {
+    /// An agent answered and ended it.
+    Answered,
+    /// The visitor left before an agent answered.
+    Abandoned,
+    /// The chat was older than `limits::CHAT_AGE_MS_MAX` when it would have been deferred.
+    Expired,
+}
+
+/// The purpose of an assist, a request for a second agent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Purpose {
+    /// Takes the chat over. The current owner keeps it until then.
+    Handover = 1,
+    /// Advises the agent; the visitor does not notice.
+    Consult = 2,
+    /// Joins the conversation.
+    Join = 3,
+    /// An automatic handover at the end of the agent's working day.
+    ShiftHandover = 4,
+}
+
+/// A supervisor's mode of participation in a chat.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SupervisionMode {
+    /// Reads the chat, invisibly to the visitor.
+    Monitor = 1,
+    /// Also speaks to the agents, unnoticed by the visitor.
+    Whisper = 2,
+    /// Takes part, visibly to the visitor.
+    Barge = 3,
+}
+
+/// A supervisor who takes part in a chat.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Supervision {
+    /// The supervisor's actor name; 1..=192 bytes.
+    pub who: String,
+    /// The mode.
+    pub mode: SupervisionMode,
+}
+
+/// The connection state of the visitor's page. Relevant only for a live chat, which has a lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub enum PageState {
+    /// Never connected, or no longer relevant.
+    #[default]
+    Unknown,
+    /// Connected to this node.
+    Connected(NodeId),
+    /// Disconnected; the lease ends at this time.
+    Disconnected(Millis),
+}
+
+/// The details of an escalation to an external channel.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Escalation {
+    /// The channel, such as `e-mail` or `phone`; a plain id.
+    pub channel: String,
+    /// External reference, such as a ticket number; at most `limits::CONTACT_BYTES_MAX` bytes.
+    pub reference: String,
+    /// Time allowed for closing the chat, in ms, within `limits::ESCALATION_MS`.
+    pub due_ms: u32,
+    /// A note for the next agent; empty keeps the previous note.
+    pub note: String,
+}
+
+/// The region that a chat should go to first.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RegionHold {
+    /// The region.
+    pub region: RegionId,
+    /// Time for which the chat is held for the region, if an agent there is at work.
+    pub hold_ms: u32,
+}
+
+/// The reason a chat is deferred.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DeferralReason {
+    /// Its queue was closed: it comes back as soon as that opens.
+    Closed = 1,
+    /// It reached the maximum wait. It keeps its place in line and is still offered.
+    MaxWait = 2,
+    /// The visitor requested a call back at the due time.
+    CallBack = 3,
+    /// The chat could be served, but the visitor's page is disconnected. It ends at the due time
+    /// unless the page reconnects.
+    PageGone = 4,
+}
+
+impl DeferralReason {
+    /// All variants, for decoding a stored discriminant.
+    pub const ALL: [Self; 4] = [Self::Closed, Self::MaxWait, Self::CallBack, Self::PageGone];
+
+    /// Returns a human-readable description.
+    pub(crate) fn description(self) -> &'static str {
+        match self {
+            Self::Closed => "outside opening hours",
+            Self::MaxWait => "reached the queue's maximum wait",
+            Self::CallBack => "the visitor asked for a later time",
+            Self::PageGone => "the visitor's page is gone",
+        }
+    }
+}
+
+/// The lifecycle phase of a chat. Every phase except `Closed` has an owner or a deadline.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Phase {
+    /// In line since its arrival.
+    Waiting,
+    /// Shown to one agent, or to several at once, until `until`.
+    Offered {
+        /// The recipients: at least one, ordered by id.
+        to: Vec<AgentId>,
+        /// Expiry time of the offer.
+        until: Millis,
+    },
+    /// Owned by one agent.
+    Active {
+        /// The owner.
+        agent: AgentId,
+    },
+    /// The conversation has ended. The owner's capacity stays in use until `until`.
+    WrapUp {
+        /// The owner.
+        agent: AgentId,
+        /// Time at which wrap-up ends automatically.
+        until: Millis,
+    },
+    /// The visitor was given the out-of-hours answer. The chat keeps its arrival time.
+    Deferred {
+        /// Time at which the chat returns to the line, or an agent is expected to be free.
+        due: Millis,
+        /// The reason.
+        why: DeferralReason,
+    },
+    /// Continues on an external channel and must be closed by `due`.
+    Escalated {
+        /// The external channel.
+        channel: String,
+        /// The external reference.
+        reference: String,
+        /// Time at which the chat is requeued.
+        due: Millis,
+    },
+    /// The chat has ended.
+    Closed(ChatOutcome),
+}
+
+/// The target of an emergency close.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum CloseTarget {
+    /// New and waiting chats of the queue overflow or are deferred.
+    Queue(QueueId),
+    /// Agents of the region get no offers but keep their chats.
+    Region(RegionId),
+}
+
+impl std::fmt::Display for CloseTarget {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Queue(id) => write!(f, "queue '{id}'"),
+            Self::Region(id) => write!(f, "region '{id}'"),
+        }
+    }
+}
+
+/// Closes a queue or region regardless of its opening hours, until a given time or until reopened.
+///
+/// A close is not configuration: applying a file leaves it unchanged.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EmergencyClose {
+    /// End time; [`crate::limits::TIME_MAX`] = until reopened.
+    pub until: Millis,
+    /// Human-readable reason.
+    pub why: String,
+    /// The actor that requested the close.
+    pub by: String,
+}

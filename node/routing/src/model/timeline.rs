@@ -1,0 +1,121 @@
+//! Timeline events, which record each routing decision when it is made.
+
+use crate::ids::*;
+use crate::model::reason::Candidate;
+
+/// An event in a chat's timeline.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TimelineEvent {
+    /// Log index of the command that decided.
+    pub index: u64,
+    /// Time of the command.
+    pub at: Millis,
+    /// The configuration version at that time.
+    pub version: u64,
+    /// The kind of event.
+    pub kind: EventKind,
+    /// The agent concerned.
+    pub agent: Option<AgentId>,
+    /// Human-readable detail; may be empty.
+    pub detail: String,
+    /// The agents considered, with the chosen one first.
+    pub candidates: Vec<Candidate>,
+}
+
+/// The kind of a timeline event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum EventKind {
+    /// The chat was created.
+    Arrived = 1,
+    /// Offered to an agent.
+    Offered = 2,
+    /// The agent took it.
+    Accepted = 3,
+    /// The agent declined it.
+    Declined = 4,
+    /// The agent did not answer in time.
+    OfferTimedOut = 5,
+    /// The offer was withdrawn, for example because the session was lost.
+    OfferWithdrawn = 6,
+    /// Deferred to a later time.
+    Deferred = 7,
+    /// Came back to the line.
+    Returned = 8,
+    /// The agent went offline; the chat returned to its place in line.
+    AgentLost = 9,
+    /// Transferred by its agent.
+    Transferred = 10,
+    /// The agent or visitor ended it.
+    Ended = 11,
+    /// Wrap-up is finished.
+    WrappedUp = 12,
+    /// The visitor left before an answer.
+    Abandoned = 13,
+    /// Exceeded the maximum age while waiting.
+    Expired = 14,
+    /// The visitor rated it.
+    Rated = 15,
+    /// Its queue is closed; it waits in one it overflows into.
+    Overflowed = 16,
+    /// The agent requested an assist.
+    Asked = 17,
+    /// An assisting agent joined.
+    Joined = 18,
+    /// An assisting agent left.
+    Parted = 19,
+    /// No agent accepted the assist.
+    Unassisted = 20,
+    /// Another agent took over through a handover.
+    HandedOver = 21,
+    /// A supervisor started, changed or stopped supervising.
+    Supervised = 22,
+    /// A supervisor moved it.
+    Moved = 23,
+    /// Its agent's working day is over.
+    ShiftOver = 24,
+    /// The visitor's page was away too long.
+    VisitorGone = 25,
+    /// The visitor left a message or asked for a call.
+    MessageLeft = 26,
+    /// Escalated to an external channel, such as e-mail or phone.
+    Escalated = 27,
+    /// Not closed in time on the external channel.
+    Overdue = 28,
+    /// The visitor wrote during wrap-up.
+    Resumed = 29,
+}
+
+impl EventKind {
+    /// All variants, for decoding a stored discriminant.
+    pub const ALL: [Self; 29] = [
+        Self::Arrived,
+        Self::Offered,
+        Self::Accepted,
+        Self::Declined,
+        Self::OfferTimedOut,
+        Self::OfferWithdrawn,
+        Self::Deferred,
+        Self::Returned,
+        Self::AgentLost,
+        Self::Transferred,
+        Self::Ended,
+        Self::WrappedUp,
+        Self::Abandoned,
+        Self::Expired,
+        Self::Rated,
+        Self::Overflowed,
+        Self::Asked,
+        Self::Joined,
+        Self::Parted,
+        Self::Unassisted,
+        Self::HandedOver,
+        Self::Supervised,
+        Self::Moved,
+        Self::ShiftOver,
+        Self::VisitorGone,
+        Self::MessageLeft,
+        Self::Escalated,
+        Self::Overdue,
+        Self::Resumed,
+    ];
+}

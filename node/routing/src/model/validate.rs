@@ -1,0 +1,156 @@
+//! Checks of single values, shared by commands and the configuration.
+
+use std::collections::BTreeMap;
+
+use crate::ids::*;
+use crate::limits::*;
+use crate::model::SkillLevel;
+use crate::model::effect::Reject;
+use crate::model::language::ResolvedLanguage;
+
+pub(crate) type CheckResult = Result<(), Reject>;
+
+pub(crate) fn invalid(
+    field: impl Into<String>,
+    problem: impl Into<String>,
+    fix: impl Into<String>,
+) -> Reject {
+    Reject::Invalid {
+        field: field.into(),
+        problem: problem.into(),
+        fix: fix.into(),
+    }
+}
+
+pub(crate) fn unknown_object(field: &str, kind: &'static str, id: &str) -> Reject {
+    Reject::Unknown {
+        field: field.to_owned(),
+        kind,
+        id: id.to_owned(),
+    }
+}
+
+/// Rejects a string whose length in bytes is out of range.
+pub(crate) fn check_length(field: &str, text: &str, min: usize, max: usize) -> CheckResult {
+    if (min..=max).contains(&text.len()) {
+        return Ok(());
+    }
+    Err(Reject::Invalid {
+        field: field.to_owned(),
+        problem: format!("has {} bytes", text.len()),
+        fix: format!("give {min} to {max}"),
+    })
+}
+
+/// Rejects a number that is out of range.
+pub(crate) fn check_range(field: &str, value: u64, min: u64, max: u64) -> CheckResult {
+    if (min..=max).contains(&value) {
+        return Ok(());
+    }
+    Err(Reject::Invalid {
+        field: field.to_owned(),
+        problem: format!("{value} is out of bounds"),
+        fix: format!("give {min} to {max}"),
+    })
+}
+
+/// Rejects an expiry time that is not in the future.
+pub(crate) fn check_not_expired(until: Millis, now: Millis) -> CheckResult {
+    if until > now {
+        return Ok(());
+    }
+    Err(Reject::Invalid {
+        field: "until_ms".into(),
+        problem: format!("{until} is in the past"),
+        fix: format!("give a time after {now}"),
+    })
+}
+
+/// Rejects an id that is not safe in URLs, labels and file names.
+pub(crate) fn check_id(field: &str, id: &str) -> CheckResult {
+    check_length(field, id, 1, ID_BYTES_MAX)?;
+    let plain = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit();
+    if plain(id.as_bytes()[0]) && id.bytes().all(|b| plain(b) || b"-_.".contains(&b)) {
+        return Ok(());
+    }
+    Err(invalid(
+        field,
+        format!("'{id}' is not a plain id"),
+        "use a-z, 0-9, '-', '_' and '.', starting with a letter or digit",
+    ))
+}
+
+/// Rejects a list with duplicates.
+pub(crate) fn check_unique<T: Ord + std::fmt::Display>(
+    field: &str,
+    part: &str,
+    items: impl Iterator<Item = T>,
+) -> CheckResult {
+    let mut seen = BTreeMap::new();
+    for (i, item) in items.enumerate() {
+        if let Some(first) = seen.get(&item) {
+            return Err(invalid(
+                format!("{field}[{i}]{part}"),
+                format!("'{item}' is named twice, first at {field}[{first}]{part}"),
+                "remove one",
+            ));
+        }
+        seen.insert(item, i);
+    }
+    Ok(())
+}
+
+/// Validates a list of skills with levels.
+pub(crate) fn check_skills(field: &str, skills: &[SkillLevel], most: usize) -> CheckResult {
+    check_range(field, skills.len() as u64, 0, most as u64)?;
+    for (i, skill) in skills.iter().enumerate() {
+        check_id(&format!("{field}[{i}].skill"), skill.skill.as_str())?;
+        let level = format!("{field}[{i}].level");
+        check_range(&level, skill.level.into(), 1, SKILL_LEVEL_MAX.into())?;
+    }
+    check_unique(field, ".skill", skills.iter().map(|s| &s.skill))
+}
+
+/// Checks the bounds of a tag's locale data.
+pub(crate) fn check_resolved(resolved: &ResolvedLanguage, at: &str) -> CheckResult {
+    check_language(&format!("{at}.language"), &resolved.language)?;
+    check_length(&format!("{at}.data"), &resolved.data, 1, NAME_BYTES_MAX)?;
+    check_length(&format!("{at}.key"), &resolved.key, 2, LANGUAGE_BYTES_MAX)?;
+    check_length(
+        &format!("{at}.region"),
+        &resolved.region,
+        0,
+        LANGUAGE_BYTES_MAX,
+    )?;
+    let most = NEAR_MAX as u64;
+    check_range(&format!("{at}.near"), resolved.near.len() as u64, 1, most)?;
+    check_range(
+        &format!("{at}.regions"),
+        resolved.regions.len() as u64,
+        0,
+        most,
+    )?;
+    for (i, (key, distance)) in resolved.near.iter().enumerate() {
+        check_length(&format!("{at}.near[{i}]"), key, 2, LANGUAGE_BYTES_MAX)?;
+        check_range(
+            &format!("{at}.near[{i}]"),
+            (*distance).into(),
+            0,
+            LANGUAGE_DISTANCE_MAX.into(),
+        )?;
+    }
+    let distance = resolved.regions.iter().map(|(_, apart)| *apart);
+    for distance in distance.chain([resolved.elsewhere]) {
+        check_range(
+            &format!("{at}.regions"),
+            distance.into(),
+            0,
+            LANGUAGE_DISTANCE_MAX.into(),
+        )?;
+    }
+    Ok(())
+}
+
+pub(crate) fn check_language(field: &str, language: &Language) -> CheckResult {
+    check_length(field, language.as_str(), 2, LANGUAGE_BYTES_MAX)
+}

@@ -1,0 +1,294 @@
+//! Indexes derived from the entities, so that no decision scans all agents or chats.
+//!
+//! They are updated incrementally. `reindex` rebuilds them, and [`crate::invariants`] compares the
+//! two results.
+
+pub(crate) mod available_agents;
+mod compare;
+mod update;
+mod update_chats;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::ids::name::Name;
+use crate::ids::*;
+use crate::model::CloseTarget;
+use crate::model::eligibility::{AgentGroup, ChatGroup, Eligibility, ResolvedStep};
+use crate::state::index::available_agents::{AgentOrderings, AvailableAgents, ReadyRow};
+
+/// A timer of the state machine.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Deadline {
+    /// A schedule begins or ends.
+    Shift(ScheduleId),
+    /// A lost session's grace ends.
+    Grace(AgentId),
+    /// An offer is not answered.
+    Offer(ChatId),
+    /// Wrap-up ends by itself.
+    WrapUp(ChatId),
+    /// A deferred chat comes back.
+    Due(ChatId),
+    /// A waiting chat reaches its next step.
+    NextStep(ChatId),
+    /// A chat may be offered again to an agent who declined it.
+    Reoffer(ChatId),
+    /// A chat reaches its maximum wait.
+    MaxWait(ChatId),
+    /// A closed chat leaves the state.
+    Evict(ChatId),
+    /// A visitor's last agent is no longer preferred.
+    Visitor(String),
+    /// A ramp-up step of an agent ends.
+    Ramp(AgentId),
+    /// The oldest minute leaves a queue's statistics window.
+    Slide(QueueId),
+    /// The visitor's page was away too long.
+    Lease(ChatId),
+    /// The visitor has not answered for too long.
+    Idle(ChatId),
+    /// An escalated chat was not resolved in time.
+    Escalated(ChatId),
+    /// An emergency close ends.
+    Reopen(CloseTarget),
+    /// An agent is to be reminded of a break.
+    Break(AgentId),
+}
+
+pub(crate) type AgentGroupId = usize;
+pub(crate) type ChatGroupId = usize;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Index {
+    pub deadlines: BTreeSet<(Millis, Deadline)>,
+    /// Cached requests by id and actor. The id comes first because it is more selective.
+    pub requests: BTreeMap<(Name, Name), u64>,
+    pub holdings: BTreeMap<AgentId, Holding>,
+    pub counts: BTreeMap<QueueId, QueueCounts>,
+    /// Chats with an agent, by the minute since 1970 in which they were answered.
+    pub conversations: BTreeMap<QueueId, BTreeMap<i64, OpenConversations>>,
+    /// Waiting chats by arrival.
+    pub arrivals: BTreeMap<QueueId, BTreeSet<(Millis, ChatId)>>,
+    /// Chats in line, in serving order. Supports lookup of a chat's position.
+    pub order: BTreeMap<QueueId, indexset::BTreeSet<(i64, ChatId)>>,
+    pub nodes: BTreeMap<NodeId, BTreeSet<AgentId>>,
+    /// Chats by the node that their visitor's page is connected to.
+    pub pages: BTreeMap<NodeId, BTreeSet<ChatId>>,
+    pub by_schedule: BTreeMap<ScheduleId, BTreeSet<AgentId>>,
+    pub agent_group_ids: BTreeMap<Arc<AgentGroup>, AgentGroupId>,
+    pub agent_groups: Vec<AgentGroupRows>,
+    /// Agent groups by queue. Ordered by group key, because group ids differ between replicas.
+    pub queue_agent_groups: BTreeMap<QueueId, BTreeSet<(Arc<AgentGroup>, AgentGroupId)>>,
+    pub chat_group_ids: BTreeMap<ChatGroup, ChatGroupId>,
+    pub chat_groups: Vec<ChatGroupRows>,
+    /// Ids of freed chat groups, for reuse.
+    pub free_chat_group_ids: Vec<ChatGroupId>,
+    /// Chat groups and steps with waiting chats of more than one unit.
+    pub heavy: BTreeSet<(ChatGroupId, usize)>,
+    /// Chat groups and steps with waiting chats that are held for an agent.
+    pub held: BTreeMap<AgentId, BTreeSet<(ChatGroupId, usize)>>,
+    /// Transferred chats in line. Their previous agent is excluded only while another eligible
+    /// agent is at work.
+    pub transferred: BTreeSet<ChatId>,
+    /// Assists by parent chat, in request order.
+    pub assists: BTreeMap<ChatId, BTreeSet<(u32, ChatId)>>,
+    /// Number of chat groups held for each agent.
+    pub held_group_counts: BTreeMap<AgentId, usize>,
+    /// Chat groups whose overflow conditions depend on a queue, and the queue lengths that trigger
+    /// them.
+    pub overflow_dependents: BTreeMap<QueueId, BTreeSet<ChatGroupId>>,
+    pub overflow_thresholds: BTreeMap<QueueId, BTreeSet<u32>>,
+    /// The next time each queue's statistics window slides.
+    pub slides: BTreeMap<QueueId, Millis>,
+    /// The orderings of available agents that queues use.
+    pub orders: AgentOrderings,
+    /// Agents at work by queue served.
+    pub at_work: BTreeMap<QueueId, usize>,
+    pub agents: BTreeMap<AgentId, Box<AgentRow>>,
+    pub chats: BTreeMap<ChatId, Box<ChatRow>>,
+}
+
+/// Chats that were answered in one minute and are still with an agent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct OpenConversations {
+    pub count: u32,
+    /// Sum of the times at which they were answered, in ms since 1970.
+    pub answered_sum: i64,
+}
+
+/// An agent's chats, offers and total load.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Holding {
+    pub load: u32,
+    pub chats: BTreeSet<ChatId>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct AgentGroupRows {
+    pub key: Arc<AgentGroup>,
+    pub members: BTreeSet<AgentId>,
+    /// Number of members per schedule; `None` = no schedule.
+    pub schedules: BTreeMap<Option<ScheduleId>, usize>,
+    /// Members that may be offered a chat now.
+    pub ready: AvailableAgents,
+    /// Number of members at work, free or not.
+    pub at_work: usize,
+    /// Chat groups and steps with a waiting chat that this group is eligible for.
+    pub chat_groups: BTreeSet<(ChatGroupId, usize)>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct ChatGroupRows {
+    pub key: ChatGroup,
+    pub steps: Vec<ResolvedStep>,
+    /// Eligible agent groups per step, ordered by fit, then by group key.
+    pub fits: Vec<Vec<EligibleGroup>>,
+    /// Waiting chats per step, in serving order.
+    pub waiting: Vec<BTreeSet<(i64, ChatId)>>,
+}
+
+/// An agent group that is eligible for a chat group, with its route.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct EligibleGroup {
+    pub entry: Eligibility,
+    pub agent_group: AgentGroupId,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct AgentRow {
+    pub agent_group: AgentGroupId,
+    pub schedule: Option<ScheduleId>,
+    pub ready: Option<ReadyRow>,
+    pub at_work: bool,
+    pub ramp: Option<Millis>,
+    pub break_reminder: Option<Millis>,
+    pub grace: Option<Millis>,
+    pub node: NodeId,
+}
+
+/// Index data of a chat that cannot be recomputed from the chat itself.
+#[derive(Clone, Debug)]
+pub(crate) struct ChatRow {
+    /// The group, step and sort key of a chat in line.
+    pub chat_group: Option<(ChatGroupId, usize, i64)>,
+    pub deadlines: Box<[(Millis, Deadline)]>,
+}
+
+/// Chats of a queue by phase.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct QueueCounts {
+    /// In line.
+    pub waiting: u32,
+    /// On offer.
+    pub offered: u32,
+    /// With an agent.
+    pub active: u32,
+    /// In wrap-up.
+    pub wrap_up: u32,
+    /// Deferred.
+    pub deferred: u32,
+    /// Escalated to an external channel.
+    pub escalated: u32,
+}
+
+impl Index {
+    pub(crate) fn ready_count(&self, queue: &QueueId) -> u32 {
+        let agent_groups = self.queue_agent_groups.get(queue).into_iter().flatten();
+        agent_groups
+            .map(|(_, b)| self.agent_groups[*b].ready.len() as u32)
+            .sum()
+    }
+    pub(crate) fn agent_group_of(&self, agent: &AgentId) -> Option<AgentGroupId> {
+        self.agents.get(agent).map(|row| row.agent_group)
+    }
+    /// Returns the agent's row if they can take a chat now.
+    pub(crate) fn ready_row(&self, agent: &AgentId) -> Option<&ReadyRow> {
+        self.agents.get(agent)?.ready.as_ref()
+    }
+    /// Returns true if the agent is taking chats, with or without free capacity.
+    pub(crate) fn at_work(&self, agent: &AgentId) -> bool {
+        self.agents.get(agent).is_some_and(|row| row.at_work)
+    }
+    /// Returns the number of the queue's agents who are at work.
+    pub(crate) fn queue_at_work(&self, queue: &QueueId) -> usize {
+        self.at_work.get(queue).copied().unwrap_or(0)
+    }
+    /// Returns the number of chats in line, including those past the maximum wait.
+    pub(crate) fn line_length(&self, queue: &QueueId) -> u32 {
+        self.order.get(queue).map_or(0, |order| order.len() as u32)
+    }
+    /// Returns the group and step of a chat in line.
+    pub(crate) fn chat_group_of(&self, chat: &ChatId) -> Option<(ChatGroupId, usize)> {
+        let (chat_group, stage, ..) = self.chats.get(chat)?.chat_group?;
+        Some((chat_group, stage))
+    }
+    /// Returns the first chat of a group and step, or the first one following `after`.
+    pub(crate) fn head(
+        &self,
+        chat_group: ChatGroupId,
+        stage: usize,
+        after: Option<&(i64, ChatId)>,
+    ) -> Option<&(i64, ChatId)> {
+        let waiting = self.chat_groups.get(chat_group)?.waiting.get(stage)?;
+        match after {
+            None => waiting.first(),
+            Some(key) => waiting
+                .range((std::ops::Bound::Excluded(key), std::ops::Bound::Unbounded))
+                .next(),
+        }
+    }
+}
+
+/// Adds, moves or removes a deadline.
+pub(crate) fn move_deadline(
+    deadlines: &mut BTreeSet<(Millis, Deadline)>,
+    before: Option<Millis>,
+    after: Option<Millis>,
+    what: impl Fn() -> Deadline,
+) {
+    if before == after {
+        return;
+    }
+    if let Some(at) = before {
+        deadlines.remove(&(at, what()));
+    }
+    if let Some(at) = after {
+        deadlines.insert((at, what()));
+    }
+}
+
+impl Deadline {
+    pub(crate) fn concerns(&self, id: &ChatId) -> bool {
+        match self {
+            Self::Offer(c)
+            | Self::WrapUp(c)
+            | Self::Due(c)
+            | Self::NextStep(c)
+            | Self::Reoffer(c)
+            | Self::MaxWait(c)
+            | Self::Lease(c)
+            | Self::Idle(c)
+            | Self::Escalated(c)
+            | Self::Evict(c) => c == id,
+            Self::Shift(_)
+            | Self::Grace(_)
+            | Self::Visitor(_)
+            | Self::Ramp(_)
+            | Self::Slide(_)
+            | Self::Reopen(_)
+            | Self::Break(_) => false,
+        }
+    }
+}
+
+impl Index {
+    pub(crate) fn leave_node(&mut self, node: NodeId, agent: &AgentId) {
+        if let Some(agents) = self.nodes.get_mut(&node) {
+            agents.remove(agent);
+            if agents.is_empty() {
+                self.nodes.remove(&node);
+            }
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! Keeps the indexes consistent with the entities.
+
+use std::sync::Arc;
+
+use meridian_mutants::{self as mutants, Mutant};
+
+use crate::ids::*;
+use crate::model::*;
+use crate::state::index::available_agents::{AgentOrderings, ReadyRow};
+use crate::state::index::{ChatGroupId, Deadline, Index, move_deadline};
+use crate::state::{EntityKey, State};
+
+impl State {
+    /// Rebuilds all indexes from the entities.
+    pub(crate) fn reindex(&mut self) {
+        self.index = Index {
+            orders: self.required_orderings(),
+            ..Index::default()
+        };
+        self.work.agent_groups.clear();
+        self.work.chat_groups.clear();
+        let now = self.meta.now;
+        for schedule in self.schedules.values() {
+            if let Some(edge) = schedule.next_change(now) {
+                self.index
+                    .deadlines
+                    .insert((edge, Deadline::Shift(schedule.id.clone())));
+            }
+        }
+        for (number, request) in &self.requests {
+            self.index
+                .requests
+                .insert((request.id.clone(), request.actor.clone()), *number);
+        }
+        for (visitor, last) in &self.visitors {
+            self.index
+                .deadlines
+                .insert((last.until, Deadline::Visitor(visitor.clone())));
+        }
+        for id in self.agents.keys().cloned().collect::<Vec<_>>() {
+            self.assign_group(&id);
+        }
+        for (what, closure) in &self.emergency_closes {
+            let deadline = (closure.until, Deadline::Reopen(what.clone()));
+            self.index.deadlines.insert(deadline);
+        }
+        for id in self.queues.keys().cloned().collect::<Vec<_>>() {
+            self.schedule_window_slide(&id);
+        }
+        for id in self.chats.keys().cloned().collect::<Vec<_>>() {
+            self.index_chat(&id);
+        }
+        let holders: Vec<AgentId> = self.index.holdings.keys().cloned().collect();
+        for id in &holders {
+            self.refresh_agent(id);
+        }
+    }
+
+    /// Returns the orderings of available agents that queues use.
+    pub(crate) fn required_orderings(&self) -> AgentOrderings {
+        let any = |strategy| self.queues.values().any(|q| q.strategy == strategy);
+        AgentOrderings {
+            turn: any(Strategy::RoundRobin),
+            pass: any(Strategy::Weighted),
+        }
+    }
+
+    /// Updates an agent's index rows from their presence, shift, session and load.
+    pub(crate) fn refresh_agent(&mut self, id: &AgentId) {
+        let Some(agent) = self.agents.get(id) else {
+            return;
+        };
+        let load = self.load(id);
+        let at_work = agent.presence == Presence::Available && self.takes_chats(agent);
+        let more = u32::from(mutants::is(Mutant::OverCapacity));
+        let room = agent.config.capacity_at(self.meta.now) + agent.config.interrupt_capacity + more;
+        let ready = (at_work && load < room).then(|| ReadyRow {
+            load,
+            full: self.full_queues(agent),
+            idle_since: agent.idle_since,
+            // Zero unused sort keys, so that they cause no index updates.
+            turn: if self.index.orders.turn {
+                agent.turn
+            } else {
+                0
+            },
+            pass: if self.index.orders.pass {
+                agent.pass
+            } else {
+                0
+            },
+        });
+        let break_reminder = self.break_reminder_at(agent);
+        let grace = (agent.presence == Presence::Disconnected).then_some(agent.grace_until);
+        let node = agent.node;
+        let index = &mut self.index;
+        let Some(row) = index.agents.get_mut(id) else {
+            return;
+        };
+        let at_work_changed = row.at_work != at_work;
+        if row.ready != ready {
+            let agent_group = &mut index.agent_groups[row.agent_group];
+            if let Some(old) = &row.ready {
+                agent_group.ready.remove(id, old);
+            }
+            if let Some(new) = &ready {
+                agent_group.ready.insert(id, new, index.orders);
+                // Less free capacity cannot enable a new match.
+                let more = |old: &ReadyRow| new.load < old.load || new.full != old.full;
+                if row.ready.as_ref().is_none_or(more) {
+                    self.work.agent_groups.insert(row.agent_group);
+                    let held = index.held.get(id).into_iter().flatten();
+                    self.work.chat_groups.extend(held);
+                }
+            }
+            row.ready = ready;
+        }
+        let due = &mut index.deadlines;
+        let before = std::mem::replace(&mut row.grace, grace);
+        move_deadline(due, before, grace, || Deadline::Grace(id.clone()));
+        let before = std::mem::replace(&mut row.break_reminder, break_reminder);
+        move_deadline(due, before, break_reminder, || Deadline::Break(id.clone()));
+        if row.node != node {
+            let before = std::mem::replace(&mut row.node, node);
+            index.leave_node(before, id);
+            if node != 0 {
+                index.nodes.entry(node).or_default().insert(id.clone());
+            }
+        }
+        if at_work_changed {
+            self.set_at_work(id, at_work);
+        }
+    }
+
+    /// Updates the at-work counts for an agent. Marks for matching the chats that the change may
+    /// unblock.
+    pub(crate) fn set_at_work(&mut self, id: &AgentId, at_work: bool) {
+        let index = &mut self.index;
+        let Some(row) = index.agents.get_mut(id) else {
+            return;
+        };
+        if row.at_work == at_work {
+            return;
+        }
+        row.at_work = at_work;
+        let agent_group = &mut index.agent_groups[row.agent_group];
+        let key = agent_group.key.clone();
+        if at_work {
+            agent_group.at_work += 1;
+        } else {
+            agent_group.at_work -= 1;
+            let held = index.held.get(id).into_iter().flatten();
+            self.work.chat_groups.extend(held);
+            if agent_group.at_work == 0 {
+                let tiers = |(chat_group, stage): &&(ChatGroupId, usize)| {
+                    index.chat_groups[*chat_group].steps[*stage].tiers.len() > 1
+                };
+                self.work
+                    .chat_groups
+                    .extend(agent_group.chat_groups.iter().filter(tiers));
+            }
+        }
+        let mut left = Vec::new();
+        for served in &key.queues {
+            let count = index.at_work.entry(served.queue.clone()).or_default();
+            if at_work {
+                *count += 1;
+                continue;
+            }
+            *count -= 1;
+            if *count == 0 {
+                index.at_work.remove(&served.queue);
+                left.push(&served.queue);
+            }
+        }
+        for queue in left {
+            self.recheck_overflow(queue);
+        }
+        if at_work {
+            // The agent may end an overflow, staff an earlier tier or activate a transfer's
+            // exclusion.
+            self.recheck_reservations(|_| true);
+        } else {
+            let transferred = self.index.transferred.iter();
+            let chat_groups = transferred.filter_map(|chat| self.index.chat_group_of(chat));
+            self.work.chat_groups.extend(chat_groups);
+        }
+    }
+
+    /// Returns the queues in which the agent has reached their chat limit.
+    pub(crate) fn full_queues(&self, agent: &crate::state::AgentState) -> Vec<QueueId> {
+        let bounded = agent.config.queues.iter().filter(|s| s.chats_max > 0);
+        let held = |queue: &QueueId| {
+            let held = self.held_chats(&agent.config.id);
+            held.filter(|c| c.via == *queue).count()
+        };
+        let full = bounded.filter(|s| held(&s.queue) >= s.chats_max as usize);
+        let mut full: Vec<QueueId> = full.map(|s| s.queue.clone()).collect();
+        full.sort();
+        full
+    }
+
+    /// Changes an agent and its rows together.
+    pub(crate) fn edit_agent(
+        &mut self,
+        id: &AgentId,
+        change: impl FnOnce(&mut crate::state::AgentState),
+    ) {
+        if let Some(agent) = self.agents.get_mut(id).map(Arc::make_mut) {
+            change(agent);
+            self.work.dirty.push(EntityKey::Agent(id.clone()));
+            self.work.touched.push(id.clone());
+            self.refresh_agent(id);
+        }
+    }
+}

@@ -1,0 +1,232 @@
+//! Maintains the index rows of chats.
+
+use std::sync::Arc;
+
+use meridian_mutants::{self as mutants, Mutant};
+
+use crate::ids::*;
+use crate::model::service_level::MINUTE_MS;
+use crate::model::timeline::TimelineEvent;
+use crate::model::*;
+use crate::state::index::{ChatRow, Deadline, Index};
+use crate::state::{Chat, EntityKey, State};
+
+impl Index {
+    /// Increments or decrements the queue's count for the chat's phase.
+    fn update_counts(&mut self, chat: &Chat, up: bool) {
+        let counts = self.counts.entry(chat.queue.clone()).or_default();
+        let count = match &chat.phase {
+            Phase::Waiting => &mut counts.waiting,
+            Phase::Offered { .. } => &mut counts.offered,
+            Phase::Active { .. } => &mut counts.active,
+            Phase::WrapUp { .. } => &mut counts.wrap_up,
+            Phase::Deferred { .. } => &mut counts.deferred,
+            Phase::Escalated { .. } => &mut counts.escalated,
+            Phase::Closed(_) => return,
+        };
+        *count = if up { *count + 1 } else { *count - 1 };
+        if matches!(chat.phase, Phase::Active { .. } | Phase::WrapUp { .. }) {
+            self.update_conversations(chat, up);
+        }
+    }
+
+    /// Adds an answered chat to the bucket for its answer minute, or removes it.
+    fn update_conversations(&mut self, chat: &Chat, up: bool) {
+        let minutes = self.conversations.entry(chat.queue.clone()).or_default();
+        let minute = chat.answered.div_euclid(MINUTE_MS);
+        let talks = minutes.entry(minute).or_default();
+        if up {
+            talks.count += 1;
+            talks.answered_sum += chat.answered;
+            return;
+        }
+        talks.count -= 1;
+        talks.answered_sum -= chat.answered;
+        if talks.count == 0 {
+            minutes.remove(&minute);
+        }
+    }
+}
+
+impl State {
+    /// Changes a chat and its rows together. A change of agent becomes a conversation entry.
+    pub(crate) fn edit_chat(&mut self, id: &ChatId, change: impl FnOnce(&mut Chat)) {
+        let before = self.unindex_chat(id);
+        let index = self.meta.index;
+        let mut after = Vec::new();
+        if let Some(chat) = self.chats.get_mut(id).map(Arc::make_mut) {
+            let agent = chat.active_agent().cloned();
+            change(chat);
+            chat.index = index;
+            let agent_changed = chat.assist.is_none() && chat.active_agent() != agent.as_ref();
+            after = self.index_chat(id);
+            if agent_changed {
+                self.announce_agent_change(id, agent);
+            }
+            self.work.dirty.push(EntityKey::Chat(id.clone()));
+        }
+        // Refresh agents last, so that none appears to gain capacity in between.
+        for agent in before
+            .iter()
+            .chain(after.iter().filter(|a| !before.contains(a)))
+        {
+            self.work.touched.push(agent.clone());
+            self.refresh_agent(agent);
+        }
+    }
+
+    /// Appends an event to a chat's timeline. No index depends on the timeline.
+    pub(crate) fn append_chat_event(&mut self, id: &ChatId, event: TimelineEvent) {
+        let index = self.meta.index;
+        let Some(chat) = self.chats.get_mut(id).map(Arc::make_mut) else {
+            return;
+        };
+        chat.push_event(event);
+        chat.index = index;
+        self.work.touched.extend_from_slice(chat.holders());
+        self.work.dirty.push(EntityKey::Chat(id.clone()));
+    }
+
+    /// Removes a chat's rows before it changes. Returns the agents whose load fell, for
+    /// [`Self::refresh_agent`].
+    pub(crate) fn unindex_chat(&mut self, id: &ChatId) -> Vec<AgentId> {
+        let Some((row, chat)) = self.index.chats.remove(id).zip(self.chats.get(id)) else {
+            return Vec::new();
+        };
+        let index = &mut self.index;
+        index.update_counts(chat, false);
+        for deadline in &row.deadlines {
+            index.deadlines.remove(deadline);
+        }
+        if let Some(due) = chat.conversation.idle_deadline() {
+            index.deadlines.remove(&(due, Deadline::Idle(id.clone())));
+        }
+        if let Some(node) = page_node(chat)
+            && let Some(pages) = index.pages.get_mut(&node)
+        {
+            pages.remove(id);
+            if pages.is_empty() {
+                index.pages.remove(&node);
+            }
+        }
+        if let Some((of, _)) = &chat.assist
+            && let Some(assists) = index.assists.get_mut(of)
+        {
+            assists.remove(&(assist_number(id), id.clone()));
+            if assists.is_empty() {
+                index.assists.remove(of);
+            }
+        }
+        index.transferred.remove(id);
+        let holders = chat.holders().to_vec();
+        for agent in &holders {
+            if let Some(holding) = index.holdings.get_mut(agent) {
+                holding.load -= chat.weight;
+                holding.chats.remove(id);
+                if holding.chats.is_empty() {
+                    index.holdings.remove(agent);
+                }
+            }
+        }
+        if let Some((chat_group, stage, order)) = row.chat_group {
+            let key = (order, id.clone());
+            if let Some(set) = index.order.get_mut(&chat.queue) {
+                set.remove(&key);
+            }
+            if let Some(set) = index.arrivals.get_mut(&chat.queue) {
+                set.remove(&(chat.arrived, id.clone()));
+            }
+            let (queue, length) = (chat.queue.clone(), index.line_length(&chat.queue));
+            self.leave_chat_group(chat_group, stage, &key);
+            self.recheck_reservations(|step| {
+                step.conditions()
+                    .any(|c| c.waiting_min == length + 1 && c.queue == queue)
+            });
+        }
+        holders
+    }
+
+    /// Adds a chat's rows. Returns the agents whose load rose.
+    pub(crate) fn index_chat(&mut self, id: &ChatId) -> Vec<AgentId> {
+        let Some(chat) = self.chats.get(id) else {
+            return Vec::new();
+        };
+        let chat = Arc::clone(chat);
+        let mut deadlines = Vec::new();
+        match &chat.phase {
+            Phase::Waiting | Phase::Active { .. } => {}
+            Phase::WrapUp { .. } if mutants::is(Mutant::DeadlineForgotten) => {}
+            Phase::Offered { until, .. } => deadlines.push((*until, Deadline::Offer(id.clone()))),
+            Phase::WrapUp { until, .. } => deadlines.push((*until, Deadline::WrapUp(id.clone()))),
+            Phase::Deferred { due, .. } => deadlines.push((*due, Deadline::Due(id.clone()))),
+            Phase::Escalated { due, .. } => deadlines.push((*due, Deadline::Escalated(id.clone()))),
+            Phase::Closed(_) => {
+                let until = chat.closed + crate::limits::CLOSED_KEPT_MS;
+                deadlines.push((until, Deadline::Evict(id.clone())));
+            }
+        }
+        // The visitor need not stay connected while the chat is deferred.
+        if let PageState::Disconnected(until) = chat.page
+            && !matches!(
+                chat.phase,
+                Phase::Deferred { .. } | Phase::WrapUp { .. } | Phase::Closed(_)
+            )
+        {
+            deadlines.push((until, Deadline::Lease(id.clone())));
+        }
+        let waits = chat.in_line();
+        let chat_group = waits.then(|| self.join_chat_group(id, &mut deadlines));
+        let index = &mut self.index;
+        index.deadlines.extend(deadlines.iter().cloned());
+        // Messages move this deadline without reindexing, so it is not in the row.
+        if let Some(due) = chat.conversation.idle_deadline() {
+            index.deadlines.insert((due, Deadline::Idle(id.clone())));
+        }
+        index.update_counts(&chat, true);
+        let holders = chat.holders().to_vec();
+        for agent in &holders {
+            let holding = index.holdings.entry(agent.clone()).or_default();
+            holding.load += chat.weight;
+            holding.chats.insert(id.clone());
+        }
+        if waits && chat.transferred_by.is_some() {
+            index.transferred.insert(id.clone());
+        }
+        let sizes = index.overflow_thresholds.get(&chat.queue);
+        let length = index.line_length(&chat.queue);
+        let grown = waits && sizes.is_some_and(|s| s.contains(&length));
+        if let Some((of, _)) = &chat.assist {
+            let assists = index.assists.entry(of.clone()).or_default();
+            assists.insert((assist_number(id), id.clone()));
+        }
+        if let Some(node) = page_node(&chat) {
+            index.pages.entry(node).or_default().insert(id.clone());
+        }
+        let row = ChatRow {
+            chat_group,
+            deadlines: deadlines.into_boxed_slice(),
+        };
+        index.chats.insert(id.clone(), Box::new(row));
+        if grown {
+            self.recheck_overflow(&chat.queue);
+        }
+        holders
+    }
+}
+
+/// Returns the node that the page of an open chat is connected to.
+fn page_node(chat: &Chat) -> Option<NodeId> {
+    match chat.page {
+        PageState::Connected(node) if !chat.is_closed() => Some(node),
+        _ => None,
+    }
+}
+
+/// Returns the numeric suffix of an assist id.
+fn assist_number(id: &ChatId) -> u32 {
+    let number = id
+        .as_str()
+        .rsplit_once('~')
+        .and_then(|(_, n)| n.parse().ok());
+    number.unwrap_or(0)
+}

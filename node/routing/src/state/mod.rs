@@ -1,0 +1,287 @@
+//! The replicated state: durable entities ([`Entity`]) and the indexes derived from them.
+
+mod entities;
+pub(crate) mod index;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::command::version::ConfigVersion;
+use crate::ids::*;
+use crate::model::access::{ApiKey, Secret};
+use crate::model::audit::AuditEntry;
+use crate::model::conversation::{EntryRow, StaffResponse};
+use crate::model::effect::Effect;
+use crate::model::language::ResolvedLanguage;
+use crate::model::outbox::{EmailId, PendingEmail};
+use crate::model::service_level::QueueStats;
+use crate::model::*;
+use crate::state::index::{AgentGroupId, ChatGroupId, Index};
+
+pub use crate::state::index::QueueCounts;
+pub use entities::{
+    AgentCounters, AgentState, CachedRequest, Chat, Entity, EntityKey, LastAgent, Meta, Totals,
+};
+
+/// Everything replicas agree on.
+#[derive(Clone, Debug, Default)]
+pub struct State {
+    pub(crate) meta: Meta,
+    pub(crate) workspace: Workspace,
+    pub(crate) regions: BTreeMap<RegionId, Region>,
+    pub(crate) schedules: BTreeMap<ScheduleId, Schedule>,
+    pub(crate) queues: BTreeMap<QueueId, Queue>,
+    // Large values live outside the map: nearly half of a B-tree is slack, and removals move
+    // neighbours. `Arc` also lets storage and subscribers use them without a copy.
+    pub(crate) agents: BTreeMap<AgentId, Arc<AgentState>>,
+    pub(crate) chats: BTreeMap<ChatId, Arc<Chat>>,
+    pub(crate) languages: BTreeMap<Language, ResolvedLanguage>,
+    pub(crate) visitors: BTreeMap<String, LastAgent>,
+    pub(crate) requests: BTreeMap<u64, Arc<CachedRequest>>,
+    pub(crate) stats: BTreeMap<QueueId, QueueStats>,
+    pub(crate) emergency_closes: BTreeMap<CloseTarget, EmergencyClose>,
+    pub(crate) outbox: BTreeMap<EmailId, PendingEmail>,
+    pub(crate) api_keys: BTreeMap<String, ApiKey>,
+    pub(crate) token_secret: Option<Secret>,
+    pub(crate) index: Index,
+    pub(crate) work: PendingWork,
+    /// A chat whose decisions record all candidates rather than a sample. Set only in a replay.
+    pub(crate) traced_chat: Option<ChatId>,
+}
+
+/// Scratch state of one command, drained into its outcome.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PendingWork {
+    pub(crate) effects: Vec<Effect>,
+    /// Entities that changed, some more than once.
+    pub(crate) dirty: Vec<EntityKey>,
+    pub(crate) history: BTreeMap<ChatId, Arc<Chat>>,
+    pub(crate) entries: Vec<EntryRow>,
+    pub(crate) response: Option<StaffResponse>,
+    pub(crate) configured: bool,
+    pub(crate) version: Option<ConfigVersion>,
+    pub(crate) record: Option<AuditEntry>,
+    pub(crate) erased: Vec<(ChatId, u64)>,
+    /// Agents whose load or state changed, some more than once.
+    pub(crate) touched: Vec<AgentId>,
+    /// Chat groups and steps that need matching.
+    pub(crate) chat_groups: BTreeSet<(ChatGroupId, usize)>,
+    /// Agent groups in which an agent became available or gained capacity.
+    pub(crate) agent_groups: BTreeSet<AgentGroupId>,
+    /// Return times of deferred chats by chat group, cached for one command.
+    pub(crate) due: BTreeMap<ChatGroupId, ReturnTime>,
+}
+
+/// The expected return of a chat that cannot be served now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReturnTime {
+    /// At an opening or at the start of a shift.
+    At(Millis),
+    /// An eligible agent is on shift, but busy or away.
+    Busy,
+    /// No eligible agent has a known upcoming shift.
+    Unknown,
+}
+
+impl State {
+    /// Rebuilds a state from all its entities, in any order.
+    pub fn restore(entities: impl IntoIterator<Item = Entity>) -> Self {
+        let mut state = State::default();
+        for entity in entities {
+            match entity {
+                Entity::Meta(meta) => state.meta = meta,
+                Entity::Workspace(workspace) => state.workspace = workspace,
+                Entity::Region(region) => drop(state.regions.insert(region.id.clone(), region)),
+                Entity::Schedule(s) => drop(state.schedules.insert(s.id.clone(), s)),
+                Entity::Queue(queue) => drop(state.queues.insert(queue.id.clone(), queue)),
+                Entity::Agent(a) => drop(state.agents.insert(a.config.id.clone(), a)),
+                Entity::Chat(chat) => drop(state.chats.insert(chat.id.clone(), chat)),
+                Entity::Visitor(visitor, last) => drop(state.visitors.insert(visitor, last)),
+                Entity::Request(number, request) => drop(state.requests.insert(number, request)),
+                Entity::Language(l) => drop(state.languages.insert(l.language.clone(), l)),
+                Entity::EmergencyClose(what, c) => drop(state.emergency_closes.insert(what, c)),
+                Entity::Stats(queue, stats) => drop(state.stats.insert(queue, stats)),
+                Entity::Email(id, email) => drop(state.outbox.insert(id, email)),
+                Entity::ApiKey(key) => drop(state.api_keys.insert(key.id.clone(), key)),
+                Entity::TokenSecret(secret) => state.token_secret = Some(secret),
+            }
+        }
+        state.reindex();
+        // Matching was complete before the state was persisted.
+        state.work = PendingWork::default();
+        state
+    }
+
+    /// Returns an entity, or `None` if it was removed and must be deleted from storage.
+    pub fn entity(&self, key: &EntityKey) -> Option<Entity> {
+        Some(match key {
+            EntityKey::Meta => Entity::Meta(self.meta.clone()),
+            EntityKey::Workspace => Entity::Workspace(self.workspace.clone()),
+            EntityKey::Region(id) => Entity::Region(self.regions.get(id)?.clone()),
+            EntityKey::Schedule(id) => Entity::Schedule(self.schedules.get(id)?.clone()),
+            EntityKey::Queue(id) => Entity::Queue(self.queues.get(id)?.clone()),
+            EntityKey::Agent(id) => Entity::Agent(self.agents.get(id)?.clone()),
+            EntityKey::Chat(id) => Entity::Chat(self.chats.get(id)?.clone()),
+            EntityKey::Visitor(v) => Entity::Visitor(v.clone(), self.visitors.get(v)?.clone()),
+            EntityKey::Request(n) => Entity::Request(*n, self.requests.get(n)?.clone()),
+            EntityKey::Language(tag) => Entity::Language(self.languages.get(tag)?.clone()),
+            EntityKey::EmergencyClose(what) => {
+                Entity::EmergencyClose(what.clone(), self.emergency_closes.get(what)?.clone())
+            }
+            EntityKey::Stats(id) => Entity::Stats(id.clone(), self.stats.get(id)?.clone()),
+            EntityKey::Email(id) => Entity::Email(id.clone(), self.outbox.get(id)?.clone()),
+            EntityKey::ApiKey(id) => Entity::ApiKey(self.api_keys.get(id)?.clone()),
+            EntityKey::TokenSecret => Entity::TokenSecret(self.token_secret?),
+        })
+    }
+
+    /// Returns the keys of all entities, in order.
+    pub fn keys(&self) -> Vec<EntityKey> {
+        let mut keys = vec![EntityKey::Meta, EntityKey::Workspace];
+        keys.extend(self.regions.keys().cloned().map(EntityKey::Region));
+        keys.extend(self.schedules.keys().cloned().map(EntityKey::Schedule));
+        keys.extend(self.queues.keys().cloned().map(EntityKey::Queue));
+        keys.extend(self.agents.keys().cloned().map(EntityKey::Agent));
+        keys.extend(self.chats.keys().cloned().map(EntityKey::Chat));
+        keys.extend(self.visitors.keys().cloned().map(EntityKey::Visitor));
+        keys.extend(self.requests.keys().copied().map(EntityKey::Request));
+        keys.extend(self.languages.keys().cloned().map(EntityKey::Language));
+        keys.extend(self.stats.keys().cloned().map(EntityKey::Stats));
+        keys.extend(
+            self.emergency_closes
+                .keys()
+                .cloned()
+                .map(EntityKey::EmergencyClose),
+        );
+        keys.extend(self.outbox.keys().cloned().map(EntityKey::Email));
+        keys.extend(self.api_keys.keys().cloned().map(EntityKey::ApiKey));
+        keys.extend(self.token_secret.map(|_| EntityKey::TokenSecret));
+        keys
+    }
+
+    /// Returns the cluster-wide metadata.
+    pub fn meta(&self) -> &Meta {
+        &self.meta
+    }
+    /// The organisation's settings.
+    pub fn workspace(&self) -> &Workspace {
+        &self.workspace
+    }
+    /// Regions by id.
+    pub fn regions(&self) -> &BTreeMap<RegionId, Region> {
+        &self.regions
+    }
+    /// Schedules by id.
+    pub fn schedules(&self) -> &BTreeMap<ScheduleId, Schedule> {
+        &self.schedules
+    }
+    /// Queues by id.
+    pub fn queues(&self) -> &BTreeMap<QueueId, Queue> {
+        &self.queues
+    }
+    /// Agents by id.
+    pub fn agents(&self) -> &BTreeMap<AgentId, Arc<AgentState>> {
+        &self.agents
+    }
+    /// Returns the locale data by tag.
+    pub fn languages(&self) -> &BTreeMap<Language, ResolvedLanguage> {
+        &self.languages
+    }
+    /// Chats by id: all that are not closed, and those closed within
+    /// [`crate::limits::CLOSED_KEPT_MS`].
+    pub fn chats(&self) -> &BTreeMap<ChatId, Arc<Chat>> {
+        &self.chats
+    }
+    /// Returns the earliest deadline. The leader proposes a `Tick` at that time.
+    pub fn next_deadline(&self) -> Option<Millis> {
+        self.index.deadlines.first().map(|(at, _)| *at)
+    }
+    /// Capacity units the agent's offers, chats and wrap-ups take.
+    pub fn load(&self, agent: &AgentId) -> u32 {
+        self.index.holdings.get(agent).map_or(0, |h| h.load)
+    }
+    /// Chats offered to or held by the agent.
+    pub fn held_chats(&self, agent: &AgentId) -> impl Iterator<Item = &Chat> {
+        let held = self.index.holdings.get(agent);
+        held.into_iter()
+            .flat_map(|h| &h.chats)
+            .filter_map(|id| self.chat(id).ok())
+    }
+    /// Returns true if the agent is on shift or has no schedule.
+    pub fn on_shift(&self, agent: &AgentState) -> bool {
+        agent
+            .config
+            .schedule
+            .as_ref()
+            .is_none_or(|s| self.schedule_open(s))
+    }
+    /// Returns true if the agent is on shift or working overtime.
+    pub fn is_working(&self, agent: &AgentState) -> bool {
+        agent.overtime || self.on_shift(agent)
+    }
+    /// Returns true if the agent would get offers when available. They must be on overtime, or on
+    /// shift before the offer cutoff. Their region must not be closed.
+    pub fn takes_chats(&self, agent: &AgentState) -> bool {
+        let schedule = agent.config.schedule.as_ref();
+        let schedule = schedule.and_then(|s| self.schedules.get(s));
+        let last = schedule.is_some_and(|s| s.past_offer_cutoff(self.meta.now));
+        let due = agent.overtime || (self.on_shift(agent) && !last);
+        due && !self.is_region_closed(&agent.config.region)
+    }
+    /// Returns true if a schedule is inside one of its spans now.
+    pub fn schedule_open(&self, schedule: &ScheduleId) -> bool {
+        self.schedules
+            .get(schedule)
+            .is_some_and(|s| s.contains(self.meta.now))
+    }
+    /// Returns true if the queue is within its opening hours and not under an emergency close.
+    pub fn queue_open(&self, queue: &Queue) -> bool {
+        let schedule = queue.schedule.as_ref();
+        schedule.is_none_or(|s| self.schedule_open(s))
+            && self.queue_emergency_close(&queue.id).is_none()
+    }
+    /// Returns the queue's chat counts by phase.
+    pub fn queue_counts(&self, queue: &QueueId) -> QueueCounts {
+        self.index.counts.get(queue).copied().unwrap_or_default()
+    }
+    /// Returns the earliest arrival time among the queue's waiting chats.
+    pub fn oldest_waiting(&self, queue: &QueueId) -> Option<Millis> {
+        self.index.arrivals.get(queue)?.first().map(|(at, _)| *at)
+    }
+    /// Returns a waiting chat's position in its queue's serving order, from 1.
+    pub fn position(&self, chat: &Chat) -> Option<u32> {
+        if chat.phase != Phase::Waiting {
+            return None;
+        }
+        let key = (self.sort_key(chat), chat.id.clone());
+        Some(self.index.order.get(&chat.queue)?.rank(&key) as u32 + 1)
+    }
+    /// Agents of the queue ready to take a chat now.
+    pub fn agents_ready(&self, queue: &QueueId) -> u32 {
+        self.index.ready_count(queue)
+    }
+    /// Counts the queue's agents at work, free or not.
+    pub fn agents_at_work(&self, queue: &QueueId) -> u32 {
+        self.index.queue_at_work(queue) as u32
+    }
+    /// Agents whose session the node holds.
+    pub fn sessions_of(&self, node: NodeId) -> impl Iterator<Item = &AgentState> {
+        let ids = self.index.nodes.get(&node);
+        ids.into_iter()
+            .flatten()
+            .filter_map(|id| self.agents.get(id).map(Arc::as_ref))
+    }
+
+    /// Returns a caller's cached request.
+    pub fn cached_request(&self, actor: &str, id: &str) -> Option<&CachedRequest> {
+        let key = (id.into(), actor.into());
+        let request = self.requests.get(self.index.requests.get(&key)?);
+        request.map(Arc::as_ref)
+    }
+
+    /// Nodes that hold sessions of agents or pages of visitors.
+    pub fn session_nodes(&self) -> impl Iterator<Item = NodeId> {
+        let nodes = self.index.nodes.keys().chain(self.index.pages.keys());
+        nodes.copied().collect::<BTreeSet<_>>().into_iter()
+    }
+}
