@@ -5,6 +5,7 @@ use std::sync::Arc;
 use meridian_mutants::{self as mutants, Mutant};
 
 use crate::chats::assist::AssistParams;
+use crate::command::describe::describe_command;
 use crate::command::version::ConfigVersion;
 use crate::command::{Command, StampedCommand};
 use crate::ids::name::Name;
@@ -13,6 +14,7 @@ use crate::limits::*;
 use crate::model::audit::AuditEntry;
 use crate::model::conversation::{EntryRow, StaffResponse};
 use crate::model::effect::{Answer, Effect, Reject};
+use crate::model::nodes::LeadershipPin;
 use crate::model::validate::check_length;
 use crate::state::index::Deadline;
 use crate::state::{CachedRequest, Chat, EntityKey, State};
@@ -73,8 +75,11 @@ impl State {
         check_length("request_id", &stamped.request_id, 0, REQUEST_ID_BYTES_MAX)?;
         check_length("actor", &stamped.actor, 0, ACTOR_BYTES_MAX)?;
         stamped.command.validate()?;
+
+        let actor = stamped.actor.as_str();
+        let now = self.meta.now;
         match &stamped.command {
-            Command::Configure(changes) => self.configure(changes, &stamped.actor),
+            Command::Configure(changes) => self.configure(changes, actor),
             Command::StartChat(new) => self.start_chat(new),
             Command::LeaveChat { chat } => self.leave_chat(chat),
             Command::RateChat {
@@ -155,15 +160,15 @@ impl State {
                 escalation,
             } => self.escalate(agent, *epoch, chat, escalation),
             Command::ResolveEscalation { chat, outcome } => {
-                self.resolve_escalation(chat, outcome, &stamped.actor)
+                self.resolve_escalation(chat, outcome, actor)
             }
             Command::EmergencyClose {
                 target: what,
                 until,
                 why,
-            } => self.set_emergency_close(what, *until, why, &stamped.actor),
-            Command::Supervise { chat, mode: how } => self.supervise(chat, &stamped.actor, *how),
-            Command::MoveChat { chat, to, note } => self.move_chat(chat, to, note, &stamped.actor),
+            } => self.set_emergency_close(what, *until, why, actor),
+            Command::Supervise { chat, mode: how } => self.supervise(chat, actor, *how),
+            Command::MoveChat { chat, to, note } => self.move_chat(chat, to, note, actor),
             Command::SendMessages(batch) => self.send_messages(batch),
             Command::RemoveMessage { by, row } => self.remove_message(by, row),
             Command::EmailTranscript { chat, address } => self.email_transcript(chat, address),
@@ -176,17 +181,43 @@ impl State {
             Command::EraseChats { chats, visitors } => self.erase_chats(chats, visitors),
             Command::Tick => Ok(Answer::Done),
             Command::SetFeatureLevel { level } => self.set_feature_level(*level),
-            Command::PinLeader { region } => self.pin_leader(region.as_ref(), &stamped.actor),
-            Command::PutApiKey(key) => self.put_api_key(key, &stamped.actor),
-            Command::RemoveApiKey { id } => self.remove_api_key(id),
-            Command::SignTokens { secret, replace } => self.set_token_secret(*secret, *replace),
+            Command::PinLeader { region } => {
+                let region = region.clone();
+                self.meta.pin = region.map(|region| LeadershipPin::new(region, actor, now));
+                Ok(Answer::Done)
+            }
+            Command::PutApiKey(key) => {
+                if self.keyring.put_api_key(key, actor, now)? {
+                    self.work.dirty.push(EntityKey::ApiKey(key.id.clone()));
+                }
+                Ok(Answer::Done)
+            }
+            Command::RemoveApiKey { id } => {
+                self.keyring.remove_api_key(id)?;
+                self.work.dirty.push(EntityKey::ApiKey(id.clone()));
+                Ok(Answer::Done)
+            }
+            Command::SignTokens { secret, replace } => {
+                if self.keyring.set_token_secret(*secret, *replace) {
+                    self.work.dirty.push(EntityKey::TokenSecret);
+                }
+                Ok(Answer::Done)
+            }
             Command::DrainNodes { nodes, within_ms } => {
-                self.drain_nodes(nodes, *within_ms, &stamped.actor)
+                match within_ms {
+                    Some(within_ms) => self.meta.drains.start(nodes, *within_ms, actor, now)?,
+                    None => self.meta.drains.end(nodes),
+                }
+                Ok(Answer::Done)
             }
             Command::InviteNode { node, join_token } => {
-                self.invite_node(*node, join_token, &stamped.actor)
+                self.meta.invited.invite(*node, join_token, actor, now)?;
+                Ok(Answer::Done)
             }
-            Command::DeleteJoinToken { node, .. } => self.delete_join_token(*node),
+            Command::DeleteJoinToken { node, .. } => {
+                self.meta.invited.delete(*node)?;
+                Ok(Answer::Done)
+            }
             Command::SetTime { to } => self.set_time(*to),
             // `apply` writes the audit record.
             Command::Record { .. } => Ok(Answer::Done),
@@ -249,9 +280,9 @@ impl State {
         if stamped.request_id.is_empty() || mutants::is(Mutant::RequestsRepeat) {
             return None;
         }
-        let request = self.cached_request(&stamped.actor, &stamped.request_id)?;
+        let request = self.requests.find(&stamped.actor, &stamped.request_id)?;
         if mutants::is(Mutant::LastRequestAlone) {
-            let mut newest = self.requests.values().rev();
+            let mut newest = self.requests.by_number().values().rev();
             let last = newest.find(|r| r.actor == request.actor);
             if last.is_some_and(|last| last.id != request.id) {
                 return None;
@@ -281,42 +312,38 @@ impl State {
         if stamped.request_id.is_empty() {
             return;
         }
+
         let number = self.meta.request_next;
         self.meta.request_next += 1;
-        let (id, actor) = (
-            Name::from(stamped.request_id.as_str()),
-            Name::from(stamped.actor.as_str()),
-        );
-        let key = (id.clone(), actor.clone());
-        if let Some(replaced) = self.index.requests.insert(key, number) {
-            self.requests.remove(&replaced);
-            self.work.dirty.push(EntityKey::Request(replaced));
-        }
         let request = CachedRequest {
-            actor,
-            id,
+            actor: Name::from(stamped.actor.as_str()),
+            id: Name::from(stamped.request_id.as_str()),
             digest: stamped.request_digest,
             at: self.meta.now,
             index: stamped.index,
             answer: answer.clone(),
         };
-        self.requests.insert(number, Arc::new(request));
+        let replaced = self.requests.insert(number, Arc::new(request));
+        let evicted = self.requests.evict_oldest(self.meta.now);
+
         if !mutants::is(Mutant::AnswersForgotten) {
-            self.work.dirty.push(EntityKey::Request(number));
+            self.work.mark_requests_dirty([number]);
         }
-        // Evict up to two entries per insert, to bound the cost of one command.
-        for _ in 0..2 {
-            let unexpired = |r: &CachedRequest| r.at + REQUEST_KEPT_MS >= self.meta.now;
-            let oldest = self.requests.first_key_value();
-            if self.requests.len() <= REQUESTS_MAX && oldest.is_none_or(|(_, r)| unexpired(r)) {
-                break;
-            }
-            if let Some((oldest, request)) = self.requests.pop_first() {
-                let key = (request.id.clone(), request.actor.clone());
-                self.index.requests.remove(&key);
-                self.work.dirty.push(EntityKey::Request(oldest));
-            }
-        }
+        self.work.mark_requests_dirty(replaced);
+        self.work.mark_requests_dirty(evicted);
+    }
+
+    /// Appends an audit record for an executed command, if its kind is audited.
+    fn append_audit_entry(&mut self, stamped: &StampedCommand) {
+        let Some(what) = describe_command(&stamped.command, self.work.version.as_ref()) else {
+            return;
+        };
+
+        let meta = &mut self.meta;
+        let record = meta
+            .audit
+            .append(meta.index, meta.now, &stamped.actor, what);
+        self.work.record = Some(record);
     }
 
     /// Returns the agent's load above their limit. The limit is the capacity for ordinary chats,

@@ -18,6 +18,9 @@
 //! 4. [`command`]: the input, and its validation without the state.
 //! 5. [`model`]: data types that do not know the state.
 //! 6. [`limits`] and [`ids`].
+//!
+//! Parts of the state that need no chats or agents own their data and methods. Examples are
+//! [`model::access::Keyring`], [`model::nodes::Drains`] and [`state::RequestCache`].
 
 pub mod admin;
 mod agents;

@@ -249,7 +249,7 @@ fn add_findings(
 fn check_api_keys(state: &State, found: &mut Vec<Finding>) {
     let now = state.meta().now;
     let until = |from: Millis, to: Millis| {
-        let keys = state.api_keys().values();
+        let keys = state.keyring().api_keys().values();
         let within = keys.filter(move |key| (from..to).contains(&key.until));
         within.map(|key| key.id.clone()).collect()
     };

@@ -77,7 +77,7 @@ impl AuthFixture {
         let joined = timeout(TIMEOUT, ready.wait_for(|ready| *ready)).await;
         joined.expect("in time").expect("a driver");
         let secret = async {
-            while node.driver().state().token_secret().is_none() {
+            while node.driver().state().keyring().token_secret().is_none() {
                 sleep(Duration::from_millis(10)).await;
             }
         };

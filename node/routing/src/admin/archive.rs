@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 
 use crate::ids::{ChatId, Millis};
-use crate::limits::REQUEST_KEPT_MS;
 use crate::model::Queue;
 use crate::model::effect::{Answer, Reject};
 use crate::model::retention::{EXPIRY_STEP_DAYS, LOG_DAYS, day_of};
-use crate::state::{CachedRequest, EntityKey, State};
+use crate::state::{CachedRequest, State};
 
 /// Maximum cached answers that one run evicts, to bound its cost.
 const EVICTIONS_MAX: usize = 20_000;
@@ -49,12 +48,10 @@ impl State {
             .insert(today, first_of_today.unwrap_or(plan.index));
         // Nodes have the last of the days to carry out the run.
         plan.log_days.retain(|day, _| today - day < LOG_DAYS - 1);
+
         // Cached answers name visitors, and an idle cluster would never evict them.
-        let old = self
-            .requests
-            .iter()
-            .take_while(|(_, r)| r.at + REQUEST_KEPT_MS < now);
-        self.evict_requests(old.map(|(number, _)| *number).take(EVICTIONS_MAX).collect());
+        let evicted = self.requests.evict_expired(now, EVICTIONS_MAX);
+        self.work.mark_requests_dirty(evicted);
         Ok(Answer::Done)
     }
 
@@ -73,6 +70,7 @@ impl State {
         known
             .iter()
             .try_for_each(|chat| self.check_visitor_chat(&chat.id))?;
+
         for chat in &known {
             self.on_visitor_left(&chat.id, "the chat was erased")?;
             if !self.chats[&chat.id].is_closed() {
@@ -86,18 +84,11 @@ impl State {
         for visitor in visitors {
             self.set_last_agent(visitor.clone(), None);
         }
-        let concerns_erased = |request: &CachedRequest| match &request.answer {
-            Answer::Chat { chat, .. } => chats.contains(chat),
-            _ => {
-                let chat = request.actor.as_str().strip_prefix("chat:");
-                chat.is_some_and(|chat| chats.contains(&ChatId::from(chat)))
-            }
-        };
-        let cached = self
+
+        let evicted = self
             .requests
-            .iter()
-            .filter(|(_, request)| concerns_erased(request));
-        self.evict_requests(cached.map(|(number, _)| *number).collect());
+            .evict_matching(|request| concerns_any(request, &chats));
+        self.work.mark_requests_dirty(evicted);
         chats.iter().for_each(|chat| self.discard_emails(chat));
         self.meta.archive.erased_chats += chats.len() as u64;
         self.work.erased = chats
@@ -106,15 +97,14 @@ impl State {
             .collect();
         Ok(Answer::Done)
     }
+}
 
-    fn evict_requests(&mut self, numbers: Vec<u64>) {
-        for number in numbers {
-            if let Some(request) = self.requests.remove(&number) {
-                self.index
-                    .requests
-                    .remove(&(request.id.clone(), request.actor.clone()));
-                self.work.dirty.push(EntityKey::Request(number));
-            }
-        }
+/// Returns true if a request is about one of the chats, or was made with the token of one.
+fn concerns_any(request: &CachedRequest, chats: &BTreeSet<&ChatId>) -> bool {
+    if let Answer::Chat { chat, .. } = &request.answer {
+        return chats.contains(chat);
     }
+
+    let chat = request.actor.as_str().strip_prefix("chat:");
+    chat.is_some_and(|chat| chats.contains(&ChatId::from(chat)))
 }

@@ -215,7 +215,7 @@ impl State {
             ConfigChange::RemoveQueue(id) => {
                 self.queues.remove(id);
                 self.remove_emergency_close(&CloseTarget::Queue(id.clone()));
-                if self.stats.remove(id).is_some() {
+                if self.statistics.remove(id) {
                     self.work.dirty.push(EntityKey::Stats(id.clone()));
                 }
                 self.schedule_window_slide(id);

@@ -1,13 +1,9 @@
 //! Executes the commands of operators: configuration, emergency closes, time and archive runs.
 
-mod access;
 mod archive;
-mod audit;
 mod checks;
 mod configure;
 mod emergency_close;
 pub mod feature_level;
-mod nodes;
-mod pin;
-pub(crate) mod set_time;
+mod set_time;
 mod undo;

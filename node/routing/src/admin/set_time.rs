@@ -9,20 +9,9 @@
 use std::sync::Arc;
 
 use crate::ids::{Millis, ScheduleId};
-use crate::limits::TIME_MAX;
 use crate::model::effect::{Answer, Reject};
-use crate::model::{DeferralReason, PageState, Phase};
+use crate::model::{PageState, shift_time};
 use crate::state::{AgentState, Chat, Meta, State};
-
-const MINUTE_MS: Millis = 60_000;
-
-/// Shifts a timestamp. The sentinels 0 ("never") and [`TIME_MAX`] ("forever") are unchanged.
-pub(crate) fn shift_time(at: Millis, by: Millis) -> Millis {
-    match at {
-        0 | TIME_MAX => at,
-        at => at.saturating_add(by).max(1),
-    }
-}
 
 impl Meta {
     /// Converts cluster time to a leader timestamp.
@@ -39,12 +28,8 @@ impl Meta {
         if let Some(pin) = &mut self.pin {
             pin.at = shift_time(pin.at, by);
         }
-        for drain in self.drains.values_mut() {
-            (drain.until, drain.at) = (shift_time(drain.until, by), shift_time(drain.at, by));
-        }
-        for join_token in self.invited.values_mut() {
-            join_token.at = shift_time(join_token.at, by);
-        }
+        self.drains.move_times(by);
+        self.invited.move_times(by);
     }
 }
 
@@ -58,30 +43,6 @@ impl AgentState {
             &mut self.stopped_at,
         ] {
             *at = shift_time(*at, by);
-        }
-    }
-}
-
-impl Phase {
-    fn move_times(&mut self, by: Millis) {
-        match self {
-            Phase::Offered { until, .. } | Phase::WrapUp { until, .. } => {
-                *until = shift_time(*until, by)
-            }
-            Phase::Escalated { due, .. } => *due = shift_time(*due, by),
-            // `due` is either a shift start or a relative delay. A chat that is due too early is
-            // deferred again.
-            Phase::Deferred {
-                due,
-                why: DeferralReason::MaxWait,
-            } => *due = shift_time(*due, by).min(*due),
-            Phase::Deferred {
-                due,
-                why: DeferralReason::PageGone,
-            } => *due = shift_time(*due, by),
-            // An opening time, or a time that the visitor chose.
-            Phase::Deferred { .. } => {}
-            Phase::Waiting | Phase::Active { .. } | Phase::Closed(_) => {}
         }
     }
 }
@@ -114,6 +75,7 @@ impl State {
     pub(crate) fn set_time(&mut self, to: Millis) -> Result<Answer, Reject> {
         let from = self.meta.now;
         let by = to - from;
+
         self.meta.now = to;
         self.meta.correction = self.meta.correction.saturating_add(by);
         self.meta.move_times(by);
@@ -126,27 +88,18 @@ impl State {
         for last in self.visitors.values_mut() {
             last.until = shift_time(last.until, by);
         }
-        for request in self.requests.values_mut() {
-            let request = Arc::make_mut(request);
-            request.at = shift_time(request.at, by);
-            if let Answer::Chat { phase, .. } = &mut request.answer {
-                phase.move_times(by);
-            }
-        }
         for email in self.outbox.values_mut() {
             email.due = shift_time(email.due, by);
         }
-        for key in self.api_keys.values_mut() {
-            key.at = shift_time(key.at, by);
-        }
-        for minute in self.stats.values_mut().flat_map(|s| &mut s.minutes) {
-            // Round down so that no minute is in the future.
-            minute.minute += by.div_euclid(MINUTE_MS);
-        }
+        self.requests.move_times(by);
+        self.keyring.move_times(by);
+        self.statistics.move_times(by);
+
         self.reindex();
         self.work.dirty.extend(self.keys());
         self.work.touched.extend(self.agents.keys().cloned());
         self.work.configured = true;
+
         // Moving time back can lower the capacity of an agent in ramp-up.
         for id in self.index.holdings.keys().cloned().collect::<Vec<_>>() {
             if self.excess_load(&id) > self.agents[&id].excess {
@@ -157,6 +110,7 @@ impl State {
             self.start_shift_handovers(&schedule, end);
         }
         self.reschedule_deferred_chats();
+
         // User-chosen times may now be due.
         self.fire_due_deadlines();
         Ok(Answer::Done)

@@ -17,6 +17,7 @@ use crate::ids::*;
 use crate::limits::*;
 use crate::model::conversation::{Conversation, EntryKind};
 use crate::model::effect::{Answer, Reject, UnmetPreference};
+use crate::model::service_level::StatsEvent;
 use crate::model::timeline::EventKind;
 use crate::model::validate::unknown_object;
 use crate::model::*;
@@ -157,7 +158,7 @@ impl State {
         chat.push_event(self.new_event(EventKind::Arrived, None, &without.join("; ")));
         self.meta.totals.accepted += 1;
         self.begin_archive_days();
-        self.count_accepted(place.as_ref().unwrap_or(&new.queue));
+        self.count_event(place.as_ref().unwrap_or(&new.queue), StatsEvent::Received);
         self.chats.insert(new.chat.clone(), Arc::new(chat));
         self.append_visitor_text(&new.chat, &new.topic);
         self.enqueue_or_defer(&new.chat, place);
@@ -201,7 +202,7 @@ impl State {
                     self.append_chat_event(id, event);
                     self.meta.totals.abandoned += 1;
                     let queue = self.chats[id].queue.clone();
-                    self.count_abandoned(&queue);
+                    self.count_event(&queue, StatsEvent::Abandoned);
                     self.close_chat(id, ChatOutcome::Abandoned);
                 }
             }
@@ -255,7 +256,7 @@ impl State {
             let chat = &self.chats[id];
             (chat.queue.clone(), self.meta.now - chat.answered)
         };
-        self.count_handled(&queue, took);
+        self.count_event(&queue, StatsEvent::Handled { took });
         let event = self.new_event(EventKind::WrappedUp, agent.as_ref(), "");
         self.append_chat_event(id, event);
         if !mutants::is(Mutant::Uncounted) {

@@ -1,5 +1,6 @@
 //! The commands that change the state, and their stateless validation.
 
+pub(crate) mod describe;
 mod validate;
 mod validate_messages;
 pub mod version;

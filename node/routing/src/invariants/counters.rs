@@ -6,6 +6,10 @@ use crate::state::State;
 pub(super) fn check_counters(state: &State) -> Result<(), String> {
     let fresh = State::restore(state.keys().iter().filter_map(|key| state.entity(key)));
     state.index.same_as(&fresh.index)?;
+    if !state.requests.has_same_index(&fresh.requests) {
+        return Err("10: the index of requests does not match the state".to_owned());
+    }
+
     let t = state.meta.totals;
     let open = state.open_chats();
     let accounted = t.answered + t.abandoned + t.expired + open;

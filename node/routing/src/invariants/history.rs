@@ -7,10 +7,9 @@ use std::collections::BTreeMap;
 use super::fencing::SessionSnapshot;
 use super::offer_order::{self, WaitPosition};
 use super::{arrival, fencing, monotonic};
-use crate::admin::set_time::shift_time;
 use crate::ids::{AgentId, ChatId, Millis, QueueId};
 use crate::limits::CLOSED_KEPT_MS;
-use crate::model::{Phase, Queue};
+use crate::model::{Phase, Queue, shift_time};
 use crate::state::{Chat, State};
 
 /// Checks state transitions against a summary of the previous state. Pass it every state in order.

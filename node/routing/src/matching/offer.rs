@@ -74,11 +74,9 @@ impl State {
     fn advance_turns(&mut self, agents: &[AgentId], share_of: Option<QueueId>) {
         let (index, weighted, mut at) = (self.meta.index, share_of.is_some(), 0);
         if let Some(queue) = share_of {
-            let stats = self.stats.entry(queue.clone()).or_default();
             let passes = agents.iter().filter_map(|a| self.agents.get(a));
             let least = passes.map(|a| a.pass).min().unwrap_or(0);
-            stats.pass = stats.pass.max(least);
-            at = stats.pass;
+            at = self.statistics.raise_pass(&queue, least);
             self.work.dirty.push(EntityKey::Stats(queue));
         }
         for id in agents {

@@ -17,6 +17,31 @@ pub struct AuditChain {
     pub digest: Digest,
 }
 
+impl AuditChain {
+    /// Appends a record for the command at a log index, and returns the record.
+    pub(crate) fn append(
+        &mut self,
+        index: u64,
+        at: Millis,
+        actor: &str,
+        what: String,
+    ) -> AuditEntry {
+        let mut record = AuditEntry {
+            number: self.records + 1,
+            index,
+            at,
+            actor: actor.to_owned(),
+            what,
+            digest: Digest::default(),
+        };
+        record.digest = record.digest_after(&self.digest);
+
+        self.records = record.number;
+        self.digest = record.digest;
+        record
+    }
+}
+
 /// One audited action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditEntry {
@@ -50,5 +75,90 @@ impl AuditEntry {
         digest.update(&self.actor);
         digest.update(&self.what);
         digest.finalize().into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::{Command, ConfigChange, StampedCommand};
+    use crate::limits::TIME_MAX;
+    use crate::model::{CloseTarget, Region};
+    use crate::state::State;
+
+    fn apply(state: &mut State, actor: &str, command: Command) -> Option<AuditEntry> {
+        let stamped = StampedCommand {
+            index: state.meta().index + 1,
+            at: 5,
+            request_id: String::new(),
+            request_digest: [0; 32],
+            actor: actor.into(),
+            command,
+        };
+        let outcome = state.apply(&stamped);
+        outcome.result.expect("the command succeeds");
+        outcome.record
+    }
+
+    #[test]
+    fn chain_detects_a_modified_record() {
+        let mut state = State::default();
+        let region = Region {
+            id: "eu".into(),
+            time_zone: "UTC".into(),
+            schedule: "always".into(),
+            neighbours: Vec::new(),
+        };
+        let always = crate::model::Schedule {
+            id: "always".into(),
+            spans: Vec::new(),
+            horizon: Millis::MAX,
+            zone_data: String::new(),
+            source: Vec::new(),
+            offer_cutoff_ms: 0,
+            handover_ms: 0,
+            requeue_on_timeout: false,
+        };
+        let world = vec![
+            ConfigChange::PutSchedule(always),
+            ConfigChange::PutRegion(region),
+        ];
+        let close = |until, why: &str| Command::EmergencyClose {
+            target: CloseTarget::Region("eu".into()),
+            until,
+            why: why.into(),
+        };
+        let done = [
+            ("operator:ann", Command::Configure(world)),
+            ("operator:ann", close(TIME_MAX, "snow")),
+            ("operator:bob", close(0, "")),
+        ];
+        let records = done.map(|(who, command)| apply(&mut state, who, command).expect("a record"));
+        let parts = records.each_ref().map(|r| r.what.as_str());
+        assert_eq!(
+            parts,
+            [
+                "configuration 1: added schedule 'always', added region 'eu'",
+                "closed region 'eu' until it is opened again: snow",
+                "opened region 'eu' again",
+            ]
+        );
+        assert_eq!(apply(&mut state, "node:1", Command::Tick), None);
+
+        let mut before = Digest::default();
+        for record in &records {
+            assert_eq!(record.digest_after(&before), record.digest);
+            let forged = AuditEntry {
+                actor: "operator:eve".into(),
+                ..record.clone()
+            };
+            assert_ne!(forged.digest_after(&before), record.digest);
+            before = record.digest;
+        }
+        let end = AuditChain {
+            records: 3,
+            digest: before,
+        };
+        assert_eq!(state.meta().audit, end);
     }
 }

@@ -17,6 +17,7 @@ pub mod timeline;
 pub(crate) mod validate;
 
 use crate::ids::*;
+use crate::limits::TIME_MAX;
 
 // `Workspace`, `Region`, `Queue`, `Agent` and their parts, generated from config.proto.
 include!(concat!(env!("OUT_DIR"), "/config_types.rs"));
@@ -260,6 +261,38 @@ pub enum Phase {
     Closed(ChatOutcome),
 }
 
+impl Phase {
+    pub(crate) fn move_times(&mut self, by: Millis) {
+        match self {
+            Phase::Offered { until, .. } | Phase::WrapUp { until, .. } => {
+                *until = shift_time(*until, by)
+            }
+            Phase::Escalated { due, .. } => *due = shift_time(*due, by),
+            // `due` is either a shift start or a relative delay. A chat that is due too early is
+            // deferred again.
+            Phase::Deferred {
+                due,
+                why: DeferralReason::MaxWait,
+            } => *due = shift_time(*due, by).min(*due),
+            Phase::Deferred {
+                due,
+                why: DeferralReason::PageGone,
+            } => *due = shift_time(*due, by),
+            // An opening time, or a time that the visitor chose.
+            Phase::Deferred { .. } => {}
+            Phase::Waiting | Phase::Active { .. } | Phase::Closed(_) => {}
+        }
+    }
+}
+
+/// Shifts a timestamp. The sentinels 0 ("never") and [`TIME_MAX`] ("forever") are unchanged.
+pub(crate) fn shift_time(at: Millis, by: Millis) -> Millis {
+    match at {
+        0 | TIME_MAX => at,
+        at => at.saturating_add(by).max(1),
+    }
+}
+
 /// The target of an emergency close.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CloseTarget {
@@ -283,7 +316,7 @@ impl std::fmt::Display for CloseTarget {
 /// A close is not configuration: applying a file leaves it unchanged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EmergencyClose {
-    /// End time; [`crate::limits::TIME_MAX`] = until reopened.
+    /// End time; [`TIME_MAX`] = until reopened.
     pub until: Millis,
     /// Human-readable reason.
     pub why: String,

@@ -3,8 +3,15 @@
 //! The core only replicates them so that they survive leader changes; nodes act on them. They are
 //! not configuration: applying a file leaves them unchanged.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
+
 use crate::ids::{Millis, NodeId, RegionId};
+use crate::limits::{NODES_MAX, TIME_MAX};
 use crate::model::access::Digest;
+use crate::model::effect::Reject;
+use crate::model::shift_time;
+use crate::model::validate::{check_not_expired, unknown_object};
 
 /// An order to drain a node. The node accepts no new clients, and its clients move to other nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,4 +48,239 @@ pub struct LeadershipPin {
     pub by: String,
     /// Time of the command.
     pub at: Millis,
+}
+
+impl LeadershipPin {
+    pub(crate) fn new(region: RegionId, by: &str, at: Millis) -> Self {
+        Self {
+            region,
+            by: by.to_owned(),
+            at,
+        }
+    }
+}
+
+/// The drained nodes. Reads like a map; only commands change it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Drains(BTreeMap<NodeId, NodeDrain>);
+
+impl Drains {
+    /// Drains nodes within `within_ms`, replacing their previous drains.
+    pub(crate) fn start(
+        &mut self,
+        nodes: &[NodeId],
+        within_ms: u32,
+        by: &str,
+        now: Millis,
+    ) -> Result<(), Reject> {
+        check_node_limit("nodes", &self.0, nodes)?;
+
+        let drain = NodeDrain {
+            until: now + Millis::from(within_ms),
+            by: by.to_owned(),
+            at: now,
+        };
+        self.0
+            .extend(nodes.iter().map(|node| (*node, drain.clone())));
+        Ok(())
+    }
+
+    /// Ends the drains of nodes. Ignores nodes that are not drained.
+    pub(crate) fn end(&mut self, nodes: &[NodeId]) {
+        self.0.retain(|node, _| !nodes.contains(node));
+    }
+
+    pub(crate) fn move_times(&mut self, by: Millis) {
+        for drain in self.0.values_mut() {
+            drain.until = shift_time(drain.until, by);
+            drain.at = shift_time(drain.at, by);
+        }
+    }
+}
+
+impl Deref for Drains {
+    type Target = BTreeMap<NodeId, NodeDrain>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
+}
+
+impl FromIterator<(NodeId, NodeDrain)> for Drains {
+    fn from_iter<I: IntoIterator<Item = (NodeId, NodeDrain)>>(entries: I) -> Self {
+        Self(entries.into_iter().collect())
+    }
+}
+
+/// The join tokens of invited nodes. Reads like a map; only commands change it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct JoinTokens(BTreeMap<NodeId, JoinToken>);
+
+impl JoinTokens {
+    /// Invites a node, replacing any previous join token.
+    pub(crate) fn invite(
+        &mut self,
+        node: NodeId,
+        token: &JoinToken,
+        by: &str,
+        now: Millis,
+    ) -> Result<(), Reject> {
+        check_not_expired(token.until, now)?;
+        check_node_limit("join_tokens", &self.0, &[node])?;
+
+        let token = JoinToken {
+            until: token.until.min(TIME_MAX),
+            by: by.to_owned(),
+            at: now,
+            ..token.clone()
+        };
+        self.0.insert(node, token);
+        Ok(())
+    }
+
+    /// Deletes a join token, because the node is now a voter or is no longer expected.
+    pub(crate) fn delete(&mut self, node: NodeId) -> Result<(), Reject> {
+        match self.0.remove(&node) {
+            Some(_) => Ok(()),
+            None => Err(unknown_object("node_id", "join token", &node.to_string())),
+        }
+    }
+
+    pub(crate) fn move_times(&mut self, by: Millis) {
+        for token in self.0.values_mut() {
+            token.at = shift_time(token.at, by);
+        }
+    }
+}
+
+impl Deref for JoinTokens {
+    type Target = BTreeMap<NodeId, JoinToken>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
+}
+
+impl FromIterator<(NodeId, JoinToken)> for JoinTokens {
+    fn from_iter<I: IntoIterator<Item = (NodeId, JoinToken)>>(entries: I) -> Self {
+        Self(entries.into_iter().collect())
+    }
+}
+
+fn check_node_limit<T>(
+    field: &str,
+    existing: &BTreeMap<NodeId, T>,
+    more: &[NodeId],
+) -> Result<(), Reject> {
+    let all: BTreeSet<_> = existing.keys().chain(more).collect();
+    if all.len() <= NODES_MAX {
+        return Ok(());
+    }
+    Err(Reject::Full {
+        field: field.to_owned(),
+        limit: NODES_MAX as u64,
+        retry_ms: 0,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::{Command, StampedCommand};
+    use crate::limits::HOUR_MS;
+    use crate::state::State;
+
+    fn apply(state: &mut State, command: Command) -> Result<Option<String>, String> {
+        let stamped = StampedCommand {
+            index: state.meta().index + 1,
+            at: 1_000,
+            request_id: String::new(),
+            request_digest: [0; 32],
+            actor: "operator:ann".into(),
+            command,
+        };
+        let outcome = state.apply(&stamped);
+        let audit_text = outcome.record.map(|record| record.what);
+        outcome
+            .result
+            .map(|_| audit_text)
+            .map_err(|e| e.to_string())
+    }
+
+    fn drain(nodes: &[NodeId], within_ms: Option<u32>) -> Command {
+        let nodes = nodes.to_vec();
+        Command::DrainNodes { nodes, within_ms }
+    }
+
+    #[test]
+    fn a_drain_stays_until_it_is_undone() {
+        let mut state = State::default();
+        let audit_text = apply(&mut state, drain(&[2, 3], Some(5_000)));
+        assert_eq!(audit_text, Ok(Some("drained node 2, 3".into())));
+        let kept = NodeDrain {
+            until: 6_000,
+            by: "operator:ann".into(),
+            at: 1_000,
+        };
+        let all = BTreeMap::from([(2, kept.clone()), (3, kept.clone())]);
+        assert_eq!(*state.meta().drains, all);
+        let audit_text = apply(&mut state, drain(&[3, 9], None));
+        assert_eq!(audit_text, Ok(Some("ended the drain of node 3, 9".into())));
+        assert_eq!(*state.meta().drains, BTreeMap::from([(2, kept)]));
+    }
+
+    #[test]
+    fn invalid_drain_changes_nothing() {
+        let mut state = State::default();
+        let many: Vec<NodeId> = (1..=NODES_MAX as u64 + 1).collect();
+        for (wrong, why) in [
+            (drain(&[], Some(5_000)), "nodes: "),
+            (drain(&[0], Some(5_000)), "node_id: 0 is out of bounds"),
+            (drain(&[1], Some(HOUR_MS + 1)), "within_ms: "),
+            (drain(&many, None), "nodes: "),
+        ] {
+            let refused = apply(&mut state, wrong).expect_err(why);
+            assert!(refused.contains(why), "{refused}");
+        }
+        apply(&mut state, drain(&[100], Some(5_000))).expect("one");
+        let most: Vec<NodeId> = (1..=NODES_MAX as u64).collect();
+        let refused = apply(&mut state, drain(&most, Some(5_000))).expect_err("one too many");
+        assert!(refused.contains("limit of"), "{refused}");
+        assert_eq!(state.meta().drains.len(), 1);
+    }
+
+    #[test]
+    fn a_join_token_is_replaced_by_the_next_and_ends_once() {
+        let mut state = State::default();
+        let invite = |secret, until, replaces| Command::InviteNode {
+            node: 4,
+            join_token: JoinToken {
+                secret: [secret; 32],
+                until,
+                replaces,
+                by: String::new(),
+                at: 0,
+            },
+        };
+        let late = apply(&mut state, invite(1, 1_000, None)).expect_err("too late");
+        assert!(late.contains("is in the past"), "{late}");
+        apply(&mut state, invite(1, 5_000, None)).expect("invited");
+        let audit_text = apply(&mut state, invite(2, 5_000, Some(3)));
+        assert_eq!(
+            audit_text,
+            Ok(Some("invited node 4 in place of node 3".into()))
+        );
+        let kept = &state.meta().invited[&4];
+        assert_eq!((kept.secret, kept.at), ([2; 32], 1_000));
+        assert_eq!(kept.by, "operator:ann");
+
+        let end = || Command::DeleteJoinToken {
+            node: 4,
+            why: "it votes".into(),
+        };
+        let audit_text = apply(&mut state, end());
+        let words = "deleted the join token of node 4: it votes";
+        assert_eq!(audit_text, Ok(Some(words.into())));
+        assert!(apply(&mut state, end()).is_err());
+    }
 }

@@ -1,6 +1,8 @@
 //! Per-minute queue statistics over the last [`SERVICE_MINUTES`]. The service level and estimated
 //! wait derive from them.
 
+use std::collections::BTreeMap;
+
 use crate::ids::*;
 use crate::limits::SERVICE_MINUTES;
 
@@ -41,6 +43,97 @@ pub struct MinuteStats {
 
 pub(crate) const MINUTE_MS: Millis = 60_000;
 
+/// An event in a chat's life that the statistics count.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum StatsEvent {
+    Received,
+    Abandoned,
+    /// The first answer.
+    Answered {
+        waited: Millis,
+        in_target: bool,
+        /// The wait that was estimated at arrival, if it still applied.
+        estimate_ms: Option<u32>,
+    },
+    /// The end of wrap-up, `took` ms after the answer.
+    Handled {
+        took: Millis,
+    },
+}
+
+/// The recent statistics of all queues.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Statistics {
+    by_queue: BTreeMap<QueueId, QueueStats>,
+}
+
+impl Statistics {
+    pub(crate) fn by_queue(&self) -> &BTreeMap<QueueId, QueueStats> {
+        &self.by_queue
+    }
+
+    pub(crate) fn insert(&mut self, queue: QueueId, stats: QueueStats) {
+        self.by_queue.insert(queue, stats);
+    }
+
+    /// Removes a queue's statistics. Returns true if it had any.
+    pub(crate) fn remove(&mut self, queue: &QueueId) -> bool {
+        self.by_queue.remove(queue).is_some()
+    }
+
+    /// Sums a queue's minutes in the window that ends at `now`.
+    pub(crate) fn window_total(&self, queue: &QueueId, now: Millis) -> MinuteStats {
+        let stats = self.by_queue.get(queue);
+        stats.map_or_else(MinuteStats::default, |stats| stats.window_total(now))
+    }
+
+    /// Counts an event in the queue's current minute.
+    pub(crate) fn record(&mut self, queue: &QueueId, event: StatsEvent, now: Millis) {
+        let stats = self.by_queue.entry(queue.clone()).or_default();
+        stats.slide(now);
+
+        let minute = now.div_euclid(MINUTE_MS);
+        let current = stats.minutes.pop_if(|last| last.minute == minute);
+        let mut current = current.unwrap_or(MinuteStats {
+            minute,
+            ..MinuteStats::default()
+        });
+        current.record(event);
+        stats.minutes.push(current);
+    }
+
+    /// Drops the minutes that have left a queue's window. Returns false if the queue has no
+    /// statistics.
+    pub(crate) fn slide(&mut self, queue: &QueueId, now: Millis) -> bool {
+        let Some(stats) = self.by_queue.get_mut(queue) else {
+            return false;
+        };
+
+        stats.slide(now);
+        true
+    }
+
+    /// Returns the time at which the oldest minute leaves a queue's window.
+    pub(crate) fn next_slide(&self, queue: &QueueId) -> Option<Millis> {
+        let oldest = self.by_queue.get(queue)?.minutes.first()?;
+        Some((oldest.minute + SERVICE_MINUTES) * MINUTE_MS)
+    }
+
+    /// Raises a queue's [`QueueStats::pass`] to at least `pass`, and returns it.
+    pub(crate) fn raise_pass(&mut self, queue: &QueueId, pass: u64) -> u64 {
+        let stats = self.by_queue.entry(queue.clone()).or_default();
+        stats.pass = stats.pass.max(pass);
+        stats.pass
+    }
+
+    pub(crate) fn move_times(&mut self, by: Millis) {
+        for stats in self.by_queue.values_mut().flat_map(|s| &mut s.minutes) {
+            // Round down so that no minute is in the future.
+            stats.minute += by.div_euclid(MINUTE_MS);
+        }
+    }
+}
+
 impl QueueStats {
     /// Sums the minutes in the window that ends at `now`. The result's `minute` is 0.
     pub fn window_total(&self, now: Millis) -> MinuteStats {
@@ -60,10 +153,9 @@ impl QueueStats {
         })
     }
 
-    /// Returns the time at which the oldest minute leaves the window.
-    pub(crate) fn next_slide(&self) -> Option<Millis> {
-        let oldest = self.minutes.first()?;
-        Some((oldest.minute + SERVICE_MINUTES) * MINUTE_MS)
+    fn slide(&mut self, now: Millis) {
+        let from = first_minute(now);
+        self.minutes.retain(|m| m.minute >= from);
     }
 }
 
@@ -76,8 +168,32 @@ impl MinuteStats {
         let offered = self.answered + self.abandoned;
         (offered > 0).then(|| (u64::from(self.in_target) * 100 / u64::from(offered)) as u32)
     }
+
+    fn record(&mut self, event: StatsEvent) {
+        match event {
+            StatsEvent::Received => self.accepted += 1,
+            StatsEvent::Abandoned => self.abandoned += 1,
+            StatsEvent::Answered {
+                waited,
+                in_target,
+                estimate_ms,
+            } => {
+                self.answered += 1;
+                self.in_target += u32::from(in_target);
+                self.wait_ms += waited.unsigned_abs();
+                if let Some(estimate_ms) = estimate_ms {
+                    self.estimated += 1;
+                    self.error_ms += (Millis::from(estimate_ms) - waited).unsigned_abs();
+                }
+            }
+            StatsEvent::Handled { took } => {
+                self.handled += 1;
+                self.handle_ms += took.unsigned_abs();
+            }
+        }
+    }
 }
 
-pub(crate) fn first_minute(now: Millis) -> i64 {
+fn first_minute(now: Millis) -> i64 {
     now.div_euclid(MINUTE_MS) - SERVICE_MINUTES + 1
 }

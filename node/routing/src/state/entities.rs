@@ -1,23 +1,21 @@
 //! The durable entities of the state.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_mutants::{self as mutants, Mutant};
 
-use crate::ids::name::Name;
 use crate::ids::*;
-use crate::model::access::{ApiKey, Digest, Secret};
+use crate::model::access::{ApiKey, Secret};
 use crate::model::audit::AuditChain;
 use crate::model::conversation::{Conversation, VisitContext};
-use crate::model::effect::{Answer, Reject};
 use crate::model::language::ResolvedLanguage;
-use crate::model::nodes::{JoinToken, LeadershipPin, NodeDrain};
+use crate::model::nodes::{Drains, JoinTokens, LeadershipPin};
 use crate::model::outbox::{EmailId, PendingEmail};
 use crate::model::retention::ArchivePlan;
 use crate::model::service_level::QueueStats;
 use crate::model::timeline::TimelineEvent;
 use crate::model::*;
+use crate::state::requests::CachedRequest;
 
 /// Cluster-wide metadata: time, log position and totals.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,9 +39,9 @@ pub struct Meta {
     /// The head of the audit chain.
     pub audit: AuditChain,
     /// Nodes that are drained.
-    pub drains: BTreeMap<NodeId, NodeDrain>,
+    pub drains: Drains,
     /// Nodes that may join.
-    pub invited: BTreeMap<NodeId, JoinToken>,
+    pub invited: JoinTokens,
     /// Chat counts since the cluster was created.
     pub totals: Totals,
     /// The cut-offs for packing and deleting old data.
@@ -62,8 +60,8 @@ impl Default for Meta {
             feature_level: 1,
             pin: None,
             audit: AuditChain::default(),
-            drains: BTreeMap::new(),
-            invited: BTreeMap::new(),
+            drains: Drains::default(),
+            invited: JoinTokens::default(),
             totals: Totals::default(),
             archive: ArchivePlan::default(),
         }
@@ -281,40 +279,6 @@ pub struct LastAgent {
     pub agent: AgentId,
     /// Time until which the agent is preferred.
     pub until: Millis,
-}
-
-/// A successful request with its cached answer. Rejected requests change nothing and are not
-/// cached, so retries are evaluated again.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CachedRequest {
-    /// The caller.
-    pub actor: Name,
-    /// The id the caller chose.
-    pub id: Name,
-    /// Digest of the whole request, to detect reuse of the id.
-    pub digest: Digest,
-    /// Time of the command.
-    pub at: Millis,
-    /// Log index of the executed command.
-    pub index: u64,
-    /// The cached answer.
-    pub answer: Answer,
-}
-
-impl CachedRequest {
-    /// Rejects a request that reuses the id with different content, so that the answer cannot leak.
-    ///
-    /// # Errors
-    /// [`Reject::Conflict`].
-    pub fn check_repeat(&self, digest: &Digest) -> Result<(), Reject> {
-        if self.digest == *digest || mutants::is(Mutant::RepeatsUncompared) {
-            return Ok(());
-        }
-        Err(Reject::Conflict(format!(
-            "request id '{}' was used for a request with other content; give each request an id of its own",
-            self.id
-        )))
-    }
 }
 
 /// Identifies one durable entity.

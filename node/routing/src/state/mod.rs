@@ -2,26 +2,26 @@
 
 mod entities;
 pub(crate) mod index;
+mod requests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::command::version::ConfigVersion;
 use crate::ids::*;
-use crate::model::access::{ApiKey, Secret};
+use crate::model::access::Keyring;
 use crate::model::audit::AuditEntry;
 use crate::model::conversation::{EntryRow, StaffResponse};
 use crate::model::effect::Effect;
 use crate::model::language::ResolvedLanguage;
 use crate::model::outbox::{EmailId, PendingEmail};
-use crate::model::service_level::QueueStats;
+use crate::model::service_level::Statistics;
 use crate::model::*;
 use crate::state::index::{AgentGroupId, ChatGroupId, Index};
 
 pub use crate::state::index::QueueCounts;
-pub use entities::{
-    AgentCounters, AgentState, CachedRequest, Chat, Entity, EntityKey, LastAgent, Meta, Totals,
-};
+pub use entities::{AgentCounters, AgentState, Chat, Entity, EntityKey, LastAgent, Meta, Totals};
+pub use requests::{CachedRequest, RequestCache};
 
 /// Everything replicas agree on.
 #[derive(Clone, Debug, Default)]
@@ -37,12 +37,11 @@ pub struct State {
     pub(crate) chats: BTreeMap<ChatId, Arc<Chat>>,
     pub(crate) languages: BTreeMap<Language, ResolvedLanguage>,
     pub(crate) visitors: BTreeMap<String, LastAgent>,
-    pub(crate) requests: BTreeMap<u64, Arc<CachedRequest>>,
-    pub(crate) stats: BTreeMap<QueueId, QueueStats>,
+    pub(crate) requests: RequestCache,
+    pub(crate) statistics: Statistics,
     pub(crate) emergency_closes: BTreeMap<CloseTarget, EmergencyClose>,
     pub(crate) outbox: BTreeMap<EmailId, PendingEmail>,
-    pub(crate) api_keys: BTreeMap<String, ApiKey>,
-    pub(crate) token_secret: Option<Secret>,
+    pub(crate) keyring: Keyring,
     pub(crate) index: Index,
     pub(crate) work: PendingWork,
     /// A chat whose decisions record all candidates rather than a sample. Set only in a replay.
@@ -72,6 +71,14 @@ pub(crate) struct PendingWork {
     pub(crate) due: BTreeMap<ChatGroupId, ReturnTime>,
 }
 
+impl PendingWork {
+    /// Marks cached requests that were added or removed.
+    pub(crate) fn mark_requests_dirty(&mut self, numbers: impl IntoIterator<Item = u64>) {
+        self.dirty
+            .extend(numbers.into_iter().map(EntityKey::Request));
+    }
+}
+
 /// The expected return of a chat that cannot be served now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReturnTime {
@@ -97,13 +104,17 @@ impl State {
                 Entity::Agent(a) => drop(state.agents.insert(a.config.id.clone(), a)),
                 Entity::Chat(chat) => drop(state.chats.insert(chat.id.clone(), chat)),
                 Entity::Visitor(visitor, last) => drop(state.visitors.insert(visitor, last)),
-                Entity::Request(number, request) => drop(state.requests.insert(number, request)),
+                Entity::Request(number, request) => {
+                    state.requests.insert(number, request);
+                }
                 Entity::Language(l) => drop(state.languages.insert(l.language.clone(), l)),
                 Entity::EmergencyClose(what, c) => drop(state.emergency_closes.insert(what, c)),
-                Entity::Stats(queue, stats) => drop(state.stats.insert(queue, stats)),
+                Entity::Stats(queue, stats) => state.statistics.insert(queue, stats),
                 Entity::Email(id, email) => drop(state.outbox.insert(id, email)),
-                Entity::ApiKey(key) => drop(state.api_keys.insert(key.id.clone(), key)),
-                Entity::TokenSecret(secret) => state.token_secret = Some(secret),
+                Entity::ApiKey(key) => state.keyring.insert_api_key(key),
+                Entity::TokenSecret(secret) => {
+                    state.keyring.set_token_secret(secret, true);
+                }
             }
         }
         state.reindex();
@@ -123,15 +134,17 @@ impl State {
             EntityKey::Agent(id) => Entity::Agent(self.agents.get(id)?.clone()),
             EntityKey::Chat(id) => Entity::Chat(self.chats.get(id)?.clone()),
             EntityKey::Visitor(v) => Entity::Visitor(v.clone(), self.visitors.get(v)?.clone()),
-            EntityKey::Request(n) => Entity::Request(*n, self.requests.get(n)?.clone()),
+            EntityKey::Request(n) => Entity::Request(*n, self.requests.by_number().get(n)?.clone()),
             EntityKey::Language(tag) => Entity::Language(self.languages.get(tag)?.clone()),
             EntityKey::EmergencyClose(what) => {
                 Entity::EmergencyClose(what.clone(), self.emergency_closes.get(what)?.clone())
             }
-            EntityKey::Stats(id) => Entity::Stats(id.clone(), self.stats.get(id)?.clone()),
+            EntityKey::Stats(id) => {
+                Entity::Stats(id.clone(), self.statistics.by_queue().get(id)?.clone())
+            }
             EntityKey::Email(id) => Entity::Email(id.clone(), self.outbox.get(id)?.clone()),
-            EntityKey::ApiKey(id) => Entity::ApiKey(self.api_keys.get(id)?.clone()),
-            EntityKey::TokenSecret => Entity::TokenSecret(self.token_secret?),
+            EntityKey::ApiKey(id) => Entity::ApiKey(self.keyring.api_keys().get(id)?.clone()),
+            EntityKey::TokenSecret => Entity::TokenSecret(self.keyring.token_secret()?),
         })
     }
 
@@ -144,9 +157,21 @@ impl State {
         keys.extend(self.agents.keys().cloned().map(EntityKey::Agent));
         keys.extend(self.chats.keys().cloned().map(EntityKey::Chat));
         keys.extend(self.visitors.keys().cloned().map(EntityKey::Visitor));
-        keys.extend(self.requests.keys().copied().map(EntityKey::Request));
+        keys.extend(
+            self.requests
+                .by_number()
+                .keys()
+                .copied()
+                .map(EntityKey::Request),
+        );
         keys.extend(self.languages.keys().cloned().map(EntityKey::Language));
-        keys.extend(self.stats.keys().cloned().map(EntityKey::Stats));
+        keys.extend(
+            self.statistics
+                .by_queue()
+                .keys()
+                .cloned()
+                .map(EntityKey::Stats),
+        );
         keys.extend(
             self.emergency_closes
                 .keys()
@@ -154,8 +179,14 @@ impl State {
                 .map(EntityKey::EmergencyClose),
         );
         keys.extend(self.outbox.keys().cloned().map(EntityKey::Email));
-        keys.extend(self.api_keys.keys().cloned().map(EntityKey::ApiKey));
-        keys.extend(self.token_secret.map(|_| EntityKey::TokenSecret));
+        keys.extend(
+            self.keyring
+                .api_keys()
+                .keys()
+                .cloned()
+                .map(EntityKey::ApiKey),
+        );
+        keys.extend(self.keyring.token_secret().map(|_| EntityKey::TokenSecret));
         keys
     }
 
@@ -191,6 +222,14 @@ impl State {
     /// [`crate::limits::CLOSED_KEPT_MS`].
     pub fn chats(&self) -> &BTreeMap<ChatId, Arc<Chat>> {
         &self.chats
+    }
+    /// Returns the API keys and the signing key.
+    pub fn keyring(&self) -> &Keyring {
+        &self.keyring
+    }
+    /// Returns the cached answers to recent requests.
+    pub fn requests(&self) -> &RequestCache {
+        &self.requests
     }
     /// Returns the earliest deadline. The leader proposes a `Tick` at that time.
     pub fn next_deadline(&self) -> Option<Millis> {
@@ -270,13 +309,6 @@ impl State {
         ids.into_iter()
             .flatten()
             .filter_map(|id| self.agents.get(id).map(Arc::as_ref))
-    }
-
-    /// Returns a caller's cached request.
-    pub fn cached_request(&self, actor: &str, id: &str) -> Option<&CachedRequest> {
-        let key = (id.into(), actor.into());
-        let request = self.requests.get(self.index.requests.get(&key)?);
-        request.map(Arc::as_ref)
     }
 
     /// Nodes that hold sessions of agents or pages of visitors.

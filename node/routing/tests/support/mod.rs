@@ -436,11 +436,11 @@ impl Play {
             let (region, by, at) = (&pin.region, &pin.by, pin.at);
             lines.push(format!("  leader pinned to {region} by {by} at {at}ms"));
         }
-        for (node, drain) in &self.state.meta().drains {
+        for (node, drain) in self.state.meta().drains.iter() {
             let (until, by) = (drain.until, &drain.by);
             lines.push(format!("  node {node} is drained by {until}ms, says {by}"));
         }
-        for (node, join_token) in &self.state.meta().invited {
+        for (node, join_token) in self.state.meta().invited.iter() {
             let place = match join_token.replaces {
                 Some(old) => format!(" in place of node {old}"),
                 None => String::new(),

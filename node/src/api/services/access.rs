@@ -79,7 +79,7 @@ impl AccessService for AccessHandler {
         let state = self.driver.state();
         Ok(Response::new(CreateApiKeyResponse {
             // The key may have been deleted in the meantime.
-            api_key: state.api_keys().get(&name).map(view::key_to_api),
+            api_key: state.keyring().api_keys().get(&name).map(view::key_to_api),
         }))
     }
 
@@ -90,7 +90,12 @@ impl AccessService for AccessHandler {
         self.driver.wait_linearizable().await?;
         let state = self.driver.state();
         Ok(Response::new(ListApiKeysResponse {
-            api_keys: state.api_keys().values().map(view::key_to_api).collect(),
+            api_keys: state
+                .keyring()
+                .api_keys()
+                .values()
+                .map(view::key_to_api)
+                .collect(),
         }))
     }
 

@@ -200,7 +200,8 @@ impl AdminService for AdminHandler {
         let plan = {
             let state = self.driver.state();
             if let Some(done) = state
-                .cached_request(&actor, &id.id)
+                .requests()
+                .find(&actor, &id.id)
                 .filter(|_| !request.dry_run)
             {
                 done.check_repeat(&id.digest)
@@ -233,7 +234,8 @@ impl AdminService for AdminHandler {
         let first = self
             .driver
             .state()
-            .cached_request(&actor, &id.id)
+            .requests()
+            .find(&actor, &id.id)
             .map(|r| r.index);
         if let Some(first) = first.filter(|first| *first != written.index) {
             return Ok(Response::new(ApplyResponse {
@@ -447,7 +449,12 @@ impl AdminService for AdminHandler {
         let id = request_key(&request.request_id, &request)?;
         let actor = audit_actor(&principal, request.actor.clone())?;
         let status = self.linearizable_status().await?;
-        let is_retry = self.driver.state().cached_request(&actor, &id.id).is_some();
+        let is_retry = self
+            .driver
+            .state()
+            .requests()
+            .find(&actor, &id.id)
+            .is_some();
         let command = nodes::invite_command(&request, &status, is_retry)?;
         let command = prepare_command(self.driver.replica(), command);
         let log_index = self.driver.write(id, actor, origin, command).await?.index;

@@ -268,7 +268,7 @@ mod tests {
             rejection.message().contains("no other voter"),
             "{rejection:?}"
         );
-        meta.drains.insert(2, NodeDrain { until: 0, by, at });
+        meta.drains = [(2, NodeDrain { until: 0, by, at })].into_iter().collect();
         let rejection =
             check_transfer_target(&meta, &three_region_status(), 2).expect_err("rejected");
         assert!(rejection.message().contains("is drained"), "{rejection:?}");

@@ -332,10 +332,11 @@ mod tests {
         let request = put_request(sample_configuration(3, LanguageLevel::Working));
         let state = state_after(&request);
         let done = state
-            .cached_request("operator:ops", "r")
+            .requests()
+            .find("operator:ops", "r")
             .expect("remembered");
         assert_eq!(done.index, 7);
-        assert!(state.cached_request("operator:other", "r").is_none());
+        assert!(state.requests().find("operator:other", "r").is_none());
         let repeat =
             |request: &ApplyRequest| done.check_repeat(&RequestKey::new("r", request).digest);
         assert_eq!(repeat(&request), Ok(()));

@@ -163,7 +163,8 @@ impl SupervisorHandler {
         let digest = prepare_command(self.driver.replica(), command).request_digest(request);
         let state = self.driver.state();
         state
-            .cached_request(actor, &request.id)
+            .requests()
+            .find(actor, &request.id)
             .is_some_and(|cached| cached.digest == digest)
     }
 

@@ -143,7 +143,8 @@ impl VisitorHandler {
         let state = self.driver.state();
         if principal.scope != Scope::Anonymous
             || state
-                .cached_request(&format_actor(VISITOR, &new.visitor), &id.id)
+                .requests()
+                .find(&format_actor(VISITOR, &new.visitor), &id.id)
                 .is_some()
         {
             return Ok(None);
@@ -179,7 +180,8 @@ impl VisitorHandler {
         let is_retry = self
             .driver
             .state()
-            .cached_request(&actor, &request.request_id)
+            .requests()
+            .find(&actor, &request.request_id)
             .is_some();
         Ok((!has_ended && !is_retry).then(|| chat.id.clone()))
     }

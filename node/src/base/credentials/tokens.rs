@@ -54,7 +54,7 @@ pub fn verify_token(token: &str, state: &State, now: Millis) -> Option<Credentia
     let has_digest = |secret: &str, digest: &Digest| digest[..] == Sha256::digest(secret)[..];
     if let Some(key) = token.strip_prefix(API_KEY_PREFIX) {
         let (id, secret) = key.rsplit_once('.')?;
-        let key = state.api_keys().get(id)?;
+        let key = state.keyring().api_keys().get(id)?;
         let right = has_digest(secret, &key.secret) && now < key.until;
         return right.then(|| Credential::Key(key.clone()));
     }
@@ -70,7 +70,7 @@ pub fn verify_token(token: &str, state: &State, now: Millis) -> Option<Credentia
     }
     let (chat, signature) = token.strip_prefix(CHAT_PREFIX)?.rsplit_once('.')?;
     let signature = decode_hex(signature)?;
-    let signed = signer(state.token_secret()?, chat);
+    let signed = signer(state.keyring().token_secret()?, chat);
     signed.verify_slice(&signature).ok()?;
     Some(Credential::Chat(ChatId::from(chat)))
 }
@@ -96,7 +96,7 @@ pub fn is_chat_token(token: &str) -> bool {
 ///
 /// The token has no expiry. Services accept it while the chat is in the state, which can be weeks.
 pub fn issue_chat_token(chat: &ChatId, state: &State) -> Option<String> {
-    let signer = signer(state.token_secret()?, chat.as_str());
+    let signer = signer(state.keyring().token_secret()?, chat.as_str());
     let signature = signer.finalize().into_bytes();
     let hex: String = signature.iter().map(|b| format!("{b:02x}")).collect();
     Some(format!("{CHAT_PREFIX}{chat}.{hex}"))
@@ -112,7 +112,11 @@ pub fn sign_value(
     until: Millis,
 ) -> Option<String> {
     let payload = URL_SAFE_NO_PAD.encode(serde_json::to_vec(&(until, value)).ok()?);
-    let signature = signer(state.token_secret()?, &format!("{prefix}\0{payload}")).finalize();
+    let signature = signer(
+        state.keyring().token_secret()?,
+        &format!("{prefix}\0{payload}"),
+    )
+    .finalize();
     Some(format!(
         "{prefix}{payload}.{}",
         URL_SAFE_NO_PAD.encode(signature.into_bytes())
@@ -127,7 +131,10 @@ pub fn verify_value<T: DeserializeOwned>(
     now: Millis,
 ) -> Option<T> {
     let (payload, signature) = token.strip_prefix(prefix)?.split_once('.')?;
-    let signed = signer(state.token_secret()?, &format!("{prefix}\0{payload}"));
+    let signed = signer(
+        state.keyring().token_secret()?,
+        &format!("{prefix}\0{payload}"),
+    );
     signed
         .verify_slice(&URL_SAFE_NO_PAD.decode(signature).ok()?)
         .ok()?;

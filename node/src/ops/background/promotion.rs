@@ -42,14 +42,15 @@ async fn reconcile_members(driver: &Driver, group: &RaftGroup, status: &RaftStat
     };
     // Clear the drains of removed nodes.
     let gone = drains
-        .into_keys()
+        .keys()
+        .copied()
         .filter(|id| !status.members.contains_key(id));
     let nodes: Vec<_> = gone.collect();
     if !nodes.is_empty() {
         let within_ms = None;
         try_propose(driver, Command::DrainNodes { nodes, within_ms }).await;
     }
-    for (node, join_token) in &invited {
+    for (node, join_token) in invited.iter() {
         if let Some(reason) = join_token_end_reason(status, *node, join_token, driver.now()) {
             tracing::info!(node, reason, "join token deleted");
             let (node, why) = (*node, reason.to_owned());

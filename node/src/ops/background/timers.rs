@@ -192,7 +192,7 @@ async fn refresh_languages(driver: &Driver) {
 pub async fn raise_feature_level(driver: Arc<Driver>) {
     loop {
         // The secret for tokens is the last thing that a new cluster is given.
-        let settled = driver.state().token_secret().is_some();
+        let settled = driver.state().keyring().token_secret().is_some();
         let pause = if settled {
             LEVEL_CHECK_INTERVAL
         } else {
@@ -238,7 +238,7 @@ async fn ensure_token_secret(driver: &Driver) {
         secret: Secret(rand::random()),
         replace: false,
     };
-    let needed = driver.state().token_secret().is_none();
+    let needed = driver.state().keyring().token_secret().is_none();
     if needed && let Err(error) = driver.propose_as_leader(sign).await {
         tracing::debug!(%error, "tokens of visitors cannot be signed yet");
     }

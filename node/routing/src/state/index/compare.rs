@@ -41,7 +41,6 @@ impl Index {
                 .collect::<BTreeMap<_, _>>()
         };
         differ("deadlines", self.deadlines == other.deadlines)?;
-        differ("requests", self.requests == other.requests)?;
         differ("holdings", self.holdings == other.holdings)?;
         differ("counts", counts(self) == counts(other))?;
         differ("conversations", talks(self) == talks(other))?;

@@ -11,7 +11,6 @@ mod update_chats;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::ids::name::Name;
 use crate::ids::*;
 use crate::model::CloseTarget;
 use crate::model::eligibility::{AgentGroup, ChatGroup, Eligibility, ResolvedStep};
@@ -62,8 +61,6 @@ pub(crate) type ChatGroupId = usize;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
     pub deadlines: BTreeSet<(Millis, Deadline)>,
-    /// Cached requests by id and actor. The id comes first because it is more selective.
-    pub requests: BTreeMap<(Name, Name), u64>,
     pub holdings: BTreeMap<AgentId, Holding>,
     pub counts: BTreeMap<QueueId, QueueCounts>,
     /// Chats with an agent, by the minute since 1970 in which they were answered.

@@ -27,11 +27,6 @@ impl State {
                     .insert((edge, Deadline::Shift(schedule.id.clone())));
             }
         }
-        for (number, request) in &self.requests {
-            self.index
-                .requests
-                .insert((request.id.clone(), request.actor.clone()), *number);
-        }
         for (visitor, last) in &self.visitors {
             self.index
                 .deadlines

@@ -1,0 +1,116 @@
+//! Describes commands in the words of the audit log.
+
+use crate::command::version::{ConfigVersion, EditKind, UndoEntry};
+use crate::command::{Command, ConfigChange};
+use crate::ids::NodeId;
+use crate::limits::{AUDIT_OBJECTS_MAX, TIME_MAX};
+use crate::model::CloseTarget;
+
+/// Describes a command for the audit log. Returns `None` for routine commands of agents, visitors
+/// and nodes; chat timelines cover those.
+pub(crate) fn describe_command(
+    command: &Command,
+    version: Option<&ConfigVersion>,
+) -> Option<String> {
+    Some(match command {
+        Command::Configure(_) => describe_version(version?),
+        Command::EmergencyClose {
+            target: what,
+            until: 0,
+            ..
+        } => format!("opened {what} again"),
+        Command::EmergencyClose {
+            target: what,
+            until,
+            why,
+        } => {
+            let until = if *until >= TIME_MAX {
+                "until it is opened again".to_owned()
+            } else {
+                format!("until {until}")
+            };
+            format!("closed {what} {until}: {why}")
+        }
+        Command::Supervise { chat, mode: None } => format!("left chat '{chat}'"),
+        Command::Supervise {
+            chat,
+            mode: Some(how),
+        } => format!("took part in chat '{chat}': {how:?}"),
+        Command::MoveChat { chat, to, .. } => format!("moved chat '{chat}' to {to}"),
+        Command::EraseChats { chats, .. } => {
+            let ids: Vec<&str> = chats.iter().map(|chat| chat.as_str()).collect();
+            format!("erased chat {}", ids.join(", "))
+        }
+        Command::PinLeader { region: None } => "unpinned leadership".to_owned(),
+        Command::PinLeader {
+            region: Some(region),
+        } => format!("pinned leadership to region '{region}'"),
+        Command::PutApiKey(key) => {
+            let mut action = format!("made API key '{}' of role {}", key.id, key.role);
+            if !key.subject.is_empty() {
+                action += &format!(" for '{}'", key.subject);
+            }
+            if !key.queues.is_empty() {
+                let queues: Vec<_> = key.queues.iter().map(|queue| queue.as_str()).collect();
+                action += &format!(" in {}", queues.join(", "));
+            }
+            action
+        }
+        Command::RemoveApiKey { id } => format!("deleted API key '{id}'"),
+        Command::SignTokens { replace: true, .. } => "ended all tokens of visitors".to_owned(),
+        Command::DrainNodes { nodes, within_ms } => match within_ms {
+            Some(_) => format!("drained {}", describe_nodes(nodes)),
+            None => format!("ended the drain of {}", describe_nodes(nodes)),
+        },
+        Command::InviteNode { node, join_token } => match join_token.replaces {
+            Some(old) => format!("invited node {node} in place of node {old}"),
+            None => format!("invited node {node}"),
+        },
+        Command::DeleteJoinToken { node, why } => {
+            format!("deleted the join token of node {node}: {why}")
+        }
+        Command::SetTime { to } => format!("set the cluster's time to {to}"),
+        Command::Record { what } => what.clone(),
+        _ => return None,
+    })
+}
+
+fn describe_nodes(nodes: &[NodeId]) -> String {
+    let numbers: Vec<_> = nodes.iter().map(NodeId::to_string).collect();
+    format!("node {}", numbers.join(", "))
+}
+
+fn describe_version(version: &ConfigVersion) -> String {
+    let changes = version.changes.iter().map(describe_change);
+    let mut parts: Vec<String> = changes.take(AUDIT_OBJECTS_MAX).collect();
+    let more = version.changes.len() - parts.len();
+    if more > 0 {
+        parts.push(format!("{more} more"));
+    }
+
+    format!("configuration {}: {}", version.number, parts.join(", "))
+}
+
+fn describe_change(change: &UndoEntry) -> String {
+    let how = match change.kind {
+        EditKind::Added => "added",
+        EditKind::Replaced => "changed",
+        EditKind::Removed => "removed",
+    };
+
+    match &change.undo {
+        ConfigChange::PutWorkspace(_) => format!("{how} the workspace"),
+        ConfigChange::PutRegion(r) => format!("{how} {}", CloseTarget::Region(r.id.clone())),
+        ConfigChange::RemoveRegion(id) => format!("{how} {}", CloseTarget::Region(id.clone())),
+        ConfigChange::PutQueue(q) => format!("{how} {}", CloseTarget::Queue(q.id.clone())),
+        ConfigChange::RemoveQueue(id) => format!("{how} {}", CloseTarget::Queue(id.clone())),
+        ConfigChange::PutSchedule(s) | ConfigChange::ExtendSchedule(s) => {
+            format!("{how} schedule '{}'", s.id)
+        }
+        ConfigChange::RemoveSchedule(id) => format!("{how} schedule '{id}'"),
+        ConfigChange::PutAgent(a) => format!("{how} agent '{}'", a.id),
+        ConfigChange::RemoveAgent(id) => format!("{how} agent '{id}'"),
+        ConfigChange::LearnLanguage(l) => format!("{how} language '{}'", l.language),
+        ConfigChange::IfVersion(version) => format!("{how} version {version}"),
+    }
+}

@@ -1,0 +1,141 @@
+//! Caches the answers to recent requests, so that a retry never acts twice.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use meridian_mutants::{self as mutants, Mutant};
+
+use crate::ids::Millis;
+use crate::ids::name::Name;
+use crate::limits::{REQUEST_KEPT_MS, REQUESTS_MAX};
+use crate::model::access::Digest;
+use crate::model::effect::{Answer, Reject};
+use crate::model::shift_time;
+
+/// Maximum requests that one insertion evicts, to bound the cost of a command.
+const EVICTIONS_PER_INSERT: usize = 2;
+
+/// A successful request with its cached answer. Rejected requests change nothing and are not
+/// cached, so retries are evaluated again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CachedRequest {
+    /// The caller.
+    pub actor: Name,
+    /// The id the caller chose.
+    pub id: Name,
+    /// Digest of the whole request, to detect reuse of the id.
+    pub digest: Digest,
+    /// Time of the command.
+    pub at: Millis,
+    /// Log index of the executed command.
+    pub index: u64,
+    /// The cached answer.
+    pub answer: Answer,
+}
+
+impl CachedRequest {
+    /// Rejects a request that reuses the id with different content, so that the answer cannot leak.
+    ///
+    /// # Errors
+    /// [`Reject::Conflict`].
+    pub fn check_repeat(&self, digest: &Digest) -> Result<(), Reject> {
+        if self.digest == *digest || mutants::is(Mutant::RepeatsUncompared) {
+            return Ok(());
+        }
+        Err(Reject::Conflict(format!(
+            "request id '{}' was used for a request with other content; give each request an id of its own",
+            self.id
+        )))
+    }
+
+    fn is_expired(&self, now: Millis) -> bool {
+        self.at + REQUEST_KEPT_MS < now
+    }
+
+    /// Returns the lookup key. The id comes first because it is more selective.
+    fn key(&self) -> (Name, Name) {
+        (self.id.clone(), self.actor.clone())
+    }
+}
+
+/// Recent requests with their answers. Requests are numbered in the order of the log.
+///
+/// Methods that remove requests return their numbers, for deletion from storage.
+#[derive(Clone, Debug, Default)]
+pub struct RequestCache {
+    by_number: BTreeMap<u64, Arc<CachedRequest>>,
+    /// Numbers by request id and actor.
+    numbers: BTreeMap<(Name, Name), u64>,
+}
+
+impl RequestCache {
+    /// Returns a caller's cached request.
+    pub fn find(&self, actor: &str, id: &str) -> Option<&CachedRequest> {
+        let number = self.numbers.get(&(id.into(), actor.into()))?;
+        self.by_number.get(number).map(Arc::as_ref)
+    }
+
+    /// Returns all requests by number.
+    pub(crate) fn by_number(&self) -> &BTreeMap<u64, Arc<CachedRequest>> {
+        &self.by_number
+    }
+
+    /// Caches a request. It replaces the caller's earlier request with the same id.
+    pub(crate) fn insert(&mut self, number: u64, request: Arc<CachedRequest>) -> Option<u64> {
+        let replaced = self.numbers.insert(request.key(), number);
+        if let Some(replaced) = replaced {
+            self.by_number.remove(&replaced);
+        }
+
+        self.by_number.insert(number, request);
+        replaced
+    }
+
+    /// Evicts a few of the oldest requests if they have expired or the cache is over its limit.
+    pub(crate) fn evict_oldest(&mut self, now: Millis) -> Vec<u64> {
+        let surplus = self.by_number.len().saturating_sub(REQUESTS_MAX);
+        let oldest = self.by_number.iter().take(EVICTIONS_PER_INSERT).enumerate();
+        let evicted =
+            oldest.take_while(|(i, (_, request))| *i < surplus || request.is_expired(now));
+        self.remove_all(evicted.map(|(_, (number, _))| *number).collect())
+    }
+
+    /// Evicts at most `limit` expired requests, oldest first.
+    pub(crate) fn evict_expired(&mut self, now: Millis, limit: usize) -> Vec<u64> {
+        let oldest = self.by_number.iter().take(limit);
+        let expired = oldest.take_while(|(_, request)| request.is_expired(now));
+        self.remove_all(expired.map(|(number, _)| *number).collect())
+    }
+
+    /// Evicts every request that matches the predicate.
+    pub(crate) fn evict_matching(&mut self, matches: impl Fn(&CachedRequest) -> bool) -> Vec<u64> {
+        let matching = self
+            .by_number
+            .iter()
+            .filter(|(_, request)| matches(request));
+        self.remove_all(matching.map(|(number, _)| *number).collect())
+    }
+
+    fn remove_all(&mut self, numbers: Vec<u64>) -> Vec<u64> {
+        for number in &numbers {
+            if let Some(request) = self.by_number.remove(number) {
+                self.numbers.remove(&request.key());
+            }
+        }
+        numbers
+    }
+
+    pub(crate) fn move_times(&mut self, by: Millis) {
+        for request in self.by_number.values_mut().map(Arc::make_mut) {
+            request.at = shift_time(request.at, by);
+            if let Answer::Chat { phase, .. } = &mut request.answer {
+                phase.move_times(by);
+            }
+        }
+    }
+
+    /// Returns true if both caches look up the same numbers, for the invariant checks.
+    pub(crate) fn has_same_index(&self, other: &Self) -> bool {
+        self.numbers == other.numbers
+    }
+}
