@@ -32,6 +32,16 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     });
     let schema = crc32c::crc32c(&durable.encode_to_vec());
     std::fs::write(out.join("schema.rs"), schema.to_string())?;
+
+    let public = descriptors
+        .file
+        .iter()
+        .filter(|file| file.package() == "livechat.v1");
+    let messages = public.flat_map(|file| &file.message_type);
+    let names: Vec<_> = messages.map(|message| message.name()).collect();
+    let call = format!("impl_serialize!({});", names.join(" "));
+    std::fs::write(out.join("serialize.rs"), call)?;
+
     tonic_prost_build::configure()
         .btree_map(".")
         .codec_path("crate::codec::Prost")

@@ -12,8 +12,8 @@ use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 
 use crate::client::{ClusterClient, MESSAGE_BYTES_MAX, supervisor_client};
 use crate::error::CliError;
+use crate::render::{phase_word, presence_word};
 use crate::settings::{GlobalArgs, SettingSources, resolve_settings};
-use crate::view::{phase_word, presence_word};
 
 /// Environment variable that the completion script sets to request candidates.
 pub const COMPLETE_ENV_VAR: &str = "MERIDIAN_COMPLETE";

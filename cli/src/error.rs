@@ -220,6 +220,7 @@ impl From<std::io::Error> for CliError {
 }
 
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 struct ErrorReport<'a> {
     code: &'static str,
     message: String,
@@ -231,6 +232,10 @@ struct ErrorReport<'a> {
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     violations: &'a [Violation],
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(
+        rename = "retryAfter",
+        serialize_with = "crate::json::serialize_optional_duration"
+    )]
     retry_after_ms: Option<u64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     tried: Vec<EndpointAttempt<'a>>,

@@ -9,14 +9,15 @@ pub mod config_file;
 pub mod credentials;
 pub mod error;
 mod help;
+mod json;
 pub mod node_binary;
 pub mod output;
 #[cfg(test)]
 mod reference;
+pub mod render;
 pub mod settings;
 mod suggest;
 pub mod time;
-pub mod view;
 
 use std::io::Write as _;
 use std::process::ExitCode;

@@ -159,6 +159,15 @@ impl DisplayClock {
     pub fn format_local(&self, at_ms: i64) -> String {
         crate::time::format_local(at_ms, &self.time_zone)
     }
+
+    /// Formats a time like `2026-12-01T09:00:00+01:00  (in 3h)`.
+    pub fn format_local_and_relative(&self, at_ms: i64) -> String {
+        format!(
+            "{}  ({})",
+            self.format_local(at_ms),
+            self.format_relative(at_ms)
+        )
+    }
 }
 
 /// A value that can be printed as a table row.

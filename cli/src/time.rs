@@ -95,6 +95,16 @@ pub fn parse_timeout(text: &str) -> Result<Duration, DurationError> {
     }
 }
 
+/// Parses an RFC 3339 time into milliseconds since the Unix epoch.
+///
+/// # Errors
+/// Fails if the text is not a valid time.
+pub fn parse_timestamp_ms(text: &str) -> Result<i64, String> {
+    let at = text.parse::<Timestamp>();
+    at.map(|at| at.as_millisecond())
+        .map_err(|_| format!("'{text}' is not a time; write it like 2026-12-01T09:00:00Z"))
+}
+
 /// Formats a duration exactly, in the syntax of [`parse_millis`].
 pub fn format_millis(millis: u64) -> String {
     if millis == 0 {
@@ -254,5 +264,14 @@ mod tests {
             Some("2026-01-01T00:00:00.007Z")
         );
         assert_eq!(rfc3339(0), None);
+    }
+
+    #[test]
+    fn parses_a_time_or_suggests_an_example() {
+        assert_eq!(parse_timestamp_ms("1970-01-01T00:00:01Z"), Ok(1_000));
+        assert_eq!(
+            parse_timestamp_ms("tomorrow").unwrap_err(),
+            "'tomorrow' is not a time; write it like 2026-12-01T09:00:00Z"
+        );
     }
 }

@@ -6,7 +6,7 @@ use std::io::BufRead as _;
 
 use serde_json::Value;
 use support::real::node_binary;
-use support::{command, err, meridian, out, run};
+use support::{command, err, meridian, out, read_millis, run};
 
 /// Serialises the tests, because each starts three nodes.
 static SERIAL: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
@@ -33,27 +33,29 @@ async fn region_outage_loses_no_chat() {
         value.unwrap_or_else(|| panic!("no number '{key}' in {report}"))
     };
     assert_eq!(number("requested"), 80);
-    for must_be_0 in ["lost", "double_assigned", "over_capacity", "open"] {
+    for must_be_0 in ["lost", "doubleAssigned", "overCapacity", "open"] {
         assert_eq!(number(must_be_0), 0, "{must_be_0} in {report}");
     }
     assert!(report["messages"]["sent"].as_u64() > Some(100), "{report}");
-    for must_be_0 in ["lost", "duplicated", "out_of_order"] {
+    for must_be_0 in ["lost", "duplicated", "outOfOrder"] {
         assert_eq!(report["messages"][must_be_0], 0, "{report}");
     }
     let outcomes = ["answered", "abandoned", "deferred", "expired"].map(number);
     assert_eq!(outcomes.iter().sum::<u64>(), number("accepted"), "{report}");
     assert!(outcomes[0] > 0, "{report}");
-    assert_eq!(report["failover"]["was_leader"], true, "{report}");
-    let target_ms = report["failover"]["target_ms"].as_u64().unwrap();
-    assert!((1..=target_ms).contains(&number("failover_ms")), "{report}");
-    for waits in ["wait_ms", "client_wait_ms", "abandoned_wait_ms"] {
-        let [p50, p90, p99, max] = ["p50", "p90", "p99", "max"].map(|p| report[waits][p].as_i64());
+    assert_eq!(report["failover"]["wasLeader"], true, "{report}");
+    let target_ms = read_millis(&report["failover"]["target"]).unwrap();
+    let failover_ms = read_millis(&report["failoverTime"]).unwrap();
+    assert!((1..=target_ms).contains(&failover_ms), "{report}");
+    for waits in ["wait", "clientWait", "abandonedWait"] {
+        let [p50, p90, p99, max] =
+            ["p50", "p90", "p99", "max"].map(|p| read_millis(&report[waits][p]));
         assert!(
             p50.is_some() && p50 <= p90 && p90 <= p99 && p99 <= max,
             "{report}"
         );
     }
-    let matched = report["language_match_share"].as_f64();
+    let matched = report["languageMatchShare"].as_f64();
     assert!(matched > Some(0.0) && matched <= Some(1.0), "{report}");
     assert_eq!(report["faults"], Value::Array(Vec::new()), "{report}");
     assert!(err(&output).contains("is killed (SIGKILL); it led the cluster"));

@@ -7,7 +7,7 @@ use std::process::Output;
 
 use serde_json::{Value, json};
 use support::real::RealNode;
-use support::{command, err, meridian, out};
+use support::{command, err, meridian, out, read_millis, read_u64};
 use tokio::sync::{Mutex, MutexGuard};
 
 /// Serialises the tests, because drills measure latency.
@@ -92,14 +92,14 @@ impl DrillTestCluster {
         let output = self.run_cli(&["cluster", "members", "-o", "json"]).await;
         let printed: Value = serde_json::from_str(&out(&output)).unwrap_or_default();
         let by = printed.as_array().into_iter().flatten();
-        let by = by.filter_map(|member| member["drained_by"].as_str());
+        let by = by.filter_map(|member| member["drain"]["by"].as_str());
         by.map(str::to_owned).collect()
     }
 
     async fn leader_id(&self) -> u64 {
         let output = self.run_cli(&["cluster", "leader", "-o", "json"]).await;
         let printed: Value = serde_json::from_str(&out(&output)).unwrap_or_default();
-        printed["leader_id"].as_u64().unwrap_or(0)
+        read_u64(&printed["leaderId"]).unwrap_or(0)
     }
 
     /// Returns a shell command that signals the node selected by the drill.
@@ -156,7 +156,7 @@ async fn rejects_unsafe_drills() {
         .run_drill(&[&["node", "3"], &power[..]].concat())
         .await;
     assert_eq!(
-        (&report["failed"], &report["not_undone"]),
+        (&report["failed"], &report["notUndone"]),
         (&Value::Null, &json!([])),
         "{report}"
     );
@@ -196,7 +196,7 @@ async fn rejects_unsafe_drills() {
         "{report}"
     );
     assert_eq!(
-        (&report["failed"], &report["not_undone"]),
+        (&report["failed"], &report["notUndone"]),
         (&Value::Null, &json!([])),
         "{report}"
     );
@@ -218,12 +218,12 @@ async fn drill_reports_latency_and_rolls_back() {
         .await;
     let (own, others) = partition_step(&report, "node 1 is stopped");
     assert_eq!((own.len(), others.len()), (1, 2), "{report}");
-    assert!(own[0]["longest_ms"].as_u64() > Some(3_000), "{report}");
+    assert!(read_millis(&own[0]["longest"]) > Some(3_000), "{report}");
     for other in others {
-        let longest = other["longest_ms"].as_u64();
+        let longest = read_millis(&other["longest"]);
         assert!(longest > Some(200) && longest < Some(4_500), "{report}");
     }
-    assert_eq!(report["not_undone"], json!([]), "{report}");
+    assert_eq!(report["notUndone"], json!([]), "{report}");
     assert_eq!(cluster.leader_id().await, 1);
 
     // A region drill transfers leadership first, so other regions do not wait for an election.
@@ -239,10 +239,10 @@ async fn drill_reports_latency_and_rolls_back() {
     assert_eq!((own.len(), others.len()), (1, 2), "{report}");
     for other in others {
         assert!(other["answered"].as_u64() > Some(20), "{report}");
-        assert!(other["longest_ms"].as_u64() < Some(2_000), "{report}");
+        assert!(read_millis(&other["longest"]) < Some(2_000), "{report}");
     }
     assert_eq!(
-        (&report["failed"], &report["not_undone"]),
+        (&report["failed"], &report["notUndone"]),
         (&Value::Null, &json!([])),
         "{report}"
     );
@@ -254,12 +254,12 @@ async fn drill_reports_latency_and_rolls_back() {
     assert_eq!((own.len(), all.len()), (0, 3), "{report}");
     for one in all {
         assert!(one["answered"].as_u64() > Some(20), "{report}");
-        assert!(one["longest_ms"].as_u64() < Some(2_000), "{report}");
+        assert!(read_millis(&one["longest"]) < Some(2_000), "{report}");
     }
     let back = partition_step(&report, "node 1 accepts clients again").1;
     assert_eq!(back.len(), 3, "{report}");
     assert_eq!(
-        (&report["failed"], &report["not_undone"]),
+        (&report["failed"], &report["notUndone"]),
         (&Value::Null, &json!([])),
         "{report}"
     );

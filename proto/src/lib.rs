@@ -5,6 +5,7 @@
 #![allow(clippy::large_enum_variant)] // The protos define the layout; headers are rare.
 
 mod codec;
+pub mod json;
 pub mod time;
 
 pub use meridian::{log, peer};

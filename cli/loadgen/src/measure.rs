@@ -34,6 +34,7 @@ pub fn new_histogram() -> LatencyHistogram {
 
 /// Numbers of visitors by outcome.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct OutcomeCounts {
     /// Visitors that arrived.
     pub arrived: u64,
@@ -86,6 +87,7 @@ impl OutcomeCounts {
 
 /// One second of the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct SecondStats {
     /// Visitors that arrived.
     pub arrived: u64,

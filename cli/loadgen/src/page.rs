@@ -36,7 +36,7 @@ pub fn render_page(report: &LoadReport) -> Result<String, LoadError> {
     let mut page = String::new();
     let scenario = &report.scenario;
     let name = escape_html(&scenario.name);
-    let began = Timestamp::from_millisecond(report.started_ms).unwrap_or_default();
+    let began = report.started_at;
     push_fmt(
         &mut page,
         format_args!(

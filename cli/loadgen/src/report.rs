@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use hdrhistogram::serialization::{Deserializer, Serializer as _, V2Serializer};
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::error::LoadError;
@@ -15,7 +16,7 @@ use crate::scenario::Scenario;
 use crate::threshold::{OutcomeRate, Percentile, ThresholdMetric};
 
 /// The version of the report format. Other versions are rejected.
-const FORMAT: u32 = 2;
+const FORMAT: u32 = 3;
 /// The load generator's delay, in ms, above which it distorts the measurements.
 const LATE_MS_MAX: f64 = 20.0;
 
@@ -34,11 +35,12 @@ pub struct RunMetadata {
 
 /// The results of a load run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct LoadReport {
     /// The version of the report format.
     pub format: u32,
-    /// When the run began, in UTC milliseconds.
-    pub started_ms: i64,
+    /// Start of the run.
+    pub started_at: Timestamp,
     /// The shares included in this report.
     pub shares: Vec<u32>,
     /// The total number of shares.
@@ -82,6 +84,7 @@ pub struct LatencyDistribution(pub LatencyHistogram);
 
 /// The serialized form of a distribution: percentiles for readers and the histogram for merging.
 #[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct DistributionJson {
     count: u64,
     mean_ms: f64,
@@ -177,7 +180,7 @@ impl LoadReport {
         let (offered_load, capacity) = plan.offered_load();
         let mut report = Self {
             format: FORMAT,
-            started_ms: about.started_ms,
+            started_at: Timestamp::from_millisecond(about.started_ms).unwrap_or_default(),
             shares: vec![about.share.number],
             share_count: about.share.of,
             version: about.version,
@@ -234,7 +237,7 @@ impl LoadReport {
         if other.scenario != self.scenario {
             return another("the scenario differs");
         }
-        if other.started_ms != self.started_ms || other.share_count != self.share_count {
+        if other.started_at != self.started_at || other.share_count != self.share_count {
             return another("the start time or the number of shares differs");
         }
         if other.shares.iter().any(|share| self.shares.contains(share)) {

@@ -143,26 +143,26 @@ pub(super) async fn read_stream_item<M>(
 ///
 /// # Errors
 /// Fails if the first attempt reaches no node, or the output is closed.
-pub async fn stream_table<M, V, O>(
+pub async fn stream_table<V, O>(
     context: &Context,
     open: O,
     keep: impl Fn(&V) -> bool,
 ) -> Result<(), CliError>
 where
-    V: Tabular + From<M>,
-    O: AsyncFn() -> Result<NodeResponse<Streaming<M>>, CliError>,
+    V: Tabular,
+    O: AsyncFn() -> Result<NodeResponse<Streaming<V>>, CliError>,
 {
     until_interrupted(stream_table_forever(context, open, keep)).await
 }
 
-async fn stream_table_forever<M, V, O>(
+async fn stream_table_forever<V, O>(
     context: &Context,
     open: O,
     keep: impl Fn(&V) -> bool,
 ) -> Result<(), CliError>
 where
-    V: Tabular + From<M>,
-    O: AsyncFn() -> Result<NodeResponse<Streaming<M>>, CliError>,
+    V: Tabular,
+    O: AsyncFn() -> Result<NodeResponse<Streaming<V>>, CliError>,
 {
     let output = &context.output;
     let redraw = can_redraw(output);
@@ -187,18 +187,18 @@ where
                     continue;
                 }
             };
-            let view = match next {
+            let row = match next {
                 StreamItem::Ended(why) => break why,
-                StreamItem::Message(message) => V::from(message),
+                StreamItem::Message(message) => message,
             };
-            if redraw && (view.is_removed() || !keep(&view)) {
-                rows.remove(&view.id());
-            } else if !view.is_removed() && !keep(&view) {
+            if redraw && (row.is_removed() || !keep(&row)) {
+                rows.remove(&row.id());
+            } else if !row.is_removed() && !keep(&row) {
                 continue;
             } else if redraw {
-                rows.insert(view.id(), view);
+                rows.insert(row.id(), row);
             } else {
-                output.print_event(&view, || format_change(output, &view))?;
+                output.print_event(&row, || format_change(output, &row))?;
             }
             dirty = true;
         };
@@ -298,15 +298,15 @@ fn to_json_value<T: Serialize>(thing: &T) -> Result<Value, CliError> {
     serde_json::to_value(thing).map_err(|e| CliError::Failed(format!("cannot write JSON: {e}")))
 }
 
-fn format_change<V: Tabular>(output: &Output, view: &V) -> String {
+fn format_change<V: Tabular>(output: &Output, row: &V) -> String {
     if output.quiet {
-        return view.id();
+        return row.id();
     }
-    if view.is_removed() {
-        return format_removal(output, &view.id());
+    if row.is_removed() {
+        return format_removal(output, &row.id());
     }
     let clock = DisplayClock::system();
-    let cells = output.cells(view, &clock).into_iter();
+    let cells = output.cells(row, &clock).into_iter();
     let cells: Vec<_> = cells.map(|f| printable(&f.0)).collect();
     format!("{}  {}", clock.format_local(clock.now_ms), cells.join("  "))
 }

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::support;
 use crate::support::real::{RealNode, node_binary};
-use crate::support::{command, err, out, run};
+use crate::support::{command, err, out, read_u64, run};
 
 fn parse_json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|e| panic!("{e}: {text}"))
@@ -68,10 +68,10 @@ async fn restores_a_cluster_from_s3() {
     )
     .await));
     let first = &listed.as_array().unwrap()[0];
-    for field in ["file", "bytes", "log_index"] {
+    for field in ["file", "bytes", "logIndex"] {
         assert_eq!(first[field], created[field], "{field}");
     }
-    assert_eq!(first["written_at"], "2026-11-25T14:30:00.000Z");
+    assert_eq!(first["writtenAt"], "2026-11-25T14:30:00.000Z");
     // Only backups directly under the prefix are listed.
     let above = format!("s3://{BUCKET}/eu");
     let above = meridian(&store, &["backup", "list", &above, "-o", "json"]).await;
@@ -79,8 +79,8 @@ async fn restores_a_cluster_from_s3() {
 
     let verified = run_node_binary(&store, temporary.path(), &["verify", file]).await;
     assert!(verified.status.success(), "{}", err(&verified));
-    let hash = created["state_hash"].as_str().unwrap();
-    assert!(out(&verified).contains(hash), "{}", out(&verified));
+    let hash = format!("{:016x}", read_u64(&created["stateHash"]).unwrap());
+    assert!(out(&verified).contains(&hash), "{}", out(&verified));
     assert!(out(&verified).starts_with(file), "{}", out(&verified));
 
     let data = dir.path().join("2");
@@ -131,7 +131,7 @@ async fn restores_a_cluster_from_s3() {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     // Cover every name that the next backup may get, because the node may have appended entries.
-    let index = created["log_index"].as_u64().unwrap();
+    let index = read_u64(&created["logIndex"]).unwrap();
     for later in index..index + 100 {
         let key = key.replace(&format!("{index:012}"), &format!("{later:012}"));
         store.lock_state().objects.insert(key, bytes.clone().into());

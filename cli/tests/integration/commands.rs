@@ -6,7 +6,7 @@ use meridian_mock_node::{MockNode, Script, dead_url, single_node_status};
 use meridian_proto::livechat::v1::*;
 use serde_json::Value;
 
-use crate::support::{command, err, meridian, out, test_config_path};
+use crate::support::{command, err, meridian, out, read_u64, test_config_path};
 
 fn parse_json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|e| panic!("{e}: {text}"))
@@ -120,10 +120,9 @@ async fn status_queries_every_endpoint_and_reports_problems() {
     let output = meridian(&["cluster", "status", "-o", "json", "--endpoint", &all]).await;
     assert_eq!(output.status.code(), Some(1));
     let status = parse_json(&out(&output));
-    assert_eq!(
-        (&status["healthy"], &status["nodes"][2]["reachable"]),
-        (&false.into(), &false.into())
-    );
+    assert_eq!(status["healthy"], false, "{status}");
+    assert_eq!(status["nodes"][2]["status"], Value::Null, "{status}");
+    assert!(status["nodes"][2]["error"].is_string(), "{status}");
     two.script().status = Some(single_node_status(2, 6));
     let output = meridian(&["cluster", "status", "--endpoint", &healthy]).await;
     assert_eq!(output.status.code(), Some(1));
@@ -166,10 +165,11 @@ async fn prints_cluster_changes() {
         &url,
     ];
     let pinned = parse_json(&out(&meridian(&pinned).await));
-    assert_eq!(pinned["pin"]["region_id"], "us", "{pinned}");
+    assert_eq!(pinned["pin"]["regionId"], "us", "{pinned}");
     assert_eq!(pinned["pin"]["by"], "operator:ann", "{pinned}");
-    assert_eq!(pinned["members"][0]["writes_percent"], 25, "{pinned}");
-    assert_eq!(pinned["members"][2]["write_ms"], Value::Null, "{pinned}");
+    let writes = read_u64(&pinned["members"][0]["writes"]).unwrap();
+    assert_eq!(writes * 100 / read_u64(&pinned["writes"]).unwrap(), 25);
+    assert_eq!(pinned["members"][2]["writeUs"], Value::Null, "{pinned}");
     let unpinned = meridian(&["cluster", "leader", "--unpin", "--endpoint", &url]).await;
     assert!(!out(&unpinned).contains("pinned"), "{}", out(&unpinned));
     let both = ["cluster", "leader", "--unpin", "--pin", "us"];

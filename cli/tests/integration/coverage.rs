@@ -75,8 +75,8 @@ support: en: not counted, as they have no schedule: noa
     assert_eq!(output.status.code(), Some(1));
     let report: Value = serde_json::from_str(&out(&output)).unwrap();
     let gap = &report["gaps"][0];
-    assert_eq!(gap["from_utc"], "2026-07-13T17:00:00Z");
-    assert_eq!(gap["length_ms"], 3 * 3_600_000);
+    assert_eq!(gap["fromUtc"], "2026-07-13T17:00:00Z");
+    assert_eq!(gap["length"], "10800s");
     assert_eq!(gap["next"]["agent"], "kai");
     assert_eq!(gap["next"]["local"]["at"], "2026-07-14T08:00:00+12:00");
     assert_eq!(report["gaps"].as_array().unwrap().len(), 1);
@@ -130,7 +130,7 @@ async fn exits_0_without_gaps_even_if_thin() {
     let report: Value = serde_json::from_str(&out(&output)).unwrap();
     let thin = report["thin"].as_array().unwrap().iter();
     let alone: Vec<_> = thin
-        .map(|t| format!("{} {}", t["from_utc"], t["only"]).replace('"', ""))
+        .map(|t| format!("{} {}", t["fromUtc"], t["only"]).replace('"', ""))
         .collect();
     assert_eq!(
         alone,

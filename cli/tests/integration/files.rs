@@ -49,7 +49,7 @@ async fn a_file_in_s3_is_served_swept_and_named_in_the_transcript() {
         "chats start --queue support --language en -o json",
     )
     .await));
-    let chat = started["chat_id"].as_str().unwrap();
+    let chat = started["chatId"].as_str().unwrap();
 
     let path = format!("/attachments?chat_id={chat}&name=a.txt");
     curl(&["-d", "unsent"], &path).await;
@@ -93,7 +93,7 @@ async fn a_file_in_s3_is_served_swept_and_named_in_the_transcript() {
         "{text}"
     );
     let entries = parse(out(&cli(&format!("{transcript} -o json")).await));
-    assert_eq!(entries[0]["attachment"], "a.txt");
+    assert_eq!(entries[0]["entry"]["attachment"]["name"], "a.txt");
     let link = out(&cli(&format!("{transcript} --link")).await);
     assert!(curl(&[], &link).await.contains(line), "{link}");
     let refused = err(&cli(&format!("{transcript} --email a@example.com")).await);

@@ -11,6 +11,7 @@ mod commands;
 mod coverage;
 mod docs;
 mod files;
+mod json;
 mod load;
 mod output;
 mod real_nodes;

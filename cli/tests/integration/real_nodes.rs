@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::support::real::RealNode;
-use crate::support::{command, err, meridian, out, test_config_path};
+use crate::support::{command, err, meridian, out, read_u64, test_config_path};
 
 fn parse_json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|e| panic!("{e}: {text}"))
@@ -28,9 +28,9 @@ async fn applies_config_and_explains_a_chat() {
     assert_eq!(formed.status.code(), Some(0), "{}", err(&formed));
 
     let leader = parse_json(&out(&cli(&["cluster", "leader", "-o", "json"]).await));
-    let who = (&leader["leader_id"], &leader["region_id"]);
-    assert_eq!(who, (&1.into(), &"eu-west".into()), "{leader}");
-    assert_eq!(leader["follows_sun"], true, "{leader}");
+    let who = (&leader["leaderId"], &leader["regionId"]);
+    assert_eq!(who, (&"1".into(), &"eu-west".into()), "{leader}");
+    assert_eq!(leader["followsSun"], true, "{leader}");
     let rejected = cli(&["cluster", "leader", "--pin", "mars"]).await;
     let printed = err(&rejected);
     assert!(
@@ -46,12 +46,14 @@ async fn applies_config_and_explains_a_chat() {
     let first = cli(&["apply", "-f", &file, "-o", "json"]).await;
     assert_eq!(first.status.code(), Some(0), "{}", err(&first));
     let changes = parse_json(&out(&first));
-    assert_eq!(
-        (&changes["added"], &changes["removed"]),
-        (&9.into(), &0.into()),
-        "{changes}"
-    );
-    assert!(changes["log_index"].as_u64() > Some(0), "{changes}");
+    let kinds = changes["changes"].as_array().unwrap().iter();
+    let kinds: Vec<_> = kinds
+        .filter_map(|change| change["change"].as_str())
+        .collect();
+    let added = kinds.iter().filter(|kind| **kind == "CHANGE_KIND_ADDED");
+    assert_eq!(added.count(), 9, "{changes}");
+    assert!(!kinds.contains(&"CHANGE_KIND_REMOVED"), "{changes}");
+    assert!(read_u64(&changes["logIndex"]) > Some(0), "{changes}");
     let again = cli(&["apply", "-f", &file]).await;
     assert_eq!(out(&again), "nothing to change\n", "{}", err(&again));
 
@@ -98,9 +100,9 @@ async fn applies_config_and_explains_a_chat() {
     let timeline = parse_json(&out(&explained));
     let arrived = &timeline["events"][0];
     assert_eq!(arrived["kind"], "arrived", "{timeline}");
-    assert!(arrived["log_index"].as_u64() > Some(0), "{timeline}");
+    assert!(read_u64(&arrived["logIndex"]) > Some(0), "{timeline}");
     let candidates = timeline["candidates"].as_array().unwrap();
-    let bruno = candidates.iter().find(|c| c["agent_id"] == "bruno");
+    let bruno = candidates.iter().find(|c| c["agentId"] == "bruno");
     assert_eq!(bruno.unwrap()["rule"], "presence", "{timeline}");
     let page = cli(&["chats", "explain", &id, "--fresh"]).await;
     assert!(out(&page).contains("Timeline"), "{}", out(&page));
@@ -116,7 +118,7 @@ async fn applies_config_and_explains_a_chat() {
     let history = cli(&["config", "history", "-o", "json"]).await;
     assert_eq!(history.status.code(), Some(0), "{}", err(&history));
     let history = parse_json(&out(&history));
-    assert_eq!(history[0]["version"], 2, "{history}");
+    assert_eq!(history[0]["version"], "2", "{history}");
     assert_eq!(history[0]["actor"], "operator:ann", "{history}");
     assert_eq!(history[0]["changes"][0]["id"], "bruno", "{history}");
     assert_eq!(history[1]["changed"], 9, "{history}");
@@ -132,7 +134,7 @@ async fn applies_config_and_explains_a_chat() {
     assert!(out(&back).contains("name: Bruno -> 12"), "{}", out(&back));
     // Each event records its configuration version.
     let timeline = parse_json(&out(&cli(&["chats", "explain", &id, "-o", "json"]).await));
-    assert_eq!(timeline["events"][0]["version"], 1, "{timeline}");
+    assert_eq!(timeline["events"][0]["version"], "1", "{timeline}");
 
     // A field that a file leaves out stays, also when several files change one object at once.
     let write = |name: &str, text: &str| {
@@ -192,10 +194,10 @@ async fn applies_config_and_explains_a_chat() {
     let file = now["file"].as_str().unwrap();
     assert_eq!(
         std::fs::metadata(file).unwrap().len(),
-        now["bytes"],
+        read_u64(&now["bytes"]).unwrap(),
         "{now}"
     );
-    let index = arrived["log_index"].to_string();
+    let index = arrived["logIndex"].as_str().unwrap().to_owned();
     let then = [
         "backup",
         "create",
@@ -206,8 +208,8 @@ async fn applies_config_and_explains_a_chat() {
         "json",
     ];
     let then = parse_json(&out(&cli(&then).await));
-    assert_eq!(then["log_index"], arrived["log_index"], "{then}");
-    assert_ne!(then["state_hash"], now["state_hash"]);
+    assert_eq!(then["logIndex"], arrived["logIndex"], "{then}");
+    assert_ne!(then["stateHash"], now["stateHash"]);
     let long_ago = ["backup", "create", &backup_dir, "--at", "2001-01-01T00:00Z"];
     let rejected = cli(&long_ago).await;
     assert_ne!(rejected.status.code(), Some(0), "{}", out(&rejected));
@@ -219,7 +221,7 @@ async fn applies_config_and_explains_a_chat() {
 
     let status = cli(&["cluster", "status", "-o", "json"]).await;
     assert_eq!(status.status.code(), Some(0), "{}", out(&status));
-    assert_eq!(parse_json(&out(&status))["leader_id"], 1);
+    assert_eq!(parse_json(&out(&status))["status"]["leaderId"], "1");
     let ready = cli(&["cluster", "ready"]).await;
     assert_eq!(ready.status.code(), Some(0), "{}", err(&ready));
 }
@@ -381,6 +383,7 @@ async fn support_bundle_has_no_personal_data() {
         "sesquipedalian",
         "203.0.113",
         "xaver",
+        "is ill",
         "mkey",
         key.trim().rsplit('.').next().unwrap(),
         id,
@@ -474,7 +477,7 @@ async fn cluster_has_a_leader_after_init() {
         );
         let leader = ["cluster", "leader", "-o", "json", "--endpoint", url];
         let leader = parse_json(&out(&meridian(&leader).await));
-        assert_eq!(leader["leader_id"], 1, "{leader}");
+        assert_eq!(leader["leaderId"], "1", "{leader}");
         assert_eq!(leader["members"].as_array().map(Vec::len), Some(2));
     }
     let another = [

@@ -121,10 +121,10 @@ async fn recovery_needs_confirmation_and_keeps_chats() {
         "{printed}"
     );
 
-    let made = &recovered_status(7, &new, &chat).await["origins"][0];
+    let made = &recovered_status(7, &new, &chat).await["status"]["origins"][0];
     assert_eq!(made["actor"], "operator:tester", "{made}");
     assert_eq!(
-        (&made["from"], &made["loss_accepted"]),
+        (&made["from"], &made["lossAccepted"]),
         (&from.as_str().into(), &true.into())
     );
     let again = meridian(&[recover, &["--accept-loss", "--yes"]].concat()).await;
@@ -147,8 +147,8 @@ async fn recovery_needs_confirmation_and_keeps_chats() {
     assert_eq!(restored.status.code(), Some(0), "{}", err(&restored));
     let printed = parse_json(&out(&restored));
     assert_eq!(
-        (&printed["node_id"], &printed["data_dir"]),
-        (&8.into(), &to.into()),
+        (&printed["nodeId"], &printed["dataDir"]),
+        (&"8".into(), &to.into()),
         "{printed}"
     );
     assert!(

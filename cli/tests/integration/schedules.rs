@@ -199,8 +199,8 @@ async fn preview_handles_clock_changes() {
         let text = |v: &Value| v.as_str().unwrap().to_owned();
         (
             [
-                text(&span["from_utc"]),
-                text(&span["to_utc"]),
+                text(&span["fromUtc"]),
+                text(&span["toUtc"]),
                 text(&span["to"]),
             ],
             preview["days"][1]["notes"]

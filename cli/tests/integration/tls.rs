@@ -770,7 +770,7 @@ async fn keys_are_private_and_not_overwritten() {
         (&shown[0]["authority"], &shown[1]["authority"]),
         (&true.into(), &false.into())
     );
-    assert_eq!(shown[1]["signed_by"], shown[0]["subject"]);
+    assert_eq!(shown[1]["signedBy"], shown[0]["subject"]);
     let names = shown[1]["names"].to_string();
     for name in ["node-1.meridian.meridian", "chat.example.com", "10.0.0.1"] {
         assert!(names.contains(name), "{names}");

@@ -176,7 +176,7 @@ async fn unreachable_cluster_exits_3_immediately() {
     assert_eq!(out(&output), "");
     let error = &parse_json(&err(&output))["error"];
     assert_eq!(
-        (&error["code"], &error["exit_code"]),
+        (&error["code"], &error["exitCode"]),
         (&"unreachable".into(), &3.into())
     );
     assert_eq!(error["tried"][1]["endpoint"], two.as_str());
@@ -227,12 +227,12 @@ async fn lists_read_every_page() {
     let list = parse_json(&out(&output));
     assert_eq!(list.as_array().unwrap().len(), 250);
     assert_eq!(
-        (&list[249]["agent_id"], &list[0]["presence"]),
-        (&"a0249".into(), &"unspecified".into())
+        (&list[249]["agentId"], &list[0]["presence"]),
+        (&"a0249".into(), &Value::Null)
     );
     assert_eq!(node.script().requests, 3);
     let yaml = meridian(&["agents", "-o", "yaml", "--endpoint", &node.url()]).await;
-    assert_eq!(out(&yaml).matches("agent_id: ").count(), 250);
+    assert_eq!(out(&yaml).matches("agentId: ").count(), 250);
     let table = out(&meridian(&["agents", "--endpoint", &node.url()]).await);
     assert!(table.starts_with("AGENT  NAME"), "{table}");
     assert_eq!(table.lines().count(), 251);
@@ -284,8 +284,8 @@ async fn rejection_names_the_line() {
     assert_eq!(error["violations"][0]["field"], "agents[1].languages[0]");
     assert_eq!(error["reason"]["reason"], "BAD_LANGUAGE");
     assert_eq!(
-        (&error["retry_after_ms"], &error["exit_code"]),
-        (&1500.into(), &4.into())
+        (&error["retryAfter"], &error["exitCode"]),
+        (&"1.500s".into(), &4.into())
     );
 }
 
@@ -348,7 +348,14 @@ async fn watch_resumes_on_the_next_node() {
         .map(|l| parse_json(l)["phase"].clone())
         .collect();
     // An update from the second replica is skipped if it is older than the last one printed.
-    assert_eq!(phases, ["waiting", "active", "closed"]);
+    assert_eq!(
+        phases,
+        [
+            "CHAT_PHASE_WAITING",
+            "CHAT_PHASE_ACTIVE",
+            "CHAT_PHASE_CLOSED"
+        ]
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -373,7 +380,7 @@ async fn piped_watch_prints_one_line_per_change() {
     ];
     let output = meridian(&args).await;
     assert_eq!(output.status.code(), Some(4), "{}", err(&output));
-    assert_eq!(parse_json(&out(&output))["agent_id"], "a0001");
+    assert_eq!(parse_json(&out(&output))["agentId"], "a0001");
     let table = meridian(&["agents", "--watch", "--endpoint", &url]).await;
     assert_eq!(out(&table).lines().count(), 3);
 }
@@ -438,7 +445,7 @@ async fn a_watch_survives_the_restart_of_its_only_node_and_repeats_nothing() {
         .lines()
         .map(|l| parse_json(l)["phase"].clone())
         .collect();
-    assert_eq!(phases, ["waiting", "closed"]);
+    assert_eq!(phases, ["CHAT_PHASE_WAITING", "CHAT_PHASE_CLOSED"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,6 +4,8 @@
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
+use meridian_proto::time::{Duration, ToMillis as _};
+
 pub mod golden;
 pub mod real;
 
@@ -47,6 +49,17 @@ pub fn out(output: &Output) -> String {
 /// Returns stderr as text.
 pub fn err(output: &Output) -> String {
     String::from_utf8(output.stderr.clone()).unwrap()
+}
+
+/// Reads a 64-bit integer, which JSON output has as a string.
+pub fn read_u64(value: &serde_json::Value) -> Option<u64> {
+    value.as_str()?.parse().ok()
+}
+
+/// Reads a duration of JSON output, such as `1.500s`, as milliseconds.
+pub fn read_millis(value: &serde_json::Value) -> Option<u64> {
+    let duration: Duration = value.as_str()?.parse().ok()?;
+    Some(duration.to_millis())
 }
 
 /// Returns the path of the test configuration, which the unit tests also read.

@@ -7,17 +7,17 @@ use clap::Args;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::server_message::Event;
-use serde::Serialize;
+use serde_json::json;
 use tokio::time::Instant;
 
 use super::agent_repl::{self, ReplChats, ReplInput};
 use super::agent_session::AgentSessionStream;
 use crate::commands::{Context, stdin, stop_signal};
 use crate::completers;
-use crate::error::CliError;
-use crate::output::{DisplayClock, pluralize};
+use crate::error::{CliError, code_name};
+use crate::output::{DisplayClock, pluralize, printable};
+use crate::render::{describe_for_agent, format_offer, summarize_agent, summarize_chat};
 use crate::time::parse_duration;
-use crate::view::{AgentStateView, ChatView, OfferView};
 
 /// Arguments of `meridian agents work`.
 #[derive(Debug, Args)]
@@ -38,32 +38,6 @@ pub struct AgentWorkArgs {
     /// Time that the agent keeps their chats after a disconnect
     #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = parse_duration)]
     grace: Duration,
-}
-
-/// A session event in the output.
-#[derive(Serialize)]
-#[serde(tag = "event", content = "detail", rename_all = "snake_case")]
-enum SessionEventView {
-    Welcome {
-        session_epoch: u64,
-        chats: Vec<ChatView>,
-    },
-    Offer(OfferView),
-    OfferWithdrawn {
-        chat_id: String,
-        assignment: u64,
-    },
-    Chat(ChatView),
-    Agent(AgentStateView),
-    Rejected {
-        code: &'static str,
-        message: String,
-        field: String,
-    },
-    Fenced {
-        session_epoch: u64,
-    },
-    SignedOff,
 }
 
 /// Tracks the session's state and decides the next actions, without any I/O.
@@ -258,77 +232,63 @@ pub async fn run(context: &Context, work: AgentWorkArgs) -> Result<(), CliError>
         }
     }
     session.sign_off().await;
-    print_session_event(context, &SessionEventView::SignedOff)
+
+    // The API has no event for this.
+    let signed_off = json!({ "signedOff": {} });
+    context
+        .output
+        .print_event(&signed_off, || prefix_time("signed off"))
 }
 
 fn print_server_event(context: &Context, event: Event) -> Result<(), CliError> {
-    let view = match event {
-        Event::Welcome(w) => SessionEventView::Welcome {
-            session_epoch: w.epoch,
-            chats: w.chats.into_iter().map(ChatView::from).collect(),
-        },
-        Event::Reply(reply) if reply.code == 0 => return Ok(()),
-        Event::Reply(reply) => SessionEventView::Rejected {
-            code: crate::error::code_name(tonic::Code::from(reply.code)),
-            message: reply.message,
-            field: reply.field,
-        },
-        Event::Offer(offer) => SessionEventView::Offer(offer.into()),
-        Event::OfferWithdrawn(o) => SessionEventView::OfferWithdrawn {
-            chat_id: o.chat_id,
-            assignment: o.assignment,
-        },
-        Event::Chat(chat) => SessionEventView::Chat(chat.into()),
-        Event::State(state) => SessionEventView::Agent(state.into()),
-        Event::Fenced(fenced) => SessionEventView::Fenced {
-            session_epoch: fenced.epoch,
-        },
+    let Some(text) = describe_event(&event) else {
+        return Ok(());
     };
-    print_session_event(context, &view)
+
+    let message = api::ServerMessage { event: Some(event) };
+    context.output.print_event(&message, || prefix_time(&text))
 }
 
-fn print_session_event(context: &Context, view: &SessionEventView) -> Result<(), CliError> {
-    context.output.print_event(view, || {
-        let clock = DisplayClock::system();
-        let text = match view {
-            SessionEventView::Welcome {
-                session_epoch,
-                chats,
-            } => {
-                let count = pluralize(chats.len(), "open chat");
-                let chats = chats
-                    .iter()
-                    .map(|c| format!("; {}, {}", c.summary(), c.describe_for_agent()));
-                let chats = chats.collect::<String>();
-                format!("signed on, session {session_epoch}, {count}{chats}")
+/// Describes an event in one line. Returns `None` for the reply to a successful action.
+fn describe_event(event: &Event) -> Option<String> {
+    Some(match event {
+        Event::Welcome(welcome) => {
+            let count = pluralize(welcome.chats.len(), "open chat");
+            let mut text = format!("signed on, session {}, {count}", welcome.epoch);
+            for chat in &welcome.chats {
+                text += &format!("; {}, {}", summarize_chat(chat), describe_for_agent(chat));
             }
-            SessionEventView::Offer(offer) => offer.event_line(&clock),
-            SessionEventView::OfferWithdrawn { chat_id, .. } => {
-                format!("offer of {chat_id} withdrawn")
-            }
-            // An automatically accepted chat had no offer, so print its details here.
-            SessionEventView::Chat(chat) if chat.is_active() => {
-                format!("{}, {}", chat.summary(), chat.describe_for_agent())
-            }
-            SessionEventView::Chat(chat) => chat.summary(),
-            SessionEventView::Agent(agent) if agent.is_not_responding() => {
-                format!("{}; type `available` to take chats again", agent.summary())
-            }
-            SessionEventView::Agent(agent) => agent.summary(),
-            SessionEventView::Rejected { code, message, .. } => {
-                format!("rejected ({code}): {message}")
-            }
-            SessionEventView::Fenced { session_epoch } => {
-                format!("session {session_epoch} took over")
-            }
-            SessionEventView::SignedOff => "signed off".to_owned(),
-        };
-        format!(
-            "{}  {}",
-            clock.format_local(clock.now_ms),
-            crate::output::printable(&text)
-        )
+            text
+        }
+        Event::Reply(reply) if reply.code == 0 => return None,
+        Event::Reply(reply) => {
+            format!(
+                "rejected ({}): {}",
+                code_name(reply.code.into()),
+                reply.message
+            )
+        }
+        Event::Offer(offer) => format_offer(offer, &DisplayClock::system()),
+        Event::OfferWithdrawn(offer) => format!("offer of {} withdrawn", offer.chat_id),
+        // An automatically accepted chat had no offer, so print its details here.
+        Event::Chat(chat) if chat.phase() == api::ChatPhase::Active => {
+            format!("{}, {}", summarize_chat(chat), describe_for_agent(chat))
+        }
+        Event::Chat(chat) => summarize_chat(chat),
+        Event::State(agent) if agent.presence() == api::Presence::NotResponding => {
+            format!(
+                "{}; type `available` to take chats again",
+                summarize_agent(agent)
+            )
+        }
+        Event::State(agent) => summarize_agent(agent),
+        Event::Fenced(fenced) => format!("session {} took over", fenced.epoch),
     })
+}
+
+fn prefix_time(text: &str) -> String {
+    let clock = DisplayClock::system();
+    format!("{}  {}", clock.format_local(clock.now_ms), printable(text))
 }
 
 #[cfg(test)]

@@ -10,8 +10,6 @@ use crate::client::{NodeResponse, supervisor_client};
 use crate::commands::{Context, pagination, watch};
 use crate::completers;
 use crate::error::CliError;
-use crate::output::Tabular as _;
-use crate::view::{AgentStateView, presence_word};
 
 const AFTER_HELP: &str = "\
 Agents are part of the configuration:
@@ -121,8 +119,7 @@ pub async fn run(context: &Context, command: AgentsCommand) -> Result<(), CliErr
     let region_id = list.region.unwrap_or_default();
     let presence = list.presence.map_or(0, PresenceArg::to_proto);
     if list.watch.watch {
-        let wanted = list.presence.map(|p| presence_word(p.to_proto()));
-        let keep = |agent: &AgentStateView| wanted.as_ref().is_none_or(|w| agent.presence() == w);
+        let keep = |agent: &api::AgentState| presence == 0 || agent.presence == presence;
         return watch::stream_table(
             context,
             async || watch_agents(context, &region_id).await,
@@ -137,18 +134,17 @@ pub async fn run(context: &Context, command: AgentsCommand) -> Result<(), CliErr
         ..Default::default()
     };
     let rows = fetch_agents(context, request).await?;
-    let rows: Vec<_> = rows.into_iter().map(AgentStateView::from).collect();
     context.output.print_list(&rows)
 }
 
 async fn show_agent(context: &Context, show: ShowAgentArgs) -> Result<(), CliError> {
     let agent = fetch_agent(context, &show.agent_id, show.read).await?;
     if show.watch.watch {
-        let keep = |agent: &AgentStateView| agent.id() == show.agent_id;
+        let keep = |agent: &api::AgentState| agent.agent_id == show.agent_id;
         let open = async || watch_agents(context, &agent.region_id).await;
         return watch::stream_table(context, open, keep).await;
     }
-    context.output.print_object(&AgentStateView::from(agent))
+    context.output.print_object(&agent)
 }
 
 /// Fetches one agent.

@@ -11,7 +11,8 @@ use crate::commands::{Context, new_request_id};
 use crate::completers;
 use crate::error::CliError;
 use crate::output::DisplayClock;
-use crate::view::{AvailabilityView, parse_timestamp_ms};
+use crate::render::describe_availability;
+use crate::time::parse_timestamp_ms;
 
 /// Arguments of `meridian chats message`.
 #[derive(Debug, Args)]
@@ -159,9 +160,9 @@ pub(super) async fn estimate_wait(
             .output
             .print_note(&format!("ignored {field} '{value}': {reason}"));
     }
-    let estimate = AvailabilityView::from(estimate);
+
     context.output.print_document(&estimate, || {
-        estimate.describe_availability(&DisplayClock::system())
+        describe_availability(&estimate, &DisplayClock::system())
     })
 }
 

@@ -8,27 +8,22 @@ use tonic::Code;
 use crate::client::supervisor_client;
 use crate::commands::{Context, watch};
 use crate::error::CliError;
-use crate::output::{DisplayClock, Tabular as _};
-use crate::view::{ChatView, ConversationEntryView};
+use crate::output::{DisplayClock, Output};
+use crate::render::{format_chat_change, format_entry, merge_lists};
 
 /// Prints changes and entries until the chat closes. The closed state is the last line.
 pub(crate) async fn watch_chat(context: &Context, chat_id: String) -> Result<(), CliError> {
     let output = &context.output;
-    let print_state = |chat: api::Chat| {
-        let view = ChatView::from(chat);
-        output.print_event(&view, || match output.quiet {
-            true => view.id(),
-            false => view.event_line(&DisplayClock::system()),
-        })
-    };
-    let (found, mut last) = (Notify::new(), api::Chat::default());
+    let found = Notify::new();
+    let mut last = api::Chat::default();
+
     let states = for_each_change(context, chat_id.clone(), |chat| {
         found.notify_one();
         // A message changes only these fields, and has its own line.
         (last.log_index, last.response_times) = (chat.log_index, chat.response_times);
         let closed = chat.phase() == api::ChatPhase::Closed;
         if std::mem::replace(&mut last, chat.clone()) != chat && !closed {
-            print_state(chat)?;
+            print_chat_change(output, &chat)?;
         }
         Ok(closed)
     });
@@ -37,7 +32,18 @@ pub(crate) async fn watch_chat(context: &Context, chat_id: String) -> Result<(),
         print_entries(context, &chat_id).await
     };
     watch::until_interrupted(async { tokio::try_join!(states, entries) }).await?;
-    print_state(last)
+
+    print_chat_change(output, &last)
+}
+
+fn print_chat_change(output: &Output, chat: &api::Chat) -> Result<(), CliError> {
+    output.print_event(chat, || {
+        if output.quiet {
+            chat.chat_id.clone()
+        } else {
+            format_chat_change(chat, &DisplayClock::system())
+        }
+    })
 }
 
 /// Prints the conversation, if the caller may read it.
@@ -52,9 +58,9 @@ async fn print_entries(context: &Context, chat_id: &str) -> Result<(), CliError>
     let status = loop {
         match follower.next_update().await {
             Ok(Some(update)) => {
-                for entry in ConversationEntryView::merge_lists(&update) {
+                for entry in merge_lists(&update) {
                     output.print_event(&entry, || {
-                        entry.event_line(&DisplayClock::system(), output.paint)
+                        format_entry(&entry, &DisplayClock::system(), output.paint)
                     })?;
                 }
             }

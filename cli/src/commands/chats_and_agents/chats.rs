@@ -13,7 +13,8 @@ use crate::commands::{Context, new_request_id, pagination, watch};
 use crate::completers;
 use crate::error::CliError;
 use crate::output::DisplayClock;
-use crate::view::{ChatView, ExplanationView, parse_timestamp_ms};
+use crate::render::{render_chat, render_explanation};
+use crate::time::parse_timestamp_ms;
 
 /// Subcommands of `meridian chats`.
 #[derive(Debug, Subcommand)]
@@ -248,7 +249,7 @@ pub async fn run(context: &Context, command: ChatsCommand) -> Result<(), CliErro
     }
 }
 
-async fn fetch_chats(context: &Context, list: &ListChatsArgs) -> Result<Vec<ChatView>, CliError> {
+async fn fetch_chats(context: &Context, list: &ListChatsArgs) -> Result<Vec<api::Chat>, CliError> {
     let rows = pagination::fetch_all_pages(async |page_token| {
         let request = api::ListChatsRequest {
             consistency: list.read.consistency(),
@@ -264,7 +265,7 @@ async fn fetch_chats(context: &Context, list: &ListChatsArgs) -> Result<Vec<Chat
         let page = call.await?.value;
         Ok((page.chats, page.next_page_token))
     });
-    Ok(rows.await?.into_iter().map(ChatView::from).collect())
+    rows.await
 }
 
 pub(super) fn print_chat(context: &Context, chat: Option<api::Chat>) -> Result<(), CliError> {
@@ -272,9 +273,9 @@ pub(super) fn print_chat(context: &Context, chat: Option<api::Chat>) -> Result<(
     if context.output.only_ids() {
         return context.output.print_text(&chat.chat_id);
     }
-    let view = ChatView::from(chat);
-    context.output.print_document(&view, || {
-        view.render_details(&DisplayClock::system(), context.output.paint)
+
+    context.output.print_document(&chat, || {
+        render_chat(&chat, &DisplayClock::system(), context.output.paint)
     })
 }
 
@@ -316,9 +317,15 @@ async fn explain_chat(context: &Context, args: ExplainChatArgs) -> Result<(), Cl
     let call = context.cluster.call(request, async |channel, request| {
         supervisor_client(channel).explain_chat(request).await
     });
-    let explanation = ExplanationView::new(call.await?.value, historical);
+    let explanation = call.await?.value;
+
     context.output.print_document(&explanation, || {
-        explanation.render_timeline(&DisplayClock::system(), context.output.paint)
+        render_explanation(
+            &explanation,
+            historical,
+            &DisplayClock::system(),
+            context.output.paint,
+        )
     })
 }
 
@@ -418,8 +425,8 @@ async fn rate_chat(
     let call = context.cluster.call(request, async |channel, request| {
         VisitorServiceClient::new(channel).rate_chat(request).await
     });
-    call.await?;
-    let rated = serde_json::json!({ "chat_id": chat_id, "rating": rating });
+    let rated = call.await?.value;
+
     context.output.print_document(&rated, || chat_id.clone())?;
     print_next_steps(context, &chat_id);
     Ok(())

@@ -4,14 +4,13 @@ use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::set_emergency_close_request::Target;
-use serde::Serialize;
 
 use crate::args::{ActorArgs, ConsistencyArgs, WatchArgs};
 use crate::commands::{Context, new_request_id, watch};
 use crate::completers;
 use crate::error::CliError;
 use crate::output::{DisplayClock, TableCell, Tabular};
-use crate::time::{parse_millis, rfc3339};
+use crate::time::parse_millis;
 
 /// The end of the year 9999, which means "until reopened".
 const INDEFINITE_MS: i64 = 253_402_300_799_999;
@@ -81,54 +80,35 @@ impl CloseTargetArgs {
     }
 }
 
-/// One emergency close in the output.
-#[derive(Debug, Serialize)]
-struct EmergencyCloseRow {
-    kind: &'static str,
-    id: String,
-    until: Option<String>,
-    reason: String,
-    by: String,
-    #[serde(skip)]
-    until_ms: i64,
-}
-
-impl From<api::EmergencyClose> for EmergencyCloseRow {
-    fn from(c: api::EmergencyClose) -> Self {
-        use api::emergency_close::Target;
-        let (kind, id) = match c.target {
-            Some(Target::QueueId(id)) => ("queue", id),
-            Some(Target::RegionId(id)) => ("region", id),
-            None => ("", String::new()),
-        };
-        let until_ms = Some(c.until_ms).filter(|until| *until < INDEFINITE_MS);
-        Self {
-            kind,
-            id,
-            until: until_ms.and_then(rfc3339),
-            reason: c.reason,
-            by: c.by,
-            until_ms: until_ms.unwrap_or(0),
-        }
+/// Returns the kind and id of the closed object.
+fn name_target(close: &api::EmergencyClose) -> (&'static str, &str) {
+    match &close.target {
+        Some(api::emergency_close::Target::QueueId(id)) => ("queue", id),
+        Some(api::emergency_close::Target::RegionId(id)) => ("region", id),
+        None => ("", ""),
     }
 }
 
-impl Tabular for EmergencyCloseRow {
+impl Tabular for api::EmergencyClose {
     const HEADER: &'static [&'static str] = &["kind", "id", "opens", "reason", "by"];
 
     fn id(&self) -> String {
         // A queue and a region may have the same id.
-        format!("{}/{}", self.kind, self.id)
+        let (kind, id) = name_target(self);
+        format!("{kind}/{id}")
     }
 
     fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
+        let (kind, id) = name_target(self);
+        let opens = match self.until_ms {
+            0 | INDEFINITE_MS.. => "by hand".to_owned(),
+            until => clock.format_relative(until),
+        };
+
         vec![
-            TableCell::from(self.kind),
-            TableCell::from(&self.id),
-            match self.until_ms {
-                0 => TableCell::from("by hand"),
-                until => TableCell::from(clock.format_relative(until)),
-            },
+            TableCell::from(kind),
+            TableCell::from(id),
+            TableCell::from(opens),
             TableCell::from(&self.reason),
             TableCell::from(&self.by),
         ]
@@ -179,14 +159,10 @@ pub async fn run(context: &Context, command: EmergencyCloseCommand) -> Result<()
     context.output.print_list(&closed)
 }
 
-fn to_rows(closed: Vec<api::EmergencyClose>) -> Vec<EmergencyCloseRow> {
-    closed.into_iter().map(EmergencyCloseRow::from).collect()
-}
-
 async fn fetch_closes(
     context: &Context,
     read: ConsistencyArgs,
-) -> Result<Vec<EmergencyCloseRow>, CliError> {
+) -> Result<Vec<api::EmergencyClose>, CliError> {
     let request = api::ListEmergencyClosesRequest {
         consistency: read.consistency(),
     };
@@ -195,18 +171,18 @@ async fn fetch_closes(
             .list_emergency_closes(request)
             .await
     });
-    Ok(to_rows(call.await?.value.emergency_closes))
+    Ok(call.await?.value.emergency_closes)
 }
 
 /// Closes or reopens, and returns the emergency closes that are then active.
 async fn send_close_request(
     context: &Context,
     request: api::SetEmergencyCloseRequest,
-) -> Result<Vec<EmergencyCloseRow>, CliError> {
+) -> Result<Vec<api::EmergencyClose>, CliError> {
     let call = context.cluster.call(request, async |channel, request| {
         AdminServiceClient::new(channel)
             .set_emergency_close(request)
             .await
     });
-    Ok(to_rows(call.await?.value.emergency_closes))
+    Ok(call.await?.value.emergency_closes)
 }

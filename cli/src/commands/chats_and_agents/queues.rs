@@ -9,8 +9,6 @@ use crate::client::{NodeResponse, supervisor_client};
 use crate::commands::{Context, pagination, watch};
 use crate::completers;
 use crate::error::CliError;
-use crate::output::Tabular as _;
-use crate::view::QueueStateView;
 
 const AFTER_HELP: &str = "\
 Queues are part of the configuration:
@@ -66,20 +64,19 @@ pub async fn run(context: &Context, command: QueuesCommand) -> Result<(), CliErr
     };
     if list.watch.watch {
         let open = async || watch_queues(context).await;
-        return watch::stream_table(context, open, |_: &QueueStateView| true).await;
+        return watch::stream_table(context, open, |_: &api::QueueState| true).await;
     }
     let rows = fetch_queues(context, list.read).await?;
-    let rows: Vec<_> = rows.into_iter().map(QueueStateView::from).collect();
     context.output.print_list(&rows)
 }
 
 async fn show_queue(context: &Context, show: ShowQueueArgs) -> Result<(), CliError> {
     let queue = fetch_queue(context, &show.queue_id, show.read).await?;
     if show.watch.watch {
-        let keep = |queue: &QueueStateView| queue.id() == show.queue_id;
+        let keep = |queue: &api::QueueState| queue.queue_id == show.queue_id;
         return watch::stream_table(context, async || watch_queues(context).await, keep).await;
     }
-    context.output.print_object(&QueueStateView::from(queue))
+    context.output.print_object(&queue)
 }
 
 /// Fetches one queue.

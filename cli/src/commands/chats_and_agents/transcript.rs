@@ -3,15 +3,11 @@
 use clap::Args;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::file_service_client::FileServiceClient;
-use serde::Serialize;
-use serde_json::json;
 
 use crate::args::ActorArgs;
 use crate::commands::{Context, new_request_id, pagination};
 use crate::completers;
 use crate::error::CliError;
-use crate::time::rfc3339;
-use crate::view::ConversationEntryView;
 
 /// Arguments of `meridian chats transcript`.
 #[derive(Debug, Args)]
@@ -30,13 +26,6 @@ pub struct TranscriptArgs {
     agent: Option<String>,
     #[command(flatten)]
     actor: ActorArgs,
-}
-
-#[derive(Serialize)]
-struct TranscriptLineView {
-    #[serde(flatten)]
-    entry: ConversationEntryView,
-    response_ms: Option<u64>,
 }
 
 /// Prints, links or emails a transcript.
@@ -76,13 +65,8 @@ async fn print_transcript(
         Ok((vec![(page.text, page.lines)], page.next_page_token))
     });
     let (text, lines): (String, Vec<_>) = pages.await?.into_iter().unzip();
-    let views = lines.into_iter().flatten().map(|line| TranscriptLineView {
-        entry: ConversationEntryView::new(&line.entry.unwrap_or_default(), line.internal),
-        response_ms: line.response_ms,
-    });
-    context
-        .output
-        .print_document(&views.collect::<Vec<_>>(), || text)
+
+    context.output.print_document(&lines.concat(), || text)
 }
 
 async fn print_link(
@@ -106,8 +90,8 @@ async fn print_link(
             .output
             .print_note("the node has no --public-url; put its address before this path");
     }
-    let view = json!({"url": link.url, "expires_at": rfc3339(link.expires_ms)});
-    context.output.print_document(&view, || link.url)
+
+    context.output.print_document(&link, || link.url.clone())
 }
 
 async fn request_email(
@@ -116,7 +100,6 @@ async fn request_email(
     staff: api::StaffMember,
     address: String,
 ) -> Result<(), CliError> {
-    let view = json!({"chat_id": chat_id, "address": address});
     let text = format!("the transcript is queued for {address}");
     let request = api::EmailTranscriptRequest {
         request_id: new_request_id(),
@@ -129,6 +112,7 @@ async fn request_email(
             .email_transcript(request)
             .await
     });
-    call.await?;
-    context.output.print_document(&view, || text)
+    let response = call.await?.value;
+
+    context.output.print_document(&response, || text)
 }

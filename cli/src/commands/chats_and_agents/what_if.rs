@@ -10,8 +10,9 @@ use crate::client::supervisor_client;
 use crate::commands::Context;
 use crate::completers;
 use crate::error::CliError;
+use crate::json;
+use crate::render::summarize_chat;
 use crate::time::format_millis;
-use crate::view::ChatView;
 
 /// Arguments of `meridian agents what-if`.
 #[derive(Debug, Args)]
@@ -34,22 +35,6 @@ pub struct FairnessArgs {
     read: ConsistencyArgs,
 }
 
-#[derive(Serialize)]
-struct WhatIfReport {
-    offered: Vec<ChatView>,
-    load: u32,
-    capacity: u32,
-    ineligible: Vec<IneligibleChatRow>,
-    log_index: u64,
-}
-
-#[derive(Serialize)]
-struct IneligibleChatRow {
-    chat_id: String,
-    rule: String,
-    reason: String,
-}
-
 /// Shows the chats that an agent would be offered after signing on.
 pub(super) async fn show_what_if(context: &Context, args: WhatIfArgs) -> Result<(), CliError> {
     let agent = args.agent_id.clone();
@@ -61,56 +46,40 @@ pub(super) async fn show_what_if(context: &Context, args: WhatIfArgs) -> Result<
         supervisor_client(channel).what_if(request).await
     });
     let response = call.await?.value;
-    let refusal = |r: api::IneligibleChat| {
-        let candidate = r.candidate.unwrap_or_default();
-        IneligibleChatRow {
-            chat_id: r.chat_id,
-            rule: candidate.rule,
-            reason: candidate.reason,
-        }
-    };
-    let report = WhatIfReport {
-        offered: response.offered.into_iter().map(ChatView::from).collect(),
-        load: response.load,
-        capacity: response.capacity,
-        ineligible: response.ineligible.into_iter().map(refusal).collect(),
-        log_index: response.log_index,
-    };
+
     context
         .output
-        .print_document(&report, || report.render(&agent))
+        .print_document(&response, || render_what_if(&response, &agent))
 }
 
-impl WhatIfReport {
-    fn render(&self, agent: &str) -> String {
-        let (load, capacity) = (self.load, self.capacity);
-        let mut text = match self.offered.len() {
-            0 => format!("agent {agent} would be offered nothing now\n"),
-            n => format!("agent {agent} would be offered {n} now, and carry {load}/{capacity}\n"),
-        };
-        for chat in &self.offered {
-            text += &format!("  {}\n", chat.summary());
-        }
-        for ineligible in &self.ineligible {
-            text += &format!(
-                "  not chat {}: {} ({})\n",
-                ineligible.chat_id, ineligible.reason, ineligible.rule
-            );
-        }
-        text
+fn render_what_if(response: &api::WhatIfResponse, agent: &str) -> String {
+    let load = format!("{}/{}", response.load, response.capacity);
+    let mut text = match response.offered.len() {
+        0 => format!("agent {agent} would be offered nothing now\n"),
+        n => format!("agent {agent} would be offered {n} now, and carry {load}\n"),
+    };
+
+    for chat in &response.offered {
+        text += &format!("  {}\n", summarize_chat(chat));
     }
+    for chat in &response.ineligible {
+        let api::Candidate { reason, rule, .. } = chat.candidate.clone().unwrap_or_default();
+        text += &format!("  not chat {}: {reason} ({rule})\n", chat.chat_id);
+    }
+    text
 }
 
 /// One agent's counts and share of chats.
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 struct AgentShare {
     agent_id: String,
-    offers: u64,
-    accepted: u64,
-    declined: u64,
-    ignored: u64,
-    handled: u64,
+    stats: api::AgentStats,
     /// Mean time from acceptance to the end of wrap-up; `None` if no chat was handled.
+    #[serde(
+        rename = "averageHandleTime",
+        serialize_with = "json::serialize_optional_duration"
+    )]
     handle_mean_ms: Option<u64>,
     /// The agent's share of all accepted chats.
     percent: f64,
@@ -157,11 +126,7 @@ fn compute_fairness(agents: Vec<api::AgentState>) -> FairnessReport {
         let t = a.stats.unwrap_or_default();
         AgentShare {
             agent_id: a.agent_id,
-            offers: t.offers,
-            accepted: t.accepted,
-            declined: t.declined,
-            ignored: t.ignored,
-            handled: t.handled,
+            stats: t,
             handle_mean_ms: t.handle_ms.checked_div(t.handled),
             percent: if all == 0 {
                 0.0
@@ -188,7 +153,13 @@ impl FairnessReport {
                 .map_or("-".to_owned(), |ms| format_millis(ms / 1000 * 1000));
             text += &format!(
                 "{:<20} {:>7} {:>9} {:>9} {:>8} {:>8} {mean:>9} {:>6.1}%\n",
-                a.agent_id, a.offers, a.accepted, a.declined, a.ignored, a.handled, a.percent
+                a.agent_id,
+                a.stats.offers,
+                a.stats.accepted,
+                a.stats.declined,
+                a.stats.ignored,
+                a.stats.handled,
+                a.percent
             );
         }
         text + &format!(

@@ -17,9 +17,9 @@ use super::restore::{self, RestoreArgs};
 use crate::commands::security::visitors::update_erased_list;
 use crate::commands::{Context, stop_signal};
 use crate::error::{CliError, ServerError};
+use crate::json;
 use crate::output::{DisplayClock, TableCell, Tabular};
-use crate::time::rfc3339;
-use crate::view::parse_timestamp_ms;
+use crate::time::{parse_timestamp_ms, rfc3339};
 
 const S3_HELP: &str = "\
 S3-compatible stores are configured by environment variables:
@@ -76,20 +76,18 @@ struct BackupOutput {
     /// False if an identical backup already existed.
     new: bool,
     endpoint: String,
-    cluster_id: String,
-    cluster_uuid: String,
-    node_id: u64,
-    log_index: u64,
-    at_ms: i64,
-    state_hash: String,
-    bytes: u64,
+    #[serde(flatten)]
+    head: api::BackupHead,
 }
 
 /// One stored backup in the output.
 #[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
 struct BackupRow {
     file: String,
+    #[serde(serialize_with = "json::serialize_optional_u64")]
     log_index: Option<u64>,
+    #[serde(serialize_with = "json::serialize_u64")]
     bytes: u64,
     written_at: Option<String>,
     #[serde(skip)]
@@ -160,10 +158,10 @@ fn format_backup(written: &BackupOutput) -> String {
         "{} {holds} '{}' up to log index {} ({}), {} bytes from {}\nTo restore it: meridian \
          backup restore --help",
         written.file,
-        written.cluster_id,
-        written.log_index,
-        rfc3339(written.at_ms).unwrap_or_default(),
-        written.bytes,
+        written.head.cluster_id,
+        written.head.log_index,
+        rfc3339(written.head.at_ms).unwrap_or_default(),
+        written.head.bytes,
         written.endpoint,
     )
 }
@@ -245,13 +243,7 @@ async fn create_backup(
         file: store.full_name(&name),
         new,
         endpoint,
-        cluster_id: head.cluster_id,
-        cluster_uuid: head.cluster_uuid,
-        node_id: head.node_id,
-        log_index: head.log_index,
-        at_ms: head.at_ms,
-        state_hash: format!("{:016x}", head.state_hash),
-        bytes: head.bytes,
+        head,
     })
 }
 

@@ -11,7 +11,6 @@ use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_tls::address::parse_address;
-use serde::Serialize;
 use tonic::transport::Channel;
 
 use self::nodes::{DrainArgs, InviteArgs};
@@ -21,10 +20,8 @@ use crate::args::{ActorArgs, WatchArgs};
 use crate::commands::{Context, confirm, new_request_id, watch};
 use crate::completers;
 use crate::error::CliError;
+use crate::render::{ClusterReport, EndpointStatusResult, NodeLogFilter, render_leadership};
 use crate::time::parse_millis;
-use crate::view::{
-    ClusterMemberView, ClusterStatusView, EndpointStatusResult, LeadershipView, LogFilterView,
-};
 
 /// Subcommands of `meridian cluster`.
 #[derive(Debug, Subcommand)]
@@ -201,18 +198,6 @@ impl NewMember {
     }
 }
 
-#[derive(Serialize)]
-struct LeaderTransferOutput {
-    leader_id: u64,
-    gap_ms: u32,
-}
-
-#[derive(Serialize)]
-struct SnapshotOutput {
-    endpoint: String,
-    log_index: u64,
-}
-
 /// Runs the command.
 ///
 /// # Errors
@@ -221,7 +206,7 @@ pub async fn run(context: &Context, command: ClusterCommand) -> Result<(), CliEr
     match command {
         ClusterCommand::Status(WatchArgs { watch: true }) => {
             let output = &context.output;
-            let page = |status: &ClusterStatusView| {
+            let page = |status: &ClusterReport| {
                 let problems = status.problems().iter();
                 let problems = problems.map(|p| format!("{}\n", output.paint.error(p)));
                 status.render_status(output) + &problems.collect::<String>()
@@ -294,7 +279,7 @@ fn is_access_denied(error: &CliError) -> bool {
 }
 
 /// Combines the responses of all endpoints into one status.
-pub(super) async fn collect_status(context: &Context) -> Result<ClusterStatusView, CliError> {
+pub(super) async fn collect_status(context: &Context) -> Result<ClusterReport, CliError> {
     let mut answers = fetch_all_statuses(&context.cluster).await;
     // Prefer a rejection, so that an authorization error does not look like a network problem.
     if answers.iter().all(|(_, answer)| answer.is_err())
@@ -316,7 +301,7 @@ pub(super) async fn collect_status(context: &Context) -> Result<ClusterStatusVie
         Some((endpoint.clone(), why.clone()))
     };
     let tried = answers.iter().filter_map(silent).collect();
-    ClusterStatusView::new(answers).ok_or(CliError::Unreachable { tried })
+    ClusterReport::new(answers).ok_or(CliError::Unreachable { tried })
 }
 
 async fn show_status(context: &Context) -> Result<(), CliError> {
@@ -332,10 +317,7 @@ async fn show_status(context: &Context) -> Result<(), CliError> {
 
 async fn run_members(context: &Context, verb: MembersSubcommand) -> Result<(), CliError> {
     let cluster = &context.cluster;
-    let list = async || {
-        let members = fetch_status(cluster).await?.value.members.into_iter();
-        Ok::<Vec<_>, CliError>(members.map(ClusterMemberView::from).collect())
-    };
+    let list = async || Ok(fetch_status(cluster).await?.value.members);
     let changed = match verb {
         MembersSubcommand::List(WatchArgs { watch: true }) => {
             return watch::poll_list(context, list).await;
@@ -366,8 +348,8 @@ async fn run_members(context: &Context, verb: MembersSubcommand) -> Result<(), C
             call.await?.value.members
         }
     };
-    let members: Vec<_> = changed.into_iter().map(ClusterMemberView::from).collect();
-    context.output.print_list(&members)
+
+    context.output.print_list(&changed)
 }
 
 async fn init_cluster(context: &Context, members: Vec<NewMember>) -> Result<(), CliError> {
@@ -400,7 +382,7 @@ async fn init_cluster(context: &Context, members: Vec<NewMember>) -> Result<(), 
         .print_note(&format!("{endpoint}: the cluster is formed; {led}"));
     let members = members.into_iter().map(|mut member| {
         member.leader = member.node_id == leader_id;
-        ClusterMemberView::from(member)
+        member
     });
     let members: Vec<_> = members.collect();
     context.output.print_list(&members)
@@ -410,28 +392,22 @@ async fn run_leader(context: &Context, command: LeaderCommand) -> Result<(), Cli
     let output = &context.output;
     if let Some(node_id) = command.move_to {
         let moved = transfer_leader(&context.cluster, node_id).await?;
-        let moved = LeaderTransferOutput {
-            leader_id: moved.leader_id,
-            gap_ms: moved.gap_ms,
-        };
-        return output.print_document(&moved, || match output.quiet {
-            true => moved.leader_id.to_string(),
-            false => format!(
-                "node {} leads now; proposals waited {}ms at most",
-                moved.leader_id, moved.gap_ms
-            ),
+        return output.print_document(&moved, || {
+            if output.quiet {
+                moved.leader_id.to_string()
+            } else {
+                format!(
+                    "node {} leads now; proposals waited {}ms at most",
+                    moved.leader_id, moved.gap_ms
+                )
+            }
         });
     }
     if command.watch.watch {
-        let fetch = async || {
-            let now = fetch_leadership(&context.cluster).await?;
-            Ok::<_, CliError>(LeadershipView::from(now))
-        };
-        return watch::poll_document(context, fetch, |now: &LeadershipView| {
-            now.render_leadership(output)
-        })
-        .await;
+        let fetch = async || fetch_leadership(&context.cluster).await;
+        return watch::poll_document(context, fetch, |now| render_leadership(now, output)).await;
     }
+
     let shown = if command.pin.is_some() || command.unpin {
         let request = api::PinLeaderRequest {
             request_id: new_request_id(),
@@ -446,14 +422,15 @@ async fn run_leader(context: &Context, command: LeaderCommand) -> Result<(), Cli
     } else {
         Some(fetch_leadership(&context.cluster).await?)
     };
-    let shown = LeadershipView::from(shown.unwrap_or_default());
-    output.print_document(&shown, || shown.render_leadership(output))?;
-    match shown.leader_id() {
-        Some(_) => Ok(()),
-        None => Err(CliError::Failed(
+    let shown = shown.unwrap_or_default();
+
+    output.print_document(&shown, || render_leadership(&shown, output))?;
+    if shown.leader_id == 0 {
+        return Err(CliError::Failed(
             "no leader is known; run `meridian doctor`".to_owned(),
-        )),
+        ));
     }
+    Ok(())
 }
 
 /// Fetches the current leader and the data behind its placement.
@@ -485,14 +462,11 @@ async fn trigger_snapshot(context: &Context) -> Result<(), CliError> {
         admin_client(channel).snapshot(request).await
     });
     let answer = call.await?;
-    let snapshot = SnapshotOutput {
-        endpoint: answer.endpoint,
-        log_index: answer.value.log_index,
-    };
-    context.output.print_document(&snapshot, || {
+
+    context.output.print_document(&answer.value, || {
         format!(
             "{} wrote a snapshot up to log index {}",
-            snapshot.endpoint, snapshot.log_index
+            answer.endpoint, answer.value.log_index
         )
     })
 }
@@ -520,7 +494,7 @@ async fn run_log_level(context: &Context, command: LogLevelCommand) -> Result<()
 pub(super) async fn get_or_set_log_filters(
     context: &Context,
     filter: Option<(String, u32)>,
-) -> Result<(Vec<LogFilterView>, Vec<(String, String)>), CliError> {
+) -> Result<(Vec<NodeLogFilter>, Vec<(String, String)>), CliError> {
     let (mut logged, mut unreachable) = (Vec::new(), Vec::new());
     for (endpoint, node) in context.cluster.per_endpoint() {
         let answer = match filter.clone() {
@@ -539,7 +513,10 @@ pub(super) async fn get_or_set_log_filters(
             }
         };
         match answer {
-            Ok(now) => logged.push(LogFilterView::new(endpoint, now.unwrap_or_default())),
+            Ok(now) => logged.push(NodeLogFilter {
+                endpoint,
+                log_filter: now.unwrap_or_default(),
+            }),
             // Continue with the other endpoints.
             Err(CliError::Unreachable { tried }) => unreachable.extend(tried),
             Err(error) => return Err(error),

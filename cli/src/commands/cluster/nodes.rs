@@ -12,9 +12,9 @@ use crate::args::ActorArgs;
 use crate::commands::security::keys;
 use crate::commands::{Context, new_request_id};
 use crate::error::CliError;
+use crate::json;
 use crate::output::pluralize;
 use crate::time::{format_rough, now_ms, parse_millis};
-use crate::view::ClusterMemberView;
 
 /// Interval between checks of a drain's progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -62,7 +62,9 @@ pub struct DrainArgs {
 }
 
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 struct InviteOutput {
+    #[serde(serialize_with = "json::serialize_u64")]
     node_id: u64,
     token: String,
 }
@@ -126,11 +128,11 @@ pub async fn drain_nodes(context: &Context, command: DrainArgs) -> Result<(), Cl
     };
     let members = send_drain_request(context, &request).await?;
     if command.undo || command.dry_run {
-        return print_members(context, members);
+        return output.print_list(&members);
     }
     let members = wait_drained(context, request, members).await?;
     let ids = format_node_ids(&members);
-    print_members(context, members)?;
+    output.print_list(&members)?;
     output.print_note(&format!(
         "Node {ids} may be stopped. When it is back, end the drain with --undo."
     ));
@@ -198,9 +200,4 @@ pub(crate) async fn send_drain_request(
             AdminServiceClient::new(channel).drain_nodes(request).await
         });
     Ok(call.await?.value.members)
-}
-
-fn print_members(context: &Context, members: Vec<api::Member>) -> Result<(), CliError> {
-    let members: Vec<_> = members.into_iter().map(ClusterMemberView::from).collect();
-    context.output.print_list(&members)
 }

@@ -16,6 +16,7 @@ use tokio::process::Command;
 
 use crate::commands::{confirm, stop_signal};
 use crate::error::{CliError, exit};
+use crate::json;
 use crate::node_binary::NodeBinary;
 use crate::output::Output;
 
@@ -78,7 +79,9 @@ struct FirstNodeArgs {
 
 /// The result of a restore or a recovery.
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 struct RestoreOutput {
+    #[serde(serialize_with = "json::serialize_u64")]
     node_id: u64,
     data_dir: PathBuf,
     message: String,

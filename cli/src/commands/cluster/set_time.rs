@@ -3,13 +3,11 @@
 use clap::Args;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use serde::Serialize;
 
 use crate::args::ActorArgs;
 use crate::commands::{Context, confirm, new_request_id};
 use crate::error::CliError;
-use crate::time::{format_rough, rfc3339};
-use crate::view::parse_timestamp_ms;
+use crate::time::{format_rough, parse_timestamp_ms, rfc3339};
 
 /// Arguments of `meridian cluster set-time`.
 #[derive(Debug, Args)]
@@ -22,15 +20,6 @@ pub struct SetTimeArgs {
     yes: bool,
     #[command(flatten)]
     actor: ActorArgs,
-}
-
-/// The correction that was made.
-#[derive(Serialize)]
-struct SetTimeOutput {
-    before: Option<String>,
-    now: Option<String>,
-    moved_ms: i64,
-    log_index: u64,
 }
 
 /// Runs the command.
@@ -52,20 +41,17 @@ pub async fn run(context: &Context, command: SetTimeArgs) -> Result<(), CliError
         AdminServiceClient::new(channel).set_time(request).await
     });
     let answer = call.await?.value;
-    let corrected = SetTimeOutput {
-        before: rfc3339(answer.before_ms),
-        now: rfc3339(answer.now_ms),
-        moved_ms: answer.now_ms - answer.before_ms,
-        log_index: answer.log_index,
-    };
-    context.output.print_document(&corrected, || {
-        let moved = format_rough(corrected.moved_ms.unsigned_abs());
-        let direction = if corrected.moved_ms < 0 {
-            "back"
-        } else {
-            "ahead"
-        };
-        let now = corrected.now.as_deref().unwrap_or_default();
-        format!("the cluster's time was set {direction} by {moved}; it is {now}")
-    })
+
+    context
+        .output
+        .print_document(&answer, || describe_correction(&answer))
+}
+
+fn describe_correction(response: &api::SetTimeResponse) -> String {
+    let moved_ms = response.now_ms - response.before_ms;
+    let moved = format_rough(moved_ms.unsigned_abs());
+    let direction = if moved_ms < 0 { "back" } else { "ahead" };
+    let now = rfc3339(response.now_ms).unwrap_or_default();
+
+    format!("the cluster's time was set {direction} by {moved}; it is {now}")
 }

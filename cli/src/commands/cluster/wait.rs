@@ -13,8 +13,8 @@ use crate::commands::chats_and_agents::{chat_watch, queues};
 use crate::commands::{Context, cluster, watch};
 use crate::completers;
 use crate::error::CliError;
+use crate::render::{closed_word, phase_word, presence_word};
 use crate::time::format_millis;
-use crate::view::{closed_word, phase_word, presence_word};
 
 /// Interval between polls, and between retries while no node is available.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

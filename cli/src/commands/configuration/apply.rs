@@ -11,7 +11,8 @@ use crate::client::MESSAGE_BYTES_MAX;
 use crate::commands::{Context, confirm, new_request_id, read_input};
 use crate::config_file::ConfigFile;
 use crate::error::CliError;
-use crate::view::ChangesView;
+use crate::output::pluralize;
+use crate::render::{count_changes, render_diff};
 
 /// Apply a configuration file
 #[derive(Debug, Args)]
@@ -47,9 +48,10 @@ pub async fn run(context: &Context, command: ApplyCommand) -> Result<(), CliErro
         file.reject_dangling(None)?;
         if !command.dry_run && !command.yes {
             let plan = send_apply(context, &command, &file, None, true).await?;
-            if plan.removed > 0 {
-                output.print_note(plan.render_diff(output.paint_err).trim_end());
-                confirm::confirm(&format!("Delete {}?", plan.format_removed()), false)?;
+            let removed = count_changes(&plan, api::ChangeKind::Removed);
+            if removed > 0 {
+                output.print_note(render_diff(&plan, true, output.paint_err).trim_end());
+                confirm::confirm(&format!("Delete {}?", pluralize(removed, "object")), false)?;
             }
         }
         send_apply(context, &command, &file, None, command.dry_run).await?
@@ -59,7 +61,9 @@ pub async fn run(context: &Context, command: ApplyCommand) -> Result<(), CliErro
     if output.only_ids() {
         return Ok(());
     }
-    output.print_document(&changes, || changes.render_diff(output.paint))
+    output.print_document(&changes, || {
+        render_diff(&changes, command.dry_run, output.paint)
+    })
 }
 
 /// Merges the file into the current configuration and applies it. Retries after a concurrent
@@ -69,7 +73,7 @@ async fn merge_and_apply(
     command: &ApplyCommand,
     name: &str,
     text: &str,
-) -> Result<ChangesView, CliError> {
+) -> Result<api::ApplyResponse, CliError> {
     let (mut current, mut version) = config::fetch_latest_config(context).await?;
     loop {
         let file = ConfigFile::parse_partial(name, text, &current)?;
@@ -93,7 +97,7 @@ async fn send_apply(
     file: &ConfigFile,
     if_version: Option<u64>,
     dry_run: bool,
-) -> Result<ChangesView, CliError> {
+) -> Result<api::ApplyResponse, CliError> {
     let request = api::ApplyRequest {
         request_id: new_request_id(),
         actor: command.actor.name.clone(),
@@ -113,5 +117,5 @@ async fn send_apply(
     let answer = call
         .await
         .map_err(|failure| file.locate_violations(failure))?;
-    Ok(ChangesView::new(dry_run, answer.value))
+    Ok(answer.value)
 }

@@ -13,7 +13,7 @@ use crate::commands::{Context, new_request_id, pagination, watch};
 use crate::completers;
 use crate::config_file::{ConfigObjectKind, ConfigYaml};
 use crate::error::CliError;
-use crate::view::{ChangesView, ConfigVersionView};
+use crate::render::render_diff;
 
 /// Subcommands of `meridian config`.
 #[derive(Debug, Subcommand)]
@@ -109,7 +109,7 @@ pub(crate) async fn fetch_history(
     context: &Context,
     limit: u32,
     read: ConsistencyArgs,
-) -> Result<Vec<ConfigVersionView>, CliError> {
+) -> Result<Vec<api::ConfigurationVersion>, CliError> {
     let request = api::ListConfigurationVersionsRequest {
         consistency: read.consistency(),
         page_size: limit,
@@ -122,8 +122,7 @@ pub(crate) async fn fetch_history(
             .list_configuration_versions(request)
             .await
     });
-    let versions = call.await?.value.versions;
-    Ok(versions.into_iter().map(ConfigVersionView::from).collect())
+    Ok(call.await?.value.versions)
 }
 
 /// Returns the objects of one kind, or only the one with `id`.
@@ -187,12 +186,15 @@ async fn delete_objects(context: &Context, args: DeleteConfigArgs) -> Result<(),
     let call = context.cluster.call(request, async |channel, request| {
         AdminServiceClient::new(channel).apply(request).await
     });
-    let changes = ChangesView::new(args.dry_run, call.await?.value);
+    let changes = call.await?.value;
+
     let output = &context.output;
-    match output.only_ids() {
-        true => Ok(()),
-        false => output.print_document(&changes, || changes.render_diff(output.paint)),
+    if output.only_ids() {
+        return Ok(());
     }
+    output.print_document(&changes, || {
+        render_diff(&changes, args.dry_run, output.paint)
+    })
 }
 
 /// Fetches the current configuration.

@@ -11,7 +11,6 @@ use crate::args::WatchArgs;
 use crate::commands::{Context, watch};
 use crate::error::CliError;
 use crate::output::{DisplayClock, TableCell, Tabular, pluralize};
-use crate::time::rfc3339;
 
 /// Page size of list requests. The API allows 1000.
 const PAGE_SIZE: u32 = 500;
@@ -60,20 +59,7 @@ fn parse_checkpoint(text: &str) -> Result<(u64, String), String> {
         })
 }
 
-/// One audit record in the output.
-#[derive(Debug, Serialize)]
-pub(crate) struct AuditRow {
-    number: u64,
-    log_index: u64,
-    at: Option<String>,
-    actor: String,
-    action: String,
-    digest: String,
-    #[serde(skip)]
-    at_ms: i64,
-}
-
-impl Tabular for AuditRow {
+impl Tabular for api::AuditRecord {
     const HEADER: &'static [&'static str] = &["", "time", "actor", "action"];
     const WIDE_HEADER: &'static [&'static str] = &["log index", "digest"];
 
@@ -93,15 +79,17 @@ impl Tabular for AuditRow {
     fn wide_cells(&self, _: &DisplayClock) -> Vec<TableCell> {
         vec![
             TableCell::from(self.log_index),
-            TableCell::from(&self.digest),
+            TableCell::from(hex(&self.digest)),
         ]
     }
 }
 
 /// The result of a successful verification.
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 struct AuditVerification {
     records: u64,
+    /// In hexadecimal, as `--checkpoint` takes it.
     last_digest: String,
 }
 
@@ -149,7 +137,7 @@ pub async fn run(context: &Context, command: &AuditCommand) -> Result<(), CliErr
 pub(crate) async fn fetch_latest_redacted(
     context: &Context,
     count: u64,
-) -> Result<Vec<AuditRow>, CliError> {
+) -> Result<Vec<api::AuditRecord>, CliError> {
     // The page is empty, but the response has the number of the last record.
     let request = api::ListAuditRecordsRequest {
         from_number: u64::MAX,
@@ -172,18 +160,9 @@ pub(crate) async fn fetch_latest_redacted(
     Ok(latest)
 }
 
-async fn fetch_rows(context: &Context, from: u64) -> Result<Vec<AuditRow>, CliError> {
+async fn fetch_rows(context: &Context, from: u64) -> Result<Vec<api::AuditRecord>, CliError> {
     let (records, _) = fetch_records(context, from).await?;
-    let rows = records.into_iter().map(|record| AuditRow {
-        number: record.number,
-        log_index: record.log_index,
-        at: rfc3339(record.at_ms),
-        actor: record.actor,
-        action: record.action,
-        digest: hex(&record.digest),
-        at_ms: record.at_ms,
-    });
-    Ok(rows.collect())
+    Ok(records)
 }
 
 /// Fetches all records starting at `from`, and the last digest in the cluster state.

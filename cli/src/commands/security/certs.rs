@@ -96,6 +96,7 @@ pub struct ShowCertsArgs {
 
 /// One certificate in the output.
 #[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
 struct CertificateRow {
     file: String,
     subject: String,
@@ -153,6 +154,7 @@ impl Tabular for CertificateRow {
 
 /// The files written for a new certificate.
 #[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
 struct CertificateOutput {
     certificate: String,
     key: String,

@@ -12,7 +12,7 @@ use crate::commands::{Context, new_request_id, watch};
 use crate::completers;
 use crate::error::CliError;
 use crate::output::{DisplayClock, TableCell, Tabular, Tone};
-use crate::time::{parse_millis, rfc3339};
+use crate::time::parse_millis;
 
 const AFTER_HELP: &str = "\
 Send the key with --token or as `authorization: Bearer`. See docs/operate/security.md for the roles.";
@@ -80,44 +80,11 @@ pub struct RevokeTokensArgs {
     actor: ActorArgs,
 }
 
-/// One API key in the output.
-#[derive(Debug, Serialize)]
-struct ApiKeyRow {
-    name: String,
-    role: String,
-    subject: Option<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    queues: Vec<String>,
-    expires: Option<String>,
-    created_by: String,
-    created: Option<String>,
-    #[serde(skip)]
-    until_ms: i64,
-    #[serde(skip)]
-    created_ms: i64,
-}
-
-impl From<api::ApiKey> for ApiKeyRow {
-    fn from(key: api::ApiKey) -> Self {
-        Self {
-            name: key.api_key_id,
-            role: key.role,
-            subject: (!key.subject.is_empty()).then_some(key.subject),
-            queues: key.queue_ids,
-            expires: (key.until_ms != 0).then(|| rfc3339(key.until_ms)).flatten(),
-            created_by: key.created_by,
-            created: rfc3339(key.created_ms),
-            until_ms: key.until_ms,
-            created_ms: key.created_ms,
-        }
-    }
-}
-
-impl Tabular for ApiKeyRow {
+impl Tabular for api::ApiKey {
     const HEADER: &'static [&'static str] = &["key", "role", "for", "expires", "created", "by"];
 
     fn id(&self) -> String {
-        self.name.clone()
+        self.api_key_id.clone()
     }
 
     fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
@@ -126,12 +93,15 @@ impl Tabular for ApiKeyRow {
             until if until <= clock.now_ms => TableCell(clock.format_relative(until), Tone::Bad),
             until => TableCell::from(clock.format_relative(until)),
         };
-        let mut scope = self.subject.as_deref().unwrap_or("anybody").to_owned();
-        if !self.queues.is_empty() {
-            scope += &format!(" in {}", self.queues.join(", "));
+        let mut scope = match self.subject.as_str() {
+            "" => "anybody".to_owned(),
+            id => id.to_owned(),
+        };
+        if !self.queue_ids.is_empty() {
+            scope += &format!(" in {}", self.queue_ids.join(", "));
         }
         vec![
-            TableCell::from(&self.name),
+            TableCell::from(&self.api_key_id),
             TableCell::from(&self.role),
             TableCell::from(scope),
             expires,
@@ -144,7 +114,8 @@ impl Tabular for ApiKeyRow {
 /// A new API key, including its secret.
 #[derive(Serialize)]
 struct NewKeyOutput {
-    name: String,
+    #[serde(flatten)]
+    created: api::CreateApiKeyResponse,
     token: String,
 }
 
@@ -196,15 +167,14 @@ pub async fn run(context: &Context, command: KeysCommand) -> Result<(), CliError
     }
 }
 
-async fn fetch_keys(context: &Context) -> Result<Vec<ApiKeyRow>, CliError> {
+async fn fetch_keys(context: &Context) -> Result<Vec<api::ApiKey>, CliError> {
     let request = api::ListApiKeysRequest {};
     let answer = context.cluster.call(request, async |channel, request| {
         AccessServiceClient::new(channel)
             .list_api_keys(request)
             .await
     });
-    let keys = answer.await?.value.api_keys.into_iter();
-    Ok(keys.map(ApiKeyRow::from).collect())
+    Ok(answer.await?.value.api_keys)
 }
 
 /// Generates a secret and its SHA-256 digest. The cluster stores only the digest.
@@ -237,10 +207,9 @@ async fn create_key(context: &Context, create: CreateKeyArgs) -> Result<(), CliE
             .create_api_key(request)
             .await
     });
-    answer.await?;
     let key = NewKeyOutput {
+        created: answer.await?.value,
         token: format!("mkey.{}.{secret}", create.name),
-        name: create.name,
     };
     context
         .output

@@ -7,8 +7,6 @@ use clap::{Args, Subcommand};
 use meridian_blob_store::BackupStore;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::privacy_service_client::PrivacyServiceClient;
-use prost_reflect::{DescriptorPool, DynamicMessage};
-use serde::Serialize;
 
 use crate::args::ActorArgs;
 use crate::commands::Context;
@@ -53,14 +51,6 @@ pub struct EraseVisitorArgs {
     yes: bool,
 }
 
-/// The result of an erasure.
-#[derive(Serialize)]
-struct ErasureOutput {
-    chats: Vec<String>,
-    nodes_clean_by: String,
-    no_copy_left_by: String,
-}
-
 /// Runs the command.
 ///
 /// # Errors
@@ -97,21 +87,9 @@ async fn export_visitor(context: &Context, selection: VisitorSelection) -> Resul
             None => chats.push(part),
         }
     }
-    let chats = reflect_chats(&chats)
-        .ok_or_else(|| CliError::Failed("cannot encode the export".to_owned()))?;
+
     let json = encode_json(&chats, true)?;
     context.output.print_document(&chats, || json)
-}
-
-/// Converts chats to messages that serialize as in the JSON API, so that no field is left out.
-fn reflect_chats(chats: &[api::ExportedChat]) -> Option<Vec<DynamicMessage>> {
-    let pool = DescriptorPool::decode(meridian_proto::FILE_DESCRIPTOR_SET).ok()?;
-    let descriptor = pool.get_message_by_name("livechat.v1.ExportedChat")?;
-    let reflect = |chat| {
-        let mut message = DynamicMessage::new(descriptor.clone());
-        message.transcode_from(chat).ok().map(|()| message)
-    };
-    chats.iter().map(reflect).collect()
 }
 
 async fn erase_visitor(context: &Context, args: EraseVisitorArgs) -> Result<(), CliError> {
@@ -140,23 +118,19 @@ async fn erase_visitor(context: &Context, args: EraseVisitorArgs) -> Result<(), 
             .erase_visitor(request)
             .await
     });
-    let response = call.await?.value;
-    let erased = ErasureOutput {
-        chats: response.chat_ids,
-        nodes_clean_by: rfc3339(response.nodes_clean_ms).unwrap_or_default(),
-        no_copy_left_by: rfc3339(response.backups_clean_ms).unwrap_or_default(),
-    };
+    let erased = call.await?.value;
+
     context
         .output
         .print_document(&erased, || format_erasure(&erased))?;
     for store in &stores {
-        update_erased_list(context, store, &erased.chats).await?;
+        update_erased_list(context, store, &erased.chat_ids).await?;
     }
     if !stores.is_empty() {
         context
             .output
             .print_note("The list of erased chats beside the backups is up to date.");
-    } else if !erased.chats.is_empty() {
+    } else if !erased.chat_ids.is_empty() {
         context.output.print_note(
             "Until the next `meridian backup create`, a restore would bring them back. To prevent \
              that, repeat with --backups LOCATION.",
@@ -165,16 +139,16 @@ async fn erase_visitor(context: &Context, args: EraseVisitorArgs) -> Result<(), 
     Ok(())
 }
 
-fn format_erasure(erased: &ErasureOutput) -> String {
-    if erased.chats.is_empty() {
+fn format_erasure(erased: &api::EraseVisitorResponse) -> String {
+    if erased.chat_ids.is_empty() {
         return "No chat was found: the id is unknown, or its chats are already erased.".to_owned();
     }
     format!(
         "Erased {}.\nNo running node keeps a copy after {}.\nNo copy is left after {}, when the \
          last backup expires.",
-        pluralize(erased.chats.len(), "chat"),
-        erased.nodes_clean_by,
-        erased.no_copy_left_by,
+        pluralize(erased.chat_ids.len(), "chat"),
+        rfc3339(erased.nodes_clean_ms).unwrap_or_default(),
+        rfc3339(erased.backups_clean_ms).unwrap_or_default(),
     )
 }
 

@@ -28,7 +28,6 @@ use crate::credentials::CredentialArgs;
 use crate::error::CliError;
 use crate::output::Output;
 use crate::settings::GlobalArgs;
-use crate::view::{AgentStateView, LeadershipView, QueueStateView};
 use scrub::Scrubber;
 
 /// Number of recent audit records and configuration versions to include.
@@ -201,27 +200,22 @@ async fn collect_parts(
     parts
         .collect_part("configuration.json", configuration)
         .await;
-    let history = config::fetch_history(context, HISTORY_LIMIT, read);
+    let history = async {
+        let mut versions = config::fetch_history(context, HISTORY_LIMIT, read).await?;
+        // Changed fields quote their values, which may be free text.
+        for change in versions.iter_mut().flat_map(|version| &mut version.changes) {
+            change.fields.clear();
+        }
+        Ok(versions)
+    };
     parts
         .collect_part("configuration-history.json", history)
         .await;
-    let queues = async {
-        let queues = queues::fetch_queues(context, read).await?.into_iter();
-        Ok(queues.map(QueueStateView::from).collect::<Vec<_>>())
-    };
+    let queues = queues::fetch_queues(context, read);
     parts.collect_part("queues.json", queues).await;
-    let agents = async {
-        let agents = agents::fetch_agents(context, Default::default())
-            .await?
-            .into_iter();
-        Ok(agents.map(AgentStateView::from).collect::<Vec<_>>())
-    };
+    let agents = agents::fetch_agents(context, Default::default());
     parts.collect_part("agents.json", agents).await;
-    let leadership = async {
-        Ok(LeadershipView::from(
-            cluster::fetch_leadership(cluster).await?,
-        ))
-    };
+    let leadership = cluster::fetch_leadership(cluster);
     parts.collect_part("leadership.json", leadership).await;
     let logged = async { Ok(cluster::get_or_set_log_filters(context, None).await?.0) };
     parts.collect_part("logs.json", logged).await;

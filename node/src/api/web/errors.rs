@@ -2,6 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
+use meridian_proto::json::JsonMessage;
 use prost::Message as _;
 use prost_reflect::DynamicMessage;
 use serde::Serialize;
@@ -34,7 +35,7 @@ struct ConnectErrorDetail {
     value: String,
     /// The message as readable JSON.
     #[serde(skip_serializing_if = "Option::is_none")]
-    debug: Option<DynamicMessage>,
+    debug: Option<JsonMessage<DynamicMessage>>,
 }
 
 /// Converts a status to an HTTP response.
@@ -82,10 +83,11 @@ pub(super) fn error_json(status: &Status) -> String {
     let details = details.details.into_iter().map(|any| {
         let name = any.type_url.rsplit('/').next().unwrap_or_default();
         let known = api::descriptors().and_then(|all| all.get_message_by_name(name));
+        let message = known.and_then(|known| DynamicMessage::decode(known, &any.value[..]).ok());
         ConnectErrorDetail {
             name: name.to_owned(),
             value: STANDARD_NO_PAD.encode(&any.value),
-            debug: known.and_then(|known| DynamicMessage::decode(known, &any.value[..]).ok()),
+            debug: message.map(JsonMessage),
         }
     });
     let body = ConnectErrorBody {

@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use axum::response::IntoResponse as _;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use futures::{Stream, stream};
+use meridian_proto::json::JsonMessage;
 use prost_reflect::{DynamicMessage, MessageDescriptor, MethodDescriptor};
 use tonic::body::Body;
 use tonic::codec::{BufferSettings, DecodeBuf, Decoder, Streaming};
@@ -106,7 +107,7 @@ fn message_event(message: &DynamicMessage) -> Result<Event, Status> {
 }
 
 fn message_json(message: &DynamicMessage) -> Result<String, Status> {
-    serde_json::to_string(message).map_err(|e| Status::internal(e.to_string()))
+    serde_json::to_string(&JsonMessage(message)).map_err(|e| Status::internal(e.to_string()))
 }
 
 /// Decodes messages by descriptor.

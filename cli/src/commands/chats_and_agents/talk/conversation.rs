@@ -16,7 +16,7 @@ use super::writer::{LineWriter, TalkSide};
 use crate::commands::Context;
 use crate::error::CliError;
 use crate::output::DisplayClock;
-use crate::view::{ConversationEntryView, describe_activity};
+use crate::render::{describe_activity, merge_lists};
 
 /// Lines that may wait for the cluster. Further input is not read.
 const LINES_BUFFERED: usize = 256;
@@ -160,7 +160,7 @@ impl RunningTalk<'_> {
     }
 
     fn show_entries(&self, update: &FollowUpdate) -> Result<(), CliError> {
-        for entry in ConversationEntryView::merge_lists(update) {
+        for entry in merge_lists(update) {
             self.terminal.print_entry(&entry)?;
         }
         for (shown, batch) in self.shown.iter().zip([&update.messages, &update.notes]) {

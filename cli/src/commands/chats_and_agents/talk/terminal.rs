@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::io::{self, Write as _};
 
+use meridian_proto::livechat::v1 as api;
 use ratatui::crossterm::event::{Event, KeyCode, KeyEvent, KeyModifiers};
 use ratatui::text::Span;
 use rustix::termios::{self, LocalModes, OptionalActions, SpecialCodeIndex, Termios};
@@ -11,7 +12,7 @@ use tokio::sync::mpsc;
 use crate::commands::stdin;
 use crate::error::CliError;
 use crate::output::{DisplayClock, Format, Output, pluralize, printable};
-use crate::view::ConversationEntryView;
+use crate::render::format_entry;
 
 const ERASE_LINE: &str = "\r\u{1b}[K";
 
@@ -72,9 +73,9 @@ impl<'a> TalkTerminal<'a> {
         !self.draft.borrow().is_empty()
     }
 
-    pub fn print_entry(&self, entry: &ConversationEntryView) -> Result<(), CliError> {
+    pub fn print_entry(&self, entry: &api::TranscriptLine) -> Result<(), CliError> {
         self.replace_prompt("");
-        let line = || entry.event_line(&DisplayClock::system(), self.output.paint);
+        let line = || format_entry(entry, &DisplayClock::system(), self.output.paint);
         self.output.print_event(entry, line)?;
         self.draw_prompt();
         Ok(())

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, VecDeque};
 use meridian_proto::livechat::v1 as api;
 
 use crate::output::{TableCell, Tone, printable};
+use crate::render::{ClusterReport, EndpointStatusResult, newest_status};
 use crate::time::format_rough;
-use crate::view::{ClusterStatusView, EndpointStatusResult, newest_status};
 
 /// Number of polls for which the log length is kept: ten minutes at one poll per two seconds.
 const ROUNDS: usize = 300;
@@ -90,7 +90,7 @@ impl NodeTracker {
         }
         let answers = polls.into_iter().map(|said| (said.endpoint, said.status));
         self.answers = answers.collect();
-        let status = ClusterStatusView::new(self.answers.clone());
+        let status = ClusterReport::new(self.answers.clone());
         self.problems = match &status {
             Some(status) => status.problems().to_vec(),
             None => self.endpoint_errors(),

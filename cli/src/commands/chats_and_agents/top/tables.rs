@@ -12,8 +12,8 @@ use super::model::{
 };
 use super::nodes::DashboardNode;
 use crate::output::{DisplayClock, TableCell, Tabular as _, Tone, encode_yaml, printable};
+use crate::render::{NodeStatus, role_cell};
 use crate::time::format_rough;
-use crate::view::{AgentStateView, ChatView, NodeStatus, QueueStateView, role_cell};
 
 /// One of the dashboard's tables.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -59,7 +59,7 @@ impl TableKind {
                 "place", "queue", "language", "waited", "state", "region", "chat",
             ],
             Self::Regions => &["region", "time", "waiting", "ready", "busy", "sun"],
-            Self::Agents => AgentStateView::HEADER,
+            Self::Agents => api::AgentState::HEADER,
             Self::Nodes => &["node", "region", "role", "behind", "state"],
         }
     }
@@ -262,7 +262,7 @@ impl DashboardRow<'_> {
             RowData::Queue(queue) => queue_cells(model, queue, clock),
             RowData::Chat(chat) => chat_cells(model, chat, clock),
             RowData::Region(region, agents) => self.region_cells(model, (*region, agents), clock),
-            RowData::Agent(agent) => AgentStateView::from((*agent).clone()).row(clock),
+            RowData::Agent(agent) => agent.row(clock),
             RowData::Node(node) => node_cells(node),
         }
     }
@@ -299,9 +299,9 @@ impl DashboardRow<'_> {
     /// Returns all fields of the object, as `-o yaml` prints them.
     pub fn details(&self, model: &DashboardModel, clock: &DisplayClock) -> String {
         let text = match &self.data {
-            RowData::Queue(queue) => encode_yaml(&QueueStateView::from((*queue).clone())),
-            RowData::Chat(chat) => encode_yaml(&ChatView::from((*chat).clone())),
-            RowData::Agent(agent) => encode_yaml(&AgentStateView::from((*agent).clone())),
+            RowData::Queue(queue) => encode_yaml(queue),
+            RowData::Chat(chat) => encode_yaml(chat),
+            RowData::Agent(agent) => encode_yaml(agent),
             RowData::Region(region, agents) => encode_yaml(&RegionDetails {
                 region: &self.id,
                 time_zone: region.map_or("", |r| &r.time_zone),
@@ -319,11 +319,8 @@ impl DashboardRow<'_> {
                     .as_ref()
                     .and_then(|e| model.nodes.last_result(e));
                 match answer {
-                    Some((endpoint, Ok(status))) => {
-                        encode_yaml(&NodeStatus::from_response(endpoint.clone(), status))
-                    }
-                    Some((endpoint, Err(why))) => {
-                        encode_yaml(&NodeStatus::from_error(endpoint.clone(), why.clone()))
+                    Some((endpoint, answer)) => {
+                        encode_yaml(&NodeStatus::new(endpoint.clone(), answer.clone()))
                     }
                     None => {
                         Ok("This node's endpoint is unknown. Pass it with --endpoint.".to_owned())
@@ -337,6 +334,7 @@ impl DashboardRow<'_> {
 
 /// The details page of a region.
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 struct RegionDetails<'a> {
     region: &'a str,
     time_zone: &'a str,
@@ -352,9 +350,9 @@ fn queue_cells(
     queue: &api::QueueState,
     clock: &DisplayClock,
 ) -> Vec<TableCell> {
-    let cells = QueueStateView::from(queue.clone()).row(clock);
+    let cells = queue.row(clock);
     let cell = |name: &&str| {
-        let place = QueueStateView::HEADER.iter().position(|told| told == name);
+        let place = api::QueueState::HEADER.iter().position(|told| told == name);
         let mut cell = place.map_or(TableCell::from("-"), |place| cells[place].clone());
         let promised = queue.service_level_target;
         match *name {

@@ -370,7 +370,7 @@ fn keys_select_sort_filter_and_open() {
     press(&mut look, &[KeyCode::Enter]);
     let (page, _) = look.page.unwrap();
     let details = look.overlay_text(page, &model, &clock);
-    assert!(details.contains("queue_id: support-vip"), "{details}");
+    assert!(details.contains("queueId: support-vip"), "{details}");
     assert!(
         press(&mut look, &[KeyCode::Char('q')]),
         "it only closes the page"

@@ -20,6 +20,7 @@ const NAME_MAX: usize = 24;
 
 /// The coverage of one day.
 #[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct CoverageChart {
     date: Date,
     time_zone: &'static str,
@@ -36,6 +37,7 @@ struct QueueRows {
 }
 
 #[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
 struct LanguageRow {
     language: String,
     /// Minimum number of agents on shift in each slot; `None` while the queue is closed.
@@ -46,6 +48,7 @@ struct LanguageRow {
 
 /// One region's working hours. Rows are in sun order.
 #[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
 struct RegionRow {
     region: String,
     time_zone: String,

@@ -9,10 +9,12 @@ use super::model::{self, DAY_MS, LanguageCoverage, Schedules};
 use super::weekly::{RecurringGap, group_gaps};
 use super::{to_local_time, to_timestamp};
 use crate::error::CliError;
+use crate::json;
 use crate::output::{Output, TableCell, Tone, pluralize, render_table};
 
 /// The output of `meridian coverage gaps`.
 #[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct GapReport {
     from: Timestamp,
     to: Timestamp,
@@ -37,6 +39,7 @@ struct MissingCoverage {
 
 /// A gap with all its repetitions.
 #[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
 struct GapRow {
     queue: String,
     language: String,
@@ -49,6 +52,7 @@ struct GapRow {
     /// Start of the first occurrence.
     from_utc: Timestamp,
     to_utc: Timestamp,
+    #[serde(rename = "length", serialize_with = "json::serialize_duration")]
     length_ms: Millis,
     /// Start of the last occurrence.
     last_utc: Timestamp,
@@ -60,6 +64,7 @@ struct GapRow {
 }
 
 #[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
 struct NextShift {
     agent: String,
     region: String,
@@ -78,6 +83,7 @@ struct GapLocalTimes {
 }
 
 #[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
 struct UncertainCoverage {
     queue: String,
     language: String,

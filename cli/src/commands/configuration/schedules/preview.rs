@@ -14,6 +14,7 @@ use super::{HolidayArgs, HoursWithNames, add_holidays, first_day, format_week, p
 use crate::commands::read_input;
 use crate::config_file::{ConfigFile, calendar};
 use crate::error::CliError;
+use crate::json;
 use crate::output::{Output, TableCell, pluralize, render_table};
 use crate::time::format_millis;
 
@@ -44,6 +45,7 @@ pub struct PreviewCommand {
 }
 
 #[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
 struct Preview {
     schedule: String,
     time_zone: String,
@@ -59,12 +61,14 @@ struct PreviewDay {
     weekday: String,
     spans: Vec<PreviewSpan>,
     breaks: Vec<PreviewSpan>,
+    #[serde(rename = "length", serialize_with = "json::serialize_duration")]
     length_ms: i64,
     notes: Vec<String>,
 }
 
 /// A time span, in local time and in UTC.
 #[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
 struct PreviewSpan {
     #[serde(serialize_with = "rfc3339")]
     from: ZonedDateTime,
@@ -79,6 +83,7 @@ struct PreviewSpan {
 struct WeekTotal {
     from: Date,
     days: usize,
+    #[serde(rename = "length", serialize_with = "json::serialize_duration")]
     length_ms: i64,
 }
 

@@ -28,8 +28,8 @@ use tempfile::TempDir;
 use crate::commands::stop_signal;
 use crate::error::CliError;
 use crate::output::{DisplayClock, Format, Output, pluralize};
+use crate::render::render_explanation;
 use crate::time::now_ms;
-use crate::view::ExplanationView;
 use day::DemoRun;
 use display::DemoDisplay;
 use error::DemoError;
@@ -188,8 +188,7 @@ fn print_report(
     let Some(sample) = sample else {
         return Ok(());
     };
-    let timeline =
-        ExplanationView::new(sample, false).render_timeline(&DisplayClock::system(), output.paint);
+    let timeline = render_explanation(&sample, false, &DisplayClock::system(), output.paint);
     output.print_text(&format!(
         "\nRouting of one chat, from `meridian chats explain`\n{timeline}"
     ))

@@ -4,24 +4,34 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use crate::json;
+
 /// Target time from killing the leader's region to the first new commit, at the default round-trip
 /// times.
 pub const FAILOVER_TARGET_MS: u64 = 4_000;
 
 /// Measurements of a region outage.
 #[derive(Clone, Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Failover {
     /// The region killed.
     pub region: String,
     /// True if its node was the leader.
     pub was_leader: bool,
     /// From just before SIGKILL to the first new commit, in ms.
+    #[serde(rename = "failoverTime", serialize_with = "json::serialize_duration")]
     pub failover_ms: u64,
     /// Maximum time without a leader in ms, as a survivor derives it from the current timeouts.
+    #[serde(rename = "bound", serialize_with = "json::serialize_duration")]
     pub bound_ms: u64,
     /// Failover target; `null` unless the round-trip times are the defaults.
+    #[serde(
+        rename = "target",
+        serialize_with = "json::serialize_optional_duration"
+    )]
     pub target_ms: Option<u64>,
     /// From its restart until it had caught up, in ms.
+    #[serde(rename = "catchUp", serialize_with = "json::serialize_duration")]
     pub catch_up_ms: u64,
 }
 
@@ -41,6 +51,7 @@ impl Failover {
 
 /// The results of a demo run.
 #[derive(Clone, Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct DemoReport {
     /// Random seed.
     pub seed: u64,
@@ -71,15 +82,22 @@ pub struct DemoReport {
     /// Messages between visitors and agents.
     pub messages: MessageCounts,
     /// From SIGKILL of the leader's region to the first new commit.
+    #[serde(
+        rename = "failoverTime",
+        serialize_with = "json::serialize_optional_duration"
+    )]
     pub failover_ms: Option<u64>,
     /// Measurements of the region outage.
     pub failover: Option<Failover>,
     /// Time from arrival to answer by the cluster's clock, in wall-clock ms. See also
     /// `human_speed`.
+    #[serde(rename = "wait")]
     pub wait_ms: Percentiles,
     /// Time from arrival to answer, measured by the visitor.
+    #[serde(rename = "clientWait")]
     pub client_wait_ms: Percentiles,
     /// Waiting time of abandoned chats.
+    #[serde(rename = "abandonedWait")]
     pub abandoned_wait_ms: Percentiles,
     /// Share of answered chats whose agent speaks a language the visitor listed, as working
     /// language or better.
@@ -96,6 +114,7 @@ pub struct DemoReport {
     /// Speed of simulated people relative to real time.
     pub human_speed: u64,
     /// Wall-clock duration of the day, in ms.
+    #[serde(rename = "dayLength", serialize_with = "json::serialize_duration")]
     pub day_ms: i64,
     /// Faults found by the audit, and failures of simulated clients.
     pub faults: Vec<String>,
@@ -103,6 +122,7 @@ pub struct DemoReport {
 
 /// The audit of messages. All counts except `sent` must be 0.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct MessageCounts {
     /// Acknowledged messages.
     pub sent: usize,
@@ -120,12 +140,16 @@ pub struct Percentiles {
     /// Number of samples.
     pub count: usize,
     /// Median.
+    #[serde(serialize_with = "json::serialize_duration")]
     pub p50: i64,
     /// 90th percentile.
+    #[serde(serialize_with = "json::serialize_duration")]
     pub p90: i64,
     /// 99th percentile.
+    #[serde(serialize_with = "json::serialize_duration")]
     pub p99: i64,
     /// Maximum.
+    #[serde(serialize_with = "json::serialize_duration")]
     pub max: i64,
 }
 

@@ -12,6 +12,7 @@ use tonic::Code;
 use tonic::transport::Channel;
 
 use crate::commands::new_request_id;
+use crate::json;
 use crate::output::{DisplayClock, Output, TableCell, Tabular, Tone};
 use crate::time::format_millis;
 
@@ -124,6 +125,7 @@ pub struct ProbeStats {
     /// Number of probes that were rejected or timed out.
     pub rejected: u32,
     /// Longest wait for a success, in ms.
+    #[serde(rename = "longest", serialize_with = "json::serialize_duration")]
     pub longest_ms: u64,
 }
 
@@ -133,6 +135,7 @@ pub struct DrillStepRow {
     /// Description of the step.
     pub step: String,
     /// Duration of the step, in ms.
+    #[serde(rename = "took", serialize_with = "json::serialize_duration")]
     pub took_ms: u64,
     /// The node's endpoint.
     pub endpoint: String,
@@ -175,11 +178,13 @@ impl Tabular for DrillStepRow {
 
 /// The result of a drill.
 #[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct DrillReport {
     /// One row per step and node.
     pub steps: Vec<DrillStepRow>,
     /// Longest acceptable wait in ms: a failover with one failed election, plus the longest wait
     /// before the drill.
+    #[serde(rename = "bound", serialize_with = "json::serialize_duration")]
     pub bound_ms: u64,
     /// Number of agents signed on before the drill.
     pub agents: usize,

@@ -1,4 +1,7 @@
 //! Removes personal data and secrets from a support bundle.
+//!
+//! Fields of API messages are in camelCase. Fields of the configuration and of the CLI's settings
+//! are in snake_case.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -8,11 +11,11 @@ use serde_json::{Map, Value};
 use sha2::Sha256;
 
 /// Fields with names of people, or of API keys, which are often named after people.
-const NAME_FIELDS: [&str; 5] = ["agent_id", "name", "actor", "by", "supervisors"];
+const NAME_FIELDS: [&str; 5] = ["agentId", "name", "actor", "by", "supervisors"];
 /// Fields with free text.
-const FREE_TEXT_FIELDS: [&str; 3] = ["reason", "closed_reason", "decline_reasons"];
+const FREE_TEXT_FIELDS: [&str; 3] = ["reason", "closedReason", "decline_reasons"];
 /// Fields with the addresses of nodes.
-const NODE_ADDRESS_FIELDS: [&str; 4] = ["endpoint", "endpoints", "peer_address", "server_name"];
+const NODE_ADDRESS_FIELDS: [&str; 4] = ["endpoint", "endpoints", "peerAddress", "server_name"];
 /// Prefixes of quoted names in audit records.
 const NAME_PREFIXES: [&str; 3] = ["agent '", "API key '", "for '"];
 /// Role prefixes of actor names.
@@ -227,6 +230,7 @@ fn extract_host(text: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use meridian_proto::livechat::v1 as api;
     use serde_json::json;
 
     #[test]
@@ -236,6 +240,35 @@ mod tests {
             Scrubber::new(std::iter::empty()).scrub_value(text),
             "(token) (token) --join-token=(token)"
         );
+    }
+
+    #[test]
+    fn scrubs_api_messages() {
+        let agent = api::AgentState {
+            agent_id: "zelda".to_owned(),
+            ..Default::default()
+        };
+        let queue = api::QueueState {
+            closed_reason: "a burst pipe".to_owned(),
+            ..Default::default()
+        };
+        let member = api::Member {
+            peer_address: "10.0.0.1:7101".to_owned(),
+            drain: Some(api::Drain {
+                by: "operator:xaver".to_owned(),
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let gathered = json!([agent, queue, member]);
+
+        let scrub = Scrubber::new(std::iter::once(&gathered));
+        let clean = scrub.scrub_value(gathered.clone()).to_string();
+
+        for gone in ["zelda", "pipe", "xaver"] {
+            assert!(!clean.contains(gone), "{gone}: {clean}");
+        }
+        assert!(clean.contains("10.0.0.1:7101"), "{clean}");
     }
 
     #[test]

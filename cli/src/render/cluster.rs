@@ -1,114 +1,11 @@
-//! Views of the cluster and its health.
+//! Combines the status of all endpoints, and checks the cluster's health.
 
 use meridian_proto::livechat::v1 as api;
 use serde::Serialize;
 
-use super::{ClusterMemberView, NodeStatus};
-use crate::output::printable;
-use crate::time::rfc3339;
-
-/// A pending join token of a node.
-#[derive(Clone, Debug, Serialize)]
-struct JoinTokenView {
-    node_id: u64,
-    replaces_node_id: Option<u64>,
-    until: Option<String>,
-    by: String,
-    pending_reason: Option<String>,
-}
-
-impl From<api::JoinToken> for JoinTokenView {
-    fn from(i: api::JoinToken) -> Self {
-        Self {
-            node_id: i.node_id,
-            replaces_node_id: (i.replaces_node_id != 0).then_some(i.replaces_node_id),
-            until: rfc3339(i.until_ms),
-            by: i.by,
-            pending_reason: (!i.pending_reason.is_empty()).then_some(i.pending_reason),
-        }
-    }
-}
-
-impl JoinTokenView {
-    /// Returns a one-line description.
-    fn describe_join_token(&self) -> String {
-        let place = self
-            .replaces_node_id
-            .map(|id| format!(" in place of node {id}"));
-        let waits = self
-            .pending_reason
-            .as_deref()
-            .unwrap_or("query the leader for its status");
-        format!(
-            "node {} is invited to vote{} by {}: {}",
-            self.node_id,
-            place.unwrap_or_default(),
-            printable(&self.by),
-            printable(waits)
-        )
-    }
-}
-
-/// A restore or recovery that created this cluster from another.
-#[derive(Clone, Debug, Serialize)]
-struct ClusterOriginView {
-    at: Option<String>,
-    actor: String,
-    from: String,
-    loss_accepted: bool,
-    cluster_uuid: String,
-    version: String,
-    from_cluster_id: String,
-    from_cluster_uuid: String,
-    from_node_id: u64,
-    from_version: String,
-    log_index: u64,
-    state_at: Option<String>,
-    state_hash: String,
-}
-
-impl From<api::ClusterOrigin> for ClusterOriginView {
-    fn from(f: api::ClusterOrigin) -> Self {
-        Self {
-            at: rfc3339(f.at_ms),
-            actor: f.actor,
-            from: f.from,
-            loss_accepted: f.loss_accepted,
-            cluster_uuid: f.cluster_uuid,
-            version: f.version,
-            from_cluster_id: f.from_cluster_id,
-            from_cluster_uuid: f.from_cluster_uuid,
-            from_node_id: f.from_node_id,
-            from_version: f.from_version,
-            log_index: f.log_index,
-            state_at: rfc3339(f.state_at_ms),
-            state_hash: format!("{:016x}", f.state_hash),
-        }
-    }
-}
-
-impl ClusterOriginView {
-    /// Returns a one-line description.
-    fn describe_origin(&self) -> String {
-        let (how, loss) = match self.loss_accepted {
-            true => (
-                "recovered",
-                ", discarding entries that only other nodes had",
-            ),
-            false => ("restored", ""),
-        };
-        format!(
-            "{how} by {} at {} from {}{loss}: cluster '{}' up to log index {}, its state {} of {}",
-            printable(&self.actor),
-            self.at.as_deref().unwrap_or("-"),
-            printable(&self.from),
-            printable(&self.from_cluster_id),
-            self.log_index,
-            self.state_hash,
-            self.state_at.as_deref().unwrap_or("-"),
-        )
-    }
-}
+use super::NodeStatus;
+use crate::output::{Output, printable};
+use crate::time::{format_millis, rfc3339};
 
 /// Maximum lag of a healthy voter, in entries. More than are in flight between regions, fewer than
 /// between snapshots.
@@ -116,70 +13,50 @@ const LAG_MAX: u64 = 1_000;
 
 /// The cluster as its nodes see it.
 #[derive(Clone, Debug, Serialize)]
-pub struct ClusterStatusView {
-    cluster_id: String,
-    leader_id: Option<u64>,
-    failover_ms_max: u32,
+pub struct ClusterReport {
     healthy: bool,
     problems: Vec<String>,
+    /// The response of the most up-to-date node, with the leader's join tokens.
+    status: api::ClusterStatusResponse,
     nodes: Vec<NodeStatus>,
-    members: Vec<ClusterMemberView>,
-    invited: Vec<JoinTokenView>,
-    cluster_uuid: String,
-    origins: Vec<ClusterOriginView>,
 }
 
 /// An endpoint with its status response or error.
 pub type EndpointStatusResult = (String, Result<api::ClusterStatusResponse, String>);
 
-impl ClusterStatusView {
+impl ClusterReport {
     /// Combines the responses of all endpoints. Returns `None` if none responded.
     pub fn new(answers: Vec<EndpointStatusResult>) -> Option<Self> {
         let responses: Vec<_> = answers
             .iter()
             .filter_map(|(endpoint, answer)| Some((endpoint.as_str(), answer.as_ref().ok()?)))
             .collect();
-        let newest = newest_status(&answers)?.clone();
+        let mut status = newest_status(&answers)?.clone();
         // Only the leader knows what an invited node is waiting for.
-        let leads = |(_, s): &&(&str, &api::ClusterStatusResponse)| s.node_id == newest.leader_id;
-        let leader = responses.iter().find(leads).map_or(&newest, |(_, s)| *s);
-        let invited = leader
-            .invited
+        if let Some((_, leader)) = responses
             .iter()
-            .cloned()
-            .map(JoinTokenView::from)
-            .collect();
+            .find(|(_, s)| s.node_id == status.leader_id)
+        {
+            status.invited.clone_from(&leader.invited);
+        }
+
         let mut problems = Vec::new();
         for (endpoint, answer) in &answers {
             if let Err(why) = answer {
                 problems.push(format!("{endpoint} is unreachable: {why}"));
             }
         }
-        problems.extend(find_disagreements(&responses, &newest));
-        problems.extend(find_lagging_voters(&responses, &newest));
-        let node = |(endpoint, answer): EndpointStatusResult| match answer {
-            Ok(status) => NodeStatus::from_response(endpoint, &status),
-            Err(why) => NodeStatus::from_error(endpoint, why),
-        };
+        problems.extend(find_disagreements(&responses, &status));
+        problems.extend(find_lagging_voters(&responses, &status));
+
+        let nodes = answers
+            .into_iter()
+            .map(|(endpoint, answer)| NodeStatus::new(endpoint, answer));
         Some(Self {
-            cluster_id: newest.cluster_id,
-            leader_id: (newest.leader_id != 0).then_some(newest.leader_id),
-            failover_ms_max: newest.failover_ms_max,
             healthy: problems.is_empty(),
             problems,
-            nodes: answers.into_iter().map(node).collect(),
-            members: newest
-                .members
-                .into_iter()
-                .map(ClusterMemberView::from)
-                .collect(),
-            invited,
-            cluster_uuid: newest.cluster_uuid,
-            origins: newest
-                .origins
-                .into_iter()
-                .map(ClusterOriginView::from)
-                .collect(),
+            status,
+            nodes: nodes.collect(),
         })
     }
 
@@ -194,35 +71,73 @@ impl ClusterStatusView {
     }
 
     /// Renders the status as text.
-    pub fn render_status(&self, output: &crate::output::Output) -> String {
-        let paint = output.paint;
-        let leader = self
-            .leader_id
-            .map_or(paint.error("none"), |id| format!("node {id}"));
-        let failover = crate::time::format_millis(self.failover_ms_max.into());
+    pub fn render_status(&self, output: &Output) -> String {
+        let status = &self.status;
+        let leader = match status.leader_id {
+            0 => output.paint.error("none"),
+            id => format!("node {id}"),
+        };
+        let failover = format_millis(status.failover_ms_max.into());
         let mut text = format!(
             "cluster {}, leader: {leader}, a lost leader is replaced within {failover}\n\n{}\n",
-            printable(&self.cluster_id),
+            printable(&status.cluster_id),
             output.format_table(&self.nodes),
         );
-        if !self.members.is_empty() {
-            text.push_str(&format!("\n{}\n", output.format_table(&self.members)));
+
+        if !status.members.is_empty() {
+            text += &format!("\n{}\n", output.format_table(&status.members));
         }
-        for invited in &self.invited {
-            text.push_str(&format!("\n{}\n", invited.describe_join_token()));
+        for join_token in &status.invited {
+            text += &format!("\n{}\n", describe_join_token(join_token));
         }
-        // Newest first.
-        let foundings: Vec<_> = self
-            .origins
-            .iter()
-            .rev()
-            .map(ClusterOriginView::describe_origin)
-            .collect();
-        if !foundings.is_empty() {
-            text.push_str(&format!("\n{}\n", foundings.join("\n")));
+        if !status.origins.is_empty() {
+            let newest_first: Vec<_> = status.origins.iter().rev().map(describe_origin).collect();
+            text += &format!("\n{}\n", newest_first.join("\n"));
         }
         text
     }
+}
+
+/// Describes a pending join token of a node in one line.
+fn describe_join_token(join_token: &api::JoinToken) -> String {
+    let place = match join_token.replaces_node_id {
+        0 => String::new(),
+        id => format!(" in place of node {id}"),
+    };
+    let reason = match join_token.pending_reason.as_str() {
+        "" => "query the leader for its status",
+        reason => reason,
+    };
+
+    format!(
+        "node {} is invited to vote{place} by {}: {}",
+        join_token.node_id,
+        printable(&join_token.by),
+        printable(reason)
+    )
+}
+
+/// Describes the restore or recovery that created this cluster, in one line.
+fn describe_origin(origin: &api::ClusterOrigin) -> String {
+    let (how, loss) = if origin.loss_accepted {
+        (
+            "recovered",
+            ", discarding entries that only other nodes had",
+        )
+    } else {
+        ("restored", "")
+    };
+
+    format!(
+        "{how} by {} at {} from {}{loss}: cluster '{}' up to log index {}, its state {:016x} of {}",
+        printable(&origin.actor),
+        rfc3339(origin.at_ms).as_deref().unwrap_or("-"),
+        printable(&origin.from),
+        printable(&origin.from_cluster_id),
+        origin.log_index,
+        origin.state_hash,
+        rfc3339(origin.state_at_ms).as_deref().unwrap_or("-"),
+    )
 }
 
 /// Returns the response of the most up-to-date node.
@@ -337,7 +252,7 @@ mod tests {
             .map(|id| (format!("n{id}"), Ok(healthy_status(id))))
             .collect();
         mutate(&mut answers);
-        let status = ClusterStatusView::new(answers).expect("one answered");
+        let status = ClusterReport::new(answers).expect("one answered");
         assert_eq!(status.is_healthy(), status.problems().is_empty());
         status.problems().to_vec()
     }
@@ -362,7 +277,7 @@ mod tests {
             ..Default::default()
         };
         assert_eq!(
-            ClusterOriginView::from(made).describe_origin(),
+            describe_origin(&made),
             "recovered by operator:ann at 1970-01-01T00:00:01.000Z from /data/3, discarding entries that only other nodes had: \
              cluster 'c' up to log index 7, its state 000000000000000a of -"
         );
@@ -383,12 +298,8 @@ mod tests {
         response_mut(&mut answers, 0).invited = vec![join_token("it lags")];
         let second = response_mut(&mut answers, 1);
         (second.applied_index, second.invited) = (10, vec![join_token("")]);
-        let status = ClusterStatusView::new(answers).expect("they answered");
-        let words: Vec<_> = status
-            .invited
-            .iter()
-            .map(JoinTokenView::describe_join_token)
-            .collect();
+        let status = ClusterReport::new(answers).expect("they answered").status;
+        let words: Vec<_> = status.invited.iter().map(describe_join_token).collect();
         assert_eq!(
             words,
             ["node 4 is invited to vote in place of node 3 by operator:ann: it lags"]
@@ -398,9 +309,7 @@ mod tests {
     #[test]
     fn agreeing_nodes_are_healthy() {
         assert_eq!(problems_after(|_| {}), Vec::<String>::new());
-        assert!(
-            ClusterStatusView::new(vec![("n1".to_owned(), Err("refused".to_owned()))]).is_none()
-        );
+        assert!(ClusterReport::new(vec![("n1".to_owned(), Err("refused".to_owned()))]).is_none());
     }
 
     #[test]

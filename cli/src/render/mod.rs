@@ -1,4 +1,4 @@
-//! Output types of the commands. Their field names are stable, so the API can change independently.
+//! Renders the API's messages as tables and text. They serialize themselves for `-o json`.
 
 mod changes;
 mod chat;
@@ -11,17 +11,16 @@ mod nodes;
 mod state;
 mod version;
 
-pub use changes::{ChangeView, ChangesView};
-pub use chat::{ChatView, OfferView};
-pub use cluster::{ClusterStatusView, EndpointStatusResult, newest_status};
-pub use conversation::{ConversationEntryView, describe_activity};
-pub use estimated_wait::{AvailabilityView, WaitView, parse_timestamp_ms};
-pub use explanation::{CandidateView, ChatEventView, ExplanationView};
-pub use leadership::LeadershipView;
+pub use changes::{count_changes, render_diff};
+pub use chat::{describe_for_agent, format_chat_change, format_offer, render_chat, summarize_chat};
+pub use cluster::{ClusterReport, EndpointStatusResult, newest_status};
+pub use conversation::{describe_activity, format_entry, merge_lists};
+pub use estimated_wait::describe_availability;
+pub use explanation::render_explanation;
+pub use leadership::render_leadership;
 pub(crate) use nodes::role_cell;
-pub use nodes::{ClusterMemberView, LogFilterView, NodeStatus};
-pub use state::{AgentStateView, QueueStateView};
-pub use version::ConfigVersionView;
+pub use nodes::{NodeLogFilter, NodeStatus};
+pub use state::summarize_agent;
 
 use meridian_proto::livechat::v1 as api;
 
@@ -40,30 +39,21 @@ macro_rules! words {
 words!(presence_word, api::Presence, "PRESENCE_");
 words!(phase_word, api::ChatPhase, "CHAT_PHASE_");
 words!(closed_word, api::CloseReason, "CLOSE_REASON_");
-words!(chance_word, api::Availability, "AVAILABILITY_");
 words!(purpose_word, api::Purpose, "PURPOSE_");
 words!(supervision_word, api::SupervisionMode, "SUPERVISION_MODE_");
-words!(entry_word, api::EntryKind, "ENTRY_KIND_");
 words!(role_word, api::AuthorRole, "AUTHOR_ROLE_");
-words!(change_word, api::ChangeKind, "CHANGE_KIND_");
 
-/// Returns the diff marker for a kind of change.
-fn change_sign(word: &str) -> char {
-    match word {
-        "added" => '+',
-        "removed" => '-',
-        _ => '~',
+/// Returns the text, or `-` if it is empty.
+fn or_dash(text: &str) -> &str {
+    if text.is_empty() { "-" } else { text }
+}
+
+/// Formats a number, or `-` for 0, which means unset.
+fn nonzero_or_dash(number: u64) -> String {
+    match number {
+        0 => "-".to_owned(),
+        number => number.to_string(),
     }
-}
-
-/// Returns `None` for an empty string.
-fn non_empty(text: String) -> Option<String> {
-    (!text.is_empty()).then_some(text)
-}
-
-/// Returns the text, or `-` if there is none.
-fn or_dash(text: Option<&str>) -> String {
-    text.unwrap_or("-").to_owned()
 }
 
 #[cfg(test)]
@@ -78,6 +68,6 @@ mod tests {
         );
         assert_eq!(phase_word(api::ChatPhase::WrapUp as i32), "wrap_up");
         assert_eq!(closed_word(0), "unspecified");
-        assert_eq!(change_word(77), "unknown");
+        assert_eq!(phase_word(77), "unknown");
     }
 }

@@ -1,0 +1,305 @@
+//! Renders chats and offers.
+
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::ChatPhase;
+
+use super::estimated_wait::format_wait_range;
+use super::{closed_word, nonzero_or_dash, or_dash, phase_word, purpose_word, supervision_word};
+use crate::output::{DisplayClock, Painter, TableCell, Tabular, Tone, pluralize, printable};
+use crate::time::{format_millis, rfc3339};
+
+/// The channel of a chat that names none.
+const DEFAULT_CHANNEL: &str = "chat";
+
+impl Tabular for api::Chat {
+    const HEADER: &'static [&'static str] = &[
+        "chat",
+        "queue",
+        "phase",
+        "languages",
+        "priority",
+        "arrived",
+        "agent",
+        "position",
+        "due",
+    ];
+    const WIDE_HEADER: &'static [&'static str] =
+        &["channel", "kind", "preferred agent", "via", "log index"];
+
+    fn id(&self) -> String {
+        self.chat_id.clone()
+    }
+
+    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
+        let tone = match self.phase() {
+            ChatPhase::Active | ChatPhase::WrapUp => Tone::Good,
+            ChatPhase::Waiting | ChatPhase::Deferred | ChatPhase::Escalated => Tone::Warn,
+            _ => Tone::Plain,
+        };
+
+        vec![
+            TableCell::from(&self.chat_id),
+            TableCell::from(&self.queue_id),
+            TableCell(format_phase(self), tone),
+            TableCell::from(self.languages.join(",")),
+            TableCell::from(self.priority),
+            TableCell::from(clock.format_relative(self.arrived_ms)),
+            TableCell::from(or_dash(&self.agent_id)),
+            TableCell::from(nonzero_or_dash(self.position.into())),
+            TableCell::from(clock.format_relative(self.due_ms)),
+        ]
+    }
+
+    fn wide_cells(&self, _: &DisplayClock) -> Vec<TableCell> {
+        vec![
+            TableCell::from(other_channel(self).unwrap_or(DEFAULT_CHANNEL)),
+            TableCell::from(or_dash(&self.kind)),
+            TableCell::from(or_dash(&self.preferred_agent_id)),
+            TableCell::from(overflow_queue(self).unwrap_or("-")),
+            TableCell::from(self.log_index),
+        ]
+    }
+}
+
+/// Renders a chat with one field per line.
+pub fn render_chat(chat: &api::Chat, clock: &DisplayClock, paint: Painter) -> String {
+    let mut fields = vec![
+        ("chat", chat.chat_id.clone()),
+        ("queue", chat.queue_id.clone()),
+        ("phase", format_phase(chat)),
+        ("languages", chat.languages.join(", ")),
+        ("priority", chat.priority.to_string()),
+        ("arrived", clock.format_local_and_relative(chat.arrived_ms)),
+    ];
+    fields.extend(list_optional_fields(chat, clock));
+    fields.push(("log index", chat.log_index.to_string()));
+
+    let mut text = String::new();
+    for (label, value) in fields {
+        let label = paint.dim(&format!("{label:<10}"));
+        text += &format!("{label} {}\n", printable(&value));
+    }
+    text
+}
+
+/// Returns the labels and values of the optional fields that are set.
+fn list_optional_fields(chat: &api::Chat, clock: &DisplayClock) -> Vec<(&'static str, String)> {
+    let due = (chat.due_ms != 0).then(|| clock.format_local_and_relative(chat.due_ms));
+    // A single offer is already shown in the agent field.
+    let offered_to = (chat.offered_to.len() > 1).then(|| chat.offered_to.join(", "));
+    let assists: Vec<_> = chat.assists.iter().map(format_assist).collect();
+    let supervisions: Vec<_> = chat.supervisions.iter().map(format_supervision).collect();
+    let escalated = non_empty(&chat.escalation_channel)
+        .map(|channel| format!("{channel} {}", chat.escalation_reference));
+
+    let fields = [
+        ("agent", non_empty(&chat.agent_id)),
+        (
+            "position",
+            (chat.position != 0).then(|| chat.position.to_string()),
+        ),
+        ("due", due),
+        ("vip", chat.vip.then(|| "yes".to_owned())),
+        ("channel", other_channel(chat).map(str::to_owned)),
+        ("kind", non_empty(&chat.kind)),
+        ("offered to", offered_to),
+        ("via", overflow_queue(chat).map(str::to_owned)),
+        ("preferred agent", non_empty(&chat.preferred_agent_id)),
+        ("wait", chat.expected_wait.as_ref().map(format_wait_range)),
+        ("assists", non_empty(&chat.assist_of)),
+        (
+            "purpose",
+            (chat.purpose != 0).then(|| purpose_word(chat.purpose)),
+        ),
+        ("with", non_empty(&assists.join(", "))),
+        ("watched by", non_empty(&supervisions.join(", "))),
+        ("lease ends", rfc3339(chat.lease_ends_ms)),
+        ("message", non_empty(&chat.message)),
+        ("contact", non_empty(&chat.contact)),
+        ("call back", rfc3339(chat.call_back_ms)),
+        ("escalated", escalated),
+        ("topic", non_empty(&chat.topic)),
+        ("note", non_empty(&chat.note)),
+        ("time zone", non_empty(&chat.time_zone)),
+        ("page", non_empty(&chat.page_url)),
+        ("continues", non_empty(&chat.previous_chat_id)),
+        (
+            "responses",
+            chat.response_times.as_ref().map(format_response_times),
+        ),
+    ];
+    let fields = fields.into_iter();
+    fields
+        .filter_map(|(label, value)| Some((label, value?)))
+        .collect()
+}
+
+/// Returns a chat's id and phase in one line.
+pub fn summarize_chat(chat: &api::Chat) -> String {
+    format!("chat {} is {}", chat.chat_id, format_phase(chat))
+}
+
+/// Describes a chat for its agent: queue, languages and any text from the visitor or a colleague.
+pub fn describe_for_agent(chat: &api::Chat) -> String {
+    let mut text = format!("from {}", chat.queue_id);
+    if !chat.languages.is_empty() {
+        text += &format!(" in {}", chat.languages.join(", "));
+    }
+
+    let call_back = rfc3339(chat.call_back_ms).unwrap_or_default();
+    for (label, value) in [
+        ("topic", &chat.topic),
+        ("note", &chat.note),
+        ("message", &chat.message),
+        ("contact", &chat.contact),
+        ("call back", &call_back),
+    ] {
+        if !value.is_empty() {
+            text += &format!(", {label}: {value}");
+        }
+    }
+    text
+}
+
+/// Formats a chat as one line of a stream of changes.
+pub fn format_chat_change(chat: &api::Chat, clock: &DisplayClock) -> String {
+    let now = clock.format_local(clock.now_ms);
+    let mut text = format!("{now}  {}", format_phase(chat));
+
+    if chat.position != 0 {
+        text += &format!(", position {}", chat.position);
+    }
+    if !chat.agent_id.is_empty() {
+        text += &format!(", agent {}", chat.agent_id);
+    }
+    if chat.due_ms != 0 {
+        let due = clock.format_local(chat.due_ms);
+        text += &format!(", due {due} ({})", clock.format_relative(chat.due_ms));
+    }
+    text
+}
+
+/// Formats an offer in one line.
+pub fn format_offer(offer: &api::Offer, clock: &DisplayClock) -> String {
+    let chat = offer.chat.clone().unwrap_or_default();
+    let until = clock.format_relative(offer.until_ms);
+    let about = describe_for_agent(&chat);
+
+    format!("offer of {}, answer {until}, {about}", chat.chat_id)
+}
+
+fn format_phase(chat: &api::Chat) -> String {
+    let phase = phase_word(chat.phase);
+    match chat.close_reason {
+        0 => phase,
+        reason => format!("{phase} ({})", closed_word(reason)),
+    }
+}
+
+fn format_assist(assist: &api::Assist) -> String {
+    let agent = match assist.agent_id.as_str() {
+        "" => "nobody yet",
+        id => id,
+    };
+    let purpose = purpose_word(assist.purpose);
+
+    format!("{agent} ({purpose}, {})", assist.assist_chat_id)
+}
+
+fn format_supervision(supervision: &api::Supervision) -> String {
+    format!(
+        "{} ({})",
+        supervision.actor,
+        supervision_word(supervision.mode)
+    )
+}
+
+/// Formats the first response time, and the means of the later ones.
+fn format_response_times(times: &api::ResponseTimes) -> String {
+    let mut text = format!("first after {}", format_millis(times.first_ms));
+    for (side, count, total_ms) in [
+        ("staff", times.staff_count, times.staff_ms),
+        ("visitor", times.visitor_count, times.visitor_ms),
+    ] {
+        if let Some(mean_ms) = total_ms.checked_div(count.into()) {
+            let answers = pluralize(count as usize, "answer");
+            text += &format!("; {side}: {answers}, mean {}", format_millis(mean_ms));
+        }
+    }
+    text
+}
+
+/// Returns the chat's channel, unless it is the default.
+fn other_channel(chat: &api::Chat) -> Option<&str> {
+    let channel = chat.channel.as_str();
+    (!channel.is_empty() && channel != DEFAULT_CHANNEL).then_some(channel)
+}
+
+/// Returns the queue that supplied the agent, unless it is the chat's own.
+fn overflow_queue(chat: &api::Chat) -> Option<&str> {
+    let via = chat.via_queue_id.as_str();
+    (!via.is_empty() && via != chat.queue_id).then_some(via)
+}
+
+fn non_empty(text: &str) -> Option<String> {
+    (!text.is_empty()).then(|| text.to_owned())
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use jiff::tz::TimeZone;
+
+    pub fn chat() -> api::Chat {
+        api::Chat {
+            chat_id: "c1".to_owned(),
+            queue_id: "sales".to_owned(),
+            phase: api::ChatPhase::Waiting as i32,
+            languages: vec!["ca".to_owned(), "es".to_owned()],
+            arrived_ms: 840_000,
+            position: 2,
+            log_index: 7,
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn shows_mean_response_times() {
+        let times = api::ResponseTimes {
+            first_ms: 4_000,
+            visitor_count: 2,
+            visitor_ms: 30_000,
+            ..Default::default()
+        };
+        let text = format_response_times(&times);
+        assert_eq!(text, "first after 4s; visitor: 2 answers, mean 15s");
+    }
+
+    #[test]
+    fn absent_fields_are_omitted_or_a_dash() {
+        let chat = chat();
+        let json = serde_json::to_value(&chat).unwrap();
+        assert_eq!(json.get("agentId"), None);
+        assert_eq!(json["position"], 2);
+        assert_eq!(json["phase"], "CHAT_PHASE_WAITING");
+        let clock = DisplayClock {
+            now_ms: 1_000_000,
+            time_zone: TimeZone::UTC,
+        };
+        let row: Vec<_> = chat.row(&clock).into_iter().map(|f| f.0).collect();
+        assert_eq!(
+            row,
+            [
+                "c1",
+                "sales",
+                "waiting",
+                "ca,es",
+                "0",
+                "2m40s ago",
+                "-",
+                "2",
+                "-"
+            ]
+        );
+    }
+}

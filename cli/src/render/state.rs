@@ -1,0 +1,243 @@
+//! Renders the current state of agents and queues.
+
+use meridian_proto::livechat::v1 as api;
+
+use super::estimated_wait::format_estimate;
+use super::{nonzero_or_dash, or_dash, presence_word};
+use crate::output::{DisplayClock, TableCell, Tabular, Tone};
+use crate::time::{format_rough, rfc3339};
+
+impl Tabular for api::AgentState {
+    const HEADER: &'static [&'static str] = &[
+        "agent",
+        "name",
+        "region",
+        "presence",
+        "shift",
+        "load",
+        "node",
+        "shift change",
+    ];
+    const WIDE_HEADER: &'static [&'static str] =
+        &["team", "session", "interrupt capacity", "break due"];
+
+    fn id(&self) -> String {
+        self.agent_id.clone()
+    }
+
+    fn is_removed(&self) -> bool {
+        self.removed
+    }
+
+    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
+        let word = presence_word(self.presence);
+        let presence = match self.presence() {
+            _ if self.break_due => TableCell(format!("{word}, break due"), Tone::Warn),
+            api::Presence::Available => TableCell(word, Tone::Good),
+            api::Presence::NotResponding | api::Presence::Disconnected => {
+                TableCell(word, Tone::Bad)
+            }
+            api::Presence::Break | api::Presence::Draining => TableCell(word, Tone::Warn),
+            _ => TableCell(word, Tone::Plain),
+        };
+
+        vec![
+            TableCell::from(&self.agent_id),
+            TableCell::from(&self.name),
+            TableCell::from(&self.region_id),
+            presence,
+            TableCell::from(match (self.on_shift, self.overtime) {
+                (true, _) => "on",
+                (false, true) => "overtime",
+                (false, false) => "off",
+            }),
+            TableCell::from(format!("{}/{}", self.load, self.capacity)),
+            TableCell::from(nonzero_or_dash(self.node_id)),
+            TableCell::from(clock.format_relative(self.shift_edge_ms)),
+        ]
+    }
+
+    fn wide_cells(&self, _: &DisplayClock) -> Vec<TableCell> {
+        vec![
+            TableCell::from(or_dash(&self.team)),
+            TableCell::from(self.epoch),
+            TableCell::from(self.interrupt_capacity),
+            TableCell::from(rfc3339(self.break_due_ms).as_deref().unwrap_or("-")),
+        ]
+    }
+}
+
+impl Tabular for api::QueueState {
+    const HEADER: &'static [&'static str] = &[
+        "queue",
+        "state",
+        "waiting",
+        "offered",
+        "active",
+        "deferred",
+        "oldest",
+        "level",
+        "wait",
+        "agents ready",
+    ];
+    const WIDE_HEADER: &'static [&'static str] = &[
+        "at work",
+        "escalated",
+        "accepted",
+        "answered",
+        "abandoned",
+        "mean wait",
+        "mean handling",
+        "close reason",
+    ];
+
+    fn id(&self) -> String {
+        self.queue_id.clone()
+    }
+
+    fn is_removed(&self) -> bool {
+        self.removed
+    }
+
+    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
+        let level = match self.service_level {
+            Some(level) if level < self.service_level_target => {
+                TableCell(format!("{level}%"), Tone::Bad)
+            }
+            Some(level) => TableCell::from(format!("{level}%")),
+            None => TableCell::from("-"),
+        };
+        let wait = self
+            .expected_wait
+            .map(|wait| format_estimate(wait.mean_ms.into()));
+        let state = match (self.open, self.next_opening_ms) {
+            _ if self.closed_until_ms != 0 => TableCell("emergency close".to_owned(), Tone::Bad),
+            (true, _) => TableCell("open".to_owned(), Tone::Good),
+            (false, 0) => TableCell("closed".to_owned(), Tone::Warn),
+            (false, at) => TableCell(format!("opens {}", clock.format_relative(at)), Tone::Warn),
+        };
+        let ready = match self.agents_ready {
+            0 if self.waiting > 0 => Tone::Bad,
+            _ => Tone::Plain,
+        };
+
+        vec![
+            TableCell::from(&self.queue_id),
+            state,
+            TableCell::from(self.waiting),
+            TableCell::from(self.offered),
+            TableCell::from(self.active),
+            TableCell::from(self.deferred),
+            TableCell::from(clock.format_relative(self.oldest_arrival_ms)),
+            level,
+            TableCell::from(wait.as_deref().unwrap_or("-")),
+            TableCell(self.agents_ready.to_string(), ready),
+        ]
+    }
+
+    fn wide_cells(&self, _: &DisplayClock) -> Vec<TableCell> {
+        vec![
+            TableCell::from(self.agents_at_work),
+            TableCell::from(self.escalated),
+            TableCell::from(self.accepted),
+            TableCell::from(self.answered),
+            TableCell::from(self.abandoned),
+            TableCell::from(format_mean(self.wait_ms.into())),
+            TableCell::from(format_mean(self.handle_ms.into())),
+            TableCell::from(or_dash(&self.closed_reason)),
+        ]
+    }
+}
+
+/// Returns an agent's presence, shift and load in one line.
+pub fn summarize_agent(agent: &api::AgentState) -> String {
+    let presence = presence_word(agent.presence);
+    let shift = if agent.on_shift { "on" } else { "off" };
+
+    format!(
+        "now {presence}, {shift} shift, load {}/{}",
+        agent.load, agent.capacity
+    )
+}
+
+/// Formats a mean time, or `-` for 0, which means that there was no sample.
+fn format_mean(ms: u64) -> String {
+    match ms {
+        0 => "-".to_owned(),
+        ms => format_rough(ms),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use jiff::tz::TimeZone;
+
+    fn clock() -> DisplayClock {
+        DisplayClock {
+            now_ms: 1_000_000,
+            time_zone: TimeZone::UTC,
+        }
+    }
+
+    fn texts(fields: Vec<TableCell>) -> Vec<String> {
+        fields.into_iter().map(|f| f.0).collect()
+    }
+
+    #[test]
+    fn agents_are_shown() {
+        let agent = api::AgentState {
+            agent_id: "ana".to_owned(),
+            name: "Ana".to_owned(),
+            region_id: "eu".to_owned(),
+            presence: api::Presence::Available as i32,
+            on_shift: true,
+            load: 1,
+            capacity: 3,
+            epoch: 4,
+            node_id: 2,
+            shift_edge_ms: 1_060_000,
+            log_index: 9,
+            ..Default::default()
+        };
+        let row = texts(agent.row(&clock()));
+        assert_eq!(
+            row,
+            ["ana", "Ana", "eu", "available", "on", "1/3", "2", "in 1m"]
+        );
+        assert_eq!(
+            serde_json::to_string(&agent).unwrap(),
+            r#"{"agentId":"ana","name":"Ana","regionId":"eu","presence":"PRESENCE_AVAILABLE","onShift":true,"load":1,"capacity":3,"epoch":"4","nodeId":"2","shiftEdgeMs":"1060000","logIndex":"9"}"#
+        );
+    }
+
+    #[test]
+    fn queues_are_shown() {
+        let queue = api::QueueState {
+            queue_id: "sales".to_owned(),
+            next_opening_ms: 4_600_000,
+            waiting: 2,
+            oldest_arrival_ms: 840_000,
+            ..Default::default()
+        };
+        let row = texts(queue.row(&clock()));
+        assert_eq!(
+            row,
+            [
+                "sales",
+                "opens in 1h",
+                "2",
+                "0",
+                "0",
+                "0",
+                "2m40s ago",
+                "-",
+                "-",
+                "0"
+            ]
+        );
+        let json = serde_json::to_value(&queue).unwrap();
+        assert_eq!(json.get("open"), None);
+        assert_eq!(json["oldestArrivalMs"], "840000");
+    }
+}
