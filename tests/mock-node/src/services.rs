@@ -512,9 +512,14 @@ impl AgentService for MockServices {
         let (send, receive) = mpsc::channel(16);
         let node = self.clone();
         tokio::spawn(async move {
+            let mut agent_id = String::new();
             while let Some(Ok(message)) = inbox.next().await {
+                if let Some(Action::Hello(hello)) = &message.action {
+                    agent_id.clone_from(&hello.agent_id);
+                }
                 let chat = |phase: ChatPhase| Chat {
                     chat_id: "chat-1".to_owned(),
+                    agent_id: agent_id.clone(),
                     queue_id: "sales".to_owned(),
                     phase: phase as i32,
                     ..Default::default()

@@ -1,6 +1,5 @@
 //! `meridian chats talk`: takes part in one conversation as its visitor, agent or supervisor.
 
-mod agent;
 mod conversation;
 mod input;
 mod terminal;
@@ -10,18 +9,23 @@ use clap::Args;
 use meridian_client::ChatParticipant;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
+use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
+use tokio::sync::watch;
 use tonic::Code;
 
-use self::agent::TalkSession;
 use self::conversation::run_conversation;
 use self::writer::TalkSide;
+use super::agent_session::{AgentConsole, AgentSession, OfferPolicy};
 use super::chat_actions::{SuperviseMode, set_supervision};
 use crate::args::ActorArgs;
 use crate::commands::{Context, new_request_id, stop_signal};
 use crate::completers;
 use crate::credentials::Token;
 use crate::error::CliError;
+
+/// Time that an agent keeps the chat after a disconnect, in ms.
+const GRACE_MS: u32 = 60_000;
 
 /// Arguments of `meridian chats talk`.
 #[derive(Debug, Args)]
@@ -135,22 +139,65 @@ async fn talk_as_agent(context: &Context, agent: &str, args: &TalkArgs) -> Resul
             other => drop(other?),
         }
     }
-    let (mut session, mut state) =
-        TalkSession::sign_on(context, agent, args.chat_id.clone(), args.overtime).await?;
+
+    let policy = OfferPolicy::OneChat(args.chat_id.clone());
+    let console = AgentConsole::new(agent, policy, args.overtime);
+    let mut session = AgentSession::sign_on(context, console, GRACE_MS).await?;
+    let mut console = session.watch_console();
+
     let talk = async {
-        let chat_id = agent::wait_for_chat(&mut state).await;
+        let chat_id = wait_for_chat(&mut console).await;
         context
             .output
             .print_note(&format!("talking in chat {chat_id}"));
         let agent = ChatParticipant::new(context.cluster.node_rotation(), &chat_id, staff);
-        run_conversation(context, agent, TalkSide::Agent(state), args.follow).await
+        run_conversation(context, agent, TalkSide::Agent(console), args.follow).await
     };
     let talked = tokio::select! {
-        error = session.keep_alive() => return Err(error),
+        error = keep_alive(context, &mut session, args) => return Err(error),
         talked = until_stopped(talk) => talked,
     };
+
     session.sign_off().await;
+    context.output.print_note("signed off");
     talked
+}
+
+/// Waits until the agent has accepted a chat, and returns the id of its conversation.
+async fn wait_for_chat(console: &mut watch::Receiver<AgentConsole>) -> String {
+    let console = console.wait_for(|c| c.conversation_id.is_some()).await;
+    let chat_id = console.ok().and_then(|c| c.conversation_id.clone());
+    chat_id.unwrap_or_default()
+}
+
+/// Runs the agent's session until it fails for good.
+async fn keep_alive(
+    context: &Context,
+    session: &mut AgentSession<'_>,
+    args: &TalkArgs,
+) -> CliError {
+    let console = session.watch_console();
+    loop {
+        match session.next_event().await {
+            Ok(Event::Welcome(welcome)) if console.borrow().conversation_id.is_none() => {
+                let on_shift = welcome.state.is_none_or(|state| state.on_shift);
+                context.output.print_note(&describe_sign_on(on_shift, args));
+            }
+            Ok(_) => {}
+            Err(error) => return error,
+        }
+    }
+}
+
+fn describe_sign_on(on_shift: bool, args: &TalkArgs) -> String {
+    if !(on_shift || args.overtime) {
+        return "signed on, off shift; add --overtime to get a chat now".to_owned();
+    }
+
+    match &args.chat_id {
+        Some(id) => format!("signed on, waiting for the offer; see `meridian chats explain {id}`"),
+        None => "signed on, waiting for a chat".to_owned(),
+    }
 }
 
 /// Returns the kind of the newest entry. It also checks the chat, endpoints and credentials early.

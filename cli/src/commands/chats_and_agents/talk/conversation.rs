@@ -192,7 +192,10 @@ impl RunningTalk<'_> {
 
     async fn wait_chat_lost(&self) {
         match &self.side {
-            TalkSide::Agent(state) => drop(state.clone().wait_for(|s| s.chat.is_none()).await),
+            TalkSide::Agent(console) => {
+                let mut console = console.clone();
+                drop(console.wait_for(|c| c.conversation_chat().is_none()).await);
+            }
             _ => pending().await,
         }
     }

@@ -8,10 +8,9 @@ use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use tokio::sync::watch;
 use tonic::Status;
 
-use super::agent::TalkAgentState;
 use super::input::{HELP, TalkLine, parse_talk_line};
-use crate::commands::chats_and_agents::agent_repl::{self, ReplChats, ReplInput};
-use crate::commands::chats_and_agents::agent_session::wrap_action;
+use crate::commands::chats_and_agents::agent_session::repl::{self, ReplInput};
+use crate::commands::chats_and_agents::agent_session::{AgentConsole, wrap_action};
 use crate::commands::chats_and_agents::chat_actions::SuperviseMode;
 use crate::commands::new_request_id;
 use crate::error::CliError;
@@ -19,7 +18,7 @@ use crate::error::CliError;
 /// The user's part in the conversation.
 pub(super) enum TalkSide {
     Visitor,
-    Agent(watch::Receiver<TalkAgentState>),
+    Agent(watch::Receiver<AgentConsole>),
     Supervisor(SuperviseMode),
 }
 
@@ -28,7 +27,11 @@ impl TalkSide {
     pub fn default_list(&self) -> EntryList {
         let is_consult = |chat: &api::Chat| chat.purpose() == api::Purpose::Consult;
         match self {
-            Self::Agent(state) if state.borrow().chat.iter().any(is_consult) => EntryList::Internal,
+            Self::Agent(console)
+                if console.borrow().conversation_chat().is_some_and(is_consult) =>
+            {
+                EntryList::Internal
+            }
             Self::Supervisor(SuperviseMode::Whisper) => EntryList::Internal,
             _ => EntryList::Public,
         }
@@ -36,21 +39,23 @@ impl TalkSide {
 
     /// Gives an agent's participant the current session epoch, and returns it.
     pub fn update_epoch(&self, participant: &mut ChatParticipant) -> u64 {
-        let (Self::Agent(state), Some(staff)) = (self, &mut participant.staff) else {
+        let (Self::Agent(console), Some(staff)) = (self, &mut participant.staff) else {
             return 0;
         };
-        staff.epoch = state.borrow().epoch;
+        staff.epoch = console.borrow().epoch;
         staff.epoch
     }
 
     /// Returns true if a call needs repeating, after waiting for the session to resume.
     pub async fn wait_resumed(&self, epoch: u64, result: &Result<(), Status>) -> bool {
         match (self, result) {
-            (Self::Agent(state), Err(status)) if error_reason(status) == "SESSION_FENCED" => state
-                .clone()
-                .wait_for(|state| state.epoch > epoch)
-                .await
-                .is_ok(),
+            (Self::Agent(console), Err(status)) if error_reason(status) == "SESSION_FENCED" => {
+                console
+                    .clone()
+                    .wait_for(|console| console.epoch > epoch)
+                    .await
+                    .is_ok()
+            }
             _ => false,
         }
     }
@@ -99,16 +104,9 @@ impl<'a> LineWriter<'a> {
                 })
                 .await?;
             }
-            (TalkLine::Other(command), TalkSide::Agent(state)) => {
-                // The session may not have seen the effect of the previous line, so allow both
-                // phases.
-                let own = Vec::from_iter(state.borrow().chat.as_ref().map(|c| c.chat_id.clone()));
-                let chats = ReplChats {
-                    offered: Vec::new(),
-                    active: own.clone(),
-                    wrap_up: own,
-                };
-                match agent_repl::parse_line(command, &chats) {
+            (TalkLine::Other(command), TalkSide::Agent(console)) => {
+                let chats = console.borrow().open_chats();
+                match repl::parse_line(command, &chats) {
                     ReplInput::Send(action) => self.perform_action(*action).await?,
                     ReplInput::Print(text) => {
                         return Err(usage(text.trim_start_matches("error: ")));

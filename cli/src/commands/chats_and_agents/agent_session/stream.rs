@@ -1,4 +1,4 @@
-//! The stream of an agent's session, shared by `agents work` and `chats talk`.
+//! The stream of an agent's session.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -127,7 +127,7 @@ impl<'a> AgentSessionStream<'a> {
 }
 
 /// Gives an action a new request id.
-pub(super) fn wrap_action(action: Action) -> api::AgentAction {
+pub fn wrap_action(action: Action) -> api::AgentAction {
     api::AgentAction {
         request_id: new_request_id(),
         action: Some(action),

@@ -1,4 +1,4 @@
-//! Parses the interactive commands of `meridian agents work`.
+//! Parses the commands that an agent types.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use clap::{Parser, Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::agent_action::Action;
 
-use super::chat_actions::DestinationArgs;
+use crate::commands::chats_and_agents::chat_actions::DestinationArgs;
 use crate::time::parse_duration;
 
 /// One line of input.
@@ -106,7 +106,7 @@ enum PurposeArg {
 
 /// The chats that a command can refer to.
 #[derive(Debug, Default)]
-pub(super) struct ReplChats {
+pub struct ReplChats {
     /// Offered chats, with their assignment numbers.
     pub offered: Vec<(String, u64)>,
     /// Active chats.
@@ -117,7 +117,7 @@ pub(super) struct ReplChats {
 
 /// The result of parsing a line.
 #[derive(Debug, PartialEq)]
-pub(super) enum ReplInput {
+pub enum ReplInput {
     Nothing,
     Send(Box<Action>),
     SignOff,
@@ -126,7 +126,7 @@ pub(super) enum ReplInput {
 }
 
 /// Parses one line of input.
-pub(super) fn parse_line(line: &str, chats: &ReplChats) -> ReplInput {
+pub fn parse_line(line: &str, chats: &ReplChats) -> ReplInput {
     let Some(words) = shlex::split(line) else {
         return ReplInput::Print("a quote is not closed".to_owned());
     };

@@ -1,0 +1,202 @@
+use super::super::repl::{ReplInput, parse_line};
+use super::*;
+
+const AUTO: OfferPolicy = OfferPolicy::Auto(Duration::from_secs(5));
+
+fn build_chat(id: &str, assist_of: &str, phase: api::ChatPhase) -> api::Chat {
+    api::Chat {
+        chat_id: id.into(),
+        assist_of: assist_of.into(),
+        phase: phase.into(),
+        ..Default::default()
+    }
+}
+
+fn build_accept(id: &str) -> Action {
+    Action::AcceptOffer(api::AcceptOffer {
+        chat_id: id.into(),
+        assignment: 0,
+    })
+}
+
+fn build_offer(id: &str, assist_of: &str) -> Event {
+    let chat = Some(build_chat(id, assist_of, api::ChatPhase::Offered));
+    Event::Offer(api::Offer {
+        chat,
+        ..Default::default()
+    })
+}
+
+fn chat_in_phase(phase: api::ChatPhase) -> api::Chat {
+    build_chat("c", "", phase)
+}
+
+fn new_console(policy: OfferPolicy) -> AgentConsole {
+    // The agent's id is empty, as in the chats of these tests.
+    AgentConsole::new("", policy, false)
+}
+
+#[test]
+fn auto_mode_completes_a_chat() {
+    let mut console = new_console(AUTO);
+    let now = Instant::now();
+    let welcome = Event::Welcome(api::Welcome {
+        epoch: 7,
+        ..Default::default()
+    });
+    assert!(matches!(
+        console.handle_event(&welcome, now)[..],
+        [Action::SetPresence(_)]
+    ));
+    let offer = api::Offer {
+        chat: Some(chat_in_phase(api::ChatPhase::Offered)),
+        assignment: 3,
+        ..Default::default()
+    };
+    assert_eq!(
+        console.handle_event(&Event::Offer(offer), now),
+        [Action::AcceptOffer(api::AcceptOffer {
+            chat_id: "c".to_owned(),
+            assignment: 3
+        })]
+    );
+    assert!(
+        console
+            .handle_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)), now)
+            .is_empty()
+    );
+    assert!(console.end_due_chats(now).is_empty());
+    let later = console.next_end().unwrap();
+    assert_eq!(later, now + Duration::from_secs(5));
+    assert!(matches!(
+        console.end_due_chats(later)[..],
+        [Action::EndChat(_)]
+    ));
+    let actions = console.handle_event(&Event::Chat(chat_in_phase(api::ChatPhase::WrapUp)), later);
+    assert!(matches!(actions[..], [Action::FinishWrapUp(_)]));
+}
+
+#[test]
+fn manual_mode_sends_nothing() {
+    let mut console = new_console(OfferPolicy::Manual);
+    let now = Instant::now();
+    assert!(console.handle_event(&build_offer("c", ""), now).is_empty());
+    assert!(
+        console
+            .handle_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)), now)
+            .is_empty()
+    );
+    assert_eq!(console.next_end(), None);
+}
+
+#[test]
+fn a_chat_that_comes_back_can_be_accepted() {
+    let mut console = new_console(OfferPolicy::Manual);
+    console.handle_event(
+        &Event::Chat(chat_in_phase(api::ChatPhase::Active)),
+        Instant::now(),
+    );
+    console.handle_event(
+        &Event::Offer(api::Offer {
+            chat: Some(chat_in_phase(api::ChatPhase::Offered)),
+            assignment: 2,
+            ..Default::default()
+        }),
+        Instant::now(),
+    );
+    // The node also sends an update for the chat that the agent had.
+    console.handle_event(
+        &Event::Chat(chat_in_phase(api::ChatPhase::Offered)),
+        Instant::now(),
+    );
+    let ReplInput::Send(action) = parse_line("accept", &console.open_chats()) else {
+        panic!("the offer is forgotten");
+    };
+    let (chat_id, assignment) = ("c".to_owned(), 2);
+    let accept = api::AcceptOffer {
+        chat_id,
+        assignment,
+    };
+    assert_eq!(*action, Action::AcceptOffer(accept));
+    console.handle_event(
+        &Event::Chat(chat_in_phase(api::ChatPhase::Active)),
+        Instant::now(),
+    );
+    assert!(console.open_chats().offered.is_empty());
+}
+
+#[test]
+fn resumed_session_keeps_presence_and_chats() {
+    let mut console = new_console(AUTO);
+    let now = Instant::now();
+    let presence = api::Presence::Available as i32;
+    let welcome = Event::Welcome(api::Welcome {
+        epoch: 7,
+        state: Some(api::AgentState {
+            presence,
+            ..Default::default()
+        }),
+        chats: vec![chat_in_phase(api::ChatPhase::Active)],
+    });
+    assert!(console.handle_event(&welcome, now).is_empty());
+    assert!(console.next_end().is_some());
+}
+
+#[test]
+fn forgets_a_chat_that_another_agent_took_over() {
+    let mut console = new_console(AUTO);
+    let mut chat = chat_in_phase(api::ChatPhase::Active);
+    console.handle_event(&Event::Chat(chat.clone()), Instant::now());
+
+    chat.agent_id = "ben".to_owned();
+    console.handle_event(&Event::Chat(chat), Instant::now());
+
+    assert!(console.open_chats().active.is_empty());
+    assert_eq!(console.next_end(), None);
+}
+
+#[test]
+fn accepts_one_offer_at_a_time_and_then_drains() {
+    let mut console = new_console(OfferPolicy::OneChat(None));
+    let now = Instant::now();
+    assert_eq!(
+        console.handle_event(&build_offer("a", ""), now),
+        [build_accept("a")]
+    );
+    assert_eq!(console.handle_event(&build_offer("b", ""), now), []);
+
+    let withdrawn = Event::OfferWithdrawn(api::OfferWithdrawn {
+        chat_id: "a".into(),
+        assignment: 0,
+    });
+    assert_eq!(console.handle_event(&withdrawn, now), [build_accept("b")]);
+
+    let active = Event::Chat(build_chat("b", "", api::ChatPhase::Active));
+    let actions = console.handle_event(&active, now);
+    assert!(matches!(&actions[..], [Action::SetPresence(p)] if p.presence() == Presence::Draining));
+    assert_eq!(console.handle_event(&build_offer("c", ""), now), []);
+
+    console.handle_event(
+        &Event::Chat(build_chat("b", "", api::ChatPhase::Waiting)),
+        now,
+    );
+    assert_eq!(console.conversation_chat(), None);
+}
+
+#[test]
+fn takes_only_the_named_chat_or_its_assist() {
+    let mut console = new_console(OfferPolicy::OneChat(Some("b".into())));
+    let now = Instant::now();
+    let actions = console.handle_event(&build_offer("a", ""), now);
+    assert!(matches!(actions[..], [Action::DeclineOffer(_)]));
+    assert_eq!(
+        console.handle_event(&build_offer("x", "b"), now),
+        [build_accept("x")]
+    );
+
+    console.handle_event(
+        &Event::Chat(build_chat("x", "b", api::ChatPhase::Active)),
+        now,
+    );
+    assert_eq!(console.conversation_id.as_deref(), Some("b"));
+}
