@@ -1,11 +1,9 @@
-//! Converts a generated organisation to a cluster configuration.
+//! Adapts a generated organisation to the compressed time of a run.
 
 use jiff::Timestamp;
 use jiff::tz::TimeZoneDatabase;
 use meridian_proto::livechat::v1 as api;
-use meridian_traffic::coverage::is_open;
-use meridian_traffic::format::{Duration, Level};
-use meridian_traffic::organisation::{self, OrgSchedule, Organisation};
+use meridian_traffic::shifts::is_open;
 
 use crate::time_scale::TimeScale;
 
@@ -18,7 +16,7 @@ const AFTER_MS: i64 = 12 * 3_600_000;
 const OFFER_TIMEOUT_MS_MIN: u32 = 3_000;
 
 /// Returns the open hours of a schedule as wall-clock spans, with margins around the run.
-pub fn spans(schedule: &OrgSchedule, time_scale: &TimeScale) -> Vec<api::UtcSpan> {
+pub fn spans(schedule: &api::Schedule, time_scale: &TimeScale) -> Vec<api::UtcSpan> {
     let Ok(zone) = TimeZoneDatabase::bundled().get(&schedule.time_zone) else {
         return Vec::new();
     };
@@ -38,128 +36,68 @@ pub fn spans(schedule: &OrgSchedule, time_scale: &TimeScale) -> Vec<api::UtcSpan
     spans
 }
 
+/// Returns the [`spans`] of the schedule with this id, or none if there is no such schedule.
+pub fn find_spans(
+    organisation: &api::Configuration,
+    id: &str,
+    time_scale: &TimeScale,
+) -> Vec<api::UtcSpan> {
+    let schedule = organisation.schedules.iter().find(|s| s.id == id);
+    schedule.map_or_else(Vec::new, |schedule| spans(schedule, time_scale))
+}
+
 /// Builds the whole configuration. Durations are divided by `speedup`, and `spans` resolves the
 /// schedules.
 pub fn build_configuration(
-    organisation: &Organisation,
+    organisation: &api::Configuration,
     speedup: f64,
-    spans: impl Fn(&OrgSchedule) -> Vec<api::UtcSpan>,
+    spans: impl Fn(&api::Schedule) -> Vec<api::UtcSpan>,
 ) -> api::Configuration {
-    let fallback = |f: &organisation::OrgFallback| api::LanguageFallback {
-        language: f.language.clone(),
-        accept: f.accept.clone(),
-    };
-    let region = |r: &organisation::OrgRegion| api::Region {
-        id: r.id.to_string(),
-        time_zone: r.time_zone.clone(),
-        schedule: r.schedule.clone(),
-        ..Default::default()
-    };
-    api::Configuration {
-        workspace: Some(api::Workspace {
-            name: organisation.workspace.name.clone(),
-            fallbacks: organisation
-                .workspace
-                .fallbacks
-                .iter()
-                .map(fallback)
-                .collect(),
-            ..Default::default()
-        }),
-        regions: organisation.regions.iter().map(region).collect(),
-        schedules: schedules(organisation, spans),
-        queues: organisation
-            .queues
-            .iter()
-            .map(|q| convert_queue(q, speedup))
-            .collect(),
-        agents: organisation.agents.iter().map(convert_agent).collect(),
+    let mut configuration = organisation.clone();
+    configuration.schedules = schedules(organisation, spans);
+    for queue in &mut configuration.queues {
+        speed_up_queue(queue, speedup);
     }
+    configuration
 }
 
 /// Builds only the schedules.
 pub fn schedules(
-    organisation: &Organisation,
-    spans: impl Fn(&OrgSchedule) -> Vec<api::UtcSpan>,
+    organisation: &api::Configuration,
+    spans: impl Fn(&api::Schedule) -> Vec<api::UtcSpan>,
 ) -> Vec<api::Schedule> {
-    let schedule = |s: &OrgSchedule| api::Schedule {
-        id: s.id.clone(),
-        time_zone: s.time_zone.clone(),
-        spans: spans(s),
+    let resolved = organisation.schedules.iter().map(|schedule| api::Schedule {
+        id: schedule.id.clone(),
+        time_zone: schedule.time_zone.clone(),
+        spans: spans(schedule),
         ..Default::default()
-    };
-    organisation.schedules.iter().map(schedule).collect()
+    });
+    resolved.collect()
 }
 
-/// Returns a duration divided by `speedup`, in ms.
-pub fn scaled_ms(length: Duration, speedup: f64) -> u32 {
-    (length.ms as f64 / speedup) as u32
+/// Returns a setting's duration divided by `speedup`, in ms.
+pub fn scaled_ms(length: u32, speedup: f64) -> u32 {
+    (f64::from(length) / speedup) as u32
 }
 
-fn convert_queue(q: &organisation::OrgQueue, speedup: f64) -> api::Queue {
-    let scale = |d: &Duration| scaled_ms(*d, speedup);
-    let step = |s: &organisation::OrgStep| api::RelaxationStep {
-        after_ms: scale(&s.after),
-        language_level: convert_level(s.language_level).into(),
-        language_match: api::LanguageMatch::Near.into(),
-        fallback_languages: s.fallback_languages,
-        lower_skills_by: s.lower_skills_by,
-        regions: s.regions.iter().map(ToString::to_string).collect(),
-        ..Default::default()
-    };
-    let overflow = |o: &organisation::OrgOverflow| api::Overflow {
-        after_ms: scale(&o.after),
-        queue: o.queue.clone(),
-        ..Default::default()
-    };
-    api::Queue {
-        id: q.id.clone(),
-        schedule: q.schedule.clone().unwrap_or_default(),
-        steps: q.steps.iter().map(step).collect(),
-        offer_timeout_ms: scale(&q.offer_timeout).max(OFFER_TIMEOUT_MS_MIN),
-        wrap_up_ms: scale(&q.wrap_up),
-        max_wait_ms: scale(&q.max_wait).max(1_000),
-        max_size: q.max_size,
-        ageing_ms: scale(&q.ageing),
-        service_level_threshold_ms: scale(&q.service_level_threshold),
-        overflow: q.overflow.iter().map(overflow).collect(),
-        sticky_ms: scale(&q.sticky),
-        ..Default::default()
+/// Divides a setting's duration by `speedup`, down to `min_ms`.
+fn shorten(length: &mut u32, speedup: f64, min_ms: u32) {
+    *length = scaled_ms(*length, speedup).max(min_ms);
+}
+
+/// Shortens every duration that a generated queue sets.
+fn speed_up_queue(queue: &mut api::Queue, speedup: f64) {
+    shorten(&mut queue.offer_timeout_ms, speedup, OFFER_TIMEOUT_MS_MIN);
+    shorten(&mut queue.max_wait_ms, speedup, 1_000);
+    shorten(&mut queue.wrap_up_ms, speedup, 0);
+    shorten(&mut queue.ageing_ms, speedup, 0);
+    shorten(&mut queue.service_level_threshold_ms, speedup, 0);
+    shorten(&mut queue.sticky_ms, speedup, 0);
+
+    for step in &mut queue.steps {
+        shorten(&mut step.after_ms, speedup, 0);
     }
-}
-
-fn convert_agent(a: &organisation::OrgAgent) -> api::Agent {
-    let language = |l: &organisation::LanguageLevel| api::SpokenLanguage {
-        language: l.language.clone(),
-        level: convert_level(l.level).into(),
-    };
-    api::Agent {
-        id: a.id.clone(),
-        name: a.name.clone(),
-        region: a.region.to_string(),
-        schedule: a.schedule.clone().unwrap_or_default(),
-        languages: a.languages.iter().map(language).collect(),
-        skills: convert_skills(&a.skills),
-        queues: a.queues.clone(),
-        capacity: a.capacity,
-        ..Default::default()
-    }
-}
-
-/// Converts skills to their API type.
-pub fn convert_skills(skills: &[organisation::SkillLevel]) -> Vec<api::SkillLevel> {
-    let skill = |s: &organisation::SkillLevel| api::SkillLevel {
-        skill: s.skill.clone(),
-        level: s.level,
-    };
-    skills.iter().map(skill).collect()
-}
-
-fn convert_level(level: Level) -> api::LanguageLevel {
-    match level {
-        Level::Translated => api::LanguageLevel::Translated,
-        Level::Working => api::LanguageLevel::Working,
-        Level::Fluent => api::LanguageLevel::Fluent,
-        Level::Native => api::LanguageLevel::Native,
+    for overflow in &mut queue.overflow {
+        shorten(&mut overflow.after_ms, speedup, 0);
     }
 }

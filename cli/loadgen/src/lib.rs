@@ -10,6 +10,7 @@
 
 pub mod clients;
 pub mod configure;
+pub mod duration;
 pub mod error;
 pub mod measure;
 pub mod page;

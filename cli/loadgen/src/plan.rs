@@ -1,10 +1,10 @@
 //! Generates a scenario's organisation and visitor streams from public data and the seed.
 
+use meridian_proto::livechat::v1 as api;
 use meridian_traffic::arrivals::{
     self, Arrival, ArrivalFilter, ArrivalParameters, Arrivals, merge_arrivals,
 };
 use meridian_traffic::generate::{self, generate};
-use meridian_traffic::organisation::{OrgAgent, Organisation};
 use meridian_traffic::world::Demographics;
 
 use crate::clients::ClientBehavior;
@@ -21,7 +21,7 @@ pub struct LoadPlan {
     /// The source scenario.
     pub scenario: Scenario,
     /// The agents and their queues.
-    pub organisation: Organisation,
+    pub organisation: api::Configuration,
     world: Demographics,
     streams: Vec<ArrivalParameters>,
 }
@@ -149,7 +149,7 @@ impl LoadPlan {
     }
 
     /// Agents and their numbers.
-    pub fn agents(&self) -> impl Iterator<Item = (u64, &OrgAgent)> {
+    pub fn agents(&self) -> impl Iterator<Item = (u64, &api::Agent)> {
         (0..).zip(&self.organisation.agents)
     }
 
@@ -206,21 +206,15 @@ impl LoadPlan {
     pub fn service_level_thresholds(
         &self,
     ) -> std::collections::BTreeMap<String, std::time::Duration> {
-        let queues = self
-            .organisation
-            .queues
-            .iter()
-            .filter(|q| q.service_level_threshold.ms > 0);
-        let target = |ms: u32| std::time::Duration::from_millis(ms.into());
         let speedup = self.scenario.time.client_speed;
-        queues
-            .map(|q| {
-                (
-                    q.id.clone(),
-                    target(scaled_ms(q.service_level_threshold, speedup)),
-                )
-            })
-            .collect()
+        let targets = self.organisation.queues.iter().map(|queue| {
+            let ms = scaled_ms(queue.service_level_threshold_ms, speedup);
+            (
+                queue.id.clone(),
+                std::time::Duration::from_millis(ms.into()),
+            )
+        });
+        targets.collect()
     }
 }
 

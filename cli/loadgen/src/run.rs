@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use meridian_client::NodeRotation;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_traffic::organisation::OrgAgent;
+use meridian_traffic::generate::WORKSPACE_NAME;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout};
 use tonic::transport::Channel;
@@ -19,7 +19,7 @@ use crate::clients::agent::SimulatedAgent;
 use crate::clients::connection::{RunEnd, build_rotation};
 use crate::clients::recorder::ClientRecorder as _;
 use crate::clients::visitor::SimulatedVisitor;
-use crate::configure::{build_configuration, schedules, spans};
+use crate::configure::{build_configuration, find_spans, schedules, spans};
 use crate::error::LoadError;
 use crate::measure::{LoadProgress, LoadRecorder};
 use crate::plan::{LoadPlan, LoadShare};
@@ -86,9 +86,7 @@ pub async fn run(
     let cluster = TargetCluster::discover(pools).await?;
     let first = options.share.number == 1;
     if first {
-        cluster
-            .check_test_cluster(plan, options.on_configured)
-            .await?;
+        cluster.check_test_cluster(options.on_configured).await?;
         cluster.configure_organisation(plan).await?;
     }
     let agents = plan.organisation.agents.len() as u64 / u64::from(options.share.of);
@@ -208,18 +206,14 @@ impl TargetCluster {
         build_rotation(channels)
     }
 
-    async fn check_test_cluster(
-        &self,
-        plan: &LoadPlan,
-        allow_configured: bool,
-    ) -> Result<(), LoadError> {
+    async fn check_test_cluster(&self, allow_configured: bool) -> Result<(), LoadError> {
         let request = api::GetConfigurationRequest::default();
         let answer = self.admin().get_configuration(request).await;
         let answer =
             answer.map_err(|status| rejection_error("a request for its configuration", &status))?;
         let known = answer.into_inner().configuration.unwrap_or_default();
         let name = known.workspace.map(|w| w.name).unwrap_or_default();
-        let own = plan.organisation.workspace.name == name;
+        let own = name == WORKSPACE_NAME;
         if own || allow_configured || known.agents.is_empty() && known.queues.is_empty() {
             return Ok(());
         }
@@ -390,12 +384,11 @@ impl LoadRun<'_> {
         let mut by_schedule = BTreeMap::<&str, Vec<api::UtcSpan>>::new();
         for (turn, (number, agent)) in (0u32..).zip(own) {
             let sign_on = now + ahead * turn / all;
-            let shifts: Vec<(Instant, Instant)> = match &agent.schedule {
-                Some(id) if self.plan.scenario.agents.shifts == Shifts::World => {
+            let shifts: Vec<(Instant, Instant)> = match agent.schedule.as_str() {
+                id if !id.is_empty() && self.plan.scenario.agents.shifts == Shifts::World => {
                     let known = by_schedule.entry(id);
                     let known = known.or_insert_with(|| {
-                        let schedule = self.plan.organisation.schedule(id);
-                        schedule.map_or_else(Vec::new, |s| spans(s, &self.time_scale))
+                        find_spans(&self.plan.organisation, id, &self.time_scale)
                     });
                     let shift = |s: &api::UtcSpan| {
                         let (from, to) = (self.instant_at(s.from_ms), self.instant_at(s.to_ms));
@@ -419,7 +412,7 @@ impl LoadRun<'_> {
     fn build_agent(
         &self,
         number: u64,
-        agent: &OrgAgent,
+        agent: &api::Agent,
         shifts: Vec<(Instant, Instant)>,
         run_end: &RunEnd,
     ) -> SimulatedAgent<LoadRecorder> {
@@ -427,7 +420,7 @@ impl LoadRun<'_> {
             number,
             id: agent.id.clone(),
             shifts,
-            nodes: self.cluster.rotation_from(agent.region.as_str(), number),
+            nodes: self.cluster.rotation_from(&agent.region, number),
             run_end: run_end.clone(),
             behavior: self.behavior.clone(),
             recorder: self.recorder.clone(),

@@ -6,11 +6,12 @@ use jiff::Timestamp;
 use jiff::civil::{Date, Time};
 use jiff::tz::TimeZone;
 use meridian_traffic::arrivals::{ArrivalPattern, LogNormal, PATIENCE, TALK};
-use meridian_traffic::format::{Duration, RegionId};
 use meridian_traffic::generate::{AGENTS_MAX, AGENTS_PER_LANGUAGE_MIN, LANGUAGES_MAX};
 use meridian_traffic::topics::{BILLING, GENERAL, TECHNICAL};
+use meridian_traffic::world::RegionId;
 use serde::{Deserialize, Serialize};
 
+use crate::duration::Duration;
 use crate::error::LoadError;
 use crate::threshold::Threshold;
 

@@ -3,9 +3,9 @@
 use std::fmt;
 use std::str::FromStr;
 
-use meridian_traffic::format::Duration;
 use serde::{Deserialize, Serialize};
 
+use crate::duration::Duration;
 use crate::measure::ClientOperation;
 
 /// A limit on one metric of the report.

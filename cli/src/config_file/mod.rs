@@ -3,6 +3,8 @@
 pub mod calendar;
 #[cfg(test)]
 mod fields;
+#[cfg(test)]
+mod generated_tests;
 mod hours;
 mod merge;
 mod objects;

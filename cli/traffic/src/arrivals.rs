@@ -18,13 +18,11 @@
 use std::collections::VecDeque;
 
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
+use meridian_proto::livechat::v1::SkillLevel;
 
 use crate::draw::Draw;
-use crate::format::RegionId;
-use crate::organisation::SkillLevel;
 use crate::topics::{TOPICS, Topic};
-use crate::world::{Demographics, Territory};
+use crate::world::{Demographics, RegionId, Territory};
 
 /// Maximum span, in days.
 pub const SPAN_DAYS_MAX: i64 = 400;
@@ -149,7 +147,7 @@ impl ArrivalParameters {
 }
 
 /// An arriving chat.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Arrival {
     /// Arrival time, UTC milliseconds. Never decreases within a stream.
     pub at_ms: i64,

@@ -6,14 +6,19 @@
 
 use std::collections::BTreeMap;
 
-use jiff::civil::{Date, Weekday};
+use jiff::civil::Weekday;
+use meridian_proto::livechat::v1::{
+    Agent, Configuration, LanguageFallback, LanguageLevel, Overflow, Queue, Region, RelaxationStep,
+    Schedule, SkillLevel, SpokenLanguage, Workspace,
+};
 
 use crate::draw::Draw;
-use crate::format::{Day, Duration, Level, RegionId, TimeOfDay};
-use crate::organisation::*;
+use crate::shifts::{SHIFTS, build_shift, select_days};
 use crate::topics::{BILLING, GENERAL, SKILLS, TECHNICAL};
-use crate::world::{Demographics, Territory};
+use crate::world::{Demographics, RegionId, Territory};
 
+/// The workspace name of every generated organisation.
+pub const WORKSPACE_NAME: &str = "Meridian Outfitters";
 /// Maximum number of generated agents.
 pub const AGENTS_MAX: u32 = 100_000;
 /// Maximum number of served languages. With its own languages, an agent then has at most 32.
@@ -22,8 +27,33 @@ pub const LANGUAGES_MAX: u32 = 28;
 /// shift.
 ///
 /// These shifts cover the whole week in one zone, except holidays. A language's agents live in
-/// several zones, so smaller languages have gaps. [`crate::coverage`] counts them.
+/// several zones, so smaller languages have gaps.
 pub const AGENTS_PER_LANGUAGE_MIN: u32 = 5;
+
+/// Regions from east to west. Their twelve-hour working days leave no gap in summer or winter:
+/// 00-12, 06/07-19 and 12/13-01 UTC.
+const REGIONS: [(RegionId, &str); 3] = [
+    (RegionId::Ap, "Asia/Singapore"),
+    (RegionId::Eu, "Europe/Berlin"),
+    (RegionId::Us, "America/New_York"),
+];
+
+/// Languages that most readers of another also understand, or another script or variety of it.
+const FALLBACKS: [(&str, &[&str]); 13] = [
+    ("be", &["ru"]),
+    ("ca", &["es"]),
+    ("eu", &["es"]),
+    ("gl", &["es", "pt-PT"]),
+    ("jv", &["id"]),
+    ("kk", &["ru"]),
+    ("ms", &["id"]),
+    ("pt-BR", &["pt-PT", "es"]),
+    ("pt-PT", &["pt-BR", "es"]),
+    ("sk", &["cs"]),
+    ("yue", &["zh-Hant", "zh"]),
+    ("zh", &["zh-Hant"]),
+    ("zh-Hant", &["zh"]),
+];
 
 /// Parameters of a generated organisation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,14 +93,14 @@ pub enum GenerateError {
     },
 }
 
-/// Generates an organisation. It passes [`Organisation::check`].
+/// Generates an organisation. Its schedules and agents are sorted by id.
 ///
 /// # Errors
 /// [`GenerateError`] for a parameter out of bounds.
 pub fn generate(
     world: &Demographics,
     parameters: OrganisationParameters,
-) -> Result<Organisation, GenerateError> {
+) -> Result<Configuration, GenerateError> {
     let OrganisationParameters {
         seed,
         agents,
@@ -78,18 +108,17 @@ pub fn generate(
     } = parameters;
     check_bounds("agents", agents, AGENTS_PER_LANGUAGE_MIN, AGENTS_MAX)?;
     check_bounds("languages", languages, 1, LANGUAGES_MAX)?;
-    let served = agents_per_language(world, agents, languages);
 
-    let mut schedules: BTreeMap<String, OrgSchedule> = BTreeMap::new();
+    let served = agents_per_language(world, agents, languages);
+    let homes = world.territories();
+    let mut schedules = BTreeMap::new();
     let mut people = Vec::new();
     let mut draw = Draw::new(seed, 1);
     for (language, count) in &served {
-        let homes: Vec<&Territory> = world.territories().iter().collect();
         for nth in 0..*count {
             let weights = homes.iter().map(|t| t.online_in(language) as f64);
-            let home = homes[draw.weighted(weights)];
-            let shift = SHIFTS[nth as usize % SHIFTS.len()];
-            let schedule = shift.schedule(home);
+            let home = &homes[draw.weighted(weights)];
+            let schedule = SHIFTS[nth as usize % SHIFTS.len()].build_schedule(home);
             people.push(generate_agent(
                 world,
                 &served,
@@ -103,18 +132,23 @@ pub fn generate(
         }
     }
     people.sort_by(|a, b| a.id.cmp(&b.id));
-    for schedule in regions()
-        .into_iter()
-        .map(|(_, s)| s)
-        .chain([billing_hours()])
-    {
+
+    let regions = REGIONS.map(|(id, zone)| Region {
+        id: id.to_string(),
+        time_zone: zone.to_owned(),
+        schedule: format!("region-{id}"),
+        ..Default::default()
+    });
+    let office_hours = regions.iter().map(build_region_hours);
+    for schedule in office_hours.chain([build_billing_hours()]) {
         schedules.insert(schedule.id.clone(), schedule);
     }
-    Ok(Organisation {
-        workspace: workspace(),
-        regions: regions().into_iter().map(|(r, _)| r).collect(),
+
+    Ok(Configuration {
+        workspace: Some(build_workspace()),
+        regions: regions.into(),
         schedules: schedules.into_values().collect(),
-        queues: queues(),
+        queues: build_queues(),
         agents: people,
     })
 }
@@ -155,109 +189,6 @@ fn agents_per_language(world: &Demographics, agents: u32, languages: u32) -> Vec
     counts
 }
 
-#[derive(Clone, Copy)]
-enum LocalShift {
-    Early,
-    Day,
-    Late,
-    Night,
-    Split,
-    Weekend,
-    WeekendNight,
-}
-
-/// Shift assignment order for a language's agents. The first five cover the whole week in one zone,
-/// except holidays.
-const SHIFTS: [LocalShift; 11] = [
-    LocalShift::Early,
-    LocalShift::Late,
-    LocalShift::Night,
-    LocalShift::Weekend,
-    LocalShift::WeekendNight,
-    LocalShift::Day,
-    LocalShift::Split,
-    LocalShift::Early,
-    LocalShift::Late,
-    LocalShift::Day,
-    LocalShift::Night,
-];
-
-fn shift(days: Vec<Day>, from: u16, to: u16) -> OrgShift {
-    OrgShift {
-        days,
-        from: TimeOfDay::hour(from),
-        to: TimeOfDay::hour(to),
-    }
-}
-
-/// Shifts each day by `by` days and sorts the result.
-fn rotate_days(days: &[Day], by: i64) -> Vec<Day> {
-    let mut days: Vec<Day> = days
-        .iter()
-        .map(|d| Day::from(Weekday::from(*d).wrapping_add(by)))
-        .collect();
-    days.sort();
-    days
-}
-
-impl LocalShift {
-    /// Returns the shift's schedule in a territory. Only early, day and split shifts close on
-    /// public holidays.
-    fn schedule(self, home: &Territory) -> OrgSchedule {
-        let work = |d: &&Day| !home.weekend.contains(d);
-        let work: Vec<Day> = Day::ALL.iter().filter(work).copied().collect();
-        let (name, closes, week) = match self {
-            Self::Early => ("early", true, vec![shift(work, 6, 14)]),
-            Self::Day => ("day", true, vec![shift(work, 9, 17)]),
-            Self::Split => (
-                "split",
-                true,
-                vec![shift(work.clone(), 9, 13), shift(work, 16, 20)],
-            ),
-            Self::Late => ("late", false, vec![shift(work, 14, 22)]),
-            // Begins the evening before a working day.
-            Self::Night => ("night", false, vec![shift(rotate_days(&work, -1), 22, 6)]),
-            Self::Weekend => ("weekend", false, vec![shift(home.weekend.clone(), 8, 20)]),
-            // The evenings of the weekend and the one before it.
-            Self::WeekendNight => {
-                let mut nights = rotate_days(&home.weekend, -1);
-                nights.extend(&home.weekend);
-                nights.sort();
-                nights.dedup();
-                ("weekend-night", false, vec![shift(nights, 20, 8)])
-            }
-        };
-        let closed = home.holidays.iter().filter(|_| closes);
-        OrgSchedule {
-            id: format!("{}-{name}", home.code.to_lowercase()),
-            time_zone: home.zone_name.clone(),
-            week,
-            holidays: closed.copied().collect(),
-            exceptions: if matches!(self, Self::Day) {
-                short_days(home)
-            } else {
-                Vec::new()
-            },
-        }
-    }
-}
-
-/// Returns exceptions that end Christmas Eve and New Year's Eve at 13:00 if a holiday follows.
-fn short_days(home: &Territory) -> Vec<OrgException> {
-    let holidays = home.holidays.iter();
-    let feasts = holidays.filter(|d| (d.month(), d.day()) == (12, 25) || d.day_of_year() == 1);
-    let eves = feasts.filter_map(|d: &Date| d.yesterday().ok());
-    eves.filter(|d| d.year() >= 2026 && !home.is_day_off(*d))
-        .map(|date| OrgException {
-            date,
-            hours: vec![OrgHours {
-                from: TimeOfDay::hour(9),
-                to: TimeOfDay::hour(13),
-            }],
-        })
-        .collect()
-}
-
 fn generate_agent(
     world: &Demographics,
     served: &[(String, u32)],
@@ -266,33 +197,8 @@ fn generate_agent(
     home: &Territory,
     schedule: &str,
     draw: &mut Draw,
-) -> OrgAgent {
-    let mut languages = vec![LanguageLevel {
-        language: native.to_owned(),
-        level: Level::Native,
-    }];
-    let mut add = |language: &str, level: Level| {
-        if !languages.iter().any(|l| l.language == language) {
-            let language = language.to_owned();
-            languages.push(LanguageLevel { language, level });
-        }
-    };
-    // Support teams hire for English, so agents speak it more often than the general population.
-    if draw.chance(0.85) {
-        add("en", second_level(draw));
-    }
-    let others = home.languages.iter().filter(|l| l.language != "en").take(2);
-    for spoken in others {
-        if draw.chance(f64::from(spoken.speaks_percent) / 100.0) {
-            add(&spoken.language, second_level(draw));
-        }
-    }
-    // Every eighth agent covers all served languages through machine translation.
-    if nth % 8 == 7 {
-        for (language, _) in served {
-            add(language, Level::Translated);
-        }
-    }
+) -> Agent {
+    let languages = draw_languages(served, native, nth, home, draw);
 
     let mut skills = Vec::new();
     let mut queues = vec![GENERAL.to_owned()];
@@ -310,177 +216,173 @@ fn generate_agent(
             }
         }
     }
+
     let names = &world.people(native).names;
-    OrgAgent {
+    Agent {
         id: format!("{}-{:03}", native.to_lowercase(), nth + 1),
         name: names[draw.index(names.len())].clone(),
-        region: home.region,
-        schedule: Some(schedule.to_owned()),
+        region: home.region.to_string(),
+        schedule: schedule.to_owned(),
         languages,
         skills,
         queues,
         capacity: draw.between(3, 5),
+        ..Default::default()
     }
 }
 
-fn second_level(draw: &mut Draw) -> Level {
+fn draw_languages(
+    served: &[(String, u32)],
+    native: &str,
+    nth: u32,
+    home: &Territory,
+    draw: &mut Draw,
+) -> Vec<SpokenLanguage> {
+    let mut languages = Vec::new();
+    add_language(&mut languages, native, LanguageLevel::Native);
+
+    // Support teams hire for English, so agents speak it more often than the general population.
+    if draw.chance(0.85) {
+        add_language(&mut languages, "en", draw_second_level(draw));
+    }
+    let others = home.languages.iter().filter(|l| l.language != "en").take(2);
+    for spoken in others {
+        if draw.chance(f64::from(spoken.speaks_percent) / 100.0) {
+            add_language(&mut languages, &spoken.language, draw_second_level(draw));
+        }
+    }
+
+    // Every eighth agent covers all served languages through machine translation.
+    if nth % 8 == 7 {
+        for (language, _) in served {
+            add_language(&mut languages, language, LanguageLevel::Translated);
+        }
+    }
+    languages
+}
+
+/// Adds a language unless the list has it.
+fn add_language(languages: &mut Vec<SpokenLanguage>, language: &str, level: LanguageLevel) {
+    if !languages.iter().any(|l| l.language == language) {
+        languages.push(SpokenLanguage {
+            language: language.to_owned(),
+            level: level.into(),
+        });
+    }
+}
+
+fn draw_second_level(draw: &mut Draw) -> LanguageLevel {
     if draw.chance(0.5) {
-        Level::Fluent
+        LanguageLevel::Fluent
     } else {
-        Level::Working
+        LanguageLevel::Working
     }
 }
 
-fn workspace() -> OrgWorkspace {
-    let fallback = |language: &str, accept: &[&str]| OrgFallback {
+fn build_workspace() -> Workspace {
+    let fallbacks = FALLBACKS.map(|(language, accept)| LanguageFallback {
         language: language.to_owned(),
         accept: accept.iter().map(|l| (*l).to_owned()).collect(),
-    };
-    // Fallbacks are languages that most readers also understand, or another script or variety.
-    let fallbacks = vec![
-        fallback("be", &["ru"]),
-        fallback("ca", &["es"]),
-        fallback("eu", &["es"]),
-        fallback("gl", &["es", "pt-PT"]),
-        fallback("jv", &["id"]),
-        fallback("kk", &["ru"]),
-        fallback("ms", &["id"]),
-        fallback("pt-BR", &["pt-PT", "es"]),
-        fallback("pt-PT", &["pt-BR", "es"]),
-        fallback("sk", &["cs"]),
-        fallback("yue", &["zh-Hant", "zh"]),
-        fallback("zh", &["zh-Hant"]),
-        fallback("zh-Hant", &["zh"]),
-    ];
-    let name = "Meridian Outfitters".to_owned();
-    OrgWorkspace { name, fallbacks }
+    });
+    Workspace {
+        name: WORKSPACE_NAME.to_owned(),
+        fallbacks: fallbacks.into(),
+        ..Default::default()
+    }
 }
 
-/// Returns the regions from east to west. Their twelve-hour working days leave no gap in summer or
-/// winter: 00-12, 06/07-19 and 12/13-01 UTC.
-fn regions() -> Vec<(OrgRegion, OrgSchedule)> {
-    let zones = [
-        (RegionId::Ap, "Asia/Singapore"),
-        (RegionId::Eu, "Europe/Berlin"),
-        (RegionId::Us, "America/New_York"),
-    ];
-    let one = |(id, zone): (RegionId, &str)| {
-        let schedule = OrgSchedule {
-            id: format!("region-{id}"),
-            time_zone: zone.to_owned(),
-            week: vec![shift(Day::ALL.to_vec(), 8, 20)],
-            holidays: Vec::new(),
-            exceptions: Vec::new(),
-        };
-        let region = OrgRegion {
-            id,
-            time_zone: zone.to_owned(),
-            schedule: schedule.id.clone(),
-        };
-        (region, schedule)
-    };
-    zones.into_iter().map(one).collect()
+fn build_region_hours(region: &Region) -> Schedule {
+    Schedule {
+        id: region.schedule.clone(),
+        time_zone: region.time_zone.clone(),
+        week: vec![build_shift(&select_days(|_| true), 8, 20)],
+        ..Default::default()
+    }
 }
 
 /// Returns the billing schedule. It closes on Sundays to exercise the out-of-hours answer.
-fn billing_hours() -> OrgSchedule {
-    let days = rotate_days(&Day::ALL[..6], 0);
-    OrgSchedule {
+fn build_billing_hours() -> Schedule {
+    let days = select_days(|day| day != Weekday::Sunday);
+    Schedule {
         id: "billing-hours".to_owned(),
         time_zone: "Europe/London".to_owned(),
-        week: vec![shift(days, 0, 0)],
-        holidays: Vec::new(),
-        exceptions: Vec::new(),
+        week: vec![build_shift(&days, 0, 0)],
+        ..Default::default()
     }
 }
 
-fn queues() -> Vec<OrgQueue> {
-    let step = |after, language_level, fallback_languages, lower_skills_by| OrgStep {
-        after: Duration::secs(after),
-        language_level,
+fn build_queues() -> Vec<Queue> {
+    use LanguageLevel::{Fluent, Translated, Working};
+
+    let general = Queue {
+        steps: vec![
+            build_step(0, Fluent, false, 0),
+            build_step(40, Working, true, 10),
+            build_step(90, Translated, true, 10),
+        ],
+        ..build_queue(GENERAL)
+    };
+    let billing = Queue {
+        schedule: "billing-hours".to_owned(),
+        steps: vec![
+            build_step(0, Fluent, false, 0),
+            build_step(45, Working, true, 2),
+            build_step(90, Working, true, 10),
+        ],
+        overflow: vec![build_overflow(90)],
+        ..build_queue(BILLING)
+    };
+    let technical = Queue {
+        steps: vec![
+            build_step(0, Fluent, false, 0),
+            build_step(30, Fluent, false, 2),
+            build_step(60, Working, true, 4),
+            build_step(120, Translated, true, 10),
+        ],
+        overflow: vec![build_overflow(120)],
+        sticky_ms: seconds(1800),
+        ..build_queue(TECHNICAL)
+    };
+    vec![general, billing, technical]
+}
+
+fn build_queue(id: &str) -> Queue {
+    Queue {
+        id: id.to_owned(),
+        offer_timeout_ms: seconds(20),
+        wrap_up_ms: seconds(30),
+        max_wait_ms: seconds(600),
+        max_size: 10_000,
+        ageing_ms: seconds(60),
+        service_level_threshold_ms: seconds(46),
+        ..Default::default()
+    }
+}
+
+fn build_step(
+    after_seconds: u32,
+    language_level: LanguageLevel,
+    fallback_languages: bool,
+    lower_skills_by: u32,
+) -> RelaxationStep {
+    RelaxationStep {
+        after_ms: seconds(after_seconds),
+        language_level: language_level.into(),
         fallback_languages,
         lower_skills_by,
-        regions: Vec::new(),
-    };
-    let queue = |id: &str, steps| OrgQueue {
-        id: id.to_owned(),
-        schedule: None,
-        steps,
-        offer_timeout: Duration::secs(20),
-        wrap_up: Duration::secs(30),
-        max_wait: Duration::secs(600),
-        max_size: 10_000,
-        ageing: Duration::secs(60),
-        service_level_threshold: Duration::secs(46),
-        overflow: None,
-        sticky: Duration::ZERO,
-    };
-    let overflow = |after| {
-        Some(OrgOverflow {
-            after: Duration::secs(after),
-            queue: GENERAL.to_owned(),
-        })
-    };
-    vec![
-        queue(
-            GENERAL,
-            vec![
-                step(0, Level::Fluent, false, 0),
-                step(40, Level::Working, true, 10),
-                step(90, Level::Translated, true, 10),
-            ],
-        ),
-        OrgQueue {
-            schedule: Some("billing-hours".to_owned()),
-            overflow: overflow(90),
-            ..queue(
-                BILLING,
-                vec![
-                    step(0, Level::Fluent, false, 0),
-                    step(45, Level::Working, true, 2),
-                    step(90, Level::Working, true, 10),
-                ],
-            )
-        },
-        OrgQueue {
-            overflow: overflow(120),
-            sticky: Duration::secs(1800),
-            ..queue(
-                TECHNICAL,
-                vec![
-                    step(0, Level::Fluent, false, 0),
-                    step(30, Level::Fluent, false, 2),
-                    step(60, Level::Working, true, 4),
-                    step(120, Level::Translated, true, 10),
-                ],
-            )
-        },
-    ]
+        ..Default::default()
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::coverage::is_open;
-
-    #[test]
-    fn first_five_shifts_cover_the_week() {
-        let world = Demographics::load().expect("the crate's data");
-        // Sample at half past each hour from Monday 2026-06-15 00:00 UTC. That week has no clock
-        // changes.
-        let begin = 1_781_481_600_000;
-        for home in world.territories() {
-            let crew = SHIFTS[..5].iter().map(|shift| OrgSchedule {
-                holidays: Vec::new(),
-                ..shift.schedule(home)
-            });
-            let crew: Vec<OrgSchedule> = crew.collect();
-            for hour in 0..168 {
-                let at = jiff::Timestamp::from_millisecond(begin + hour * 3_600_000 + 1_800_000);
-                let at = at.expect("an instant");
-                let works = |s: &OrgSchedule| is_open(s, &home.time_zone, at);
-                assert!(crew.iter().any(works), "{}: no agent at {at}", home.code);
-            }
-        }
+fn build_overflow(after_seconds: u32) -> Overflow {
+    Overflow {
+        after_ms: seconds(after_seconds),
+        queue: GENERAL.to_owned(),
+        ..Default::default()
     }
+}
+
+/// Returns a length of time in the type of the settings.
+fn seconds(seconds: u32) -> u32 {
+    seconds * 1000
 }

@@ -1,11 +1,48 @@
 //! Published demographic data. `world/SOURCE.md` lists sources, versions and simplifications.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use jiff::civil::{Date, Weekday};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
+use serde::{Deserialize, Serialize};
 
-use crate::format::{Day, RegionId};
+/// A region of the generated organisation and of the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum RegionId {
+    /// Europe, Africa and Western Asia.
+    Eu,
+    /// The Americas.
+    Us,
+    /// The rest of Asia, and Oceania.
+    Ap,
+}
+
+impl RegionId {
+    /// All regions.
+    pub const ALL: &[Self] = &[Self::Eu, Self::Us, Self::Ap];
+
+    /// Returns the region's id in the configuration.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Eu => "eu",
+            Self::Us => "us",
+            Self::Ap => "ap",
+        }
+    }
+}
+
+impl fmt::Display for RegionId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+/// Returns a day's name in the configuration and in the bundled data, such as `mon`.
+pub(crate) fn format_day(day: Weekday) -> &'static str {
+    ["mon", "tue", "wed", "thu", "fri", "sat", "sun"][day.to_monday_zero_offset() as usize]
+}
 
 /// A language of a territory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,7 +71,7 @@ pub struct Territory {
     /// The zone's IANA name.
     pub zone_name: String,
     /// Weekend days, one or two.
-    pub weekend: Vec<Day>,
+    pub weekend: Vec<Weekday>,
     /// Total population.
     pub population: u64,
     /// Share of the population that is online, per mille.
@@ -59,7 +96,7 @@ impl Territory {
 
     /// Returns true if the local date is a weekend day or public holiday.
     pub fn is_day_off(&self, date: Date) -> bool {
-        self.holidays.contains(&date) || self.weekend.contains(&Day::from(date.weekday()))
+        self.holidays.contains(&date) || self.weekend.contains(&date.weekday())
     }
 }
 
@@ -194,10 +231,10 @@ fn parse_territory(
     Ok(Territory {
         code: f[0].to_owned(),
         name: f[1].to_owned(),
-        region: parse(f[2])?,
+        region: parse_region(f[2])?,
         time_zone: zones.get(f[3]).map_err(|e| e.to_string())?,
         zone_name: f[3].to_owned(),
-        weekend: weekend(f[4])?,
+        weekend: parse_weekend(f[4])?,
         population: parse(f[5])?,
         online_permille: (percent * 10.0) as u32,
         languages: f[8]
@@ -219,16 +256,26 @@ fn parse_language_share(text: &str) -> Result<LanguageShare, String> {
     })
 }
 
-/// Parses an inclusive range of days, such as `fri-sat`.
-fn weekend(text: &str) -> Result<Vec<Day>, String> {
-    let (first, last) = text.split_once('-').ok_or("weekend without a dash")?;
-    let (first, last): (Day, Day) = (parse(first)?, parse(last)?);
-    let all = Weekday::from(first).cycle_forward().map(Day::from).take(7);
-    let mut days: Vec<Day> = all.collect();
-    days.truncate(days.iter().position(|d| *d == last).map_or(1, |i| i + 1));
-    Ok(days)
+fn parse_region(text: &str) -> Result<RegionId, String> {
+    let region = RegionId::ALL.iter().find(|region| region.as_str() == text);
+    region.copied().ok_or(format!("'{text}' is not a region"))
 }
 
-fn parse<T: std::str::FromStr<Err: std::fmt::Display>>(text: &str) -> Result<T, String> {
+/// Parses an inclusive range of days, such as `fri-sat`.
+fn parse_weekend(text: &str) -> Result<Vec<Weekday>, String> {
+    let (first, last) = text.split_once('-').ok_or("weekend without a dash")?;
+    let first = parse_day(first)?;
+    let length = parse_day(last)?.since(first) + 1;
+
+    Ok(first.cycle_forward().take(length as usize).collect())
+}
+
+fn parse_day(text: &str) -> Result<Weekday, String> {
+    let mut week = Weekday::Monday.cycle_forward().take(7);
+    week.find(|day| format_day(*day) == text)
+        .ok_or(format!("'{text}' is not a day"))
+}
+
+fn parse<T: std::str::FromStr<Err: fmt::Display>>(text: &str) -> Result<T, String> {
     text.parse().map_err(|e| format!("'{text}': {e}"))
 }

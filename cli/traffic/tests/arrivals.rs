@@ -21,12 +21,9 @@ fn arrivals(parameters: ArrivalParameters) -> Vec<Arrival> {
 
 #[test]
 fn seed_determines_arrivals() {
-    let bytes = |seed| {
-        let all = arrivals(ArrivalParameters::day(seed, TUESDAY_MS, 2_000));
-        serde_json::to_vec(&all).expect("json")
-    };
-    assert_eq!(bytes(1), bytes(1));
-    assert_ne!(bytes(1), bytes(2));
+    let day = |seed| arrivals(ArrivalParameters::day(seed, TUESDAY_MS, 2_000));
+    assert_eq!(day(1), day(1));
+    assert_ne!(day(1), day(2));
 }
 
 #[test]
@@ -263,7 +260,7 @@ fn flat_pattern_has_a_constant_rate() {
 fn filters_and_merges_streams() {
     let world = world();
     let only = ArrivalFilter {
-        region: Some(meridian_traffic::format::RegionId::Eu),
+        region: Some(meridian_traffic::world::RegionId::Eu),
         queue: Some(meridian_traffic::topics::TECHNICAL),
     };
     let day = ArrivalParameters::day(8, TUESDAY_MS, 100_000);

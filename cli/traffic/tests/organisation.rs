@@ -1,67 +1,44 @@
-//! Tests the validity, determinism and language coverage of generated organisations.
+//! Tests the determinism and language coverage of generated organisations.
+//!
+//! The tests of the configuration file, in the command line's crate, check their validity.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use jiff::Timestamp;
 use jiff::tz::TimeZoneDatabase;
-use meridian_traffic::coverage::coverage;
-use meridian_traffic::format::{Level, RegionId};
+use meridian_proto::livechat::v1::{Configuration, LanguageLevel};
 use meridian_traffic::generate::{GenerateError, OrganisationParameters, generate};
-use meridian_traffic::organisation::{Organisation, OrganisationError};
-use meridian_traffic::world::Demographics;
+use meridian_traffic::shifts::is_open;
+use meridian_traffic::world::{Demographics, RegionId};
 
 /// Monday 2026-11-23 00:00 UTC.
 const MONDAY_MS: i64 = 1_795_392_000_000;
 
-fn organisation(parameters: OrganisationParameters) -> Organisation {
+fn organisation(parameters: OrganisationParameters) -> Configuration {
     let world = Demographics::load().expect("the crate's data");
     generate(&world, parameters).expect("parameters in bounds")
 }
 
 #[test]
 fn seed_determines_the_organisation() {
-    let text = |seed| {
+    let seeded = |seed| {
         let parameters = OrganisationParameters {
             seed,
             ..OrganisationParameters::default()
         };
-        organisation(parameters).to_yaml().expect("yaml")
+        organisation(parameters)
     };
-    assert_eq!(text(7), text(7));
-    assert_ne!(text(7), text(8));
+    assert_eq!(seeded(7), seeded(7));
+    assert_ne!(seeded(7), seeded(8));
 }
 
 #[test]
-fn yaml_round_trips_and_rejects_unknown_fields() {
-    let organisation = organisation(OrganisationParameters::default());
-    let text = organisation.to_yaml().expect("yaml");
-    assert_eq!(
-        Organisation::from_yaml(&text).expect("own file"),
-        organisation
-    );
-    for line in [
-        "offer_timeout: 20s",
-        "from: 06:00",
-        "level: native",
-        "lower_skills_by: 0",
-    ] {
-        assert!(
-            text.contains(line) || text.contains(&line.replace("06:00", "\"06:00\"")),
-            "{line}"
-        );
-    }
-    let text = text.replacen("capacity:", "capacities:", 1);
-    let result = Organisation::from_yaml(&text);
-    assert!(matches!(result, Err(OrganisationError::Read(_))));
-}
-
-#[test]
-fn every_size_is_valid() {
+fn generates_every_size() {
     for agents in [5, 6, 97, 300, 5_000] {
         let organisation = organisation(OrganisationParameters {
             agents,
             ..OrganisationParameters::default()
         });
-        organisation.check().expect("valid");
         assert_eq!(organisation.agents.len(), agents as usize);
         assert!(
             organisation
@@ -87,33 +64,6 @@ fn rejects_parameters_out_of_bounds() {
 }
 
 #[test]
-fn check_reports_the_invalid_field() {
-    let valid = organisation(OrganisationParameters::default());
-    let message = |corrupt: fn(&mut Organisation)| {
-        let mut invalid = valid.clone();
-        corrupt(&mut invalid);
-        invalid.check().expect_err("invalid").to_string()
-    };
-    let agent = &valid.agents[0].id;
-    assert_eq!(
-        message(|o| o.agents[0].queues[0] = "nowhere".to_owned()),
-        format!("agents[{agent}].queues: there is no queue 'nowhere'")
-    );
-    assert_eq!(
-        message(|o| o.agents[0].capacity = 0),
-        format!("agents[{agent}].capacity: 1 to 1000")
-    );
-    assert_eq!(
-        message(|o| o.agents[1].id = o.agents[0].id.clone()),
-        format!("agents: duplicate '{agent}'")
-    );
-    assert_eq!(
-        message(|o| o.queues[0].steps.swap(0, 1)),
-        "queues[general].steps: from 0s, then strictly rising"
-    );
-}
-
-#[test]
 fn zones_resolve_and_languages_are_canonical() {
     let organisation = organisation(OrganisationParameters::default());
     let zones = TimeZoneDatabase::bundled();
@@ -126,7 +76,7 @@ fn zones_resolve_and_languages_are_canonical() {
     }
     let spoken = organisation.agents.iter().flat_map(|a| &a.languages);
     let mut tags: BTreeSet<String> = spoken.map(|l| l.language.clone()).collect();
-    for fallback in &organisation.workspace.fallbacks {
+    for fallback in &organisation.workspace.expect("a workspace").fallbacks {
         tags.insert(fallback.language.clone());
         tags.extend(fallback.accept.iter().cloned());
     }
@@ -142,7 +92,12 @@ fn zones_resolve_and_languages_are_canonical() {
 fn generates_all_regions_and_shift_kinds() {
     let organisation = organisation(OrganisationParameters::default());
     for region in RegionId::ALL {
-        assert!(organisation.agents.iter().any(|a| a.region == *region));
+        assert!(
+            organisation
+                .agents
+                .iter()
+                .any(|a| a.region == region.as_str())
+        );
     }
     for kind in [
         "-early",
@@ -172,22 +127,51 @@ fn generates_all_regions_and_shift_kinds() {
     assert!(organisation.schedules.iter().any(|s| s.week.len() == 2));
 }
 
+/// Counts the hours of a week without a speaker on shift, for each language spoken at `level`.
+fn count_gaps(organisation: &Configuration, level: LanguageLevel) -> BTreeMap<&str, usize> {
+    let mut covered = BTreeMap::<&str, BTreeSet<i64>>::new();
+    for schedule in &organisation.schedules {
+        let zone = TimeZoneDatabase::bundled()
+            .get(&schedule.time_zone)
+            .expect("a zone");
+        let hours = (0..168).filter(|hour| {
+            let at = Timestamp::from_millisecond(MONDAY_MS + hour * 3_600_000 + 1_800_000);
+            is_open(schedule, &zone, at.expect("an instant"))
+        });
+        let hours: Vec<i64> = hours.collect();
+
+        let agents = organisation
+            .agents
+            .iter()
+            .filter(|a| a.schedule == schedule.id);
+        for spoken in agents
+            .flat_map(|a| &a.languages)
+            .filter(|l| l.level() >= level)
+        {
+            covered.entry(&spoken.language).or_default().extend(&hours);
+        }
+    }
+
+    covered
+        .into_iter()
+        .map(|(language, hours)| (language, 168 - hours.len()))
+        .collect()
+}
+
 /// Every served language is covered at some hour, and English at every hour.
 #[test]
 fn each_served_language_is_covered_at_some_hour() {
     let organisation = organisation(OrganisationParameters::default());
-    let week = coverage(&organisation, MONDAY_MS, 168, Level::Native).expect("coverage");
-    assert_eq!(week.on_shift.len(), 24);
-    for (language, hours) in &week.on_shift {
-        assert_eq!(hours.len(), 168);
-        let gaps = week.gaps(language).expect("a language");
-        println!("{language}: no agent in {gaps} of 168 hours");
+    let native = count_gaps(&organisation, LanguageLevel::Native);
+    assert_eq!(native.len(), 24);
+    for (language, gaps) in native {
         assert!(
             gaps < 168 / 2,
             "{language}: no agent in {gaps} of 168 hours"
         );
     }
-    let fluent = coverage(&organisation, MONDAY_MS, 168, Level::Fluent).expect("coverage");
-    assert_eq!(fluent.gaps("en"), Some(0));
-    assert_eq!(fluent.gaps("tlh"), None);
+
+    let fluent = count_gaps(&organisation, LanguageLevel::Fluent);
+    assert_eq!(fluent.get("en"), Some(&0));
+    assert_eq!(fluent.get("tlh"), None);
 }

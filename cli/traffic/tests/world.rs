@@ -1,8 +1,8 @@
 //! Tests that the bundled data matches its documented format.
 
+use jiff::civil::Weekday;
 use jiff::civil::{Date, date};
-use meridian_traffic::format::{Day, RegionId};
-use meridian_traffic::world::Demographics;
+use meridian_traffic::world::{Demographics, RegionId};
 
 fn world() -> Demographics {
     Demographics::load().expect("the crate's data")
@@ -76,8 +76,11 @@ fn holidays_and_weekends_are_known() {
     let territory = |code| world.territory(code).expect("a territory");
     assert!(territory("DE").holidays.contains(&date(2026, 10, 3)));
     assert!(territory("US").holidays.contains(&date(2027, 7, 5)));
-    assert_eq!(territory("SA").weekend, [Day::Fri, Day::Sat]);
-    assert_eq!(territory("IN").weekend, [Day::Sun]);
+    assert_eq!(
+        territory("SA").weekend,
+        [Weekday::Friday, Weekday::Saturday]
+    );
+    assert_eq!(territory("IN").weekend, [Weekday::Sunday]);
     assert!(territory("SA").is_day_off(date(2026, 11, 27)));
     assert!(!territory("DE").is_day_off(date(2026, 11, 27)));
     let years = |d: &Date| (2026..=2027).contains(&d.year());

@@ -18,7 +18,6 @@ use super::ClientBehavior;
 use super::connection::RunEnd;
 use super::recorder::{ArrivalTime, ClientOperation, ClientRecorder, OperationAck};
 use super::talker::Talker;
-use crate::configure::convert_skills;
 
 /// Separates the visitors' random streams from all others.
 const STREAM: u64 = 1 << 33;
@@ -151,7 +150,7 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
             accept_language: String::new(),
             region_id: arrival.region.to_string(),
             visitor_id: arrival.visitor.clone(),
-            skills: convert_skills(&arrival.skills),
+            skills: arrival.skills.clone(),
             priority: arrival.priority,
             weight: arrival.weight,
             topic: arrival.topic.clone(),

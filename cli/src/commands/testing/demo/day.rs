@@ -174,17 +174,16 @@ impl DemoRun<'_> {
         let mut tasks = JoinSet::new();
         let (now, behavior) = (now_ms(), Arc::new(self.plan.behaviour(self.seed)));
         for (number, agent) in self.plan.organisation.agents.iter().enumerate() {
-            let spans = agent.schedule.as_deref();
-            let spans = spans.map(|s| self.plan.shift_spans(s, self.scale));
-            let shifts = spans.unwrap_or_default().into_iter();
-            let shifts = shifts
+            let spans = self.plan.shift_spans(&agent.schedule, self.scale);
+            let shifts = spans
+                .into_iter()
                 .filter(|s| s.to_ms > now)
                 .map(|s| (self.instant_at(s.from_ms), self.instant_at(s.to_ms)));
             let agent = SimulatedAgent {
                 number: number as u64,
                 id: agent.id.clone(),
                 shifts: shifts.collect(),
-                nodes: rotation_from(nodes, agent.region.as_str(), number),
+                nodes: rotation_from(nodes, &agent.region, number),
                 run_end: run_end.clone(),
                 behavior: behavior.clone(),
                 recorder: history.clone(),

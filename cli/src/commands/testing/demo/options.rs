@@ -107,7 +107,7 @@ impl DemoSetup {
         )
         .map_err(|problem| invalid("traffic model", problem))?;
         let regions = plan.organisation.regions.iter();
-        let regions: Vec<String> = regions.map(|r| r.id.to_string()).collect();
+        let regions: Vec<String> = regions.map(|r| r.id.clone()).collect();
         let geography = build_geography(&command.round_trips, &regions)
             .map_err(|problem| invalid("--rtt", problem))?;
         let mut warnings = Vec::new();
@@ -133,7 +133,7 @@ impl DemoSetup {
     pub fn summary_lines(&self, command: &DemoCommand) -> Vec<String> {
         let mut lines = vec![format!(
             "{}: {} agents in {} regions, {} chats on {}, seed {}",
-            self.plan.organisation.workspace.name,
+            meridian_traffic::generate::WORKSPACE_NAME,
             command.agents,
             self.regions.len(),
             command.chats,

@@ -15,7 +15,6 @@ use meridian_loadgen::time_scale::TimeScale;
 use meridian_proto::livechat::v1 as api;
 use meridian_traffic::arrivals::{Arrival, ArrivalParameters, Arrivals, LogNormal, TALK};
 use meridian_traffic::generate;
-use meridian_traffic::organisation::Organisation;
 use meridian_traffic::world::Demographics;
 
 /// Speed of simulated people relative to real time.
@@ -27,7 +26,7 @@ const GRACE_MS: u32 = 8_000;
 /// The workload of a demo run.
 pub struct DemoPlan {
     /// The organisation, as generated.
-    pub organisation: Organisation,
+    pub organisation: api::Configuration,
     /// Arrivals in simulated time.
     pub arrivals: Vec<Arrival>,
     /// Start of the simulated day, in UTC milliseconds.
@@ -117,8 +116,7 @@ impl DemoPlan {
     /// Returns a schedule's shifts in wall-clock time, from a few hours before the day until well
     /// after it.
     pub fn shift_spans(&self, schedule: &str, stage: &TimeScale) -> Vec<api::UtcSpan> {
-        let schedule = self.organisation.schedule(schedule);
-        schedule.map_or_else(Vec::new, |schedule| configure::spans(schedule, stage))
+        configure::find_spans(&self.organisation, schedule, stage)
     }
 
     /// Returns the organisation as a cluster configuration.

@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 
 use meridian_loadgen::time_scale::TimeScale;
-use meridian_proto::livechat::v1::{ChatPhase, CloseReason};
-use meridian_traffic::format::Level;
-use meridian_traffic::organisation::OrgAgent;
+use meridian_proto::livechat::v1::{Agent, ChatPhase, CloseReason, LanguageLevel};
 
 use super::final_state::FinalState;
 use super::history::DemoHistoryEntries;
@@ -16,7 +14,7 @@ use super::report::{DemoReport, Percentiles};
 pub fn summarize_run(
     history: &DemoHistoryEntries,
     state: &FinalState,
-    agents: &[OrgAgent],
+    agents: &[Agent],
     scale: &TimeScale,
 ) -> DemoReport {
     let agents: BTreeMap<_, _> = agents.iter().map(|agent| (&agent.id, agent)).collect();
@@ -55,10 +53,11 @@ pub fn summarize_run(
         let agent = agents.get(&chat.answered_by);
         let level = |language: &String| find_level(agent?, language);
         let levels = || visit.languages.iter().filter_map(level);
-        let speaks = levels().any(|level| level >= Level::Working);
+        let speaks = levels().any(|level| level >= LanguageLevel::Working);
         matched += u64::from(speaks);
-        translated += u64::from(!speaks && levels().any(|level| level == Level::Translated));
-        first += u64::from(visit.languages.first().and_then(level) >= Some(Level::Working));
+        translated +=
+            u64::from(!speaks && levels().any(|level| level == LanguageLevel::Translated));
+        first += u64::from(visit.languages.first().and_then(level) >= Some(LanguageLevel::Working));
         match simulated_hour(scale, chat.answered_ms) {
             Some(hour) => {
                 let region = agent.map_or("?", |agent| agent.region.as_str());
@@ -81,10 +80,10 @@ pub fn summarize_run(
 }
 
 /// Returns the agent's best level in a language.
-fn find_level(agent: &OrgAgent, language: &str) -> Option<Level> {
+fn find_level(agent: &Agent, language: &str) -> Option<LanguageLevel> {
     let spoken = agent.languages.iter();
     let matching = spoken.filter(|spoken| same_language(&spoken.language, language));
-    matching.map(|spoken| spoken.level).max()
+    matching.map(|spoken| spoken.level()).max()
 }
 
 /// True if two tags name the same language. Regions may differ, but scripts may not.
@@ -102,8 +101,7 @@ fn same_language(one: &str, other: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use meridian_proto::livechat::v1::Chat;
-    use meridian_traffic::organisation::LanguageLevel;
+    use meridian_proto::livechat::v1::{Chat, SpokenLanguage};
 
     use super::*;
     use crate::commands::testing::demo::history::Visit;
@@ -114,11 +112,14 @@ mod tests {
         let plan = DemoPlan::generate(1, 30, 1, 1_795_478_400_000, 60_000).unwrap();
         let mut agents = plan.organisation.agents.clone();
         let spoken = [
-            ("de".into(), Level::Translated),
-            ("en".into(), Level::Working),
+            ("de".into(), LanguageLevel::Translated),
+            ("en".into(), LanguageLevel::Working),
         ];
         agents[0].languages = spoken
-            .map(|(language, level)| LanguageLevel { language, level })
+            .map(|(language, level)| SpokenLanguage {
+                language,
+                level: level.into(),
+            })
             .into();
         let mut history = DemoHistoryEntries {
             requested: 5,
