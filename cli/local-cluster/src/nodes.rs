@@ -101,6 +101,22 @@ impl LocalCluster {
     ) -> Result<Self, ClusterError> {
         let ports = free_ports(placements.len() * 2);
         let ports = ports.map_err(ClusterError::io("a port on 127.0.0.1"))?;
+        Self::prepare_on_ports(binary, dir, placements, distance, arguments, &ports).await
+    }
+
+    /// Prepares the nodes like [`Self::prepare`], on given addresses. `ports` lists the client
+    /// address of each node, then the peer address of each node.
+    ///
+    /// # Errors
+    /// Two regions have no link.
+    pub async fn prepare_on_ports(
+        binary: PathBuf,
+        dir: &Path,
+        placements: &[NodePlacement],
+        distance: Distance<'_>,
+        arguments: &[String],
+        ports: &[SocketAddr],
+    ) -> Result<Self, ClusterError> {
         let (clients, peers) = ports.split_at(placements.len());
         let network = match distance {
             Distance::None => None,
@@ -186,7 +202,7 @@ impl LocalCluster {
         self.wait_serving().await
     }
 
-    /// Restarts every node with an additional flag.
+    /// Starts or restarts every node with an additional flag.
     ///
     /// # Errors
     /// A node does not start or ends.

@@ -55,7 +55,7 @@ const NOT_RUN: &str = "nowhere";
 const COMMANDS_TESTED_ELSEWHERE: &[(&str, &str)] = &[
     ("make ", "by the test run itself"),
     ("meridian-node", "by every test with a node"),
-    ("meridian try", "tests/pages/try.test.js"),
+    ("meridian try", "cli/tests/integration/trial.rs"),
     ("meridian drill node", "cli/tests/drill.rs"),
     ("meridian drill region", "cli/tests/drill.rs"),
     ("meridian load", "cli/tests/integration/load.rs"),

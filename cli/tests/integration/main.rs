@@ -22,4 +22,5 @@ mod talk;
 mod tls;
 mod top;
 mod transport;
+mod trial;
 mod visitors;

@@ -1,35 +1,49 @@
-//! `meridian try`: runs one node with an example team, and an example website with the widget.
+//! `meridian try`: runs one node with a team, and an example website with the widget.
 //!
 //! It uses plain HTTP on loopback, which browsers treat as secure without a certificate.
 
+mod directory;
+mod keys;
+mod team;
+
+use std::fmt::Write as _;
+use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use axum::response::Html;
 use axum::{Router, routing};
 use clap::Args;
 use meridian_local_cluster::{Distance, LocalCluster, NodePlacement};
-use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
-use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use serde::Serialize;
 use tokio::net::TcpListener;
-use tonic::transport::Channel;
 
-use crate::commands::security::keys::generate_secret;
-use crate::commands::{new_request_id, stop_signal};
-use crate::config_file::ConfigFile;
+use self::directory::TrialDirectory;
+use self::team::{TeamFile, TrialTeam};
+use crate::client::ClusterClient;
+use crate::commands::{Context, stop_signal};
+use crate::credentials::CredentialArgs;
 use crate::error::CliError;
 use crate::node_binary::NodeBinary;
 use crate::output::Output;
 
-const TEAM: &str = include_str!("trial/team.yaml");
 const WEBSITE: &str = include_str!("trial/website.html");
+const WEBSITE_WITHOUT_WIDGET: &str = "<!doctype html><title>No widget</title>\
+    <p>No widget allows this website. The terminal of <code>meridian try</code> says what to add.";
 /// Interval between checks that the node still runs.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Longest time for one call to the node.
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Arguments of `meridian try`.
 #[derive(Debug, Args)]
 pub struct TryCommand {
+    /// Keep chats, keys and addresses in this directory, and continue from it
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// Configuration file to apply instead of the example team; - reads standard input
+    #[arg(short, long, value_name = "PATH")]
+    file: Option<String>,
     #[command(flatten)]
     node: NodeBinary,
 }
@@ -37,7 +51,8 @@ pub struct TryCommand {
 /// The addresses of the pages, and the credentials for the command line.
 #[derive(Serialize)]
 struct TrialAddresses {
-    desk: String,
+    /// `None` if the configuration has no person to sign in.
+    desk: Option<String>,
     website: String,
     supervisor: String,
     wallboard: String,
@@ -46,24 +61,33 @@ struct TrialAddresses {
 }
 
 impl TrialAddresses {
-    fn render_text(&self) -> String {
+    fn render_text(&self, command: &TryCommand) -> String {
+        let mut text = String::new();
+        if let Some(desk) = &self.desk {
+            text += "Open the desk and start work. Then write a message on the website.\n\n";
+            let _ = writeln!(text, "desk        {desk}");
+        }
+
+        let fate = match &command.data_dir {
+            Some(path) => format!(". Its data stays in {}", path.display()),
+            None => " and deletes its data".to_owned(),
+        };
         let Self {
-            desk,
             website,
             supervisor,
             wallboard,
             endpoint,
             token,
+            ..
         } = self;
         format!(
-            "Open the desk and start work. Then write a message on the website.\n\n\
-             desk        {desk}\n\
+            "{text}\
              website     {website}\n\
              supervisor  {supervisor}\n\
              wallboard   {wallboard}\n\n\
              For the command line:\n\
              export MERIDIAN_ENDPOINTS={endpoint} MERIDIAN_TOKEN={token}\n\n\
-             Ctrl-C stops the node and deletes its data.\n"
+             Ctrl-C stops the node{fate}.\n"
         )
     }
 }
@@ -75,82 +99,140 @@ fn node_failure(error: impl std::fmt::Display) -> CliError {
 /// Runs the command until a signal arrives.
 ///
 /// # Errors
-/// Fails if the node does not start, or exits.
+/// Fails if the file or the directory is unusable, or if the node does not start or exits.
 pub async fn run(output: &Output, command: &TryCommand) -> Result<(), CliError> {
     let binary = command.node.resolve_path();
     let binary = binary.map_err(|why| CliError::Usage(format!("{}: {why}", NodeBinary::FLAG)))?;
-    let dir = tempfile::Builder::new().prefix("meridian-try-").tempdir()?;
-    let placements = [NodePlacement::new("node", "dublin")];
-    let files = format!("--attachments={}", dir.path().join("attachments").display());
-    let arguments = ["--cluster", "try", "--round-trip-ms", "10", &files].map(str::to_owned);
-    let cluster =
-        LocalCluster::prepare(binary, dir.path(), &placements, Distance::None, &arguments);
-    let mut cluster = cluster.await.map_err(node_failure)?;
+    let file = command.file.as_deref().map(TeamFile::read).transpose()?;
+
+    let mut directory = TrialDirectory::open(command.data_dir.as_deref())?;
+    if directory.is_new() {
+        directory.initialize(team::choose_region(file.as_ref())?)?;
+    }
+    directory.check_ports()?;
+
+    let mut cluster = prepare_node(binary, &directory).await?;
     let result = tokio::select! {
         biased;
         stopped = stop_signal() => Err(stopped),
-        result = serve_trial(output, &mut cluster) => result,
+        result = serve_trial(output, command, file, &mut directory, &mut cluster) => result,
     };
     cluster.stop().await;
     result
 }
 
-async fn serve_trial(output: &Output, cluster: &mut LocalCluster) -> Result<(), CliError> {
-    let listener = TcpListener::bind("127.0.0.1:0").await?;
-    let website = format!("http://localhost:{}", listener.local_addr()?.port());
-    cluster.start().await.map_err(node_failure)?;
-    let (endpoint, channel) = (cluster.nodes[0].client.clone(), cluster.nodes[0].channel(0));
-    let team = ConfigFile::parse("team.yaml", &TEAM.replace("{{website}}", &website))?;
-    let request = api::ApplyRequest {
-        request_id: new_request_id(),
-        put: Some(team.configuration),
-        ..Default::default()
-    };
-    AdminServiceClient::new(channel.clone())
-        .apply(request)
-        .await
-        .map_err(node_failure)?;
+async fn prepare_node(
+    binary: PathBuf,
+    directory: &TrialDirectory,
+) -> Result<LocalCluster, CliError> {
+    let state = &directory.state;
+    let placements = [NodePlacement::new("node", &state.region)];
+    let ports = [state.client_port, state.peer_port].map(to_loopback);
+    let files = format!(
+        "--attachments={}",
+        directory.path.join("attachments").display()
+    );
+    let arguments = ["--cluster", "try", "--round-trip-ms", "10", &files].map(str::to_owned);
+
+    let path = &directory.path;
+    LocalCluster::prepare_on_ports(
+        binary,
+        path,
+        &placements,
+        Distance::None,
+        &arguments,
+        &ports,
+    )
+    .await
+    .map_err(node_failure)
+}
+
+fn to_loopback(port: u16) -> SocketAddr {
+    SocketAddr::from(([127, 0, 0, 1], port))
+}
+
+async fn serve_trial(
+    output: &Output,
+    command: &TryCommand,
+    file: Option<TeamFile>,
+    directory: &mut TrialDirectory,
+    cluster: &mut LocalCluster,
+) -> Result<(), CliError> {
+    let listener = TcpListener::bind(to_loopback(directory.state.website_port)).await?;
+    let website = format!("http://localhost:{}", directory.state.website_port);
+    let endpoint = cluster.nodes[0].client.clone();
     let node = endpoint.replace("127.0.0.1", "localhost");
-    let key = |role, person| create_trial_key(channel.clone(), role, person);
+
+    let token = start_node(output, directory, cluster).await?;
+    let context = connect(output, &endpoint, Some(&token))?;
+    let known = keys::list_keys(&context, directory).await?;
+    let team = TrialTeam::set_up(&context, file, &website, keys::find_agent(&known)).await?;
+
+    let mut desk = None;
+    if let Some(agent) = &team.agent {
+        let key = keys::ensure_key(&context, directory, &known, "agent", agent).await?;
+        desk = Some(format!("{node}/desk#key={key}"));
+    }
+    let supervisor =
+        keys::ensure_key(&context, directory, &known, "supervisor", &team.supervisor).await?;
+    let wallboard = keys::ensure_key(&context, directory, &known, "wallboard", "").await?;
     let addresses = TrialAddresses {
-        desk: format!("{node}/desk#key={}", key("agent", "ana").await?),
-        // Another host name has other cookies, so both desks work in one browser.
-        supervisor: format!("{endpoint}/desk#key={}", key("supervisor", "mei").await?),
-        wallboard: format!("{node}/wall#key={}", key("wallboard", "").await?),
-        token: key("operator", "").await?,
+        desk,
         website,
+        // Another host name has other cookies, so both desks work in one browser.
+        supervisor: format!("{endpoint}/desk#key={supervisor}"),
+        wallboard: format!("{node}/wall#key={wallboard}"),
         endpoint,
+        token,
     };
-    // Without certificates, the first key can only be created while authentication is off.
-    cluster
-        .restart_with_flag("--require-auth")
-        .await
-        .map_err(node_failure)?;
-    let page = Html(WEBSITE.replace("{{node}}", &node));
+    if command.data_dir.is_some() {
+        directory.keep();
+    }
+
+    let page = Html(match &team.widget {
+        Some(widget) => WEBSITE
+            .replace("{{node}}", &node)
+            .replace("{{widget}}", widget),
+        None => WEBSITE_WITHOUT_WIDGET.to_owned(),
+    });
     tokio::spawn(axum::serve(listener, Router::new().route("/", routing::get(page))).into_future());
-    output.print_document(&addresses, || addresses.render_text())?;
+    output.print_document(&addresses, || addresses.render_text(command))?;
+
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         cluster.check_running().map_err(node_failure)?;
     }
 }
 
-async fn create_trial_key(channel: Channel, role: &str, person: &str) -> Result<String, CliError> {
-    let (secret, secret_sha256) = generate_secret();
-    let request = api::CreateApiKeyRequest {
-        request_id: new_request_id(),
-        api_key: Some(api::ApiKey {
-            api_key_id: role.to_owned(),
-            role: role.to_owned(),
-            subject: person.to_owned(),
-            ..Default::default()
-        }),
-        secret_sha256,
-        actor: String::new(),
+/// Starts the node with authentication, and returns the operator's key.
+async fn start_node(
+    output: &Output,
+    directory: &mut TrialDirectory,
+    cluster: &mut LocalCluster,
+) -> Result<String, CliError> {
+    let token = match directory.state.keys.get("operator") {
+        Some(token) => token.clone(),
+        // Without certificates, the first key can only be created while authentication is off.
+        None => {
+            cluster.start().await.map_err(node_failure)?;
+            let context = connect(output, &cluster.nodes[0].client, None)?;
+            let known = keys::list_keys(&context, directory).await?;
+            keys::ensure_key(&context, directory, &known, "operator", "").await?
+        }
     };
-    AccessServiceClient::new(channel)
-        .create_api_key(request)
-        .await
-        .map_err(node_failure)?;
-    Ok(format!("mkey.{role}.{secret}"))
+
+    let started = cluster.restart_with_flag("--require-auth").await;
+    started.map_err(node_failure)?;
+    Ok(token)
+}
+
+fn connect(output: &Output, endpoint: &str, token: Option<&str>) -> Result<Context, CliError> {
+    let credentials = CredentialArgs {
+        token: token.map(str::parse).transpose().map_err(node_failure)?,
+        ..Default::default()
+    };
+    Ok(Context {
+        cluster: ClusterClient::new(&[endpoint.to_owned()], &credentials, CALL_TIMEOUT, false)?,
+        output: output.clone(),
+    })
 }

@@ -1,0 +1,223 @@
+//! The data directory of `meridian try`: the node's data and log, attachments, and `try.json`.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::fs::{self, DirBuilder, File, TryLockError};
+use std::io;
+use std::net::TcpListener;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+
+use meridian_local_cluster::free_ports;
+use serde::{Deserialize, Serialize};
+use tempfile::NamedTempFile;
+
+use super::to_loopback;
+use crate::error::CliError;
+
+/// Holds the [`TrialState`], and marks the directory as ours.
+const STATE_FILE: &str = "try.json";
+
+/// The values that make the printed addresses work after a restart.
+#[derive(Default, Serialize, Deserialize)]
+pub struct TrialState {
+    /// The node's region.
+    pub region: String,
+    /// The node's port for clients and pages.
+    pub client_port: u16,
+    /// The node's port for peers.
+    pub peer_port: u16,
+    /// The example website's port.
+    pub website_port: u16,
+    /// API keys by role. The node stores only their hashes.
+    pub keys: BTreeMap<String, String>,
+}
+
+/// A locked data directory. A new one is undone on drop, unless it is [kept](Self::keep).
+pub struct TrialDirectory {
+    /// The directory.
+    pub path: PathBuf,
+    /// The contents of `try.json`.
+    pub state: TrialState,
+    is_new: bool,
+    /// The directories created for `path`, innermost first.
+    created: Vec<PathBuf>,
+    _lock: File,
+}
+
+impl TrialDirectory {
+    /// Opens or creates the directory, or creates a temporary one.
+    ///
+    /// # Errors
+    /// Fails if the directory is in use, has foreign content or cannot be created.
+    pub fn open(path: Option<&Path>) -> Result<Self, CliError> {
+        let path = match path {
+            Some(path) => path.to_owned(),
+            None => std::env::temp_dir().join(format!("meridian-try-{}", uuid::Uuid::now_v7())),
+        };
+
+        let missing = path.ancestors().take_while(|dir| !dir.exists());
+        let created = missing.map(Path::to_owned).collect();
+        let lock = create_and_lock(&path)?;
+        let state = read_state(&path)?;
+
+        Ok(Self {
+            path,
+            is_new: state.is_none(),
+            state: state.unwrap_or_default(),
+            created,
+            _lock: lock,
+        })
+    }
+
+    /// Returns true if no earlier start has left its data here.
+    pub fn is_new(&self) -> bool {
+        self.is_new
+    }
+
+    /// Chooses the ports of a new directory, and saves them with the node's region.
+    ///
+    /// # Errors
+    /// Fails if no ports are free, or the state cannot be written.
+    pub fn initialize(&mut self, region: String) -> Result<(), CliError> {
+        let addresses = free_ports(3)?;
+        self.state = TrialState {
+            region,
+            client_port: addresses[0].port(),
+            peer_port: addresses[1].port(),
+            website_port: addresses[2].port(),
+            keys: BTreeMap::new(),
+        };
+        self.save()
+    }
+
+    /// Checks that the saved ports are free.
+    ///
+    /// # Errors
+    /// Fails if another program listens on one of them.
+    pub fn check_ports(&self) -> Result<(), CliError> {
+        let state = &self.state;
+        for port in [state.client_port, state.peer_port, state.website_port] {
+            if let Err(error) = TcpListener::bind(to_loopback(port)) {
+                let problem = format!(
+                    "needs port {port}: {error}; stop the program that listens there, such as a \
+                     meridian-node that an earlier start left running"
+                );
+                return Err(unusable(&self.path, problem));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the path of `try.json`.
+    pub fn state_path(&self) -> PathBuf {
+        self.path.join(STATE_FILE)
+    }
+
+    /// Replaces `try.json` atomically. Only its owner can read it.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be written.
+    pub fn save(&self) -> Result<(), CliError> {
+        self.write_state()
+            .map_err(|error| inaccessible(&self.path, &error))
+    }
+
+    fn write_state(&self) -> io::Result<()> {
+        let file = NamedTempFile::new_in(&self.path)?;
+        serde_json::to_writer_pretty(&file, &self.state)?;
+        file.as_file().sync_all()?;
+        file.persist(self.state_path())?;
+        Ok(())
+    }
+
+    /// Keeps the data after this process ends.
+    pub fn keep(&mut self) {
+        self.is_new = false;
+    }
+}
+
+impl Drop for TrialDirectory {
+    fn drop(&mut self) {
+        if !self.is_new {
+            return;
+        }
+
+        // Entries may be missing, and a drop cannot report errors.
+        for folder in ["node", "attachments"] {
+            let _ = fs::remove_dir_all(self.path.join(folder));
+        }
+        for file in ["node.log", STATE_FILE] {
+            let _ = fs::remove_file(self.path.join(file));
+        }
+        for folder in &self.created {
+            let _ = fs::remove_dir(folder);
+        }
+    }
+}
+
+fn create_and_lock(path: &Path) -> Result<File, CliError> {
+    if path.exists() && !path.is_dir() {
+        return Err(unusable(
+            path,
+            "is not a directory; give a new or empty directory",
+        ));
+    }
+
+    let created = DirBuilder::new().recursive(true).mode(0o700).create(path);
+    let opened = created.and_then(|()| File::open(path));
+    let lock = opened.map_err(|error| inaccessible(path, &error))?;
+
+    match lock.try_lock() {
+        Ok(()) => Ok(lock),
+        Err(TryLockError::WouldBlock) => Err(unusable(
+            path,
+            "is in use by another `meridian try`; stop that one, or give another directory",
+        )),
+        Err(TryLockError::Error(error)) => Err(inaccessible(path, &error)),
+    }
+}
+
+/// Reads the state. Returns `None` for an empty directory.
+fn read_state(path: &Path) -> Result<Option<TrialState>, CliError> {
+    let text = match fs::read(path.join(STATE_FILE)) {
+        Ok(text) => text,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            return check_empty(path).map(|()| None);
+        }
+        Err(error) => return Err(inaccessible(path, &error)),
+    };
+
+    serde_json::from_slice(&text).map(Some).map_err(|error| {
+        let cure = "repair it, or give a new or empty directory";
+        unusable(
+            path,
+            format!("has an invalid {STATE_FILE} ({error}); {cure}"),
+        )
+    })
+}
+
+fn check_empty(path: &Path) -> Result<(), CliError> {
+    let entries = fs::read_dir(path).map_err(|error| inaccessible(path, &error))?;
+    let mut names = entries.flatten().map(|entry| entry.file_name());
+    let Some(name) = names.find(|name| name != "lost+found") else {
+        return Ok(());
+    };
+
+    let problem = format!(
+        "has files that `meridian try` did not create, such as '{}'; give a new or empty directory",
+        name.display()
+    );
+    Err(unusable(path, problem))
+}
+
+fn inaccessible(path: &Path, error: &io::Error) -> CliError {
+    unusable(
+        path,
+        format!("cannot be used: {error}; give a directory that you may write to"),
+    )
+}
+
+fn unusable(path: &Path, problem: impl Display) -> CliError {
+    CliError::Usage(format!("--data-dir: {} {problem}", path.display()))
+}

@@ -1,0 +1,123 @@
+//! The API keys in the addresses of `meridian try`: one for each role, named `try-ROLE`.
+
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
+use tonic::Code;
+
+use super::directory::TrialDirectory;
+use crate::commands::security::keys::generate_secret;
+use crate::commands::{Context, new_request_id};
+use crate::error::CliError;
+
+/// Lists the node's keys.
+///
+/// # Errors
+/// Fails if the call fails. Names the cure if the node rejects the saved operator key.
+pub async fn list_keys(
+    context: &Context,
+    directory: &TrialDirectory,
+) -> Result<Vec<api::ApiKey>, CliError> {
+    let call = context
+        .cluster
+        .call(api::ListApiKeysRequest {}, async |channel, request| {
+            AccessServiceClient::new(channel)
+                .list_api_keys(request)
+                .await
+        });
+
+    match call.await {
+        Ok(response) => Ok(response.value.api_keys),
+        Err(CliError::Server(error)) if error.code == Code::Unauthenticated => {
+            Err(CliError::Failed(format!(
+                "the node rejects the saved operator key; to get a new one, remove \"operator\" \
+                 from {} and start again",
+                directory.state_path().display()
+            )))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// Returns the agent whom the desk's key signs in, if that key exists.
+pub fn find_agent(known: &[api::ApiKey]) -> Option<&str> {
+    find_key(known, "agent").map(|key| key.subject.as_str())
+}
+
+fn find_key<'a>(known: &'a [api::ApiKey], role: &str) -> Option<&'a api::ApiKey> {
+    known
+        .iter()
+        .find(|key| key.api_key_id == format_key_id(role))
+}
+
+fn format_key_id(role: &str) -> String {
+    format!("try-{role}")
+}
+
+/// Returns the saved key of a role. Replaces it if it was deleted or is for another person.
+///
+/// # Errors
+/// Fails if a call fails, or the key cannot be saved.
+pub async fn ensure_key(
+    context: &Context,
+    directory: &mut TrialDirectory,
+    known: &[api::ApiKey],
+    role: &str,
+    subject: &str,
+) -> Result<String, CliError> {
+    let existing = find_key(known, role);
+    if existing.is_some_and(|key| key.subject == subject)
+        && let Some(token) = directory.state.keys.get(role)
+    {
+        return Ok(token.clone());
+    }
+
+    // Forget the old key first, so that an interrupted start never prints it for the new one.
+    directory.state.keys.remove(role);
+    directory.save()?;
+    if existing.is_some() {
+        delete_key(context, role).await?;
+    }
+
+    let token = create_key(context, role, subject).await?;
+    directory.state.keys.insert(role.to_owned(), token.clone());
+    directory.save()?;
+    Ok(token)
+}
+
+async fn delete_key(context: &Context, role: &str) -> Result<(), CliError> {
+    let request = api::DeleteApiKeyRequest {
+        request_id: new_request_id(),
+        api_key_id: format_key_id(role),
+        actor: String::new(),
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        AccessServiceClient::new(channel)
+            .delete_api_key(request)
+            .await
+    });
+    call.await.map(drop)
+}
+
+async fn create_key(context: &Context, role: &str, subject: &str) -> Result<String, CliError> {
+    let id = format_key_id(role);
+    let (secret, secret_sha256) = generate_secret();
+    let request = api::CreateApiKeyRequest {
+        request_id: new_request_id(),
+        api_key: Some(api::ApiKey {
+            api_key_id: id.clone(),
+            role: role.to_owned(),
+            subject: subject.to_owned(),
+            ..Default::default()
+        }),
+        secret_sha256,
+        actor: String::new(),
+    };
+
+    let call = context.cluster.call(request, async |channel, request| {
+        AccessServiceClient::new(channel)
+            .create_api_key(request)
+            .await
+    });
+    call.await?;
+    Ok(format!("mkey.{id}.{secret}"))
+}

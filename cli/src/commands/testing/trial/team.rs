@@ -1,0 +1,237 @@
+//! Applies the configuration of `meridian try`, and chooses the people and the widget to show.
+
+use std::collections::BTreeSet;
+
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+
+use crate::client::{MESSAGE_BYTES_MAX, supervisor_client};
+use crate::commands::configuration::config::fetch_latest_config;
+use crate::commands::{Context, new_request_id, pagination, read_input};
+use crate::config_file::ConfigFile;
+use crate::error::CliError;
+
+const EXAMPLE: &str = include_str!("team.yaml");
+const EXAMPLE_REGION: &str = "dublin";
+const EXAMPLE_SUPERVISOR: &str = "mei";
+
+/// A configuration file that has not been parsed yet.
+pub struct TeamFile {
+    name: String,
+    text: String,
+}
+
+impl TeamFile {
+    /// Reads the value of `--file`.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be read.
+    pub fn read(path: &str) -> Result<Self, CliError> {
+        let (name, text) = read_input("--file", path)?;
+        Ok(Self { name, text })
+    }
+
+    fn example(website: &str) -> Self {
+        Self {
+            name: "team.yaml".to_owned(),
+            text: EXAMPLE.replace("{{website}}", website),
+        }
+    }
+}
+
+/// Returns the region of a new node: the first one in the file.
+///
+/// # Errors
+/// Fails if the file is not a valid configuration by itself.
+pub fn choose_region(file: Option<&TeamFile>) -> Result<String, CliError> {
+    let Some(file) = file else {
+        return Ok(EXAMPLE_REGION.to_owned());
+    };
+
+    let file = ConfigFile::parse(&file.name, &file.text)?;
+    file.reject_dangling(None)?;
+
+    let first = file.configuration.regions.first();
+    Ok(first.map_or(EXAMPLE_REGION, |region| &region.id).to_owned())
+}
+
+/// The people and the widget behind the printed addresses.
+pub struct TrialTeam {
+    /// The agent at the desk, if the configuration has one who is not a bot.
+    pub agent: Option<String>,
+    /// The supervisor's name.
+    pub supervisor: String,
+    /// The widget on the website, if one allows it.
+    pub widget: Option<String>,
+}
+
+impl TrialTeam {
+    /// Applies the file, or the example on a node without configuration. Notes what is lacking.
+    ///
+    /// Keeps `previous_agent` at the desk if possible.
+    ///
+    /// # Errors
+    /// Fails if the file is invalid, or a call fails.
+    pub async fn set_up(
+        context: &Context,
+        file: Option<TeamFile>,
+        website: &str,
+        previous_agent: Option<&str>,
+    ) -> Result<Self, CliError> {
+        let (mut current, version) = fetch_latest_config(context).await?;
+        let file = file.or_else(|| (version == 0).then(|| TeamFile::example(website)));
+        let mut applied = api::Configuration::default();
+        if let Some(file) = file {
+            applied = apply_file(context, &file, &current, website).await?;
+            (current, _) = fetch_latest_config(context).await?;
+        }
+
+        let mut widgets = current.workspace.iter().flat_map(|w| &w.widgets);
+        let widget = widgets.find(|w| !w.require_token && w.origins.iter().any(|o| o == website));
+        let on_shift = fetch_agents_on_shift(context).await?;
+        // A file is merged into the stored configuration, so prefer the file's own agents.
+        let candidates = if applied.agents.is_empty() {
+            &current.agents
+        } else {
+            &applied.agents
+        };
+        let people = candidates.iter().filter(|agent| !agent.bot);
+        let agent = people.min_by_key(|agent| {
+            let is_new = previous_agent != Some(agent.id.as_str());
+            (
+                is_new,
+                !serves_widget(agent, widget),
+                !on_shift.contains(&agent.id),
+            )
+        });
+
+        context
+            .output
+            .print_note(&describe_agent(agent, widget, &on_shift));
+        if widget.is_none() {
+            context.output.print_note(&describe_missing_widget(website));
+        }
+        Ok(Self {
+            agent: agent.map(|agent| agent.id.clone()),
+            supervisor: choose_supervisor(&current).to_owned(),
+            widget: widget.map(|widget| widget.id.clone()),
+        })
+    }
+}
+
+/// Merges the file into `current`, as `meridian apply` does. Returns the objects that it sent.
+async fn apply_file(
+    context: &Context,
+    file: &TeamFile,
+    current: &api::Configuration,
+    website: &str,
+) -> Result<api::Configuration, CliError> {
+    let file = ConfigFile::parse_partial(&file.name, &file.text, current)?;
+    file.reject_dangling(Some(current))?;
+
+    let mut put = file.configuration.clone();
+    put.workspace = put.workspace.or_else(|| current.workspace.clone());
+    let opened = put
+        .workspace
+        .as_mut()
+        .and_then(|w| allow_website(w, website));
+    let request = api::ApplyRequest {
+        request_id: new_request_id(),
+        put: Some(put.clone()),
+        ..Default::default()
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        let client = AdminServiceClient::new(channel);
+        client
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .apply(request)
+            .await
+    });
+    call.await
+        .map_err(|failure| file.locate_violations(failure))?;
+
+    if let Some(widget) = opened {
+        let note = format!("Added {website} to the origins of the widget '{widget}'.");
+        context.output.print_note(&note);
+    }
+    Ok(put)
+}
+
+/// Adds the website to the first widget for anonymous visitors. Returns its id if it changed.
+fn allow_website(workspace: &mut api::Workspace, website: &str) -> Option<String> {
+    let widget = workspace.widgets.iter_mut().find(|w| !w.require_token)?;
+    if widget.origins.iter().any(|origin| origin == website) {
+        return None;
+    }
+
+    widget.origins.push(website.to_owned());
+    Some(widget.id.clone())
+}
+
+async fn fetch_agents_on_shift(context: &Context) -> Result<BTreeSet<String>, CliError> {
+    let agents = pagination::fetch_all_pages(async |page_token: String| {
+        let request = api::ListAgentsRequest {
+            page_size: pagination::PAGE_SIZE,
+            page_token,
+            ..Default::default()
+        };
+        let call = context.cluster.call(request, async |channel, request| {
+            supervisor_client(channel).list_agents(request).await
+        });
+        let page = call.await?.value;
+        Ok((page.agents, page.next_page_token))
+    });
+
+    let on_shift = agents.await?.into_iter().filter(|agent| agent.on_shift);
+    Ok(on_shift.map(|agent| agent.agent_id).collect())
+}
+
+/// Returns true if the agent serves the widget's default queue, or if there is no widget.
+fn serves_widget(agent: &api::Agent, widget: Option<&api::Widget>) -> bool {
+    let queue = widget.and_then(|widget| widget.queues.first());
+    queue.is_none_or(|queue| agent.queues.contains(queue))
+}
+
+/// Prefers a supervisor whom a queue names, because that queue is hidden from others.
+fn choose_supervisor(configuration: &api::Configuration) -> &str {
+    let mut named = configuration.queues.iter().flat_map(|q| &q.supervisors);
+    let mut agents = configuration.agents.iter().map(|agent| &agent.id);
+    let chosen = named
+        .next()
+        .or_else(|| agents.find(|id| *id == EXAMPLE_SUPERVISOR));
+    chosen.map_or("supervisor", String::as_str)
+}
+
+/// Returns a note that names the desk's agent, and any reason why they get no chats.
+fn describe_agent(
+    agent: Option<&api::Agent>,
+    widget: Option<&api::Widget>,
+    on_shift: &BTreeSet<String>,
+) -> String {
+    let Some(agent) = agent else {
+        let cure = "Add one who is not a bot under `agents`, and start with --file.";
+        return format!("There is no desk address, because there is no agent. {cure}");
+    };
+
+    let languages: Vec<_> = agent.languages.iter().map(|l| &*l.language).collect();
+    let mut note = format!(
+        "The desk signs in '{}', who speaks {}.",
+        agent.id,
+        languages.join(", ")
+    );
+    if !serves_widget(agent, widget) {
+        note += "\nThis agent does not serve the widget's first queue. Add it to their `queues`.";
+    }
+    if !on_shift.contains(&agent.id) {
+        note += "\nThis agent is off shift now. Clear their `schedule` to get offers at any time.";
+    }
+    note
+}
+
+fn describe_missing_widget(website: &str) -> String {
+    format!(
+        "The website has no chat, because no widget without `require_token` allows it.\n\
+         Add one under `workspace.widgets`, and start with --file:\n  \
+         - {{id: website, origins: [\"{website}\"], queues: [QUEUE]}}"
+    )
+}

@@ -1,0 +1,229 @@
+//! Tests `meridian try` with a real node: kept data, own configurations and rejected input.
+
+use std::fs;
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::{Child, Command, Output};
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+
+use crate::support::real::node_binary;
+use crate::support::{command, err, out};
+
+const TEAM: &str = "\
+workspace:
+  name: Bikes
+  widgets: [{id: bikes, origins: ['https://bikes.example'], queues: [repairs]}]
+regions: [{id: oslo, time_zone: Europe/Oslo, schedule: office}]
+schedules:
+  - {id: office, time_zone: Europe/Oslo, week: [{days: [mon], from: '09:00', to: '17:00'}]}
+queues: [{id: repairs}, {id: sales}]
+agents:
+  - {id: aud, name: Aud, region: oslo, queues: [sales], capacity: 1, languages: &en [{language: en, level: native}]}
+  - {id: bot, name: Bot, region: oslo, queues: [repairs], capacity: 1, languages: *en, bot: true}
+  - {id: kari, name: Kari, region: oslo, queues: [repairs], capacity: 1, languages: *en}
+";
+
+/// A running `meridian try`.
+struct Trial {
+    child: Child,
+    addresses: Value,
+}
+
+impl Trial {
+    fn start(dir: &Path, args: &str) -> Self {
+        let mut child = try_command(dir, args).spawn().unwrap();
+        let stdout = child.stdout.as_mut().unwrap();
+        let printed = serde_json::Deserializer::from_reader(stdout)
+            .into_iter()
+            .next();
+        let Some(Ok(addresses)) = printed else {
+            panic!("{}", err(&child.wait_with_output().unwrap()));
+        };
+        Self { child, addresses }
+    }
+
+    fn address(&self, name: &str) -> &str {
+        self.addresses[name].as_str().expect(name)
+    }
+
+    /// Runs a command with the key in the named address.
+    fn run_as(&self, name: &str, line: &str) -> Output {
+        let token = self.address(name).rsplit("#key=").next().unwrap();
+        let mut command = command(&line.split(' ').collect::<Vec<_>>());
+        command.args(["--endpoint", self.address("endpoint"), "--token", token]);
+        command.output().unwrap()
+    }
+
+    /// Runs a command as the operator, and returns its output.
+    fn operate(&self, line: &str) -> String {
+        let output = self.run_as("token", line);
+        assert!(output.status.success(), "{line}: {}", err(&output));
+        out(&output)
+    }
+
+    /// Stops the program and returns its notes.
+    fn stop(mut self) -> String {
+        let stderr = self.child.stderr.take().unwrap();
+        drop(self);
+        std::io::read_to_string(stderr).unwrap()
+    }
+}
+
+impl Drop for Trial {
+    fn drop(&mut self) {
+        let _ = kill_process(Pid::from_child(&self.child), Signal::TERM);
+        let _ = self.child.wait();
+    }
+}
+
+/// Returns a command whose working and temporary directory is `dir`.
+fn try_command(dir: &Path, args: &str) -> Command {
+    let mut command = command(&["try", "-o", "json"]);
+    command.args(args.split_whitespace()).current_dir(dir);
+    command
+        .env("TMPDIR", dir)
+        .env("MERIDIAN_NODE_BINARY", node_binary());
+    command
+}
+
+#[track_caller]
+fn assert_rejected(dir: &Path, args: &str, message: &str) {
+    let output = try_command(dir, args).output().unwrap();
+    assert!(!output.status.success());
+    assert!(err(&output).contains(message), "{}", err(&output));
+}
+
+fn fetch(url: &str) -> String {
+    out(&Command::new("curl").args(["-si", url]).output().unwrap())
+}
+
+fn count_entries(dir: &Path) -> usize {
+    fs::read_dir(dir).unwrap().count()
+}
+
+#[test]
+fn a_restart_keeps_chats_addresses_and_configuration() {
+    let temporary = tempfile::tempdir().unwrap();
+    let dir = temporary.path();
+    let change = dir.join("change.yaml");
+    fs::write(&change, "workspace: {name: Renamed}").unwrap();
+
+    let first = Trial::start(dir, "--data-dir data");
+    let addresses = first.addresses.clone();
+    let chat = first.operate("chats start --queue support --language en -q");
+    first.operate(&format!("apply -f {}", change.display()));
+    assert_rejected(dir, "--data-dir data", "is in use by another");
+    first.stop();
+
+    let website = addresses["website"].as_str().unwrap();
+    let squatter = TcpListener::bind(website.replace("http://localhost", "127.0.0.1")).unwrap();
+    assert_rejected(
+        dir,
+        "--data-dir data",
+        "stop the program that listens there",
+    );
+    drop(squatter);
+    fs::write(&change, "workspace: {name: Lost, colour: red}").unwrap();
+    assert_rejected(dir, "--data-dir data -f change.yaml", "colour");
+
+    let second = Trial::start(dir, "--data-dir data");
+    assert_eq!(second.addresses, addresses);
+    assert!(second.operate("config show").contains("Renamed"));
+    let listed = second.run_as("supervisor", "chats list -q");
+    assert_eq!(out(&listed), chat, "{}", err(&listed));
+    assert!(fetch(website).contains("data-widget=\"shop\""));
+    second.stop();
+
+    fs::write(&change, TEAM).unwrap();
+    let third = Trial::start(dir, "--data-dir data -f change.yaml");
+    assert!(fetch(website).contains("data-widget=\"bikes\""));
+    assert!(third.operate("keys list").contains("kari"));
+}
+
+#[test]
+fn deleted_keys_are_replaced() {
+    let temporary = tempfile::tempdir().unwrap();
+    let dir = temporary.path();
+    let first = Trial::start(dir, "--data-dir data");
+    let addresses = first.addresses.clone();
+    first.operate("keys delete try-agent --yes");
+    first.operate("keys delete try-operator --yes");
+    first.stop();
+
+    assert_rejected(dir, "--data-dir data", "from data/try.json and start again");
+    let path = dir.join("data/try.json");
+    let mut state: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    state["keys"].as_object_mut().unwrap().remove("operator");
+    fs::write(path, state.to_string()).unwrap();
+
+    let second = Trial::start(dir, "--data-dir data");
+    assert_ne!(second.addresses["desk"], addresses["desk"]);
+    assert_eq!(second.addresses["wallboard"], addresses["wallboard"]);
+    assert!(second.operate("keys list").contains("try-agent"));
+}
+
+#[test]
+fn shows_an_own_agent_and_widget_and_leaves_nothing_behind() {
+    let temporary = tempfile::tempdir().unwrap();
+    let dir = temporary.path();
+    fs::write(dir.join("team.yaml"), TEAM).unwrap();
+
+    let trial = Trial::start(dir, "-f team.yaml");
+    let configuration = trial.operate("config show");
+    assert!(
+        configuration.contains(trial.address("website")),
+        "{configuration}"
+    );
+    assert!(!configuration.contains("Acme"), "{configuration}");
+    assert!(trial.operate("keys list").contains("kari"));
+    assert!(fetch(trial.address("website")).contains("data-widget=\"bikes\""));
+
+    assert!(trial.stop().contains("signs in 'kari'"));
+    assert_eq!(count_entries(dir), 1);
+}
+
+#[test]
+fn notes_a_missing_agent_and_widget() {
+    let temporary = tempfile::tempdir().unwrap();
+    let dir = temporary.path();
+    fs::write(dir.join("team.yaml"), "queues: [{id: repairs}]").unwrap();
+
+    let trial = Trial::start(dir, "-f team.yaml");
+    assert!(trial.addresses["desk"].is_null());
+    assert!(fetch(trial.address("website")).contains("No widget"));
+
+    let notes = trial.stop();
+    assert!(notes.contains("`agents`"), "{notes}");
+    assert!(notes.contains("`workspace.widgets`"), "{notes}");
+}
+
+#[test]
+fn bad_input_changes_nothing() {
+    let temporary = tempfile::tempdir().unwrap();
+    let dir = temporary.path();
+    let file = dir.join("team.yaml");
+    fs::write(&file, TEAM.replace("[sales]", "[nowhere]")).unwrap();
+
+    assert_rejected(
+        dir,
+        "--data-dir a/b -f missing.yaml",
+        "cannot read missing.yaml",
+    );
+    assert_rejected(dir, "--data-dir a/b -f team.yaml", "nowhere");
+    assert_rejected(dir, "--data-dir team.yaml", "is not a directory");
+    assert_rejected(dir, "--data-dir .", "such as 'team.yaml'");
+    // Only the node checks public keys.
+    fs::write(
+        &file,
+        TEAM.replace("id: bikes,", "id: bikes, public_keys: [x],"),
+    )
+    .unwrap();
+    assert_rejected(dir, "--data-dir a/b -f team.yaml", "public_keys");
+    assert_eq!(count_entries(dir), 1);
+
+    fs::write(dir.join("try.json"), "{}").unwrap();
+    assert_rejected(dir, "--data-dir .", "has an invalid try.json");
+    assert_eq!(count_entries(dir), 2);
+}
