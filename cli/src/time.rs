@@ -98,11 +98,16 @@ pub fn parse_timeout(text: &str) -> Result<Duration, DurationError> {
 /// Parses an RFC 3339 time into milliseconds since the Unix epoch.
 ///
 /// # Errors
-/// Fails if the text is not a valid time.
+/// Fails if the text is not a valid time after the start of 1970.
 pub fn parse_timestamp_ms(text: &str) -> Result<i64, String> {
     let at = text.parse::<Timestamp>();
-    at.map(|at| at.as_millisecond())
-        .map_err(|_| format!("'{text}' is not a time; write it like 2026-12-01T09:00:00Z"))
+    let at =
+        at.map_err(|_| format!("'{text}' is not a time; write it like 2026-12-01T09:00:00Z"))?;
+    if at.as_millisecond() <= 0 {
+        return Err(format!("'{text}' is not after the start of 1970"));
+    }
+
+    Ok(at.as_millisecond())
 }
 
 /// Formats a duration exactly, in the syntax of [`parse_millis`].

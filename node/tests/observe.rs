@@ -229,7 +229,7 @@ async fn exports_the_metrics_that_dashboards_use() {
         r#"meridian_region_sun_rank{region="eu",} 1"#,
         r#"meridian_ready{} 1"#,
         r#"meridian_sessions{} 0"#,
-        r#"meridian_chats_accepted_total{} 2"#,
+        r#"meridian_chats_received_total{} 2"#,
     ] {
         let line = line.replace('}', node_labels);
         assert!(page.lines().any(|l| l == line), "no '{line}' in\n{page}");

@@ -20,7 +20,8 @@ REASONS = {
     ],
     "caller": [r"^(unauthenticated|permission_denied): ", r"supervisor_id: has 0 bytes"],
     "issued value": [r"page_token: ", r"attachment_receipt: "],
-    "current time": [r"_ms: .*(is in the past|is before the chat arrived|ahead of|behind)"],
+    "current time": [r"(_at|_time): .*(is in the past|is before the chat arrived|ahead of|behind)"],
+    "time bounds": [r"is too (short|long); give \w+ to \w+$", r"must be in the years 1970 to 9999"],
     "external syntax": [
         r": filter: |: address: is not valid",
         r"is not (an IANA time zone|a known language|a language tag|a date|a local time)",

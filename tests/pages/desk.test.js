@@ -196,7 +196,11 @@ describe("the desk", () => {
   });
 
   it("works by keyboard alone", async (test) => {
-    const queue = { wrap_up: "10m", reoffer_after: "1h", decline_reasons: ["Too busy", "Wrong topic"] };
+    const queue = {
+      wrap_up: "10m",
+      reoffer_after: "1h",
+      decline_reasons: ["Too busy", "Wrong topic"],
+    };
     const [agent] = await office.hire("keys", ["Kim"], { queue });
     const desk = await office.signIn(test, agent);
     const { page } = desk;

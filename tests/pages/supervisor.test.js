@@ -62,8 +62,11 @@ describe("the supervisor's desk", () => {
     await inspect(desk.page, "supervisor-close-queue");
     await desk.submit();
     await desk.waitForText("Closed · Fire drill", row);
-    const [{ queueId, untilMs }] = (await listCloses()).emergencyCloses;
-    assert.deepEqual([queueId, Math.round((untilMs - Date.now()) / 900_000)], ["sales", 1]);
+    const [{ queueId, endsAt }] = (await listCloses()).emergencyCloses;
+    assert.deepEqual(
+      [queueId, Math.round((Date.parse(endsAt) - Date.now()) / 900_000)],
+      ["sales", 1],
+    );
     await desk.click("Reopen", row);
     await desk.waitForText(/^Open$/, row);
     assert.equal((await listCloses()).emergencyCloses, undefined);

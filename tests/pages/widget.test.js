@@ -97,7 +97,7 @@ describe("the widget", () => {
     await agent.say("Which order is it?");
     await visitor.waitForText("Still there?");
     await agent.act({
-      escalate: { chatId: agent.chatId, channel: "phone", reference: "1", dueInMs: HOUR_MS },
+      escalate: { chatId: agent.chatId, channel: "phone", reference: "1", dueIn: "3600s" },
     });
     await visitor.waitForText("We will follow up outside this chat");
     await inspect(visitor.frame, "widget-escalated");
@@ -145,8 +145,8 @@ describe("the widget", () => {
     await visitor.waitForText(/We will call you .* 10:00/);
     await visitor.waitForThread(["Please call about my order"]);
     await inspect(visitor.frame, "widget-call-booked");
-    const [{ callBackMs, contact }] = await shop.listChats();
-    assert.deepEqual([Number(callBackMs), contact], [opens + HOUR_MS, "+81 3 0000 0000"]);
+    const [{ callBackAt, contact }] = await shop.listChats();
+    assert.deepEqual([Date.parse(callBackAt), contact], [opens + HOUR_MS, "+81 3 0000 0000"]);
 
     const japanese = await shop.visit(test, { locale: "ja-JP", timezoneId: "Asia/Tokyo" });
     await japanese.waitForText("9:00 に再開します");

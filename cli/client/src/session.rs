@@ -4,6 +4,7 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
 use meridian_proto::livechat::v1::server_message::Event;
+use meridian_proto::time::to_nonzero_duration;
 use tokio::sync::mpsc;
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
@@ -34,7 +35,7 @@ impl SessionClient {
             hello: api::Hello {
                 agent_id,
                 resume_epoch: 0,
-                grace_ms,
+                grace_period: to_nonzero_duration(grace_ms.into()),
             },
             request_prefix,
             requests: 0,

@@ -2,6 +2,7 @@
 
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::ChatPhase;
+use meridian_proto::time::ToMillis as _;
 
 use super::estimated_wait::format_wait_range;
 use super::{closed_word, nonzero_or_dash, or_dash, phase_word, purpose_word, supervision_word};
@@ -43,10 +44,10 @@ impl Tabular for api::Chat {
             TableCell(format_phase(self), tone),
             TableCell::from(self.languages.join(",")),
             TableCell::from(self.priority),
-            TableCell::from(clock.format_relative(self.arrived_ms)),
+            TableCell::from(clock.format_relative(self.arrived_at.to_millis())),
             TableCell::from(or_dash(&self.agent_id)),
             TableCell::from(nonzero_or_dash(self.position.into())),
-            TableCell::from(clock.format_relative(self.due_ms)),
+            TableCell::from(clock.format_relative(self.due_at.to_millis())),
         ]
     }
 
@@ -69,7 +70,10 @@ pub fn render_chat(chat: &api::Chat, clock: &DisplayClock, paint: Painter) -> St
         ("phase", format_phase(chat)),
         ("languages", chat.languages.join(", ")),
         ("priority", chat.priority.to_string()),
-        ("arrived", clock.format_local_and_relative(chat.arrived_ms)),
+        (
+            "arrived",
+            clock.format_local_and_relative(chat.arrived_at.to_millis()),
+        ),
     ];
     fields.extend(list_optional_fields(chat, clock));
     fields.push(("log index", chat.log_index.to_string()));
@@ -84,7 +88,8 @@ pub fn render_chat(chat: &api::Chat, clock: &DisplayClock, paint: Painter) -> St
 
 /// Returns the labels and values of the optional fields that are set.
 fn list_optional_fields(chat: &api::Chat, clock: &DisplayClock) -> Vec<(&'static str, String)> {
-    let due = (chat.due_ms != 0).then(|| clock.format_local_and_relative(chat.due_ms));
+    let due =
+        (chat.due_at.is_some()).then(|| clock.format_local_and_relative(chat.due_at.to_millis()));
     // A single offer is already shown in the agent field.
     let offered_to = (chat.offered_to.len() > 1).then(|| chat.offered_to.join(", "));
     let assists: Vec<_> = chat.assists.iter().map(format_assist).collect();
@@ -113,10 +118,10 @@ fn list_optional_fields(chat: &api::Chat, clock: &DisplayClock) -> Vec<(&'static
         ),
         ("with", non_empty(&assists.join(", "))),
         ("watched by", non_empty(&supervisions.join(", "))),
-        ("lease ends", rfc3339(chat.lease_ends_ms)),
+        ("reconnect by", rfc3339(chat.reconnect_deadline.to_millis())),
         ("message", non_empty(&chat.message)),
         ("contact", non_empty(&chat.contact)),
-        ("call back", rfc3339(chat.call_back_ms)),
+        ("call back", rfc3339(chat.call_back_at.to_millis())),
         ("escalated", escalated),
         ("topic", non_empty(&chat.topic)),
         ("note", non_empty(&chat.note)),
@@ -146,7 +151,7 @@ pub fn describe_for_agent(chat: &api::Chat) -> String {
         text += &format!(" in {}", chat.languages.join(", "));
     }
 
-    let call_back = rfc3339(chat.call_back_ms).unwrap_or_default();
+    let call_back = rfc3339(chat.call_back_at.to_millis()).unwrap_or_default();
     for (label, value) in [
         ("topic", &chat.topic),
         ("note", &chat.note),
@@ -172,9 +177,12 @@ pub fn format_chat_change(chat: &api::Chat, clock: &DisplayClock) -> String {
     if !chat.agent_id.is_empty() {
         text += &format!(", agent {}", chat.agent_id);
     }
-    if chat.due_ms != 0 {
-        let due = clock.format_local(chat.due_ms);
-        text += &format!(", due {due} ({})", clock.format_relative(chat.due_ms));
+    if chat.due_at.is_some() {
+        let due = clock.format_local(chat.due_at.to_millis());
+        text += &format!(
+            ", due {due} ({})",
+            clock.format_relative(chat.due_at.to_millis())
+        );
     }
     text
 }
@@ -182,7 +190,7 @@ pub fn format_chat_change(chat: &api::Chat, clock: &DisplayClock) -> String {
 /// Formats an offer in one line.
 pub fn format_offer(offer: &api::Offer, clock: &DisplayClock) -> String {
     let chat = offer.chat.clone().unwrap_or_default();
-    let until = clock.format_relative(offer.until_ms);
+    let until = clock.format_relative(offer.expires_at.to_millis());
     let about = describe_for_agent(&chat);
 
     format!("offer of {}, answer {until}, {about}", chat.chat_id)
@@ -216,10 +224,17 @@ fn format_supervision(supervision: &api::Supervision) -> String {
 
 /// Formats the first response time, and the means of the later ones.
 fn format_response_times(times: &api::ResponseTimes) -> String {
-    let mut text = format!("first after {}", format_millis(times.first_ms));
+    let mut text = format!(
+        "first after {}",
+        format_millis(times.first_response.to_millis())
+    );
     for (side, count, total_ms) in [
-        ("staff", times.staff_count, times.staff_ms),
-        ("visitor", times.visitor_count, times.visitor_ms),
+        ("staff", times.staff_count, times.staff_total.to_millis()),
+        (
+            "visitor",
+            times.visitor_count,
+            times.visitor_total.to_millis(),
+        ),
     ] {
         if let Some(mean_ms) = total_ms.checked_div(count.into()) {
             let answers = pluralize(count as usize, "answer");
@@ -247,6 +262,8 @@ fn non_empty(text: &str) -> Option<String> {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use meridian_proto::time::{to_duration, to_timestamp};
+
     use super::*;
     use jiff::tz::TimeZone;
 
@@ -256,7 +273,7 @@ pub(super) mod tests {
             queue_id: "sales".to_owned(),
             phase: api::ChatPhase::Waiting as i32,
             languages: vec!["ca".to_owned(), "es".to_owned()],
-            arrived_ms: 840_000,
+            arrived_at: to_timestamp(840_000),
             position: 2,
             log_index: 7,
             ..Default::default()
@@ -266,9 +283,9 @@ pub(super) mod tests {
     #[test]
     fn shows_mean_response_times() {
         let times = api::ResponseTimes {
-            first_ms: 4_000,
+            first_response: to_duration(4_000),
             visitor_count: 2,
-            visitor_ms: 30_000,
+            visitor_total: to_duration(30_000),
             ..Default::default()
         };
         let text = format_response_times(&times);

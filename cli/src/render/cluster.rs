@@ -1,6 +1,7 @@
 //! Combines the status of all endpoints, and checks the cluster's health.
 
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::ToMillis as _;
 use serde::Serialize;
 
 use super::NodeStatus;
@@ -77,7 +78,7 @@ impl ClusterReport {
             0 => output.paint.error("none"),
             id => format!("node {id}"),
         };
-        let failover = format_millis(status.failover_ms_max.into());
+        let failover = format_millis(status.max_failover_time.to_millis());
         let mut text = format!(
             "cluster {}, leader: {leader}, a lost leader is replaced within {failover}\n\n{}\n",
             printable(&status.cluster_id),
@@ -131,12 +132,16 @@ fn describe_origin(origin: &api::ClusterOrigin) -> String {
     format!(
         "{how} by {} at {} from {}{loss}: cluster '{}' up to log index {}, its state {:016x} of {}",
         printable(&origin.actor),
-        rfc3339(origin.at_ms).as_deref().unwrap_or("-"),
+        rfc3339(origin.created_at.to_millis())
+            .as_deref()
+            .unwrap_or("-"),
         printable(&origin.from),
         printable(&origin.from_cluster_id),
         origin.log_index,
         origin.state_hash,
-        rfc3339(origin.state_at_ms).as_deref().unwrap_or("-"),
+        rfc3339(origin.state_at.to_millis())
+            .as_deref()
+            .unwrap_or("-"),
     )
 }
 
@@ -227,6 +232,8 @@ fn find_lagging_voters(
 
 #[cfg(test)]
 mod tests {
+    use meridian_proto::time::to_timestamp;
+
     use super::*;
 
     fn healthy_status(node_id: u64) -> api::ClusterStatusResponse {
@@ -267,7 +274,7 @@ mod tests {
     #[test]
     fn origin_shows_actor_and_source() {
         let made = api::ClusterOrigin {
-            at_ms: 1_000,
+            created_at: to_timestamp(1_000),
             actor: "operator:ann".to_owned(),
             from: "/data/3".to_owned(),
             loss_accepted: true,

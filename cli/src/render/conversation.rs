@@ -3,6 +3,7 @@
 use meridian_client::FollowUpdate;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::EntryKind;
+use meridian_proto::time::ToMillis as _;
 
 use super::role_word;
 use crate::output::{DisplayClock, Painter, printable};
@@ -53,7 +54,7 @@ pub fn format_entry(line: &api::TranscriptLine, clock: &DisplayClock, paint: Pai
 
     let head = format!(
         "{}  {list}{}",
-        clock.format_local(entry.at_ms),
+        clock.format_local(entry.created_at.to_millis()),
         entry.number
     );
     format!("{} {text}", paint.dim(&head))

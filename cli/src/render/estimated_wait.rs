@@ -2,6 +2,7 @@
 
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::Availability;
+use meridian_proto::time::ToMillis as _;
 
 use crate::output::DisplayClock;
 use crate::time::format_millis;
@@ -15,9 +16,9 @@ pub(super) fn format_estimate(ms: u64) -> String {
 pub(super) fn format_wait_range(wait: &api::ExpectedWait) -> String {
     format!(
         "{} ({} to {})",
-        format_estimate(wait.mean_ms.into()),
-        format_estimate(wait.low_ms.into()),
-        format_estimate(wait.high_ms.into())
+        format_estimate(wait.mean.to_millis()),
+        format_estimate(wait.low.to_millis()),
+        format_estimate(wait.high.to_millis())
     )
 }
 
@@ -40,7 +41,7 @@ pub fn describe_availability(estimate: &api::EstimateWaitResponse, clock: &Displ
         text += &format!("; estimated wait {}", format_wait_range(wait));
     }
     if !estimate.opens_local.is_empty() {
-        let opens = clock.format_relative(estimate.opens_ms);
+        let opens = clock.format_relative(estimate.opens_at.to_millis());
         text += &format!("; from {}, {opens}", estimate.opens_local);
     }
     text
@@ -48,6 +49,8 @@ pub fn describe_availability(estimate: &api::EstimateWaitResponse, clock: &Displ
 
 #[cfg(test)]
 mod tests {
+    use meridian_proto::time::{to_duration, to_timestamp};
+
     use super::*;
     use jiff::tz::TimeZone;
 
@@ -61,9 +64,9 @@ mod tests {
             availability: api::Availability::Busy.into(),
             position: 2,
             expected_wait: Some(api::ExpectedWait {
-                mean_ms: 90_400,
-                low_ms: 26_000,
-                high_ms: 154_000,
+                mean: to_duration(90_400),
+                low: to_duration(26_000),
+                high: to_duration(154_000),
             }),
             ..Default::default()
         };
@@ -74,7 +77,7 @@ mod tests {
         );
         let closed = api::EstimateWaitResponse {
             availability: api::Availability::Closed.into(),
-            opens_ms: 3_600_000,
+            opens_at: to_timestamp(3_600_000),
             opens_local: "1969-12-31T22:00:00-03:00".to_owned(),
             ..Default::default()
         };

@@ -4,7 +4,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::ToMillis as _;
 
+use super::event_kind_word;
 use super::render_chat;
 use crate::output::{DisplayClock, Painter, TableCell, Tone, pluralize, printable, render_table};
 
@@ -49,7 +51,11 @@ pub fn render_explanation(
 }
 
 fn render_event(event: &api::ChatEvent, clock: &DisplayClock, paint: Painter) -> String {
-    let mut text = format!("{}  {}", clock.format_local(event.at_ms), event.kind);
+    let mut text = format!(
+        "{}  {}",
+        clock.format_local(event.occurred_at.to_millis()),
+        event_kind_word(event.kind).replace('_', " ")
+    );
     for part in [&event.agent_id, &event.detail] {
         if !part.is_empty() {
             text += &format!(", {}", printable(part));
@@ -72,11 +78,11 @@ fn render_event(event: &api::ChatEvent, clock: &DisplayClock, paint: Painter) ->
 fn render_wait_reasons(reasons: &api::WaitReasons, clock: &DisplayClock) -> String {
     let mut text = format!("{}\n", printable(&reasons.summary));
     if let Some(step) = &reasons.next_step {
-        let at = clock.format_local_and_relative(step.at_ms);
+        let at = clock.format_local_and_relative(step.starts_at.to_millis());
         text += &format!("next step {at} {}\n", printable(&describe_step(step)));
     }
-    if reasons.next_shift_ms != 0 {
-        let at = clock.format_local_and_relative(reasons.next_shift_ms);
+    if reasons.next_shift_at.is_some() {
+        let at = clock.format_local_and_relative(reasons.next_shift_at.to_millis());
         text += &format!("next shift {at}\n");
     }
     text
@@ -84,10 +90,10 @@ fn render_wait_reasons(reasons: &api::WaitReasons, clock: &DisplayClock) -> Stri
 
 fn describe_step(step: &api::NextStep) -> String {
     let agents = pluralize(step.agents as usize, "more agent");
-    let mut words = match (step.agents, step.agents_at_work) {
+    let mut words = match (step.agents, step.agents_staffed) {
         (0, _) => "admits no more agents".to_owned(),
-        (_, 0) => format!("admits {agents}, none at work"),
-        (_, at_work) => format!("admits {agents}, {at_work} at work"),
+        (_, 0) => format!("admits {agents}, none staffed"),
+        (_, staffed) => format!("admits {agents}, {staffed} staffed"),
     };
     if !step.changes.is_empty() {
         words += &format!(": {}", step.changes.join(", "));
@@ -159,6 +165,8 @@ fn indent(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use meridian_proto::time::to_timestamp;
+
     use super::*;
     use crate::render::chat::tests::chat;
     use jiff::tz::TimeZone;
@@ -174,8 +182,8 @@ mod tests {
         let event = api::ChatEvent {
             log_index: 5,
             version: 2,
-            at_ms: 841_000,
-            kind: "declined".to_owned(),
+            occurred_at: to_timestamp(841_000),
+            kind: api::ChatEventKind::Declined.into(),
             agent_id: "ana".to_owned(),
             detail: "busy".to_owned(),
             candidates: Vec::new(),
@@ -185,9 +193,9 @@ mod tests {
             wait_reasons: Some(api::WaitReasons {
                 summary: "of the agents in reach it is kept from 1 by shift".to_owned(),
                 next_step: Some(api::NextStep {
-                    at_ms: 1_060_000,
+                    starts_at: to_timestamp(1_060_000),
                     agents: 3,
-                    agents_at_work: 1,
+                    agents_staffed: 1,
                     changes: vec!["language level working".to_owned()],
                 }),
                 ..Default::default()
@@ -196,7 +204,7 @@ mod tests {
             events: vec![event],
             candidates: vec![candidate],
             log_index: 8,
-            at_ms: 1_000_000,
+            state_at: to_timestamp(1_000_000),
         };
         let clock = DisplayClock {
             now_ms: 1_000_000,
@@ -220,7 +228,7 @@ Timeline
 
 Reason for waiting
     of the agents in reach it is kept from 1 by shift
-    next step 1970-01-01T00:17:40+00:00  (in 1m) admits 3 more agents, 1 at work: language level working
+    next step 1970-01-01T00:17:40+00:00  (in 1m) admits 3 more agents, 1 staffed: language level working
 
 Candidates now, closest first
     AGENT  ELIGIBLE  RULE      REASON

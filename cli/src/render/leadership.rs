@@ -1,6 +1,7 @@
 //! Renders the current leader and its placement.
 
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::ToMillis as _;
 
 use super::{nonzero_or_dash, or_dash, role_cell};
 use crate::output::{DisplayClock, Output, TableCell, printable, render_table};
@@ -30,7 +31,7 @@ fn member_row(leadership: &api::Leadership, member: &api::LeadershipMember) -> V
         .writes
         .saturating_mul(100)
         .checked_div(leadership.writes);
-    let write_ms = member.write_us.map(|us| us.div_ceil(1_000));
+    let write_ms = member.write_latency.map(|latency| latency.to_millis());
 
     vec![
         TableCell::from(member.node_id),
@@ -43,10 +44,11 @@ fn member_row(leadership: &api::Leadership, member: &api::LeadershipMember) -> V
 
 fn summary_lines(leadership: &api::Leadership, now_ms: i64) -> Vec<String> {
     let region = printable(or_dash(&leadership.region_id));
-    let mut lines = vec![match (leadership.leader_id, leadership.led_ms) {
+    let mut lines = vec![match (leadership.leader_id, leadership.time_as_leader) {
         (0, _) => "no leader is known".to_owned(),
         (id, None) => format!("node {id} in {region} leads"),
-        (id, Some(ms)) => {
+        (id, Some(led)) => {
+            let ms = led.to_millis();
             // Round down to whole seconds after the first second.
             let led = format_millis(if ms < 1_000 { ms } else { ms - ms % 1_000 });
             format!("node {id} in {region} has led for {led}")
@@ -59,7 +61,7 @@ fn summary_lines(leadership: &api::Leadership, now_ms: i64) -> Vec<String> {
                 "leadership is pinned to {} by {}, {}",
                 printable(&pin.region_id),
                 printable(&pin.by),
-                format_relative(pin.at_ms, now_ms)
+                format_relative(pin.created_at.to_millis(), now_ms)
             ));
             if leadership.region_id != pin.region_id {
                 lines.push("it moves there once a voter there has caught up".to_owned());
@@ -71,7 +73,7 @@ fn summary_lines(leadership: &api::Leadership, now_ms: i64) -> Vec<String> {
                 .to_owned(),
         ),
         // The leader has disabled it, or runs an older version.
-        None if leadership.led_ms.is_some() => {
+        None if leadership.time_as_leader.is_some() => {
             lines.push("this leader does not follow the sun (--leadership stay)".to_owned());
         }
         None => {}
@@ -81,18 +83,20 @@ fn summary_lines(leadership: &api::Leadership, now_ms: i64) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use meridian_proto::time::{to_duration, to_timestamp};
+
     use super::*;
 
     fn summary_for(led_ms: Option<u64>, follows_sun: bool, pin: Option<&str>) -> Vec<String> {
         let pin = pin.map(|region| api::LeaderPin {
             region_id: region.to_owned(),
             by: "operator:ann".to_owned(),
-            at_ms: 10_000,
+            created_at: to_timestamp(10_000),
         });
         let leadership = api::Leadership {
             leader_id: 2,
             region_id: "us".to_owned(),
-            led_ms,
+            time_as_leader: led_ms.and_then(to_duration),
             follows_sun,
             pin,
             ..Default::default()

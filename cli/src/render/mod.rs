@@ -41,6 +41,7 @@ words!(phase_word, api::ChatPhase, "CHAT_PHASE_");
 words!(closed_word, api::CloseReason, "CLOSE_REASON_");
 words!(purpose_word, api::Purpose, "PURPOSE_");
 words!(supervision_word, api::SupervisionMode, "SUPERVISION_MODE_");
+words!(event_kind_word, api::ChatEventKind, "CHAT_EVENT_KIND_");
 words!(role_word, api::AuthorRole, "AUTHOR_ROLE_");
 
 /// Returns the text, or `-` if it is empty.

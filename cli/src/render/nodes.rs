@@ -1,6 +1,7 @@
 //! Renders single members and nodes.
 
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::ToMillis as _;
 use serde::Serialize;
 
 use super::nonzero_or_dash;
@@ -143,7 +144,7 @@ impl Tabular for NodeLogFilter {
     }
 
     fn row(&self, _: &DisplayClock) -> Vec<TableCell> {
-        let lasts = match u64::from(self.log_filter.for_ms) {
+        let lasts = match self.log_filter.expires_in.to_millis() {
             0 => "-".to_owned(),
             ms => format_rough(ms),
         };

@@ -1,6 +1,7 @@
 //! Renders the current state of agents and queues.
 
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::ToMillis as _;
 
 use super::estimated_wait::format_estimate;
 use super::{nonzero_or_dash, or_dash, presence_word};
@@ -53,7 +54,7 @@ impl Tabular for api::AgentState {
             }),
             TableCell::from(format!("{}/{}", self.load, self.capacity)),
             TableCell::from(nonzero_or_dash(self.node_id)),
-            TableCell::from(clock.format_relative(self.shift_edge_ms)),
+            TableCell::from(clock.format_relative(self.shift_changes_at.to_millis())),
         ]
     }
 
@@ -62,7 +63,11 @@ impl Tabular for api::AgentState {
             TableCell::from(or_dash(&self.team)),
             TableCell::from(self.epoch),
             TableCell::from(self.interrupt_capacity),
-            TableCell::from(rfc3339(self.break_due_ms).as_deref().unwrap_or("-")),
+            TableCell::from(
+                rfc3339(self.break_due_at.to_millis())
+                    .as_deref()
+                    .unwrap_or("-"),
+            ),
         ]
     }
 }
@@ -81,13 +86,13 @@ impl Tabular for api::QueueState {
         "agents ready",
     ];
     const WIDE_HEADER: &'static [&'static str] = &[
-        "at work",
+        "staffed",
         "escalated",
-        "accepted",
+        "received",
         "answered",
         "abandoned",
-        "mean wait",
-        "mean handling",
+        "avg speed of answer",
+        "avg handle time",
         "close reason",
     ];
 
@@ -109,9 +114,9 @@ impl Tabular for api::QueueState {
         };
         let wait = self
             .expected_wait
-            .map(|wait| format_estimate(wait.mean_ms.into()));
-        let state = match (self.open, self.next_opening_ms) {
-            _ if self.closed_until_ms != 0 => TableCell("emergency close".to_owned(), Tone::Bad),
+            .map(|wait| format_estimate(wait.mean.to_millis()));
+        let state = match (self.open, self.opens_at.to_millis()) {
+            _ if self.emergency_closed => TableCell("emergency close".to_owned(), Tone::Bad),
             (true, _) => TableCell("open".to_owned(), Tone::Good),
             (false, 0) => TableCell("closed".to_owned(), Tone::Warn),
             (false, at) => TableCell(format!("opens {}", clock.format_relative(at)), Tone::Warn),
@@ -128,7 +133,7 @@ impl Tabular for api::QueueState {
             TableCell::from(self.offered),
             TableCell::from(self.active),
             TableCell::from(self.deferred),
-            TableCell::from(clock.format_relative(self.oldest_arrival_ms)),
+            TableCell::from(clock.format_relative(self.oldest_arrived_at.to_millis())),
             level,
             TableCell::from(wait.as_deref().unwrap_or("-")),
             TableCell(self.agents_ready.to_string(), ready),
@@ -137,13 +142,13 @@ impl Tabular for api::QueueState {
 
     fn wide_cells(&self, _: &DisplayClock) -> Vec<TableCell> {
         vec![
-            TableCell::from(self.agents_at_work),
+            TableCell::from(self.agents_staffed),
             TableCell::from(self.escalated),
-            TableCell::from(self.accepted),
+            TableCell::from(self.received),
             TableCell::from(self.answered),
             TableCell::from(self.abandoned),
-            TableCell::from(format_mean(self.wait_ms.into())),
-            TableCell::from(format_mean(self.handle_ms.into())),
+            TableCell::from(format_mean(self.average_speed_of_answer.to_millis())),
+            TableCell::from(format_mean(self.average_handle_time.to_millis())),
             TableCell::from(or_dash(&self.closed_reason)),
         ]
     }
@@ -170,6 +175,8 @@ fn format_mean(ms: u64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use meridian_proto::time::to_timestamp;
+
     use super::*;
     use jiff::tz::TimeZone;
 
@@ -196,7 +203,7 @@ mod tests {
             capacity: 3,
             epoch: 4,
             node_id: 2,
-            shift_edge_ms: 1_060_000,
+            shift_changes_at: to_timestamp(1_060_000),
             log_index: 9,
             ..Default::default()
         };
@@ -215,9 +222,9 @@ mod tests {
     fn queues_are_shown() {
         let queue = api::QueueState {
             queue_id: "sales".to_owned(),
-            next_opening_ms: 4_600_000,
+            opens_at: to_timestamp(4_600_000),
             waiting: 2,
-            oldest_arrival_ms: 840_000,
+            oldest_arrived_at: to_timestamp(840_000),
             ..Default::default()
         };
         let row = texts(queue.row(&clock()));
@@ -238,6 +245,6 @@ mod tests {
         );
         let json = serde_json::to_value(&queue).unwrap();
         assert_eq!(json.get("open"), None);
-        assert_eq!(json["oldestArrivalMs"], "840000");
+        assert_eq!(json["oldestArrivedAt"], "1970-01-01T00:14:00Z");
     }
 }

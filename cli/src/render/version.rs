@@ -1,6 +1,7 @@
 //! A version of the configuration.
 
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::ToMillis as _;
 
 use super::changes::format_change;
 use super::or_dash;
@@ -32,7 +33,7 @@ impl Tabular for api::ConfigurationVersion {
     fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
         vec![
             self.version.into(),
-            clock.format_local(self.at_ms).into(),
+            clock.format_local(self.created_at.to_millis()).into(),
             or_dash(&self.actor).into(),
             summarize_changes(self).into(),
         ]

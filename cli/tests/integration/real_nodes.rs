@@ -99,7 +99,7 @@ async fn applies_config_and_explains_a_chat() {
     assert_eq!(explained.status.code(), Some(0), "{}", err(&explained));
     let timeline = parse_json(&out(&explained));
     let arrived = &timeline["events"][0];
-    assert_eq!(arrived["kind"], "arrived", "{timeline}");
+    assert_eq!(arrived["kind"], "CHAT_EVENT_KIND_ARRIVED", "{timeline}");
     assert!(read_u64(&arrived["logIndex"]) > Some(0), "{timeline}");
     let candidates = timeline["candidates"].as_array().unwrap();
     let bruno = candidates.iter().find(|c| c["agentId"] == "bruno");

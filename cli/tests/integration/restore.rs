@@ -55,7 +55,10 @@ async fn recovered_status(id: u64, data: &Path, chat: &str) -> Value {
     run_cli(&node, &["cluster", "init", "--member", &member]).await;
     let status = run_cli(&node, &["cluster", "status", "-o", "json"]).await;
     let timeline = run_cli(&node, &["chats", "explain", chat, "--fresh", "-o", "json"]).await;
-    assert_eq!(parse_json(&out(&timeline))["events"][0]["kind"], "arrived");
+    assert_eq!(
+        parse_json(&out(&timeline))["events"][0]["kind"],
+        "CHAT_EVENT_KIND_ARRIVED"
+    );
     parse_json(&out(&status))
 }
 

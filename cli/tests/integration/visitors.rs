@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::restore::{parse_json, run_cli};
 use crate::support::real::RealNode;
-use crate::support::{err, meridian, out, read_u64, test_config_path};
+use crate::support::{err, meridian, out, test_config_path};
 
 async fn run_line(node: &RealNode, line: &str) -> String {
     out(&run_cli(node, &line.split(' ').collect::<Vec<_>>()).await)
@@ -56,8 +56,7 @@ async fn erased_chats_stay_erased_after_a_restore_and_backups_expire() {
     assert!(err(&unconfirmed).contains("--yes"), "{}", err(&unconfirmed));
     let erased = run_json(&node, "visitors erase ada --yes").await;
     assert_eq!(erased["chatIds"], json!([chats[0]]));
-    let promised = read_u64(&erased["backupsCleanMs"]).unwrap();
-    let promised = Timestamp::from_millisecond(promised as i64).unwrap();
+    let promised: Timestamp = erased["backupsCleanAt"].as_str().unwrap().parse().unwrap();
     assert_eq!(
         (promised.as_second() - Timestamp::now().as_second() + 3_600) / 86_400,
         37

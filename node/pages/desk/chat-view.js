@@ -1,6 +1,7 @@
 // The selected chat, with the facts about its visitor and its routing.
 import { h } from "preact";
 import { tags } from "../shared/elements.js";
+import { parseTimestamp } from "../shared/time.js";
 import { formatTime } from "../shared/words.js";
 import { now } from "./clock.js";
 import { listChatCommands, listTranscriptCommands } from "./commands.js";
@@ -27,17 +28,19 @@ export function LocalTime({ timeZone = "" }) {
 
 /** @param {DeskChat} chat */
 function describeSituation(chat) {
-  const { purpose, leaseEndsMs } = chat.state.value;
+  const { purpose, reconnectDeadline } = chat.state.value;
   if (chat.group === "gone") return t("chatGone");
   if (chat.group === "wrapUp") return t("wrapUpHint");
   if (purpose === "PURPOSE_CONSULT") return t("adviserHint");
-  return leaseEndsMs && t("visitorAway", { time: formatTime(leaseEndsMs) });
+  return (
+    reconnectDeadline && t("visitorAway", { time: formatTime(parseTimestamp(reconnectDeadline)) })
+  );
 }
 
 /** @param {{ chat: DeskChat }} props */
 export function ChatView({ chat }) {
-  const { queueId, arrivedMs, vip } = chat.state.value;
-  const since = t("since", { time: formatTime(arrivedMs) });
+  const { queueId, arrivedAt, vip } = chat.state.value;
+  const since = t("since", { time: formatTime(parseTimestamp(arrivedAt)) });
   const buttons = listChatCommands(chat).map((command) => renderButton(command));
   return [
     main(
@@ -75,13 +78,13 @@ function renderPage(href) {
 }
 
 /** @param {Api.Chat} chat */
-function renderVisitor({ timeZone, languages, pageUrl, contact, callBackMs, message }) {
+function renderVisitor({ timeZone, languages, pageUrl, contact, callBackAt, message }) {
   return renderFacts([
     [t("localTime"), timeZone && h(LocalTime, { timeZone })],
     [t("speaks"), languages?.map(formatLanguage).join(", ")],
     [t("onPage"), pageUrl && renderPage(pageUrl)],
     [t("contact"), contact],
-    [t("callBack"), callBackMs && formatDate(callBackMs)],
+    [t("callBack"), callBackAt && formatDate(parseTimestamp(callBackAt))],
     [t("message"), message],
   ]);
 }
@@ -97,7 +100,7 @@ function renderReasons({ rules = [], language: spoken }) {
 }
 
 /** @param {Api.WaitReasons} reasons */
-function renderWaitReasons({ rules = [], nextStep, nextShiftMs, summary }) {
+function renderWaitReasons({ rules = [], nextStep, nextShiftAt, summary }) {
   const counts = rules.map(({ rule, agents }) => [
     formatNumber(agents),
     translateName(`excluded_${rule}`) || rule,
@@ -105,8 +108,8 @@ function renderWaitReasons({ rules = [], nextStep, nextShiftMs, summary }) {
   return [
     rules.length ? p({ class: "soft" }, t("excludedAgents")) : p({ lang: "en" }, summary),
     renderFacts(counts),
-    nextStep && p({}, t("nextStep", { time: formatTime(nextStep.atMs) })),
-    nextShiftMs && p({}, t("nextShift", { time: formatDate(nextShiftMs) })),
+    nextStep && p({}, t("nextStep", { time: formatTime(parseTimestamp(nextStep.startsAt)) })),
+    nextShiftAt && p({}, t("nextShift", { time: formatDate(parseTimestamp(nextShiftAt)) })),
   ];
 }
 
@@ -124,9 +127,12 @@ function renderParticipants({ assists = [], supervisions = [] }) {
 /** Renders the events that concern routing. @param {Api.ChatEvent[]} events */
 function renderTimeline(events) {
   return renderFacts(
-    events.map(({ atMs, kind = "", agentId }) => {
-      const text = translateName(`event_${kind.replaceAll(" ", "_")}`);
-      return [formatTime(atMs), text && joinParts(text, findAgentName(agentId))];
+    events.map(({ occurredAt, kind = "", agentId }) => {
+      const text = translateName(kind);
+      return [
+        formatTime(parseTimestamp(occurredAt)),
+        text && joinParts(text, findAgentName(agentId)),
+      ];
     }),
   );
 }
@@ -136,7 +142,10 @@ function renderEarlierChat(chat, earlier) {
   return button(
     { class: "item", onClick: () => attempt(() => openEarlierChat(chat, earlier)) },
     bdi({ class: "clipped" }, earlier.topic ?? earlier.queueId),
-    span({ class: "soft" }, joinParts(formatDate(earlier.arrivedMs), earlier.agentName)),
+    span(
+      { class: "soft" },
+      joinParts(formatDate(parseTimestamp(earlier.arrivedAt)), earlier.agentName),
+    ),
   );
 }
 

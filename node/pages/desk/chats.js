@@ -2,6 +2,7 @@
 import { computed, signal } from "@preact/signals";
 import { call, retry, watch } from "../shared/api.js";
 import { Conversation } from "../shared/conversation.js";
+import { parseTimestamp } from "../shared/time.js";
 import { isVisible, playSound } from "./alerts.js";
 import { announce, checkSignIn, me } from "./state.js";
 import { t } from "./text.js";
@@ -87,7 +88,9 @@ export class DeskChat {
   get mayReply() {
     const { phase, purpose } = this.state.value;
     if (phase !== "CHAT_PHASE_ACTIVE" || purpose === "PURPOSE_CONSULT") return false;
-    return this.group === "supervised" ? this.supervisionMode === "SUPERVISION_MODE_BARGE" : !this.gone.value;
+    return this.group === "supervised"
+      ? this.supervisionMode === "SUPERVISION_MODE_BARGE"
+      : !this.gone.value;
   }
 
   get hasUnsentWords() {
@@ -102,7 +105,7 @@ export class DeskChat {
   /** The time of the visitor's last message if it has no answer, or else 0. */
   get waitingSince() {
     const last = this.messages.at(-1);
-    return last && isFromVisitor(last) ? Number(last.atMs) : 0;
+    return last && isFromVisitor(last) ? parseTimestamp(last.createdAt) : 0;
   }
 
   get unread() {

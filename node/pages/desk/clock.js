@@ -10,10 +10,10 @@ export const clockOffset = signal(0);
 /** Cluster time, updated every second. */
 export const now = signal(Date.now());
 
-/** @param {string | undefined} clusterMs */
+/** @param {number} clusterMs */
 export function setClock(clusterMs) {
-  now.value = Number(clusterMs);
-  clockOffset.value = Number(clusterMs) - Date.now();
+  now.value = clusterMs;
+  clockOffset.value = clusterMs - Date.now();
 }
 
 /** @param {(sleptMs: number) => void} onWake */

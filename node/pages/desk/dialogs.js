@@ -2,6 +2,7 @@
 import { signal } from "@preact/signals";
 import { call } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
+import { parseTimestamp } from "../shared/time.js";
 import { openDialog, openForm, openPicker, renderChoices, renderField } from "./controls.js";
 import { announce, checkSignIn, directory, findQueue, me, sendCommand } from "./state.js";
 import { moveChat } from "./supervision.js";
@@ -132,9 +133,12 @@ async function readTranscript(chat, chatId) {
 }
 
 /** @param {DeskChat} chat @param {Api.EarlierChat} earlier */
-export async function openEarlierChat(chat, { chatId = "", arrivedMs }) {
+export async function openEarlierChat(chat, { chatId = "", arrivedAt }) {
   const lines = (await readTranscript(chat, chatId)).flatMap((page) => page.lines ?? []);
-  openDialog(joinParts(chat.name, formatDate(arrivedMs)), renderTranscript(chat, chatId, lines));
+  openDialog(
+    joinParts(chat.name, formatDate(parseTimestamp(arrivedAt))),
+    renderTranscript(chat, chatId, lines),
+  );
 }
 
 /** @param {DeskChat} chat */

@@ -1,6 +1,7 @@
 // The top bar with presence and shift, and the notices below it.
 import { h } from "preact";
 import { icon, tags } from "../shared/elements.js";
+import { parseTimestamp } from "../shared/time.js";
 import { formatDuration, formatTime } from "../shared/words.js";
 import { clockOffset, now } from "./clock.js";
 import { COMMANDS, listPresenceCommands, openPalette } from "./commands.js";
@@ -25,17 +26,19 @@ export function renderPresence(presence) {
 }
 
 function Shift() {
-  const { onShift, shiftEdgeMs, breakDueMs, breakDue } = agent.value;
-  const shift = directory.value.shifts?.find(({ toMs }) => now.value < Number(toMs));
-  const [from, to] = [Number(shift?.fromMs), Number(shiftEdgeMs)];
+  const { onShift, shiftChangesAt, breakDueAt, breakDue } = agent.value;
+  const shift = directory.value.shifts?.find(({ endsAt }) => now.value < parseTimestamp(endsAt));
+  const [from, to] = [parseTimestamp(shift?.startsAt), parseTimestamp(shiftChangesAt)];
   const hasBar = onShift && from < to;
   return div(
     { class: "row soft" },
     hasBar && progress({ "aria-label": t("shift"), max: to - from, value: now.value - from }),
     joinParts(
       hasBar && t("shiftUntil", { time: formatTime(to), left: formatDuration(to - now.value) }),
-      !onShift && shiftEdgeMs && t("nextShift", { time: formatDate(shiftEdgeMs) }),
-      !breakDue && breakDueMs && t("breakAt", { time: formatTime(breakDueMs) }),
+      !onShift &&
+        shiftChangesAt &&
+        t("nextShift", { time: formatDate(parseTimestamp(shiftChangesAt)) }),
+      !breakDue && breakDueAt && t("breakAt", { time: formatTime(parseTimestamp(breakDueAt)) }),
     ),
   );
 }

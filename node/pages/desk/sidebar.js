@@ -1,6 +1,7 @@
 // The offers and the list of chats.
 import { h } from "preact";
 import { tags } from "../shared/elements.js";
+import { parseDuration, parseTimestamp } from "../shared/time.js";
 import { formatDuration, formatTime } from "../shared/words.js";
 import { LocalTime } from "./chat-view.js";
 import { GROUPS, isMe, selected, selectedId, sortedChats } from "./chats.js";
@@ -24,9 +25,9 @@ const ANSWER_NOW_MS = 300_000;
 const nameOffer = ({ chat }) => (chat.purpose ? translateName(chat.purpose) : t("newChat"));
 
 /** @param {DeskOffer} offer */
-function renderRing({ chat, untilMs }) {
-  const totalMs = findQueue(chat.queueId)?.offerTimeoutMs ?? Infinity;
-  const leftMs = Math.min(totalMs, Math.max(0, Number(untilMs) - now.value));
+function renderRing({ chat, expiresAt }) {
+  const totalMs = parseDuration(findQueue(chat.queueId)?.offerTimeout) || Infinity;
+  const leftMs = Math.min(totalMs, Math.max(0, parseTimestamp(expiresAt) - now.value));
   const shape = { cx: 20, cy: 20, r: 18, pathLength: 1 };
   return div(
     { class: "ring", role: "timer", "aria-label": t("timeLeft", { time: formatTimer(leftMs) }) },
@@ -43,16 +44,25 @@ function renderRing({ chat, untilMs }) {
 
 /** @param {{ offer: DeskOffer }} props */
 function OfferCard({ offer }) {
-  const { topic, message, note, queueId, languages = [], timeZone, arrivedMs, answeredMs } = offer.chat;
+  const {
+    topic,
+    message,
+    note,
+    queueId,
+    languages = [],
+    timeZone,
+    arrivedAt,
+    answeredAt,
+  } = offer.chat;
   const [accept, decline] = listOfferCommands(offer);
-  const wait = t("waits", { time: formatTimer(now.value - Number(arrivedMs)) });
+  const wait = t("waits", { time: formatTimer(now.value - parseTimestamp(arrivedAt)) });
   return article(
     { class: "offer", "aria-label": nameOffer(offer) },
     div(
       { class: "row" },
       renderRing(offer),
       strong({}, nameOffer(offer)),
-      !answeredMs && !offer.chat.assistOf && span({ class: "soft far" }, wait),
+      !answeredAt && !offer.chat.assistOf && span({ class: "soft far" }, wait),
     ),
     p({ class: "excerpt topic", dir: "auto" }, topic ?? message),
     note && p({ class: "excerpt" }, `${t("note")}: `, bdi({}, note)),
@@ -70,14 +80,14 @@ function OfferCard({ offer }) {
  * @param {{ chat: DeskChat }} props
  */
 function ChatTime({ chat }) {
-  const { wrapUpUntilMs } = chat.context.value;
-  if (chat.group === "wrapUp" && wrapUpUntilMs) {
-    const time = formatTimer(Number(wrapUpUntilMs) - now.value);
+  const { wrapUpEndsAt } = chat.context.value;
+  if (chat.group === "wrapUp" && wrapUpEndsAt) {
+    const time = formatTimer(parseTimestamp(wrapUpEndsAt) - now.value);
     return span({ class: "soft" }, t("timeLeft", { time }));
   }
   const waitMs = chat.waitingSince && !chat.gone.value ? now.value - chat.waitingSince : 0;
   if (waitMs < 60_000) {
-    const lastMs = chat.messages.at(-1)?.atMs ?? chat.state.value.arrivedMs;
+    const lastMs = parseTimestamp(chat.messages.at(-1)?.createdAt ?? chat.state.value.arrivedAt);
     return span({ class: "soft" }, formatTime(lastMs));
   }
   const urgency = waitMs >= ANSWER_NOW_MS ? "now" : waitMs >= ANSWER_SOON_MS ? "soon" : "soft";

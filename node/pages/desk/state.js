@@ -1,6 +1,7 @@
 // The signed-in person, their workspace and settings, and the notices for them.
 import { computed, signal } from "@preact/signals";
 import { ApiError, call, retry } from "../shared/api.js";
+import { parseTimestamp } from "../shared/time.js";
 import { setClock } from "./clock.js";
 import { t } from "./text.js";
 
@@ -50,7 +51,7 @@ export async function refreshDesk() {
   if (me.value.role && caller.actor !== me.value.actor) {
     throw new ApiError({ code: "unauthenticated" });
   }
-  setClock(caller.nowMs);
+  setClock(parseTimestamp(caller.clusterTime));
   [directory.value, fileOptions.value] = await Promise.all([
     call("PageService/GetDesk", { agentId: caller.agentId }),
     call("FileService/GetFileOptions", {}),

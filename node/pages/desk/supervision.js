@@ -2,6 +2,7 @@
 // carry every agent of the workspace, and without TLS a browser has only six connections.
 import { signal } from "@preact/signals";
 import { call } from "../shared/api.js";
+import { parseTimestamp } from "../shared/time.js";
 import { isVisible } from "./alerts.js";
 import { ChatFeed, findChat, selected, selectedId } from "./chats.js";
 import { checkSignIn, me, sendCommand, signedOut } from "./state.js";
@@ -44,7 +45,9 @@ async function readTeam() {
     phases.map(([phase]) => call("SupervisorService/ListChats", { ...request, phase })),
   );
   const chats = pages
-    .flatMap(({ chats = [] }) => chats.sort((a, b) => Number(a.arrivedMs) - Number(b.arrivedMs)))
+    .flatMap(({ chats = [] }) =>
+      chats.sort((a, b) => parseTimestamp(a.arrivedAt) - parseTimestamp(b.arrivedAt)),
+    )
     .filter((chat) => !chat.assistOf);
   return {
     queues,

@@ -1,6 +1,7 @@
 // The supervisor's overview of queues, chats and agents.
 import { h } from "preact";
 import { tags } from "../shared/elements.js";
+import { parseTimestamp, toTimestamp } from "../shared/time.js";
 import { formatDuration, formatUnit } from "../shared/words.js";
 import { nameVisitor } from "./chats.js";
 import { now } from "./clock.js";
@@ -25,10 +26,10 @@ const PRESENCES = ["NOT_RESPONDING", "LOST", "AVAILABLE", "DRAINING", "BREAK", "
   (name) => `PRESENCE_${name}`,
 );
 
-/** @param {{ sinceMs?: string }} props */
-function Age({ sinceMs }) {
-  if (!sinceMs) return "–";
-  const ageMs = now.value - Number(sinceMs);
+/** @param {{ since?: Api.Timestamp }} props */
+function Age({ since }) {
+  if (!since) return "–";
+  const ageMs = now.value - parseTimestamp(since);
   return ageMs < HOUR_MS ? formatTimer(ageMs) : formatDuration(ageMs);
 }
 
@@ -74,31 +75,35 @@ function openCloseQueue(queueId) {
     ],
     action: t("closeQueue"),
     submit: ({ reason, period }) =>
-      setEmergencyClose({ queueId, reason, untilMs: `${period ? now.value + Number(period) : 0}` }),
+      setEmergencyClose({
+        queueId,
+        reason,
+        endsAt: toTimestamp(period ? now.value + Number(period) : 0),
+      }),
   });
 }
 
 /** @param {Api.QueueState} queue @returns {Row} */
 function buildQueueRow(queue) {
-  const { queueId, serviceLevel, serviceLevelTarget = 0, closedUntilMs, closedReason } = queue;
+  const { queueId, serviceLevel, serviceLevelTarget = 0, emergencyClosed, closedReason } = queue;
   const level = serviceLevel === undefined ? "–" : formatUnit(serviceLevel, "percent");
-  const command = closedUntilMs
+  const command = emergencyClosed
     ? { label: t("reopen"), run: () => setEmergencyClose({ queueId, open: true }) }
     : { label: t("closeQueue"), run: () => openCloseQueue(queueId) };
   const cells = [
     queueId,
-    queue.open && !closedUntilMs ? t("open") : joinParts(t("closed"), closedReason),
+    queue.open && !emergencyClosed ? t("open") : joinParts(t("closed"), closedReason),
     formatNumber(queue.waiting),
-    h(Age, { sinceMs: queue.oldestArrivalMs }),
+    h(Age, { since: queue.oldestArrivedAt }),
     (serviceLevel ?? 100) < serviceLevelTarget ? span({ class: "now" }, `▲ ${level}`) : level,
-    `${formatNumber(queue.agentsReady)} / ${formatNumber(queue.agentsAtWork)}`,
+    `${formatNumber(queue.agentsReady)} / ${formatNumber(queue.agentsStaffed)}`,
     renderButton(command, "link"),
   ];
   return { key: queueId, cells };
 }
 
 /** @param {Api.Chat} chat @returns {Row} */
-function buildChatRow({ chatId, topic, queueId, languages = [], phase, agentId, arrivedMs }) {
+function buildChatRow({ chatId, topic, queueId, languages = [], phase, agentId, arrivedAt }) {
   const agent = team.value?.agents.find((other) => other.agentId === agentId);
   const state = joinParts(translateName(phase ?? ""), agent?.name ?? findAgentName(agentId));
   const cells = [
@@ -106,7 +111,7 @@ function buildChatRow({ chatId, topic, queueId, languages = [], phase, agentId, 
     span({ class: phase === "CHAT_PHASE_WAITING" ? "soon" : "" }, state),
     queueId,
     formatLanguage(languages[0]),
-    h(Age, { sinceMs: arrivedMs }),
+    h(Age, { since: arrivedAt }),
   ];
   return { key: chatId, cells };
 }
@@ -135,7 +140,15 @@ export function Team() {
     { class: "team" },
     title,
     renderTable(t("queues"), {
-      columns: ["queue", "state", "CHAT_PHASE_WAITING", "longest", "serviceLevel", "free", "action"],
+      columns: [
+        "queue",
+        "state",
+        "CHAT_PHASE_WAITING",
+        "longest",
+        "serviceLevel",
+        "free",
+        "action",
+      ],
       rows: queues.map(buildQueueRow),
     }),
     renderTable(t("chats"), {

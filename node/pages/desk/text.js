@@ -27,9 +27,9 @@ export function formatTimer(ms) {
   return `${numbers.format(Math.floor(seconds / 60))}:${twoDigits.format(seconds % 60)}`;
 }
 
-/** @param {string | undefined} ms */
+/** @param {number} ms */
 export function formatDate(ms) {
-  return new Date(Number(ms)).toLocaleString(locale, { dateStyle: "medium", timeStyle: "short" });
+  return new Date(ms).toLocaleString(locale, { dateStyle: "medium", timeStyle: "short" });
 }
 
 /** Names a language. Browsers reject some valid tags. */

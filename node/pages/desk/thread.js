@@ -2,6 +2,7 @@
 import { useLayoutEffect } from "preact/hooks";
 import { Conversation } from "../shared/conversation.js";
 import { linkify, tags } from "../shared/elements.js";
+import { parseTimestamp } from "../shared/time.js";
 import { formatTime, formatUnit } from "../shared/words.js";
 import { isVisible } from "./alerts.js";
 import { isFromVisitor, isMe } from "./chats.js";
@@ -63,7 +64,10 @@ function renderLine(chat, chatId, line) {
   const { entry = {}, internal } = line;
   const { kind, number = 0, text = "" } = entry;
   const key = internal ? -number : number;
-  const [name, time] = [nameAuthor(chat, entry.author), formatTime(entry.atMs)];
+  const [name, time] = [
+    nameAuthor(chat, entry.author),
+    formatTime(parseTimestamp(entry.createdAt)),
+  ];
   if (!kind || kind === "ENTRY_KIND_UNSPECIFIED" || kind === "ENTRY_KIND_REMOVAL") return;
   if (kind !== "ENTRY_KIND_MESSAGE") {
     return p({ key, class: "event" }, joinParts(time, t(kind, { name })));

@@ -1,6 +1,7 @@
 // The agent's session: presence, offers, and the way back after a broken stream.
 import { batch, signal } from "@preact/signals";
 import { ApiError, call, watch } from "../shared/api.js";
+import { toDuration } from "../shared/time.js";
 import { notify, requestNotifications } from "./alerts.js";
 import { ChatFeed, findChat, getConversationId, hasAgent, selectedId } from "./chats.js";
 import { announce, attempt, isSupervisor, me, problem, sendCommand } from "./state.js";
@@ -109,7 +110,7 @@ function subscribe() {
   stream?.close();
   stream = watch(
     "AgentService/Subscribe",
-    () => ({ agentId: me.value.agentId, resumeEpoch: epoch, graceMs: GRACE_MS }),
+    () => ({ agentId: me.value.agentId, resumeEpoch: epoch, gracePeriod: toDuration(GRACE_MS) }),
     (message) => batch(() => handleMessage(message)),
     { onEnd: handleEnd },
   );

@@ -2,9 +2,10 @@
 import { signal } from "@preact/signals";
 import { call } from "../shared/api.js";
 import { icon, tags } from "../shared/elements.js";
+import { parseDuration, parseTimestamp, toTimestamp } from "../shared/time.js";
 import { formatDuration, locale } from "../shared/words.js";
 import {
-  LEASE_MS,
+  RECONNECT_TIMEOUT_MS,
   changeChat,
   chat,
   draft,
@@ -85,22 +86,23 @@ function drawSun(risen) {
 /** @param {Api.ExpectedWait} [wait] */
 function describeWait(wait) {
   if (!wait) return t("waitUnknown");
-  const [low, high] = [wait.lowMs ?? 0, wait.highMs ?? 0].map(formatDuration);
+  const [low, high] = [wait.low, wait.high].map(parseDuration).map(formatDuration);
   return t("wait", { range: low === high ? low : `${low} – ${high}` });
 }
 
 /** Lists the opening hours as pairs of times. */
-const listHours = () => findQueue()?.hours?.map((span) => [Number(span.fromMs), Number(span.toMs)]);
+const listHours = () =>
+  findQueue()?.hours?.map((span) => [parseTimestamp(span.startsAt), parseTimestamp(span.endsAt)]);
 
-/** @param {string | undefined} opensMs */
-function drawClosed(opensMs) {
-  const { contact, chatId, callBackMs } = chat.value;
-  const due = Number(callBackMs ?? opensMs);
+/** @param {Api.Timestamp | undefined} opensAt */
+function drawClosed(opensAt) {
+  const { contact, chatId, callBackAt } = chat.value;
+  const due = parseTimestamp(callBackAt ?? opensAt);
   const future = due > readClock();
   const hours = listHours()?.map(([from, to]) => p({}, dates.formatRange(from, to)));
   return drawCard(
     !chatId && drawSun(false),
-    h2({}, future ? t(callBackMs ? "callsAt" : "opens", { time: dates.format(due) }) : t("later")),
+    h2({}, future ? t(callBackAt ? "callsAt" : "opens", { time: dates.format(due) }) : t("later")),
     future && p({}, t("yourTime", { duration: formatDuration(due - readClock()) })),
     contact
       ? p({}, t("willReply", { contact }))
@@ -110,13 +112,13 @@ function drawClosed(opensMs) {
 }
 
 function drawOutlook() {
-  const { availability, expectedWait, opensMs } = outlook.value;
+  const { availability, expectedWait, opensAt } = outlook.value;
   switch (availability) {
     case undefined:
       return;
     case "AVAILABILITY_CLOSED":
     case "AVAILABILITY_UNSTAFFED":
-      return drawClosed(opensMs);
+      return drawClosed(opensAt);
     case "AVAILABILITY_FULL":
       return drawCard(h2({}, t("full")), p({}, t("fullHelp")));
   }
@@ -161,14 +163,15 @@ function drawTranscriptLink(style) {
 }
 
 export function drawState() {
-  const { phase, position, expectedWait, dueMs, opensMs, contact, rating, closeReason } = chat.value;
+  const { phase, position, expectedWait, dueAt, opensAt, contact, rating, closeReason } =
+    chat.value;
   if (firstTexts.value.length || phase === "CHAT_PHASE_ACTIVE") return;
   if (!phase) return drawOutlook();
   if (/ABANDONED|EXPIRED/.test(closeReason ?? "")) return drawCard(p({}, t("unanswered")));
   if (ended.value)
     return [rating ? drawCard(h2({}, t("thanks"))) : drawRating(), drawTranscriptLink("plain")];
   if (phase === "CHAT_PHASE_ESCALATED") return drawCard(p({}, t("escalated")));
-  if (phase === "CHAT_PHASE_DEFERRED" || contact) return drawClosed(opensMs ?? dueMs);
+  if (phase === "CHAT_PHASE_DEFERRED" || contact) return drawClosed(opensAt ?? dueAt);
   return drawCard(
     position
       ? [
@@ -176,7 +179,7 @@ export function drawState() {
           p({}, describeWait(expectedWait)),
         ]
       : h2({}, t("next")),
-    small({}, t("mayLeave", { duration: formatDuration(LEASE_MS) })),
+    small({}, t("mayLeave", { duration: formatDuration(RECONNECT_TIMEOUT_MS) })),
     drawLink("leaveMessage", "plain"),
   );
 }
@@ -216,7 +219,7 @@ export function drawView() {
       button({ onClick: () => (sound.value = !sound.value) }, t(sound.value ? "mute" : "unmute")),
       chatId && [
         drawTranscriptLink(),
-        files.value.email && chat.value.answeredMs && drawLink("email"),
+        files.value.email && chat.value.answeredAt && drawLink("email"),
         ended.value
           ? button({ onClick: () => perform(forgetChat) }, t("forget"))
           : button({ onClick: () => perform(() => changeChat("LeaveChat")) }, t("end")),
@@ -240,7 +243,10 @@ export function drawView() {
     async ({ contact, time }) => {
       await sendDraft();
       if (chat.value.chatId)
-        await changeChat("LeaveMessage", { contact: contact.value, callBackAtMs: time?.value });
+        await changeChat("LeaveMessage", {
+          contact: contact.value,
+          callBackAt: toTimestamp(Number(time?.value ?? 0)),
+        });
     },
     label(
       {},

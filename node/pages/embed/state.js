@@ -3,11 +3,12 @@ import { computed, effect, signal } from "@preact/signals";
 import { ApiError, call, headers, retry, watch } from "../shared/api.js";
 import { Conversation } from "../shared/conversation.js";
 import { playChime } from "../shared/elements.js";
+import { parseTimestamp, toDuration } from "../shared/time.js";
 import { formatDuration, loadWords } from "../shared/words.js";
 
 /** @type {import("../shared/words.js").Translate<typeof import("../words/embed/en.js").default>} */
 export const t = await loadWords("embed");
-export const LEASE_MS = 300_000;
+export const RECONNECT_TIMEOUT_MS = 300_000;
 
 export const panel = signal(/** @type {Api.GetWidgetResponse | null} */ (null));
 export const outlook = signal(/** @type {Api.EstimateWaitResponse} */ ({}));
@@ -88,7 +89,7 @@ function describeChat() {
     languages: [...navigator.languages],
     timeZone: Intl.DateTimeFormat().resolvedOptions().timeZone,
     pageUrl: context.pageUrl,
-    leaseMs: LEASE_MS,
+    reconnectTimeout: toDuration(RECONNECT_TIMEOUT_MS),
   };
 }
 
@@ -134,7 +135,7 @@ async function identify() {
   else delete headers["meridian-visitor"];
   const known = chat.value.chatId;
   const found = await callPatiently("PageService/GetWidget", {});
-  clockOffset = Number(found.nowMs) - Date.now();
+  clockOffset = parseTimestamp(found.clusterTime) - Date.now();
   // The answer is outdated if a chat has started meanwhile.
   if (known === chat.value.chatId) follow(found.chat);
   panel.value = found;

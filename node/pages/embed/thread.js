@@ -1,6 +1,7 @@
 // The messages and events of the conversation.
 import { fetchChecked } from "../shared/api.js";
 import { linkify, tags } from "../shared/elements.js";
+import { parseTimestamp } from "../shared/time.js";
 import { formatTime, formatUnit } from "../shared/words.js";
 import {
   chat,
@@ -59,7 +60,7 @@ function drawEntry(entry, index, all) {
   const { number: key = 0, kind, author } = entry;
   const mine = isMine(entry);
   const name = mine ? t("you") : nameAuthor(author);
-  const time = formatTime(entry.atMs);
+  const time = formatTime(parseTimestamp(entry.createdAt));
   if (kind !== "ENTRY_KIND_MESSAGE") {
     const event = /** @type {const} */ ({
       ENTRY_KIND_JOINED: "joined",

@@ -1,5 +1,6 @@
 // The client of the JSON API. Cookies identify the caller.
 import { signal } from "@preact/signals";
+import { parseDuration } from "./time.js";
 
 /** The prefix of all calls. It selects the page's cookie. */
 export const API = `${location.pathname}/api`;
@@ -18,7 +19,7 @@ export class ApiError extends Error {
     this.code = code;
     /** @type {string} */
     this.reason = info.reason ?? "";
-    this.retryMs = 1000 * parseFloat(info.retryDelay ?? 0);
+    this.retryMs = parseDuration(info.retryDelay);
     /** True if the same request may succeed later. */
     this.transient = this.retryMs > 0 || /unavailable|deadline|cancel|internal|unknown/.test(code);
   }

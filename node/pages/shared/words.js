@@ -36,9 +36,9 @@ export async function loadWords(page) {
   };
 }
 
-/** Formats a time of day. @param {number | string | undefined} ms @param {string} [timeZone] */
+/** Formats a time of day. @param {number} ms @param {string} [timeZone] */
 export function formatTime(ms, timeZone) {
-  return new Date(Number(ms)).toLocaleTimeString(locale, { timeStyle: "short", timeZone });
+  return new Date(ms).toLocaleTimeString(locale, { timeStyle: "short", timeZone });
 }
 
 /** @param {number} value @param {string} unit */

@@ -1,5 +1,6 @@
 // The large figures, the queues, the rota, and the table that replaces the charts.
 import { tags } from "../shared/elements.js";
+import { parseDuration, parseTimestamp } from "../shared/time.js";
 import {
   describeRegion,
   formatClock,
@@ -18,14 +19,15 @@ import {
 const { bdi, dd, div, dl, dt, section, small, span, table, tbody, td, th, thead, tr } = tags;
 const ROTA_ROWS_MAX = 8;
 
-/** @param {Api.Wallboard} board @param {string} [arrivalMs] */
-function measureWait({ nowMs }, arrivalMs = nowMs) {
-  return Math.max(0, Number(nowMs) - Number(arrivalMs));
+/** @param {Api.Wallboard} board @param {Api.Timestamp} [arrivedAt] */
+function measureWait({ clusterTime }, arrivedAt = clusterTime) {
+  return Math.max(0, parseTimestamp(clusterTime) - parseTimestamp(arrivedAt));
 }
 
 /** @param {Api.Wallboard} board @param {Api.WallboardQueue} [queue] @returns {Urgency} */
-function rateWait(board, { state, serviceLevelThresholdMs = Infinity } = {}) {
-  const share = measureWait(board, state?.oldestArrivalMs) / serviceLevelThresholdMs;
+function rateWait(board, { state, serviceLevelThreshold } = {}) {
+  const share =
+    measureWait(board, state?.oldestArrivedAt) / (parseDuration(serviceLevelThreshold) || Infinity);
   return share > 1 ? "now" : share > 0.75 ? "soon" : "";
 }
 
@@ -50,14 +52,13 @@ function drawFigure(value, label, urgency = "") {
 export function drawFigures(board) {
   const { oldestQueueId, serviceLevelTarget } = board;
   const oldest = board.queues?.find(({ state }) => state?.queueId === oldestQueueId);
-  const promise =
-    serviceLevelTarget && t("target", { percent: formatPercent(serviceLevelTarget) });
+  const promise = serviceLevelTarget && t("target", { percent: formatPercent(serviceLevelTarget) });
   const join = (/** @type {unknown[]} */ ...parts) => parts.filter(Boolean).join(" · ");
   return dl(
     { class: "figures" },
     drawFigure(formatCount(board.waiting), t("waiting")),
     drawFigure(
-      formatWait(measureWait(board, board.oldestArrivalMs)),
+      formatWait(measureWait(board, board.oldestArrivedAt)),
       join(t("longest"), formatId(oldestQueueId)),
       rateWait(board, oldest),
     ),
@@ -67,7 +68,7 @@ export function drawFigures(board) {
       rateServiceLevel(board),
     ),
     drawFigure(
-      [formatCount(board.agentsBusy), small({}, ` / ${formatCount(board.agentsAtWork)}`)],
+      [formatCount(board.agentsBusy), small({}, ` / ${formatCount(board.agentsStaffed)}`)],
       t("busy"),
     ),
   );
@@ -90,14 +91,14 @@ export function drawQueues(board) {
     const { state = {} } = queue;
     const urgency = rateWait(board, queue) || rateServiceLevel(state);
     const bar = span({ class: "bar", style: { "--share": (state.waiting ?? 0) / most } });
-    const opening = state.nextOpeningMs ? formatOpening(board, state.nextOpeningMs) : t("closed");
+    const opening = state.opensAt ? formatOpening(board, state.opensAt) : t("closed");
     return tr(
       { class: urgency },
       th({ scope: "row" }, drawMark(urgency), bdi({}, formatId(state.queueId))),
       state.open || state.waiting
         ? [
             td({}, bar, formatCount(state.waiting)),
-            td({}, formatWait(measureWait(board, state.oldestArrivalMs))),
+            td({}, formatWait(measureWait(board, state.oldestArrivedAt))),
             td({}, formatPercent(state.serviceLevel)),
             td({}, formatCount(state.agentsReady)),
           ]
@@ -114,13 +115,13 @@ export function drawQueues(board) {
 /**
  * Returns the position of a time in the viewer's day, from 0 to 1.
  * @param {Api.Wallboard} board
- * @param {string | undefined} ms
+ * @param {Api.Timestamp | undefined} time
  */
-function locateInDay(board, ms) {
+function locateInDay(board, time) {
   const [start, end] = [0, 24].map((hour) =>
-    new Date(toShownTime(board.nowMs)).setHours(hour, 0, 0, 0),
+    new Date(toShownTime(board.clusterTime)).setHours(hour, 0, 0, 0),
   );
-  return Math.min(1, Math.max(0, (toShownTime(ms) - start) / (end - start)));
+  return Math.min(1, Math.max(0, (toShownTime(time) - start) / (end - start)));
 }
 
 /** @param {Api.Wallboard} board @param {Api.WallboardRegion} region */
@@ -128,17 +129,17 @@ function listShiftsToday(board, { rota = [] }) {
   return rota
     .map((shift) => ({
       ...shift,
-      from: locateInDay(board, shift.fromMs),
-      to: locateInDay(board, shift.toMs),
+      from: locateInDay(board, shift.startsAt),
+      to: locateInDay(board, shift.endsAt),
     }))
     .filter(({ from, to }) => from < to);
 }
 
 /** @param {Api.Wallboard} board */
 export function drawRota(board) {
-  const now = locateInDay(board, board.nowMs);
+  const now = locateInDay(board, board.clusterTime);
   const rows = [...(board.regions ?? [])]
-    .sort((a, b) => (b.agentsAtWork ?? 0) - (a.agentsAtWork ?? 0))
+    .sort((a, b) => (b.agentsStaffed ?? 0) - (a.agentsStaffed ?? 0))
     .slice(0, ROTA_ROWS_MAX)
     .sort((a, b) => (b.place?.longitude ?? 0) - (a.place?.longitude ?? 0))
     .map((region) => {
@@ -162,14 +163,14 @@ export function drawRota(board) {
 export function drawRegionTable(board) {
   const rows = board.regions?.map((region) => {
     const { tone, text } = describeRegion(board, region);
-    const shifts = listShiftsToday(board, region).map(({ fromMs, toMs, from, to }) =>
-      to - from === 1 ? t("allDay") : `${formatClock(fromMs)}–${formatClock(toMs)}`,
+    const shifts = listShiftsToday(board, region).map(({ startsAt, endsAt, from, to }) =>
+      to - from === 1 ? t("allDay") : `${formatClock(startsAt)}–${formatClock(endsAt)}`,
     );
     const flows = board.flows
       ?.filter((flow) => flow.regionId === region.regionId)
       .map((flow) => `${formatId(flow.timeZone?.split("/").pop())} ${formatCount(flow.chats)}`);
     const cells = [
-      formatClock(board.nowMs, region.timeZone),
+      formatClock(board.clusterTime, region.timeZone),
       text,
       formatCount(region.waiting),
       [...new Set(shifts)].join(", "),

@@ -1,4 +1,5 @@
 // The wallboard's texts and times.
+import { parseTimestamp } from "../shared/time.js";
 import { formatTime, loadWords, locale } from "../shared/words.js";
 
 /** @type {import("../shared/words.js").Translate<typeof import("../words/wall/en.js").default>} */
@@ -9,30 +10,31 @@ const [began, from, speed] = ["began", "from", "speed"].map((name) => Number(que
 
 /**
  * Converts cluster time to the time shown. They differ in `meridian demo`, which compresses a day.
- * @param {string | undefined} ms
+ * @param {Api.Timestamp | undefined} time
  */
-export function toShownTime(ms) {
-  return speed ? from + (Number(ms) - began) * speed : Number(ms);
+export function toShownTime(time) {
+  const ms = parseTimestamp(time);
+  return speed ? from + (ms - began) * speed : ms;
 }
 
-/** @param {string | undefined} ms @param {string} [timeZone] */
-export function formatClock(ms, timeZone) {
+/** @param {Api.Timestamp | undefined} time @param {string} [timeZone] */
+export function formatClock(time, timeZone) {
   try {
-    return formatTime(toShownTime(ms), timeZone);
+    return formatTime(toShownTime(time), timeZone);
   } catch {
     // The browser's zone database is older than the node's.
     return "–";
   }
 }
 
-/** @param {Api.Wallboard} board @param {string} ms @param {string} [timeZone] */
-export function formatOpening(board, ms, timeZone) {
-  const soon = toShownTime(ms) - toShownTime(board.nowMs) < 86_400_000;
-  const date = new Date(toShownTime(ms)).toLocaleDateString(locale, {
+/** @param {Api.Wallboard} board @param {Api.Timestamp} time @param {string} [timeZone] */
+export function formatOpening(board, time, timeZone) {
+  const soon = toShownTime(time) - toShownTime(board.clusterTime) < 86_400_000;
+  const date = new Date(toShownTime(time)).toLocaleDateString(locale, {
     month: "short",
     day: "numeric",
   });
-  return t("opens", { time: soon ? formatClock(ms, timeZone) : date });
+  return t("opens", { time: soon ? formatClock(time, timeZone) : date });
 }
 
 export function formatCount(count = 0, minimumIntegerDigits = 1) {
@@ -57,13 +59,13 @@ export function formatId(id = "") {
 }
 
 /** @param {Api.Wallboard} board @param {Api.WallboardRegion} region */
-export function describeRegion(board, { regionId, closed, agentsAtWork = 0, opensMs, timeZone }) {
+export function describeRegion(board, { regionId, closed, agentsStaffed = 0, opensAt, timeZone }) {
   const nodes = board.nodes?.filter((node) => node.regionId === regionId) ?? [];
-  const staff = t("atWork", { count: agentsAtWork });
+  const staff = t("atWork", { count: agentsStaffed });
   if (nodes.length && nodes.every((node) => node.unreachable)) {
     return { tone: "now", text: `▲ ${t("unreachable")} · ${staff}` };
   }
   if (closed) return { tone: "now", text: `▲ ${t("closed")}` };
-  if (agentsAtWork) return { tone: "", text: staff };
-  return { tone: "soft", text: opensMs ? formatOpening(board, opensMs, timeZone) : staff };
+  if (agentsStaffed) return { tone: "", text: staff };
+  return { tone: "soft", text: opensAt ? formatOpening(board, opensAt, timeZone) : staff };
 }

@@ -4,6 +4,7 @@ import { h, render } from "preact";
 import { ApiError, watch } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
 import { reloadOnNewVersion, resumeSession, signIn } from "../shared/session.js";
+import { parseDuration, parseTimestamp, toTimestamp } from "../shared/time.js";
 import { drawFigures, drawQueues, drawRegionTable, drawRota } from "./figures.js";
 import { formatClock, formatId, t } from "./format.js";
 import { drawMap } from "./map.js";
@@ -78,9 +79,9 @@ function Wallboard() {
       stream.value ? p({}, t("connecting")) : drawSignIn(),
     );
   }
-  const { staleMs = 0 } = board;
+  const staleMs = parseDuration(board.staleness);
   const stale = stream.value.state.value !== "live" || staleMs > STALE_MS;
-  const time = formatClock(String(Number(board.nowMs) - staleMs));
+  const time = formatClock(toTimestamp(parseTimestamp(board.clusterTime) - staleMs));
   return [
     header(
       {},
@@ -96,7 +97,7 @@ function Wallboard() {
         },
         t("table"),
       ),
-      b({}, formatClock(board.nowMs)),
+      b({}, formatClock(board.clusterTime)),
     ),
     main(
       { class: stale ? "board stale" : "board" },

@@ -87,7 +87,7 @@ function placeLabel(marker, lines, taken) {
 /** @param {Api.Wallboard} board @param {Box & Api.WallboardRegion} region @param {Box[]} taken */
 function drawRegion(board, region, taken) {
   const { tone, text: detail } = describeRegion(board, region);
-  const title = `${formatId(region.regionId)} ${formatClock(board.nowMs, region.timeZone)}`;
+  const title = `${formatId(region.regionId)} ${formatClock(board.clusterTime, region.timeZone)}`;
   const { x, y, width, height } = placeLabel(region, [title, detail], taken);
   return g(
     { class: `region ${tone}` },
@@ -102,14 +102,14 @@ function drawRegion(board, region, taken) {
 
 /** @param {{ board: Api.Wallboard }} props */
 function Land({ board }) {
-  const minute = Math.floor(toShownTime(board.nowMs) / 60_000);
+  const minute = Math.floor(toShownTime(board.clusterTime) / 60_000);
   return useMemo(() => drawLand(minute * 60_000), [minute]);
 }
 
 /** @param {Api.Wallboard} board */
 export function drawMap(board) {
   const regions = (board.regions ?? []).flatMap((region) => {
-    const forAgents = 14 + 4 * Math.log2(1 + (region.agentsAtWork ?? 0));
+    const forAgents = 14 + 4 * Math.log2(1 + (region.agentsStaffed ?? 0));
     const size = Math.max(forAgents, region.waiting ? 22 + 9 * `${region.waiting}`.length : 0);
     return region.place ? { ...region, ...project(region.place), width: size, height: size } : [];
   });

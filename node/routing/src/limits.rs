@@ -118,7 +118,7 @@ pub const HOUR_MS: u32 = 3_600_000;
 /// Range of a lost session's grace: from a page reload to longer than a visitor would wait.
 pub const GRACE_MS: (u32, u32) = (1_000, 600_000);
 
-/// Default number of consecutive ignored offers that marks an agent as not responding. One or two
+/// Default number of consecutive missed offers that marks an agent as not responding. One or two
 /// may be accidental.
 pub const MAX_MISSED_OFFERS_DEFAULT: u32 = 3;
 /// A deadline that fires later than this was missed for lack of a leader. Client timeouts then
@@ -128,7 +128,7 @@ pub const OVERDUE_MS: Millis = 2_000;
 pub const HEAVY_WAITS_MS: Millis = 30_000;
 /// Latest time a leader may stamp: the end of the year 9999. Later ones count as this.
 pub const TIME_MAX: Millis = 253_402_300_799_999;
-/// Default time for which an agent is excluded from a chat they declined, ignored or transferred.
+/// Default time for which an agent is excluded from a chat they declined, missed or transferred.
 pub const REOFFER_AFTER_MS: u32 = 60_000;
 /// Maximum exclusions per chat; the oldest is dropped first. They are scanned for every offer.
 pub const EXCLUSIONS_MAX: usize = 32;

@@ -309,7 +309,7 @@ proptest! {
         assert_invariant(invariants::check(&play.state), "everybody left");
         prop_assert!(play.state.chats().is_empty(), "still here: {:?}", play.state.chats().values().next());
         let t = play.state.meta().totals;
-        prop_assert_eq!(t.accepted, t.answered + t.abandoned + t.expired);
+        prop_assert_eq!(t.received, t.answered + t.abandoned + t.expired);
     }
 }
 

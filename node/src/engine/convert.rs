@@ -16,6 +16,7 @@ mod model;
 mod nodes;
 mod outbox;
 mod reply;
+pub mod time_fields;
 mod timeline;
 pub mod typing;
 pub mod view;

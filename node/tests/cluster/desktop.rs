@@ -9,6 +9,7 @@ use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::to_nonzero_duration;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
@@ -50,7 +51,7 @@ impl Desktop {
         let hello = Hello {
             agent_id: agent.into(),
             resume_epoch: resume,
-            grace_ms,
+            grace_period: to_nonzero_duration(grace_ms.into()),
         };
         // Use a unique request id, so that this is not a retry of an earlier or fixture session.
         let number = HELLOS.fetch_add(1, Ordering::Relaxed);

@@ -3,6 +3,7 @@
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::ToMillis as _;
 
 use super::desktop::Desktop;
 use super::{Process, retry_on_nodes, wait_until};
@@ -125,6 +126,6 @@ pub async fn waiting_chats(node: &Process) -> Vec<(String, i64)> {
     });
     let mut chats = listed.await.expect("a list").into_inner().chats;
     chats.sort_by_key(|chat| chat.position);
-    let place = |chat: Chat| (chat.chat_id, chat.arrived_ms);
+    let place = |chat: Chat| (chat.chat_id, chat.arrived_at.to_millis());
     chats.into_iter().map(place).collect()
 }

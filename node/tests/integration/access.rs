@@ -20,6 +20,7 @@ use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::to_timestamp;
 use meridian_raft::StartError;
 use meridian_routing::command::Command;
 use meridian_routing::limits::TIME_MAX;
@@ -661,7 +662,7 @@ async fn join_token_allows_only_joining() {
     let invite = InviteNodeRequest {
         request_id: "invite".into(),
         node_id: 4,
-        until_ms: driver.now() + 60_000,
+        expires_at: to_timestamp(driver.now() + 60_000),
         secret_sha256: Sha256::digest("secret").to_vec(),
         ..Default::default()
     };
@@ -676,7 +677,7 @@ async fn join_token_allows_only_joining() {
             peer_address: format!("127.0.0.1:{node_id}"),
             ..Default::default()
         }),
-        clock_ms: driver.wall_clock() + ahead_ms,
+        sent_at: to_timestamp(driver.wall_clock() + ahead_ms),
         cluster_id: "meridian".to_owned(),
     };
     for (node_id, ahead_ms, token, code) in [

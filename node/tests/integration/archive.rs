@@ -13,6 +13,7 @@ use meridian_proto::livechat::v1::page_service_client::PageServiceClient;
 use meridian_proto::livechat::v1::privacy_service_client::PrivacyServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::ToMillis as _;
 use meridian_runtime::clock::{Clock as _, WallClock};
 use meridian_storage::archive::{read_blocks, unpack_block};
 use tonic::transport::Channel;
@@ -273,7 +274,7 @@ async fn erased_word_is_in_no_file_and_no_restored_backup() {
     download_backup(&nodes[0], None, &after).await;
     download_backup(&nodes[0], Some(AsOf::AtIndex(index)), &rewound).await;
 
-    let hours = ((erased.nodes_clean_ms - WallClock.now()) / HOUR_MS) as u32;
+    let hours = ((erased.nodes_clean_at.to_millis() - WallClock.now()) / HOUR_MS) as u32;
     jump_ahead(&mut nodes[..2], 49).await;
     jump_ahead(&mut nodes[..2], hours).await;
     for data in ["1", "2"] {

@@ -10,6 +10,7 @@ use meridian_proto::livechat::v1::backup_response::Part;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::ToMillis as _;
 use tonic::Code;
 
 use crate::cluster::world::{always_open, apply_config, support_agent};
@@ -217,7 +218,7 @@ async fn restores_current_and_past_backups_as_new_clusters() {
         (of_now.log_index, of_now.state_hash, 3)
     );
     assert_eq!(made.from_cluster_uuid, of_now.cluster_uuid);
-    assert!(!made.loss_accepted && made.at_ms >= made.state_at_ms);
+    assert!(!made.loss_accepted && made.created_at.to_millis() >= made.state_at.to_millis());
     assert_eq!(nodes[0].status().await.expect("it answers").origins, []);
     let child = dir.join("child.backup");
     let of_child = download_backup(&one, None, &child).await;

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use meridian_proto::livechat::v1::Queue;
 use meridian_proto::livechat::v1::SetLogFilterRequest;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::time::to_nonzero_duration;
 use tokio::process::Command;
 
 use crate::cluster::world::{always_open, apply_config, support_agent};
@@ -121,7 +122,7 @@ async fn documented_conversation_works_and_logs_no_text() {
     for node in &nodes {
         let request = SetLogFilterRequest {
             filter: "trace,openraft=debug".into(),
-            for_ms: 60_000,
+            duration: to_nonzero_duration(60_000),
         };
         AdminServiceClient::new(node.channel.clone())
             .set_log_filter(request)

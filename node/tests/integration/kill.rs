@@ -19,6 +19,7 @@ use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::to_nonzero_duration;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -209,7 +210,7 @@ async fn run_agent_session(
     let hello = Hello {
         agent_id: name.clone(),
         resume_epoch: *epoch,
-        grace_ms: 3_000,
+        grace_period: to_nonzero_duration(3_000),
     };
     let hello = message("hello", "", Action::Hello(hello));
     send.send(hello).await.ok()?;
@@ -451,9 +452,11 @@ async fn assert_nothing_lost(node: &Process, acked: &AckedActions) {
         for action in actions {
             let recorded = events.iter().any(|e| match action.what {
                 // Leaving ends an active chat, abandons a waiting one, or follows the end.
-                "left" => ["abandoned", "ended"].contains(&e.kind.as_str()),
+                "left" => [ChatEventKind::Abandoned, ChatEventKind::Ended].contains(&e.kind()),
                 what => {
-                    e.kind == what && e.agent_id == action.agent && e.log_index <= action.by_index
+                    format!("{:?}", e.kind()).eq_ignore_ascii_case(what)
+                        && e.agent_id == action.agent
+                        && e.log_index <= action.by_index
                 }
             });
             assert!(
@@ -489,8 +492,8 @@ async fn assert_replicas_converge(nodes: &[Process]) {
 fn assert_single_owner(id: &str, events: &[ChatEvent]) {
     let mut owner: Option<&str> = None;
     for event in events {
-        match event.kind.as_str() {
-            "accepted" => {
+        match event.kind() {
+            ChatEventKind::Accepted => {
                 assert!(
                     owner.is_none(),
                     "chat {id} accepted by {} while {owner:?} owned it",
@@ -498,7 +501,9 @@ fn assert_single_owner(id: &str, events: &[ChatEvent]) {
                 );
                 owner = Some(&event.agent_id);
             }
-            "agent lost" | "transferred" | "ended" => owner = None,
+            ChatEventKind::AgentDisconnected
+            | ChatEventKind::Transferred
+            | ChatEventKind::Ended => owner = None,
             _ => {}
         }
     }

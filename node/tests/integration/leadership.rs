@@ -4,6 +4,7 @@
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::ToMillis as _;
 use tonic::{Code, Status};
 
 use crate::cluster::{Process, retry_on_nodes, start_cluster, wait_until, world};
@@ -112,7 +113,7 @@ async fn time_ahead(nodes: &[Process], first: usize, id: &str) -> i64 {
             .await
     });
     let chat = started.await.expect("a chat").into_inner().chat;
-    let arrived = chat.expect("the chat").arrived_ms;
+    let arrived = chat.expect("the chat").arrived_at.to_millis();
     let now = std::time::UNIX_EPOCH.elapsed().expect("after 1970");
     arrived - i64::try_from(now.as_millis()).expect("a time")
 }
@@ -163,7 +164,7 @@ async fn cluster_time_ignores_one_wrong_clock_and_can_be_corrected() {
     let request = SetTimeRequest {
         request_id: "correct".to_owned(),
         actor: "ann".to_owned(),
-        to_ms: None,
+        cluster_time: None,
     };
     let channels: Vec<_> = nodes.iter().map(|n| n.channel.clone()).collect();
     let corrected = retry_on_nodes(&channels, 0, async |channel| {
@@ -172,7 +173,7 @@ async fn cluster_time_ignores_one_wrong_clock_and_can_be_corrected() {
             .await
     });
     let corrected = corrected.await.expect("corrected").into_inner();
-    let back = corrected.before_ms - corrected.now_ms;
+    let back = corrected.previous_cluster_time.to_millis() - corrected.cluster_time.to_millis();
     assert!((back - 8 * HOUR_MS).abs() < 60_000, "{corrected:?}");
     assert!(time_ahead(&nodes, 0, "corrected").await.abs() < 5_000);
 

@@ -8,6 +8,7 @@ use meridian_proto::livechat::v1::drain_nodes_request::Target;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::{to_nonzero_duration, to_timestamp};
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
@@ -26,7 +27,7 @@ async fn invite(channels: &[Channel], node_id: u64, replaces_node_id: u64) {
         actor: "ann".into(),
         node_id,
         replaces_node_id,
-        until_ms: 1 << 47,
+        expires_at: to_timestamp(1 << 47),
         secret_sha256: vec![7; 32],
         undo: false,
     };
@@ -43,7 +44,7 @@ fn drain_request(node_id: u64) -> DrainNodesRequest {
         request_id: format!("drain-{node_id}"),
         actor: "ann".into(),
         target: Some(Target::NodeId(node_id)),
-        within_ms: 20_000,
+        timeout: to_nonzero_duration(20_000),
         ..Default::default()
     }
 }

@@ -2,6 +2,7 @@
 
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::{ToMillis as _, to_nonzero_duration};
 use tonic::Code;
 use tonic::transport::Channel;
 use tonic_types::StatusExt as _;
@@ -17,7 +18,10 @@ async fn set_filter(
     for_ms: u32,
 ) -> LogFilter {
     let filter = filter.to_owned();
-    let set = admin.set_log_filter(SetLogFilterRequest { filter, for_ms });
+    let set = admin.set_log_filter(SetLogFilterRequest {
+        filter,
+        duration: to_nonzero_duration(for_ms.into()),
+    });
     set.await
         .expect("set")
         .into_inner()
@@ -39,14 +43,17 @@ async fn log_filter_changes_at_runtime_and_reverts() {
     };
     wait_until("the node answers", async || now().await.is_some()).await;
     let usual = now().await.expect("a filter");
-    assert_eq!(usual.for_ms, 0);
+    assert_eq!(usual.expires_in, None);
     let mut admin = admin.clone();
     let count_logged = || node.log().matches(CHANGED).count();
     assert!(!node.log().contains('\u{1b}'), "{}", node.log());
 
     let off = set_filter(&mut admin, "off", 60_000).await;
     assert_eq!(off.filter, format!("{},off", usual.filter));
-    assert!((1..=60_000).contains(&off.for_ms), "{off:?}");
+    assert!(
+        (1..=60_000).contains(&off.expires_in.to_millis()),
+        "{off:?}"
+    );
     assert_eq!(count_logged(), 0, "logging was off during the change");
     assert_eq!(set_filter(&mut admin, "", 0).await, usual);
     wait_until("the change is logged", async || count_logged() == 1).await;
@@ -58,10 +65,16 @@ async fn log_filter_changes_at_runtime_and_reverts() {
     })
     .await;
 
-    for (filter, for_ms, field) in [("debugg", 0, "filter"), ("debug", 90_000_000, "for_ms")] {
+    for (filter, for_ms, field) in [
+        ("debugg", 0, "filter"),
+        ("debug", 90_000_000_u32, "duration"),
+    ] {
         let filter = filter.to_owned();
         let rejected = admin
-            .set_log_filter(SetLogFilterRequest { filter, for_ms })
+            .set_log_filter(SetLogFilterRequest {
+                filter,
+                duration: to_nonzero_duration(for_ms.into()),
+            })
             .await;
         let rejected = rejected.expect_err("it is wrong");
         assert_eq!(rejected.code(), Code::InvalidArgument);

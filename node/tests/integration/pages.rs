@@ -76,13 +76,13 @@ async fn desk_and_board_describe_a_returning_visitors_chat() {
     };
     let board = fetch_board().await;
     assert_eq!(
-        (board.waiting, board.agents_at_work, board.agents_busy),
+        (board.waiting, board.agents_staffed, board.agents_busy),
         (1, 1, 1)
     );
     let regions = board
         .regions
         .iter()
-        .map(|r| (r.waiting, r.agents_at_work, r.rota.len()));
+        .map(|r| (r.waiting, r.agents_staffed, r.rota.len()));
     assert_eq!(Vec::from_iter(regions), [(1, 0, 1), (0, 1, 1), (0, 0, 1)]);
     let flows = board
         .flows

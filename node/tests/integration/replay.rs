@@ -7,6 +7,7 @@ use meridian_proto::livechat::v1::explain_chat_request::AsOf;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::{ToMillis as _, to_timestamp};
 use tonic::{Code, Status};
 
 use crate::cluster::desktop::{Desktop, start_chat};
@@ -68,7 +69,10 @@ async fn replay_explains_a_past_decision_with_all_candidates() {
     let now = explain_at(&nodes[0], &early, None)
         .await
         .expect("a timeline");
-    let offered = now.events.iter().find(|e| e.kind == "offered");
+    let offered = now
+        .events
+        .iter()
+        .find(|e| e.kind() == ChatEventKind::Offered);
     let offered = offered.expect("it was offered").clone();
     assert!(offered.candidates.len() < AGENTS, "a sample is recorded");
     drop(anna);
@@ -129,11 +133,19 @@ async fn replay_explains_a_past_decision_with_all_candidates() {
     assert_eq!(response.log_index, offered.log_index);
 
     // Query by time. A time before the chat's arrival is rejected.
-    let at = Some(AsOf::AtMs(offered.at_ms));
+    let at = Some(AsOf::AtTime(offered.occurred_at.expect("a time")));
     let by_time = explain_at(&nodes[0], &early, at).await.expect("retained");
-    assert!(by_time.log_index >= offered.log_index && by_time.at_ms <= offered.at_ms);
-    let arrived = now.chat.as_ref().expect("the chat").arrived_ms;
-    let before = explain_at(&nodes[0], &early, Some(AsOf::AtMs(arrived - 1))).await;
+    assert!(
+        by_time.log_index >= offered.log_index
+            && by_time.state_at.to_millis() <= offered.occurred_at.to_millis()
+    );
+    let arrived = now.chat.as_ref().expect("the chat").arrived_at.to_millis();
+    let before = explain_at(
+        &nodes[0],
+        &early,
+        to_timestamp(arrived - 1).map(AsOf::AtTime),
+    )
+    .await;
     let before = before.expect_err("it had not arrived");
     assert_eq!(before.code(), Code::InvalidArgument, "{before}");
 

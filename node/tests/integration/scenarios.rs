@@ -18,6 +18,7 @@ use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::file_service_client::FileServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::ToMillis as _;
 use meridian_wan_proxy::Cut;
 use tokio::time::timeout;
 
@@ -132,7 +133,8 @@ async fn order_is_the_same_everywhere_although_clocks_differ() {
             .await
             .unwrap()
             .get_ref()
-            .now_ms;
+            .started_at
+            .to_millis();
         clock > jiff::Timestamp::now().as_millisecond() + 20_000
     })
     .await;
@@ -157,7 +159,12 @@ async fn order_is_the_same_everywhere_although_clocks_differ() {
             "{order:?}"
         );
     }
-    assert!(visitor.screen.entries.is_sorted_by_key(|entry| entry.at_ms));
+    assert!(
+        visitor
+            .screen
+            .entries
+            .is_sorted_by_key(|entry| entry.created_at.to_millis())
+    );
     let mut reader = visitor.sender.participant;
     for node in 0..3 {
         reader.nodes = chat.connect_directly(node);

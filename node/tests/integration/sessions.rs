@@ -7,6 +7,7 @@ use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::{ToMillis as _, to_nonzero_duration};
 use parking_lot::Mutex;
 use tokio::time::timeout;
 use tonic::Code;
@@ -96,7 +97,7 @@ async fn region_loss_keeps_resumed_chats_and_requeues_the_rest() {
     for n in 0..2 {
         chats.push(start_chat(&nodes[here], &format!("late-{n}")).await);
     }
-    let place = |n: usize| (chats[n].chat_id.clone(), chats[n].arrived_ms);
+    let place = |n: usize| (chats[n].chat_id.clone(), chats[n].arrived_at.to_millis());
     assert_eq!(waiting_chats(&nodes[here]).await, [4, 5].map(place));
 
     nodes[lost].kill();
@@ -171,7 +172,7 @@ async fn isolated_node_disconnects_agents_until_it_rejoins() {
         visitor_id: "live".into(),
         queue_id: "support".into(),
         languages: vec!["en".into()],
-        lease_ms: 60_000,
+        reconnect_timeout: to_nonzero_duration(60_000),
         ..Default::default()
     };
     let mut visitor = VisitorServiceClient::new(nodes[alone].channel.clone());

@@ -10,6 +10,7 @@ use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::to_timestamp;
 use meridian_tls::ca::CertificateAuthority;
 use meridian_tls::config;
 use meridian_tls::files::Pem;
@@ -210,7 +211,10 @@ async fn no_secret_is_logged_or_sent_to_a_collector() {
     let site = format!("mkey.site.{KEY}");
     wait_until("everything is logged", async || {
         let filter = EVERYTHING.into();
-        let request = SetLogFilterRequest { filter, for_ms: 0 };
+        let request = SetLogFilterRequest {
+            filter,
+            duration: None,
+        };
         let set = admin
             .clone()
             .set_log_filter(with_token(request, &site))
@@ -255,7 +259,7 @@ async fn no_secret_is_logged_or_sent_to_a_collector() {
     let invite = InviteNodeRequest {
         request_id: "invite".into(),
         node_id: 4,
-        until_ms: clock_ms + 600_000,
+        expires_at: to_timestamp(clock_ms + 600_000),
         secret_sha256: Sha256::digest(JOIN_TOKEN).to_vec(),
         ..Default::default()
     };
@@ -263,7 +267,7 @@ async fn no_secret_is_logged_or_sent_to_a_collector() {
     invited.expect("invited");
     let join = JoinRequest {
         member: Some(member(4, "127.0.0.1:4".into())),
-        clock_ms,
+        sent_at: to_timestamp(clock_ms),
         cluster_id: "meridian".to_owned(),
     };
     let join_token = format!("mjoin.4.{JOIN_TOKEN}");

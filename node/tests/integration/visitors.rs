@@ -7,6 +7,7 @@ use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::to_nonzero_duration;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tonic::Streaming;
@@ -24,7 +25,7 @@ fn chat_request(request_id: &str, lease_ms: u32) -> StartChatRequest {
         visitor_id: request_id.into(),
         queue_id: "support".into(),
         languages: vec!["en".into()],
-        lease_ms,
+        reconnect_timeout: to_nonzero_duration(lease_ms.into()),
         ..Default::default()
     }
 }
@@ -157,7 +158,7 @@ async fn live_chat_survives_killed_and_frozen_nodes() {
     let is_followed = async |expected: bool| {
         let chat = chat_at(&nodes[there], &chat).await;
         assert_eq!(chat.phase(), ChatPhase::Waiting);
-        (chat.lease_ends_ms == 0) == expected
+        chat.reconnect_deadline.is_none() == expected
     };
     wait_until("the page is recorded", async || is_followed(true).await).await;
     nodes[third].signal("STOP");
@@ -256,7 +257,7 @@ async fn wait_estimate_matches_routing_and_emergency_closes() {
     };
     assert_eq!(closed(false).await, 1);
     assert_eq!(chance().await, Availability::Closed);
-    assert_eq!(estimate().await.opens_ms, 0, "until it is opened again");
+    assert_eq!(estimate().await.opens_at, None, "until it is opened again");
     assert_eq!(closed(true).await, 0);
     assert_eq!(chance().await, Availability::Busy);
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use meridian_node::ops::background::isolation::isolation_rejection_bound;
 use meridian_proto::livechat::v1::ClusterStatusResponse;
+use meridian_proto::time::ToMillis as _;
 use meridian_workload::harness::WorkloadHarness;
 use meridian_workload::{damage, operator};
 use rand::RngExt as _;
@@ -319,7 +320,9 @@ impl ChaosNemesis {
         self.wait_converged().await?;
         let response = self.statuses().await.into_iter().flatten().next();
         let response = response.context("no node answers")?;
-        Ok(Duration::from_millis(response.failover_ms_max.into()))
+        Ok(Duration::from_millis(
+            response.max_failover_time.to_millis(),
+        ))
     }
 
     fn log_event(&self, what: impl AsRef<str>) {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::ToMillis as _;
 use meridian_workload::harness::{ClientHost, WorkloadHarness, await_response};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
@@ -185,11 +186,11 @@ impl StrandedSessions {
                 continue;
             };
             ensure!(
-                chat.arrived_ms == then.arrived_ms,
+                chat.arrived_at == then.arrived_at,
                 "4: {} arrived at {}, and at {} once its agent's node was lost",
                 chat.chat_id,
-                then.arrived_ms,
-                chat.arrived_ms
+                then.arrived_at.to_millis(),
+                chat.arrived_at.to_millis()
             );
             if chat.agent_id == then.agent_id && !is_back(&then.agent_id) {
                 left.push(chat.chat_id.clone());

@@ -3,6 +3,7 @@
 //! Its chats, queues and agents are consistent, and its messages imitate those of real nodes.
 
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::{to_duration, to_timestamp};
 
 use crate::{MockNode, Script};
 
@@ -58,7 +59,7 @@ fn fixture_agents() -> Vec<AgentState> {
             } else {
                 node_id
             },
-            shift_edge_ms: time_after(shift_edge_s),
+            shift_changes_at: to_timestamp(time_after(shift_edge_s)),
             ..Default::default()
         }
     };
@@ -82,9 +83,9 @@ fn fixture_agents() -> Vec<AgentState> {
 
 fn wait_estimate(mean_ms: u32, low_ms: u32, high_ms: u32) -> Option<ExpectedWait> {
     Some(ExpectedWait {
-        mean_ms,
-        low_ms,
-        high_ms,
+        mean: to_duration(mean_ms.into()),
+        low: to_duration(low_ms.into()),
+        high: to_duration(high_ms.into()),
     })
 }
 
@@ -92,7 +93,7 @@ fn fixture_queues() -> Vec<QueueState> {
     vec![
         QueueState {
             queue_id: "billing".to_owned(),
-            next_opening_ms: time_after(62_995),
+            opens_at: to_timestamp(time_after(62_995)),
             deferred: 1,
             service_level_target: 80,
             ..Default::default()
@@ -104,16 +105,16 @@ fn fixture_queues() -> Vec<QueueState> {
             active: 1,
             wrap_up: 1,
             agents_ready: 2,
-            agents_at_work: 3,
-            accepted: 21,
+            agents_staffed: 3,
+            received: 21,
             answered: 19,
             answered_in_target: 18,
             abandoned: 1,
             service_level: Some(90),
             service_level_target: 80,
-            wait_ms: 14_200,
-            handle_ms: 412_000,
-            wait_error_ms: Some(6_000),
+            average_speed_of_answer: to_duration(14_200),
+            average_handle_time: to_duration(412_000),
+            average_estimate_error: to_duration(6_000),
             expected_wait: wait_estimate(9_000, 4_000, 14_000),
             ..Default::default()
         },
@@ -122,18 +123,18 @@ fn fixture_queues() -> Vec<QueueState> {
             open: true,
             waiting: 2,
             active: 3,
-            oldest_arrival_ms: time_after(-50),
+            oldest_arrived_at: to_timestamp(time_after(-50)),
             agents_ready: 3,
-            agents_at_work: 4,
-            accepted: 34,
+            agents_staffed: 4,
+            received: 34,
             answered: 25,
             answered_in_target: 20,
             abandoned: 2,
             service_level: Some(74),
             service_level_target: 80,
-            wait_ms: 38_700,
-            handle_ms: 655_000,
-            wait_error_ms: Some(21_000),
+            average_speed_of_answer: to_duration(38_700),
+            average_handle_time: to_duration(655_000),
+            average_estimate_error: to_duration(21_000),
             expected_wait: wait_estimate(140_000, 85_000, 195_000),
             ..Default::default()
         },
@@ -154,7 +155,7 @@ fn fixture_chat(
         queue_id: queue.to_owned(),
         phase: phase.into(),
         languages: speaks.split(' ').map(str::to_owned).collect(),
-        arrived_ms: time_after(-age_s),
+        arrived_at: to_timestamp(time_after(-age_s)),
         agent_id: agent.to_owned(),
         channel: "chat".to_owned(),
         log_index: index_before(age_s),
@@ -188,7 +189,7 @@ fn fixture_chats() -> Vec<Chat> {
             ..fixture_chat("67x78", 332, "support", Active, "bruno", "pt-BR")
         },
         Chat {
-            due_ms: time_after(62_995),
+            due_at: to_timestamp(time_after(62_995)),
             ..fixture_chat("6catg", 187, "billing", Deferred, "", "de-AT")
         },
         Chat {
@@ -206,10 +207,10 @@ fn fixture_chats() -> Vec<Chat> {
 }
 
 fn fixture_explanation() -> ExplainChatResponse {
-    let event = |ago: i64, what: &str, agent: &str, detail: &str, candidates| ChatEvent {
+    let event = |ago: i64, kind: ChatEventKind, agent: &str, detail: &str, candidates| ChatEvent {
         log_index: index_before(ago),
-        at_ms: time_after(-ago),
-        kind: what.to_owned(),
+        occurred_at: to_timestamp(time_after(-ago)),
+        kind: kind.into(),
         agent_id: agent.to_owned(),
         detail: detail.to_owned(),
         candidates,
@@ -225,7 +226,7 @@ fn fixture_explanation() -> ExplainChatResponse {
     let exactly = "speaks the first language exactly; nobody else was free";
     let second = "speaks the visitor's language no. 2; nobody else was free";
     let no_language = "speaks no wanted language well enough yet";
-    let declined = "declined, ignored or handed it on within the last 60 s";
+    let declined = "declined, missed or handed it on within the last 60 s";
     let bruno = candidate("bruno", "capacity", "1 of 1 units in use, the chat takes 1");
     let first = vec![
         candidate("ana", "language_rank", exactly),
@@ -251,25 +252,31 @@ fn fixture_explanation() -> ExplainChatResponse {
     ExplainChatResponse {
         chat: Some(catalan_chat()),
         events: vec![
-            event(50, "arrived", "", "", Vec::new()),
-            event(50, "offered", "ana", "", first),
-            event(44, "declined", "ana", "on the phone", Vec::new()),
-            event(30, "offered", "eli", "", then),
-            event(10, "offer timed out", "eli", "", Vec::new()),
+            event(50, ChatEventKind::Arrived, "", "", Vec::new()),
+            event(50, ChatEventKind::Offered, "ana", "", first),
+            event(
+                44,
+                ChatEventKind::Declined,
+                "ana",
+                "on the phone",
+                Vec::new(),
+            ),
+            event(30, ChatEventKind::Offered, "eli", "", then),
+            event(10, ChatEventKind::Missed, "eli", "", Vec::new()),
         ],
         candidates: now,
         log_index: index_before(0),
         wait_reasons: Some(WaitReasons {
             summary: summary.to_owned(),
             next_step: Some(NextStep {
-                at_ms: time_after(70),
+                starts_at: to_timestamp(time_after(70)),
                 agents: 2,
-                agents_at_work: 1,
+                agents_staffed: 1,
                 changes: vec!["language level working".to_owned()],
             }),
             ..Default::default()
         }),
-        at_ms: time_after(0),
+        state_at: to_timestamp(time_after(0)),
     }
 }
 
@@ -299,7 +306,7 @@ fn fixture_status(node_id: u64) -> ClusterStatusResponse {
             member(3, "ap", 1, 2),
         ],
         state_hash: 0x5d1f_09c2_7ab3_e846,
-        failover_ms_max: 2_400,
+        max_failover_time: to_duration(2_400),
         version: "0.1.0".to_owned(),
         cluster_uuid: "1m8zr4c1qj0v5e9t7hx2wbn".to_owned(),
         writes_in_flight: if node_id == 1 { 3 } else { 0 },
@@ -340,8 +347,8 @@ fn fixture_diagnostics() -> DiagnoseResponse {
     ];
     DiagnoseResponse {
         log_index: index_before(0),
-        now_ms: time_after(0),
+        started_at: to_timestamp(time_after(0)),
         findings,
-        took_ms: 0,
+        duration: to_duration(0),
     }
 }

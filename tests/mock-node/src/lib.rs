@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::to_duration;
 use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
 
@@ -146,7 +147,7 @@ pub fn single_node_status(node_id: u64, state_hash: u64) -> ClusterStatusRespons
         term: 3,
         applied_index: 20,
         state_hash,
-        failover_ms_max: 2_000,
+        max_failover_time: to_duration(2_000),
         version: "0.1.0".to_owned(),
         members: vec![Member {
             node_id: 1,

@@ -12,6 +12,7 @@ use meridian_proto::livechat::v1::supervisor_service_server::{
 };
 use meridian_proto::livechat::v1::visitor_service_server::{VisitorService, VisitorServiceServer};
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::{to_duration, to_timestamp};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt as _};
@@ -52,13 +53,16 @@ fn leadership() -> Leadership {
         region_id: region.to_owned(),
         voter: write_us != 0,
         writes,
-        write_us: (write_us != 0).then_some(write_us),
+        write_latency: std::time::Duration::from_micros(write_us)
+            .try_into()
+            .ok()
+            .filter(|_| write_us != 0),
     };
     Leadership {
         leader_id: 1,
         region_id: "eu".to_owned(),
         term: 3,
-        led_ms: Some(200_000),
+        time_as_leader: to_duration(200_000),
         follows_sun: true,
         pin: None,
         writes: 200,
@@ -96,16 +100,13 @@ impl AdminService for MockServices {
         self.record_request()?;
         let closed = |what, until_ms| EmergencyClose {
             target: Some(what),
-            until_ms,
+            ends_at: to_timestamp(until_ms),
             reason: "fire drill".to_owned(),
             by: "operator:ann".to_owned(),
         };
         Ok(Response::new(ListEmergencyClosesResponse {
             emergency_closes: vec![
-                closed(
-                    emergency_close::Target::QueueId("sales".to_owned()),
-                    253_402_300_799_999,
-                ),
+                closed(emergency_close::Target::QueueId("sales".to_owned()), 0),
                 closed(emergency_close::Target::RegionId("eu".to_owned()), 1_000),
             ],
             log_index: 1,
@@ -192,7 +193,7 @@ impl AdminService for MockServices {
         let leader_id = request.into_inner().node_id;
         Ok(Response::new(TransferLeaderResponse {
             leader_id,
-            gap_ms: 12,
+            write_pause: to_duration(12),
         }))
     }
 
@@ -212,7 +213,7 @@ impl AdminService for MockServices {
         let pin = LeaderPin {
             region_id: ask.region_id,
             by: format!("operator:{}", ask.actor),
-            at_ms: 1_767_600_000_000,
+            created_at: to_timestamp(1_767_600_000_000),
         };
         let pin = (!ask.unpin).then_some(pin);
         let leadership = Some(Leadership {
@@ -227,8 +228,8 @@ impl AdminService for MockServices {
 
     async fn set_time(&self, _: Request<SetTimeRequest>) -> MockResult<SetTimeResponse> {
         Ok(Response::new(SetTimeResponse {
-            before_ms: 1_767_628_800_000,
-            now_ms: 1_767_600_000_000,
+            previous_cluster_time: to_timestamp(1_767_628_800_000),
+            cluster_time: to_timestamp(1_767_600_000_000),
             log_index: 22,
         }))
     }

@@ -20,7 +20,7 @@ export class ScriptedAgent {
       const hello = {
         agentId: this.staff.agentId,
         resumeEpoch: this.staff.epoch,
-        graceMs: 120_000,
+        gracePeriod: "120s",
       };
       try {
         for await (const { welcome, offer } of this.cluster.watch(

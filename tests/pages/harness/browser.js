@@ -23,7 +23,8 @@ export function launchBrowser(cluster) {
   });
   const candidates = process.env.PATH.split(delimiter).map((folder) => join(folder, "chromium"));
   return chromium.launch({
-    executablePath: candidates.find(existsSync) ?? assert.fail("chromium is missing: run `make test-pages`"),
+    executablePath:
+      candidates.find(existsSync) ?? assert.fail("chromium is missing: run `make test-pages`"),
     chromiumSandbox: process.getuid?.() !== 0,
     args: [
       ...["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking"],

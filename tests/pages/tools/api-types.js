@@ -3,8 +3,14 @@ import { json } from "node:stream/consumers";
 
 const PACKAGE = "livechat.v1";
 
+/** Types that JSON writes as text. The patterns keep the two apart. */
+const TIME_TYPES = { Timestamp: "`${string}Z`", Duration: "`${number}s`" };
+
 /** Returns the TypeScript name of a message or an enum. */
 function formatName(fullName) {
+  const shortName = fullName.replace(".google.protobuf.", "");
+  if (Object.hasOwn(TIME_TYPES, shortName)) return shortName;
+
   const prefix = `.${PACKAGE}.`;
   return fullName.startsWith(prefix) ? fullName.slice(prefix.length) : "unknown";
 }
@@ -57,6 +63,7 @@ const services = files.flatMap((file) => file.service ?? []);
 const lines = [
   "// Generated from the protos by check.sh.",
   "declare namespace Api {",
+  ...Object.entries(TIME_TYPES).map(([name, type]) => `type ${name} = ${type};`),
   ...files.flatMap((file) => [...declareTypes(file.messageType, file.enumType)]),
   ...declareMethods("Calls", services, false),
   ...declareMethods("Streams", services, true),

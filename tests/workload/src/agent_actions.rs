@@ -4,6 +4,7 @@
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::transfer_chat::To;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::to_nonzero_duration;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
@@ -53,7 +54,7 @@ pub(crate) fn optional_action(chat: &Chat, agents: u64, random: &mut ChaCha8Rng)
                 to: Some(Destination {
                     to: Some(random_destination(agents, random)),
                 }),
-                patience_ms: HOLD_MS,
+                max_wait: to_nonzero_duration(HOLD_MS.into()),
                 note: "help".to_owned(),
             })
         }
@@ -61,7 +62,7 @@ pub(crate) fn optional_action(chat: &Chat, agents: u64, random: &mut ChaCha8Rng)
             reference: format!("ticket of {chat_id}"),
             chat_id,
             channel: "e-mail".to_owned(),
-            due_in_ms: DUE_MS,
+            due_in: to_nonzero_duration(DUE_MS.into()),
             note: String::new(),
         }),
         _ => return None,
@@ -76,7 +77,7 @@ pub(crate) fn random_destination(agents: u64, random: &mut ChaCha8Rng) -> destin
         1 => destination::To::AgentId(format!("a{agent}")),
         _ => destination::To::Region(ToRegion {
             region_id: region_name(home_region(agent)),
-            hold_ms: HOLD_MS,
+            hold_time: to_nonzero_duration(HOLD_MS.into()),
         }),
     }
 }

@@ -171,7 +171,8 @@ async fn check_timeline(
     }
     for agent in owners {
         let was = |e: &ChatEvent| {
-            e.agent_id == *agent && ["accepted", "handed over"].contains(&e.kind.as_str())
+            e.agent_id == *agent
+                && [ChatEventKind::Accepted, ChatEventKind::HandedOver].contains(&e.kind())
         };
         ensure!(
             events.len() >= 64 || events.iter().any(was),
@@ -238,15 +239,15 @@ async fn check_stored_lists(
 
 /// Formats a timeline on one line.
 fn format_timeline(events: &[ChatEvent]) -> String {
-    let short = |e: &ChatEvent| format!("{} {} {}", e.log_index, e.kind, e.agent_id);
+    let short = |e: &ChatEvent| format!("{} {:?} {}", e.log_index, e.kind(), e.agent_id);
     events.iter().map(short).collect::<Vec<_>>().join(", ")
 }
 
 fn check_single_owner(chat_id: &str, events: &[ChatEvent]) -> anyhow::Result<()> {
     let mut owner: Option<&str> = None;
     for event in events {
-        match event.kind.as_str() {
-            "accepted" | "resumed" => {
+        match event.kind() {
+            ChatEventKind::Accepted | ChatEventKind::Resumed => {
                 let by = &event.agent_id;
                 ensure!(
                     owner.is_none(),
@@ -255,13 +256,13 @@ fn check_single_owner(chat_id: &str, events: &[ChatEvent]) -> anyhow::Result<()>
                 owner = Some(by);
             }
             // A handover moves the chat directly to the assisting agent.
-            "handed over" => owner = Some(&event.agent_id),
-            "agent lost"
-            | "transferred"
-            | "moved by a supervisor"
-            | "ended"
-            | "shift ended"
-            | "escalated" => owner = None,
+            ChatEventKind::HandedOver => owner = Some(&event.agent_id),
+            ChatEventKind::AgentDisconnected
+            | ChatEventKind::Transferred
+            | ChatEventKind::Reassigned
+            | ChatEventKind::Ended
+            | ChatEventKind::ShiftEnded
+            | ChatEventKind::Escalated => owner = None,
             _ => {}
         }
     }

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Result, ensure};
 use meridian_client::EntryList;
 use meridian_proto::livechat::v1::{AuthorRole, ConversationEntry, EntryKind};
+use meridian_proto::time::ToMillis as _;
 
 /// A list and a number in it.
 type EntryPosition = (EntryList, u32);
@@ -124,7 +125,7 @@ impl ConversationChecker {
             }
             let header = (
                 entry.kind(),
-                entry.at_ms,
+                entry.created_at.to_millis(),
                 entry.author.clone().unwrap_or_default().name,
             );
             let first = self
@@ -208,6 +209,7 @@ fn check_authors_present(entries: &[ConversationEntry]) -> Result<()> {
 mod tests {
     use meridian_client::EntryList::{Internal, Public};
     use meridian_proto::livechat::v1::Author;
+    use meridian_proto::time::to_timestamp;
 
     use super::*;
 
@@ -246,7 +248,10 @@ mod tests {
         assert_eq!(find_violation(|_, list| list[1].number = 3), Some(11));
         assert_eq!(find_violation(|_, list| list.truncate(1)), Some(11));
         assert_eq!(find_violation(|_, list| list[1].text.push('!')), Some(11));
-        assert_eq!(find_violation(|_, list| list[0].at_ms = 1), Some(11));
+        assert_eq!(
+            find_violation(|_, list| list[0].created_at = to_timestamp(1)),
+            Some(11)
+        );
     }
 
     #[test]

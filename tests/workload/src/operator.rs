@@ -6,6 +6,7 @@ use anyhow::bail;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::drain_nodes_request::Target;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::{ToMillis as _, to_duration, to_timestamp};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::time::sleep;
@@ -126,7 +127,7 @@ pub async fn invite_replacement(
         request_id: format!("invite {new}"),
         node_id: new,
         replaces_node_id: old,
-        until_ms: 1 << 47,
+        expires_at: to_timestamp(1 << 47),
         // The secret is not checked when authentication is off.
         secret_sha256: vec![7; 32],
         ..Default::default()
@@ -163,7 +164,7 @@ pub async fn failover_bound(harness: &WorkloadHarness) -> anyhow::Result<Duratio
         let mut admin = AdminServiceClient::new(harness.channels.channel(OPERATOR, node));
         if let Ok(response) = await_response(admin.cluster_status(ClusterStatusRequest {})).await {
             // The reported bound assumes no failed election, which adds less than half.
-            return Ok(Duration::from_millis(response.failover_ms_max.into()) * 3 / 2);
+            return Ok(Duration::from_millis(response.max_failover_time.to_millis()) * 3 / 2);
         }
     }
     bail!("no node reported its failover time")
@@ -179,7 +180,7 @@ pub async fn drain_nodes(
     let ask = DrainNodesRequest {
         request_id: format!("drain {seed:016x}"),
         target: Some(what),
-        within_ms: within_ms.unwrap_or(0),
+        timeout: within_ms.and_then(|ms| to_duration(ms.into())),
         undo: within_ms.is_none(),
         ..Default::default()
     };

@@ -7,6 +7,7 @@ use anyhow::Context as _;
 use futures::future::{join_all, try_join_all};
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::to_duration;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::time::{sleep, timeout};
@@ -64,7 +65,7 @@ async fn run_visitor(harness: WorkloadHarness, number: u64, seed: u64) {
         visitor_id: visitor.clone(),
         priority: if random.random_bool(0.1) { 5 } else { 0 },
         vip: random.random_bool(0.1),
-        lease_ms: if random.random_bool(0.2) { 5_000 } else { 0 },
+        reconnect_timeout: to_duration(5_000).filter(|_| random.random_bool(0.2)),
         ..Default::default()
     };
     let started = harness.checker.begin_request();
@@ -90,7 +91,7 @@ async fn run_visitor(harness: WorkloadHarness, number: u64, seed: u64) {
     if visitor.is_empty() && random.random_bool(0.5) {
         reuse_request_id(&harness, &mut random, &ask, &id).await;
     }
-    if ask.lease_ms > 0 {
+    if ask.reconnect_timeout.is_some() {
         // The chat's lease lasts while the page is open: for a random time, or until the cooldown.
         let enough = random_delay(&mut random, 1_000, 60_000);
         let mut page = ChaCha8Rng::seed_from_u64(random.random());
@@ -225,7 +226,7 @@ async fn leave_message(
         chat_id: chat.to_owned(),
         text: "call me".to_owned(),
         contact: "by phone".to_owned(),
-        call_back_at_ms: 0,
+        call_back_at: None,
     };
     let started = harness.checker.begin_request();
     let left = await_response(client.leave_message(ask)).await.is_ok();

@@ -72,10 +72,10 @@ fn to_api_chat(chat: api::VisitorChat) -> api::Chat {
     api::Chat {
         chat_id: chat.chat_id,
         phase: chat.phase,
-        arrived_ms: chat.arrived_ms,
+        arrived_at: chat.arrived_at,
         position: chat.position,
-        due_ms: chat.due_ms,
-        answered_ms: chat.answered_ms,
+        due_at: chat.due_at,
+        answered_at: chat.answered_at,
         close_reason: chat.close_reason,
         ..Default::default()
     }
@@ -214,7 +214,7 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
                 }
                 state = feed.read_state(chat, &*self.recorder) => to_api_chat(state?),
             };
-            if now.answered_ms > 0 && !answered {
+            if now.answered_at.is_some() && !answered {
                 answered = true;
                 self.recorder.on_answered(&self.arrival, arrived, chat);
             }

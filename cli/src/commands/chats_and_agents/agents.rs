@@ -80,7 +80,7 @@ pub enum PresenceArg {
     Break,
     /// Finishes open chats, takes no new ones
     Draining,
-    /// Ignored several offers in a row
+    /// Missed several offers in a row
     NotResponding,
     /// Disconnected, but still within the grace period
     Disconnected,

@@ -4,6 +4,7 @@ use clap::{Args, ValueEnum};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
+use meridian_proto::time::to_timestamp;
 
 use super::chats::{self, StartChatArgs};
 use crate::args::ActorArgs;
@@ -101,7 +102,7 @@ impl DestinationArgs {
         } else if let Some(region_id) = self.region {
             To::Region(api::ToRegion {
                 region_id,
-                hold_ms: 0,
+                hold_time: None,
             })
         } else {
             To::Skills(api::SkillSet {
@@ -176,7 +177,7 @@ pub(super) async fn leave_message(
         chat_id: message.chat_id,
         text: message.text,
         contact: message.contact,
-        call_back_at_ms: message.call_back_at.unwrap_or(0),
+        call_back_at: message.call_back_at.and_then(to_timestamp),
     };
     let call = context.cluster.call(request, async |channel, request| {
         VisitorServiceClient::new(channel)

@@ -4,6 +4,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::explain_chat_request::AsOf;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
+use meridian_proto::time::{to_nonzero_duration, to_timestamp};
 
 use super::chat_watch::watch_chat;
 use super::{chat_actions, talk, transcript};
@@ -162,8 +163,8 @@ pub struct StartChatArgs {
     #[arg(long, value_name = "ID", default_value = "", add = completers::agent_ids())]
     preferred_agent: String,
     /// Abandon the chat if it is not watched for this long; 5s to 10m, or 0s for never
-    #[arg(long, value_name = "DURATION", value_parser = parse_lease, default_value = "0s")]
-    lease: u32,
+    #[arg(long, value_name = "DURATION", value_parser = crate::time::parse_millis, default_value = "0s")]
+    reconnect_timeout: u64,
     /// First message
     #[arg(long, default_value = "")]
     topic: String,
@@ -307,7 +308,7 @@ async fn show_chat(context: &Context, one: ReadChatArgs) -> Result<(), CliError>
 }
 
 async fn explain_chat(context: &Context, args: ExplainChatArgs) -> Result<(), CliError> {
-    let at = args.at.map(AsOf::AtMs);
+    let at = args.at.and_then(to_timestamp).map(AsOf::AtTime);
     let request = api::ExplainChatRequest {
         consistency: args.one.read.consistency(),
         chat_id: args.one.chat_id,
@@ -354,7 +355,7 @@ impl StartChatArgs {
             channel: self.channel.clone(),
             kind: self.kind.clone(),
             preferred_agent_id: self.preferred_agent.clone(),
-            lease_ms: self.lease,
+            reconnect_timeout: to_nonzero_duration(self.reconnect_timeout),
             ..Default::default()
         }
     }
@@ -382,12 +383,6 @@ async fn start_chat(context: &Context, start: StartChatArgs) -> Result<(), CliEr
         .print_note(&format!("talk in it: meridian chats talk {chat_id}"));
     print_next_steps(context, &chat_id);
     Ok(())
-}
-
-/// Parses a duration into 32-bit milliseconds.
-fn parse_lease(text: &str) -> Result<u32, String> {
-    let millis = crate::time::parse_millis(text).map_err(|e| e.to_string())?;
-    u32::try_from(millis).map_err(|_| format!("{text} is too long; give 5s to 10m"))
 }
 
 fn print_next_steps(context: &Context, chat_id: &str) {

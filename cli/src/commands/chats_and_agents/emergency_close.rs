@@ -4,6 +4,7 @@ use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::set_emergency_close_request::Target;
+use meridian_proto::time::{ToMillis as _, to_timestamp};
 
 use crate::args::{ActorArgs, ConsistencyArgs, WatchArgs};
 use crate::commands::{Context, new_request_id, watch};
@@ -11,9 +12,6 @@ use crate::completers;
 use crate::error::CliError;
 use crate::output::{DisplayClock, TableCell, Tabular};
 use crate::time::parse_millis;
-
-/// The end of the year 9999, which means "until reopened".
-const INDEFINITE_MS: i64 = 253_402_300_799_999;
 
 /// Subcommands of `meridian emergency`.
 #[derive(Debug, Subcommand)]
@@ -100,8 +98,8 @@ impl Tabular for api::EmergencyClose {
 
     fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
         let (kind, id) = name_target(self);
-        let opens = match self.until_ms {
-            0 | INDEFINITE_MS.. => "by hand".to_owned(),
+        let opens = match self.ends_at.to_millis() {
+            0 => "by hand".to_owned(),
             until => clock.format_relative(until),
         };
 
@@ -136,7 +134,7 @@ pub async fn run(context: &Context, command: EmergencyCloseCommand) -> Result<()
                 request_id: new_request_id(),
                 actor: close.actor.name,
                 target: Some(close.what.into_proto()),
-                until_ms: until.unwrap_or(0),
+                ends_at: until.and_then(to_timestamp),
                 open: false,
                 reason: close.reason,
             };

@@ -77,7 +77,7 @@ async fn print_link(
     let request = api::CreateTranscriptLinkRequest {
         chat_id,
         staff: Some(staff),
-        lifetime_ms: 0,
+        lifetime: None,
     };
     let call = context.cluster.call(request, async |channel, request| {
         FileServiceClient::new(channel)

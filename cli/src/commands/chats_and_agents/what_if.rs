@@ -2,6 +2,7 @@
 
 use clap::Args;
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::ToMillis as _;
 use serde::Serialize;
 
 use super::agents;
@@ -127,7 +128,7 @@ fn compute_fairness(agents: Vec<api::AgentState>) -> FairnessReport {
         AgentShare {
             agent_id: a.agent_id,
             stats: t,
-            handle_mean_ms: t.handle_ms.checked_div(t.handled),
+            handle_mean_ms: t.total_handle_time.to_millis().checked_div(t.handled),
             percent: if all == 0 {
                 0.0
             } else {
@@ -145,7 +146,7 @@ impl FairnessReport {
     fn render(&self) -> String {
         let mut text = format!(
             "{:<20} {:>7} {:>9} {:>9} {:>8} {:>8} {:>9} {:>7}\n",
-            "AGENT", "OFFERS", "ACCEPTED", "DECLINED", "IGNORED", "HANDLED", "MEAN", "SHARE"
+            "AGENT", "OFFERS", "ACCEPTED", "DECLINED", "MISSED", "HANDLED", "MEAN", "SHARE"
         );
         for a in &self.agents {
             let mean = a
@@ -157,7 +158,7 @@ impl FairnessReport {
                 a.stats.offers,
                 a.stats.accepted,
                 a.stats.declined,
-                a.stats.ignored,
+                a.stats.missed,
                 a.stats.handled,
                 a.percent
             );
@@ -171,6 +172,8 @@ impl FairnessReport {
 
 #[cfg(test)]
 mod tests {
+    use meridian_proto::time::to_duration;
+
     use super::*;
 
     #[test]
@@ -190,7 +193,7 @@ mod tests {
                 accepted,
                 offers: accepted + 1,
                 handled: accepted,
-                handle_ms: accepted * 61_500,
+                total_handle_time: to_duration(accepted * 61_500),
                 ..Default::default()
             }),
             ..Default::default()
@@ -203,7 +206,7 @@ mod tests {
         assert_eq!(report.agents[0].handle_mean_ms, Some(61_500));
         assert_eq!(
             report.render(),
-            "AGENT                 OFFERS  ACCEPTED  DECLINED  IGNORED  HANDLED      MEAN   SHARE\n\
+            "AGENT                 OFFERS  ACCEPTED  DECLINED   MISSED  HANDLED      MEAN   SHARE\n\
              ana                        4         3         0        0        3      1m1s   75.0%\n\
              ben                        2         1         0        0        1      1m1s   25.0%\n\
              spread (Gini) 0.25: 0 = all alike, 1 = one has all\n"

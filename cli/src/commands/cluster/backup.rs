@@ -9,6 +9,7 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::backup_request::AsOf;
 use meridian_proto::livechat::v1::backup_response::Part;
+use meridian_proto::time::{ToMillis as _, to_timestamp};
 use meridian_routing::model::retention::{BACKUP_DAYS, days_to_ms};
 use serde::Serialize;
 use tonic::Streaming;
@@ -160,7 +161,7 @@ fn format_backup(written: &BackupOutput) -> String {
         written.file,
         written.head.cluster_id,
         written.head.log_index,
-        rfc3339(written.head.at_ms).unwrap_or_default(),
+        rfc3339(written.head.state_at.to_millis()).unwrap_or_default(),
         written.head.bytes,
         written.endpoint,
     )
@@ -174,7 +175,8 @@ async fn create_backup(
     // Check the store first, so that the node does not build a backup that cannot be saved.
     store.prepare().await?;
     let request = api::BackupRequest {
-        as_of: (create.at.map(AsOf::AtMs)).or(create.at_index.map(AsOf::AtIndex)),
+        as_of: (create.at.and_then(to_timestamp).map(AsOf::AtTime))
+            .or(create.at_index.map(AsOf::AtIndex)),
     };
     let call = context
         .cluster

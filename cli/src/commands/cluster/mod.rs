@@ -10,6 +10,7 @@ pub mod wait;
 use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::time::{ToMillis as _, to_nonzero_duration};
 use meridian_tls::address::parse_address;
 use tonic::transport::Channel;
 
@@ -398,7 +399,8 @@ async fn run_leader(context: &Context, command: LeaderCommand) -> Result<(), Cli
             } else {
                 format!(
                     "node {} leads now; proposals waited {}ms at most",
-                    moved.leader_id, moved.gap_ms
+                    moved.leader_id,
+                    moved.write_pause.to_millis()
                 )
             }
         });
@@ -505,7 +507,10 @@ pub(super) async fn get_or_set_log_filters(
                 call.await.map(|answer| answer.value.log_filter)
             }
             Some((filter, for_ms)) => {
-                let request = api::SetLogFilterRequest { filter, for_ms };
+                let request = api::SetLogFilterRequest {
+                    filter,
+                    duration: to_nonzero_duration(for_ms.into()),
+                };
                 let call = node.call(request, async |channel, request| {
                     admin_client(channel).set_log_filter(request).await
                 });

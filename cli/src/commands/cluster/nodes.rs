@@ -6,6 +6,7 @@ use clap::Args;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::drain_nodes_request::Target;
+use meridian_proto::time::{ToMillis as _, to_nonzero_duration, to_timestamp};
 use serde::Serialize;
 
 use crate::args::ActorArgs;
@@ -81,7 +82,7 @@ pub async fn invite_node(context: &Context, command: InviteArgs) -> Result<(), C
         actor: command.actor.name,
         node_id,
         replaces_node_id: command.replaces.unwrap_or(0),
-        until_ms: now_ms().saturating_add_unsigned(command.expires),
+        expires_at: to_timestamp(now_ms().saturating_add_unsigned(command.expires)),
         secret_sha256: digest,
         undo: command.undo,
     };
@@ -122,7 +123,7 @@ pub async fn drain_nodes(context: &Context, command: DrainArgs) -> Result<(), Cl
             (Some(id), _) => Some(Target::NodeId(id)),
             (None, region) => region.map(Target::RegionId),
         },
-        within_ms: u32::try_from(command.within).unwrap_or(u32::MAX),
+        timeout: to_nonzero_duration(command.within),
         undo: command.undo,
         dry_run: command.dry_run,
     };
@@ -148,7 +149,7 @@ pub(crate) async fn wait_drained(
     mut request: api::DrainNodesRequest,
     mut members: Vec<api::Member>,
 ) -> Result<Vec<api::Member>, CliError> {
-    let within = Duration::from_millis(request.within_ms.into());
+    let within = Duration::from_millis(request.timeout.to_millis());
     let ids = format_node_ids(&members);
     request.dry_run = true;
     let (began, mut last_progress) = (Instant::now(), None);

@@ -3,6 +3,7 @@
 use clap::Args;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::time::{ToMillis as _, to_timestamp};
 
 use crate::args::ActorArgs;
 use crate::commands::{Context, confirm, new_request_id};
@@ -35,7 +36,7 @@ pub async fn run(context: &Context, command: SetTimeArgs) -> Result<(), CliError
     let request = api::SetTimeRequest {
         request_id: new_request_id(),
         actor: command.actor.name,
-        to_ms: command.to,
+        cluster_time: command.to.and_then(to_timestamp),
     };
     let call = context.cluster.call(request, async |channel, request| {
         AdminServiceClient::new(channel).set_time(request).await
@@ -48,10 +49,10 @@ pub async fn run(context: &Context, command: SetTimeArgs) -> Result<(), CliError
 }
 
 fn describe_correction(response: &api::SetTimeResponse) -> String {
-    let moved_ms = response.now_ms - response.before_ms;
+    let moved_ms = response.cluster_time.to_millis() - response.previous_cluster_time.to_millis();
     let moved = format_rough(moved_ms.unsigned_abs());
     let direction = if moved_ms < 0 { "back" } else { "ahead" };
-    let now = rfc3339(response.now_ms).unwrap_or_default();
+    let now = rfc3339(response.cluster_time.to_millis()).unwrap_or_default();
 
     format!("the cluster's time was set {direction} by {moved}; it is {now}")
 }

@@ -107,7 +107,7 @@ impl ChatCondition {
     fn is_met(self, chat: &api::Chat) -> Result<bool, CliError> {
         let closed = chat.phase() == api::ChatPhase::Closed;
         match self {
-            Self::Accepted if chat.answered_ms != 0 => Ok(true),
+            Self::Accepted if chat.answered_at.is_some() => Ok(true),
             Self::Accepted if closed => Err(CliError::Failed(format!(
                 "chat {} was closed before an agent accepted it ({})",
                 chat.chat_id,
@@ -230,7 +230,7 @@ async fn check_condition(
                     return Err(CliError::NotFound(format!("queue {queue_id} was removed")));
                 }
                 let (waiting, offered) = (queue.waiting, queue.offered);
-                let open = queue.open && queue.closed_until_ms == 0;
+                let open = queue.open && !queue.emergency_closed;
                 let word = if open { "open" } else { "closed" };
                 seen.replace(format!(
                     "queue {queue_id} is {word}, {waiting} waiting, {offered} offered"
@@ -279,6 +279,8 @@ async fn check_cluster(
 
 #[cfg(test)]
 mod tests {
+    use meridian_proto::time::to_timestamp;
+
     use super::*;
 
     #[test]
@@ -312,7 +314,7 @@ mod tests {
             "chat c was closed before an agent accepted it (abandoned)"
         );
         assert!(ChatCondition::Ended.is_met(&chat).unwrap());
-        chat.answered_ms = 5;
+        chat.answered_at = to_timestamp(5);
         assert!(ChatCondition::Accepted.is_met(&chat).unwrap());
     }
 }

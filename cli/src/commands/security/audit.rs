@@ -3,6 +3,7 @@
 use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
+use meridian_proto::time::ToMillis as _;
 use meridian_routing::model::access::Digest;
 use meridian_routing::model::audit::AuditEntry;
 use serde::Serialize;
@@ -70,7 +71,7 @@ impl Tabular for api::AuditRecord {
     fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
         vec![
             TableCell::from(self.number),
-            TableCell::from(clock.format_local(self.at_ms)),
+            TableCell::from(clock.format_local(self.created_at.to_millis())),
             TableCell::from(&self.actor),
             TableCell::from(&self.action),
         ]
@@ -205,7 +206,7 @@ fn verify_chain(
         let entry = AuditEntry {
             number: record.number,
             index: record.log_index,
-            at: record.at_ms,
+            at: record.created_at.to_millis(),
             actor: record.actor.clone(),
             what: record.action.clone(),
             digest: before,
@@ -241,6 +242,8 @@ fn hex(bytes: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use meridian_proto::time::to_timestamp;
+
     use super::*;
 
     fn chain() -> Vec<api::AuditRecord> {
@@ -259,7 +262,7 @@ mod tests {
             api::AuditRecord {
                 number,
                 log_index: record.index,
-                at_ms: record.at,
+                created_at: to_timestamp(record.at),
                 actor: record.actor,
                 action: record.what,
                 digest: record.digest.to_vec(),

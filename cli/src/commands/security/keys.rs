@@ -3,6 +3,7 @@
 use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
+use meridian_proto::time::{ToMillis as _, to_timestamp};
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
@@ -88,7 +89,7 @@ impl Tabular for api::ApiKey {
     }
 
     fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
-        let expires = match self.until_ms {
+        let expires = match self.expires_at.to_millis() {
             0 => TableCell::from("never"),
             until if until <= clock.now_ms => TableCell(clock.format_relative(until), Tone::Bad),
             until => TableCell::from(clock.format_relative(until)),
@@ -105,7 +106,7 @@ impl Tabular for api::ApiKey {
             TableCell::from(&self.role),
             TableCell::from(scope),
             expires,
-            TableCell::from(clock.format_relative(self.created_ms)),
+            TableCell::from(clock.format_relative(self.created_at.to_millis())),
             TableCell::from(&self.created_by),
         ]
     }
@@ -196,7 +197,7 @@ async fn create_key(context: &Context, create: CreateKeyArgs) -> Result<(), CliE
             role: create.role.as_str().to_owned(),
             subject: create.subject,
             queue_ids: create.queues,
-            until_ms: until.unwrap_or(0),
+            expires_at: until.and_then(to_timestamp),
             ..Default::default()
         }),
         secret_sha256,

@@ -7,6 +7,7 @@ use clap::{Args, Subcommand};
 use meridian_blob_store::BackupStore;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::privacy_service_client::PrivacyServiceClient;
+use meridian_proto::time::ToMillis as _;
 
 use crate::args::ActorArgs;
 use crate::commands::Context;
@@ -147,8 +148,8 @@ fn format_erasure(erased: &api::EraseVisitorResponse) -> String {
         "Erased {}.\nNo running node keeps a copy after {}.\nNo copy is left after {}, when the \
          last backup expires.",
         pluralize(erased.chat_ids.len(), "chat"),
-        rfc3339(erased.nodes_clean_ms).unwrap_or_default(),
-        rfc3339(erased.backups_clean_ms).unwrap_or_default(),
+        rfc3339(erased.nodes_clean_at.to_millis()).unwrap_or_default(),
+        rfc3339(erased.backups_clean_at.to_millis()).unwrap_or_default(),
     )
 }
 

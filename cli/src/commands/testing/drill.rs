@@ -12,6 +12,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::drain_nodes_request::Target;
+use meridian_proto::time::to_nonzero_duration;
 
 use crate::args::ActorArgs;
 use crate::commands::cluster::nodes;
@@ -161,7 +162,7 @@ impl DrillCommand {
                 Self::Node { node_id, .. } => Some(Target::NodeId(*node_id)),
                 Self::Region { region_id, .. } => Some(Target::RegionId(region_id.clone())),
             },
-            within_ms: DRAIN_DEADLINE_MS,
+            timeout: to_nonzero_duration(DRAIN_DEADLINE_MS.into()),
             ..Default::default()
         };
         Some((request, power.down_for))

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::time::ToMillis as _;
 use serde::Serialize;
 
 use crate::client::ClusterClient;
@@ -177,10 +178,10 @@ async fn diagnose_node(
     });
     let examined = examined.await?.value;
     // The node read its clock during the round trip, before it ran the diagnostics.
-    let processing = Duration::from_millis(examined.took_ms.into());
+    let processing = Duration::from_millis(examined.duration.to_millis());
     let round_trip = began.elapsed().saturating_sub(processing);
     let took = i64::try_from(round_trip.as_millis()).unwrap_or(i64::MAX);
-    let ahead = examined.now_ms - before;
+    let ahead = examined.started_at.to_millis() - before;
     Ok(NodeDiagnosis {
         endpoint,
         status,

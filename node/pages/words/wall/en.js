@@ -23,7 +23,7 @@ export default {
   now: "act now",
   closed: "closed",
   opens: "opens {time}",
-  atWork: { one: "{count} agent at work", other: "{count} agents at work" },
+  atWork: { one: "{count} agent staffed", other: "{count} agents staffed" },
   region: "region",
   localTime: "local time",
   agents: "agents",

@@ -54,9 +54,9 @@ impl State {
         let now = self.meta.now;
         if until != 0 && until <= now {
             return Err(Reject::Invalid {
-                field: "until_ms".into(),
-                problem: format!("{until} is in the past"),
-                fix: format!("give a time after {now}, or none to close until opened again"),
+                field: "ends_at".into(),
+                problem: "is in the past".into(),
+                fix: "give a later time, or none to close until opened again".into(),
             });
         }
         self.remove_emergency_close(target);

@@ -37,7 +37,7 @@ impl AgentState {
     fn move_times(&mut self, by: Millis) {
         for at in [
             &mut self.grace_until,
-            &mut self.ignored_at,
+            &mut self.missed_at,
             &mut self.idle_since,
             &mut self.working_since,
             &mut self.stopped_at,

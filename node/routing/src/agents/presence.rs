@@ -84,7 +84,7 @@ impl State {
             a.presence = presence;
             a.grace_ms = grace_ms;
             a.grace_until = 0;
-            a.ignored = 0;
+            a.missed = 0;
             a.overtime &= resumed;
         });
         Ok(Answer::Session { epoch: old + 1 })
@@ -145,7 +145,7 @@ impl State {
             a.presence_before = Presence::Offline;
             a.grace_until = 0;
             a.node = 0;
-            a.ignored = 0;
+            a.missed = 0;
             a.overtime = false;
         });
         self.withdraw_offers(id, detail);
@@ -206,7 +206,7 @@ impl State {
             }
             a.presence = presence;
             a.overtime = overtime && presence == Presence::Available;
-            a.ignored = 0;
+            a.missed = 0;
         });
         if presence != Presence::Available {
             self.withdraw_offers(id, "the agent stopped taking chats");

@@ -156,7 +156,7 @@ impl State {
             .map(|i| format!("without {} '{}': {}", i.field, i.value, i.reason));
         let without: Vec<_> = without.collect();
         chat.push_event(self.new_event(EventKind::Arrived, None, &without.join("; ")));
-        self.meta.totals.accepted += 1;
+        self.meta.totals.received += 1;
         self.begin_archive_days();
         self.count_event(place.as_ref().unwrap_or(&new.queue), StatsEvent::Received);
         self.chats.insert(new.chat.clone(), Arc::new(chat));

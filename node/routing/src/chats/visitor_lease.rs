@@ -83,12 +83,9 @@ impl State {
         }
         if at != 0 && !(now..=now + CALLBACK_MS_MAX).contains(&at) {
             return Err(Reject::Invalid {
-                field: "call_back_at_ms".into(),
+                field: "call_back_at".into(),
                 problem: "is in the past or too far ahead".into(),
-                fix: format!(
-                    "give {now} to {}, or 0 for as soon as possible",
-                    now + CALLBACK_MS_MAX
-                ),
+                fix: "give a time within 14 days, or none for as soon as possible".into(),
             });
         }
         let detail = match at {

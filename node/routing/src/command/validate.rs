@@ -58,7 +58,12 @@ impl Command {
                 id("agent_id", agent.as_str())?;
                 check_range("node", *node, 1, u64::MAX)?;
                 let (least, most) = GRACE_MS;
-                check_range("grace_ms", (*grace_ms).into(), least.into(), most.into())
+                check_range(
+                    "grace_period",
+                    (*grace_ms).into(),
+                    least.into(),
+                    most.into(),
+                )
             }
             Self::LoseSession { agent, .. }
             | Self::CloseSession { agent, .. }
@@ -113,7 +118,7 @@ impl Command {
                 if *patience_ms != 0 {
                     let (least, most) = PATIENCE_MS;
                     let given = (*patience_ms).into();
-                    check_range("patience_ms", given, least.into(), most.into())?;
+                    check_range("max_wait", given, least.into(), most.into())?;
                 }
                 check_length("note", note, 0, TEXT_BYTES_MAX)
             }
@@ -143,7 +148,7 @@ impl Command {
                 check_length("reference", &escalation.reference, 1, CONTACT_BYTES_MAX)?;
                 let (least, most) = ESCALATION_MS;
                 let due = escalation.due_ms.into();
-                check_range("due_ms", due, least.into(), most.into())?;
+                check_range("due_in", due, least.into(), most.into())?;
                 check_length("note", &escalation.note, 0, TEXT_BYTES_MAX)
             }
             Self::ResolveEscalation { chat, outcome } => {
@@ -218,7 +223,7 @@ impl Command {
                 nodes.iter().try_for_each(|node| node_id(*node))?;
                 let (least, most) = DRAIN_MS;
                 let within = within_ms.unwrap_or(least).into();
-                check_range("within_ms", within, least.into(), most.into())
+                check_range("timeout", within, least.into(), most.into())
             }
             Self::InviteNode { node, join_token } => {
                 node_id(*node)?;
@@ -231,7 +236,7 @@ impl Command {
             Self::SetTime { to } => {
                 // A negative time is as wrong as 0.
                 let to = u64::try_from(*to).unwrap_or(0);
-                check_range("to_ms", to, 1, TIME_MAX.unsigned_abs())
+                check_range("cluster_time", to, 1, TIME_MAX.unsigned_abs())
             }
             Self::PinLeader { region: None }
             | Self::SignTokens { .. }
@@ -287,7 +292,12 @@ impl NewChat {
         }
         if self.lease_ms != 0 {
             let (least, most) = LEASE_MS;
-            check_range("lease_ms", self.lease_ms.into(), least.into(), most.into())?;
+            check_range(
+                "reconnect_timeout",
+                self.lease_ms.into(),
+                least.into(),
+                most.into(),
+            )?;
         }
         self.visit.validate()?;
         check_length("topic", &self.topic, 0, TEXT_BYTES_MAX)
@@ -316,7 +326,7 @@ impl TransferTo {
                     ID_BYTES_MAX,
                 )?;
                 let hold = to.hold_ms.into();
-                check_range(&format!("{at}.hold_ms"), hold, 1, DAY_MS.into())
+                check_range(&format!("{at}.hold_time"), hold, 1, DAY_MS.into())
             }
         }
     }

@@ -13,10 +13,10 @@ pub(super) fn check_counters(state: &State) -> Result<(), String> {
     let t = state.meta.totals;
     let open = state.open_chats();
     let accounted = t.answered + t.abandoned + t.expired + open;
-    if t.accepted != accounted {
+    if t.received != accounted {
         return Err(format!(
-            "10: {} accepted, but {} answered, {} abandoned, {} expired and {open} open",
-            t.accepted, t.answered, t.abandoned, t.expired
+            "10: {} received, but {} answered, {} abandoned, {} expired and {open} open",
+            t.received, t.answered, t.abandoned, t.expired
         ));
     }
     Ok(())

@@ -361,11 +361,11 @@ fn counts() {
         indexes,
         "10: the index of counts",
     );
-    let totals = |state: &mut State| state.meta.totals.accepted += 1;
+    let totals = |state: &mut State| state.meta.totals.received += 1;
     assert_violation(
         InvariantFixture::with_active_chat(),
         totals,
-        "10: 4 accepted",
+        "10: 4 received",
     );
 }
 

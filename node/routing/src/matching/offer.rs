@@ -201,7 +201,7 @@ impl State {
         }
     }
 
-    /// Withdraws an expired offer and counts it as ignored by each agent.
+    /// Withdraws an expired offer and counts it as missed by each agent.
     pub(crate) fn expire_offer(&mut self, chat: &ChatId) {
         let Phase::Offered { to, until } = self.chats[chat].phase.clone() else {
             return;
@@ -211,25 +211,25 @@ impl State {
         let max_missed_offers = queue.map_or(MAX_MISSED_OFFERS_DEFAULT, |q| q.max_missed_offers);
         self.withdraw_all(chat, EventKind::OfferTimedOut, "", true);
         for agent in to {
-            self.count_ignored_offer(&agent, made, max_missed_offers);
+            self.count_missed_offer(&agent, made, max_missed_offers);
         }
     }
 
-    /// Counts an ignored offer. After `max_missed_offers` in a row, marks the agent as not
+    /// Counts a missed offer. After `max_missed_offers` in a row, marks the agent as not
     /// responding.
-    fn count_ignored_offer(&mut self, agent: &AgentId, made: Millis, max_missed_offers: u32) {
+    fn count_missed_offer(&mut self, agent: &AgentId, made: Millis, max_missed_offers: u32) {
         let now = self.meta.now;
         let mut gone = false;
         self.edit_agent(agent, |a: &mut AgentState| {
             a.idle_since = now;
-            a.tally.ignored += 1;
+            a.tally.missed += 1;
             // Concurrent offers count only once.
-            if a.ignored > 0 && made < a.ignored_at {
+            if a.missed > 0 && made < a.missed_at {
                 return;
             }
-            a.ignored += 1;
-            a.ignored_at = now;
-            if a.ignored >= max_missed_offers && a.presence == Presence::Available {
+            a.missed += 1;
+            a.missed_at = now;
+            if a.missed >= max_missed_offers && a.presence == Presence::Available {
                 a.presence = Presence::NotResponding;
                 gone = true;
             }
@@ -312,7 +312,7 @@ impl State {
             c.push_event(event);
         });
         self.edit_agent(agent, |a| {
-            a.ignored = 0;
+            a.missed = 0;
             a.idle_since = now;
             a.tally.accepted += 1;
         });
@@ -345,7 +345,7 @@ impl State {
         }
         let now = self.meta.now;
         self.edit_agent(agent, |a| {
-            a.ignored = 0;
+            a.missed = 0;
             a.idle_since = now;
             a.tally.declined += 1;
         });

@@ -104,7 +104,7 @@ pub enum Presence {
     Break,
     /// Connected, finishes open chats, takes no new ones.
     Draining,
-    /// Connected, but ignored offers in a row; back with `SetPresence(Available)`.
+    /// Connected, but missed offers in a row; back with `SetPresence(Available)`.
     NotResponding,
     /// The session is lost and its grace runs.
     Disconnected,

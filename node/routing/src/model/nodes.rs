@@ -236,7 +236,7 @@ mod tests {
         for (wrong, why) in [
             (drain(&[], Some(5_000)), "nodes: "),
             (drain(&[0], Some(5_000)), "node_id: 0 is out of bounds"),
-            (drain(&[1], Some(HOUR_MS + 1)), "within_ms: "),
+            (drain(&[1], Some(HOUR_MS + 1)), "timeout: "),
             (drain(&many, None), "nodes: "),
         ] {
             let refused = apply(&mut state, wrong).expect_err(why);

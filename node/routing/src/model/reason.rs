@@ -77,7 +77,7 @@ pub enum DecisionReason {
     QueueCap(QueueId),
     /// Their capacity is reserved for an earlier, heavier chat.
     CapacityReserved,
-    /// They declined, ignored or transferred the chat within this many ms.
+    /// They declined, missed or transferred the chat within this many ms.
     Declined(Millis),
     /// This actor named them as the target.
     Named(String),
@@ -132,7 +132,7 @@ pub enum DecisionRule {
     Skill = 6,
     /// Region not allowed at this step.
     Region = 7,
-    /// Recently declined or ignored the chat.
+    /// Recently declined or missed the chat.
     Declined = 8,
     /// Spoke with the visitor last.
     Sticky = 9,
@@ -315,7 +315,7 @@ impl fmt::Display for Candidate {
                 let seconds = (*kept as u64).div_ceil(1000);
                 write!(
                     f,
-                    "declined, ignored or transferred it within the last {seconds} s"
+                    "declined, missed or transferred it within the last {seconds} s"
                 )
             }
             DecisionReason::Named(by) => write!(f, "named by agent '{by}'"),

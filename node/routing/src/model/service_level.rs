@@ -22,7 +22,7 @@ pub struct MinuteStats {
     /// Minutes since 1970.
     pub minute: i64,
     /// Chats started.
-    pub accepted: u32,
+    pub received: u32,
     /// Chats answered for the first time.
     pub answered: u32,
     /// Chats answered within the service level threshold.
@@ -141,7 +141,7 @@ impl QueueStats {
         let counted = self.minutes.iter().filter(|m| m.minute >= from);
         counted.fold(MinuteStats::default(), |sum, m| MinuteStats {
             minute: 0,
-            accepted: sum.accepted + m.accepted,
+            received: sum.received + m.received,
             answered: sum.answered + m.answered,
             in_target: sum.in_target + m.in_target,
             abandoned: sum.abandoned + m.abandoned,
@@ -171,7 +171,7 @@ impl MinuteStats {
 
     fn record(&mut self, event: StatsEvent) {
         match event {
-            StatsEvent::Received => self.accepted += 1,
+            StatsEvent::Received => self.received += 1,
             StatsEvent::Abandoned => self.abandoned += 1,
             StatsEvent::Answered {
                 waited,

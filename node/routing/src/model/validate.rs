@@ -60,9 +60,9 @@ pub(crate) fn check_not_expired(until: Millis, now: Millis) -> CheckResult {
         return Ok(());
     }
     Err(Reject::Invalid {
-        field: "until_ms".into(),
-        problem: format!("{until} is in the past"),
-        fix: format!("give a time after {now}"),
+        field: "expires_at".into(),
+        problem: "is in the past".into(),
+        fix: "give a later time".into(),
     })
 }
 

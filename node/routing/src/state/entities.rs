@@ -72,7 +72,7 @@ impl Default for Meta {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
     /// Chats started.
-    pub accepted: u64,
+    pub received: u64,
     /// Chats closed after an agent answered.
     pub answered: u64,
     /// Chats whose visitor left before an answer.
@@ -104,10 +104,10 @@ pub struct AgentState {
     pub grace_ms: u32,
     /// Time at which a lost session's chats are requeued.
     pub grace_until: Millis,
-    /// Offers ignored in a row.
-    pub ignored: u32,
-    /// Time of the last ignored offer. Concurrent offers count once.
-    pub ignored_at: Millis,
+    /// Offers missed in a row.
+    pub missed: u32,
+    /// Time of the last missed offer. Concurrent offers count once.
+    pub missed_at: Millis,
     /// True if the agent takes chats off shift too, until they sign off or choose a presence
     /// without it.
     pub overtime: bool,
@@ -142,8 +142,8 @@ impl AgentState {
             node: 0,
             grace_ms: 0,
             grace_until: 0,
-            ignored: 0,
-            ignored_at: 0,
+            missed: 0,
+            missed_at: 0,
             overtime: false,
             idle_since: 0,
             excess: 0,
@@ -167,7 +167,7 @@ pub struct AgentCounters {
     /// Offers declined.
     pub declined: u64,
     /// Offers that timed out.
-    pub ignored: u64,
+    pub missed: u64,
     /// Chats handled to completion.
     pub handled: u64,
     /// Time from their acceptance to the end of wrap-up, in ms.

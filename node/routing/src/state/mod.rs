@@ -300,7 +300,7 @@ impl State {
         self.index.ready_count(queue)
     }
     /// Counts the queue's agents at work, free or not.
-    pub fn agents_at_work(&self, queue: &QueueId) -> u32 {
+    pub fn agents_staffed(&self, queue: &QueueId) -> u32 {
         self.index.queue_at_work(queue) as u32
     }
     /// Agents whose session the node holds.

@@ -563,8 +563,8 @@ impl Play {
             .service_level()
             .map_or("none".into(), |l| format!("{l} %"));
         vec![format!(
-            "  {} accepted, {} answered ({} in time), {} abandoned, level {level}, waited {} ms, {} handled in {} ms{}",
-            m.accepted,
+            "  {} received, {} answered ({} in time), {} abandoned, level {level}, waited {} ms, {} handled in {} ms{}",
+            m.received,
             m.answered,
             m.in_target,
             m.abandoned,

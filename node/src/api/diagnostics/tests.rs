@@ -299,7 +299,7 @@ fn reports_a_broken_invariant() {
     // Count a chat that does not exist.
     let damaged = entities.map(|entity| match entity {
         Entity::Meta(mut meta) => {
-            meta.totals.accepted += 1;
+            meta.totals.received += 1;
             Entity::Meta(meta)
         }
         other => other,

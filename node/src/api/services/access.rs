@@ -12,6 +12,7 @@ use tonic::{Request, Response, Status};
 use super::{audit_actor, origin_of, parse_digest, principal_of, request_key};
 use crate::base::credentials::AccessRole;
 use crate::base::status::invalid;
+use crate::engine::convert::time_fields::read_timestamp;
 use crate::engine::convert::view;
 use crate::engine::driver::Driver;
 use crate::engine::history::HistoryReader;
@@ -53,10 +54,7 @@ fn new_key(request: &CreateApiKeyRequest) -> Result<access::ApiKey, Status> {
         subject: key.subject,
         queues: key.queue_ids.into_iter().map(Into::into).collect(),
         secret,
-        until: match key.until_ms {
-            0 => TIME_MAX,
-            until => until,
-        },
+        until: read_timestamp("api_key.expires_at", key.expires_at)?.unwrap_or(TIME_MAX),
         by: String::new(),
         at: 0,
     })

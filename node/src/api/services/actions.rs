@@ -4,6 +4,7 @@ use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::{Presence, Purpose, transfer_chat};
 use meridian_routing::command::{Command, TransferTo};
 use meridian_routing::ids::*;
+use meridian_routing::limits::{ESCALATION_MS, PATIENCE_MS};
 use meridian_routing::model::{self, Escalation};
 use tonic::Status;
 
@@ -11,6 +12,7 @@ use super::format_actor;
 use crate::base::status::{invalid, reject_status};
 use crate::engine::convert::api;
 use crate::engine::convert::command::RequestKey;
+use crate::engine::convert::time_fields::read_duration;
 use crate::engine::driver::{Driver, WriteOrigin};
 use crate::engine::prepare::prepare_command;
 
@@ -81,7 +83,7 @@ pub(super) fn action_to_command(
                     TransferTo::Skills(api::skills_from_api(&set.skills))
                 }
                 Some(transfer_chat::To::Region(region)) => {
-                    TransferTo::Region(api::target_region_from_api(&region))
+                    TransferTo::Region(api::target_region_from_api("region.hold_time", &region)?)
                 }
                 None => {
                     let problem = "is missing; name a queue, an agent, skills or a region";
@@ -113,7 +115,7 @@ pub(super) fn action_to_command(
                 }
             },
             to: api::destination_from_api(a.to.as_ref()).map_err(|r| reject_status(&r))?,
-            patience_ms: a.patience_ms,
+            patience_ms: read_duration("max_wait", a.max_wait, PATIENCE_MS)?.unwrap_or(0),
             note: a.note,
         },
         Some(Action::Escalate(e)) => Command::Escalate {
@@ -123,11 +125,8 @@ pub(super) fn action_to_command(
             escalation: Escalation {
                 channel: e.channel,
                 reference: e.reference,
-                due_ms: if e.due_in_ms == 0 {
-                    DEFAULT_ESCALATION_DUE_MS
-                } else {
-                    e.due_in_ms
-                },
+                due_ms: read_duration("due_in", e.due_in, ESCALATION_MS)?
+                    .unwrap_or(DEFAULT_ESCALATION_DUE_MS),
                 note: e.note,
             },
         },

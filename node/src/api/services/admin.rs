@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use meridian_proto::livechat::v1::admin_service_server::AdminService;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::peer::v1::forwarded_request;
+use meridian_proto::time::{to_duration, to_nonzero_duration, to_timestamp};
 use meridian_raft::{RaftStatus, SnapshotError};
 use meridian_routing::command::Command;
 use meridian_routing::ids::{NodeId, QueueId, RegionId};
@@ -33,6 +34,7 @@ use crate::base::logging::{self, LogError};
 use crate::base::status::{
     StatusReason, conflict, invalid, not_found, reject_status, status_with_reason,
 };
+use crate::engine::convert::time_fields::{read_duration, read_timestamp, require_timestamp};
 use crate::engine::convert::{api, view};
 use crate::engine::driver::{Driver, WriteError, WriteOrigin};
 use crate::engine::history::HistoryReader;
@@ -46,7 +48,6 @@ const UNPAGED_BYTES_MAX: usize = crate::base::protocol::ADMIN_BYTES_MAX - 1_024;
 const VERSION_OBJECTS_MAX: u32 = 100;
 /// Default duration of a log filter override.
 const LOG_FILTER_TTL: Duration = Duration::from_secs(15 * 60);
-const LOG_FILTER_TTL_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 /// Maximum length of a log filter in the audit log.
 const FILTER_CHARS_MAX: usize = 100;
 /// Maximum time that a call waits for a snapshot.
@@ -178,10 +179,10 @@ fn log_filter_to_api(
         LogError::Malformed(what) => invalid("filter", &what),
         LogError::NotInitialized => conflict(e.to_string()),
     })?;
-    let lasts = now.expires_in.map_or(0, |lasts| lasts.as_millis() as u32);
+    let lasts = now.expires_in.map_or(0, |lasts| lasts.as_millis() as u64);
     Ok(Some(LogFilter {
         filter: now.filter,
-        for_ms: lasts,
+        expires_in: to_nonzero_duration(lasts),
     }))
 }
 
@@ -270,16 +271,14 @@ impl AdminService for AdminHandler {
             }
             None => return Err(invalid("target", "is missing; name a queue or a region")),
         };
-        let until = match (request.open, request.until_ms) {
-            (true, 0) => 0,
+        let ends_at = read_timestamp("ends_at", request.ends_at)?;
+        let until = match (request.open, ends_at) {
+            (true, None) => 0,
             (true, _) => {
-                return Err(invalid(
-                    "until_ms",
-                    "cannot be combined with open; omit one",
-                ));
+                return Err(invalid("ends_at", "cannot be combined with open; omit one"));
             }
-            (false, 0) => limits::TIME_MAX,
-            (false, until) => until,
+            (false, None) => limits::TIME_MAX,
+            (false, Some(until)) => until,
         };
         let command = Command::EmergencyClose {
             target: what,
@@ -415,7 +414,7 @@ impl AdminService for AdminHandler {
             snapshot_index: status.snapshot,
             members: members::members_to_api(&self.driver, &status),
             state_hash,
-            failover_ms_max: group.timing().failover_bound().as_millis() as u32,
+            max_failover_time: to_duration(group.timing().failover_bound().as_millis() as u64),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster_uuid: status.cluster_uuid().to_owned(),
             feature_level,
@@ -552,7 +551,7 @@ impl AdminService for AdminHandler {
         let leader = self.linearizable_status().await?.leader;
         Ok(Response::new(TransferLeaderResponse {
             leader_id: leader.unwrap_or(0),
-            gap_ms: began.elapsed().as_millis() as u32,
+            write_pause: to_duration(began.elapsed().as_millis() as u64),
         }))
     }
 
@@ -596,8 +595,8 @@ impl AdminService for AdminHandler {
         let command = prepare_command(self.driver.replica(), command);
         let log_index = self.driver.write(id, actor, origin, command).await?.index;
         Ok(Response::new(SetTimeResponse {
-            before_ms,
-            now_ms: self.driver.now(),
+            previous_cluster_time: to_timestamp(before_ms),
+            cluster_time: to_timestamp(self.driver.now()),
             log_index,
         }))
     }
@@ -616,16 +615,8 @@ impl AdminService for AdminHandler {
     ) -> Result<Response<SetLogFilterResponse>, Status> {
         let principal = principal_of(&request);
         let request = request.into_inner();
-        let lasts = match Duration::from_millis(request.for_ms.into()) {
-            Duration::ZERO => LOG_FILTER_TTL,
-            lasts if lasts <= LOG_FILTER_TTL_MAX => lasts,
-            _ => {
-                return Err(invalid(
-                    "for_ms",
-                    "is more than a day; set RUST_LOG at startup instead",
-                ));
-            }
-        };
+        let lasts = read_duration("duration", request.duration, (1, limits::DAY_MS))?;
+        let lasts = lasts.map_or(LOG_FILTER_TTL, |ms| Duration::from_millis(ms.into()));
         let logged = log_filter_to_api(logging::extend_filter(&request.filter, lasts))?;
         tracing::info!(
             filter = request.filter,
@@ -672,10 +663,10 @@ impl AdminService for AdminHandler {
         let findings = findings.await;
         Ok(Response::new(DiagnoseResponse {
             log_index,
-            now_ms,
+            started_at: to_timestamp(now_ms),
             findings: findings
                 .map_err(|e| status_with_reason(StatusReason::Internal, e.to_string()))?,
-            took_ms: began.elapsed().as_millis() as u32,
+            duration: to_duration(began.elapsed().as_millis() as u64),
         }))
     }
 
@@ -690,10 +681,13 @@ impl AdminService for AdminHandler {
             &principal_of(&request),
             format!("requested a backup from node {node}"),
         );
-        let moment = request.into_inner().as_of.map(|then| match then {
-            backup_request::AsOf::AtMs(at) => ReplayPoint::At(at),
-            backup_request::AsOf::AtIndex(index) => ReplayPoint::Index(index),
-        });
+        let moment = match request.into_inner().as_of {
+            Some(backup_request::AsOf::AtTime(at)) => {
+                Some(ReplayPoint::At(require_timestamp("at_time", Some(at))?))
+            }
+            Some(backup_request::AsOf::AtIndex(index)) => Some(ReplayPoint::Index(index)),
+            None => None,
+        };
         Ok(Response::new(backup::stream_backup(
             self.backup_lock.clone(),
             self.driver.clone(),

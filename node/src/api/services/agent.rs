@@ -13,8 +13,10 @@ use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_server::AgentService;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::to_timestamp;
 use meridian_routing::command::Command;
 use meridian_routing::ids::*;
+use meridian_routing::limits::GRACE_MS;
 use meridian_routing::model::effect::Answer;
 use meridian_routing::model::{Phase, Presence};
 use tokio::sync::{mpsc, oneshot};
@@ -28,6 +30,7 @@ use crate::admission::access::Principal;
 use crate::base::status::{invalid, stream_ended};
 use crate::base::telemetry;
 use crate::engine::convert::command::RequestKey;
+use crate::engine::convert::time_fields::read_duration;
 use crate::engine::convert::view;
 use crate::engine::driver::{CallSource, Driver, WriteError, WriteOrigin};
 use crate::engine::prepare::prepare_command;
@@ -129,6 +132,8 @@ impl AgentHandler {
             return Err(WriteError::Drained.into());
         }
         principal.check_agent(&hello.agent_id)?;
+        let grace_ms = read_duration("grace_period", hello.grace_period, GRACE_MS)?;
+
         let (out, receive) = mpsc::channel(CHANNEL_CAPACITY);
         let (opened, answer) = oneshot::channel();
         // Use a separate task, so that a disconnect during opening cannot leave a session without a
@@ -138,6 +143,7 @@ impl AgentHandler {
             PendingSession {
                 id,
                 hello,
+                grace_ms: grace_ms.unwrap_or(DEFAULT_GRACE_MS),
                 origin,
                 messages,
                 out,
@@ -155,6 +161,7 @@ impl AgentHandler {
 struct PendingSession {
     id: RequestKey,
     hello: Hello,
+    grace_ms: u32,
     origin: WriteOrigin,
     messages: AgentActionStream,
     out: ServerMessageSender,
@@ -166,7 +173,7 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
     let Hello {
         agent_id,
         resume_epoch,
-        grace_ms,
+        ..
     } = opening.hello;
     let agent = AgentId::from(agent_id);
     let wake = driver.subscriptions().subscribe_agent(agent.clone());
@@ -174,11 +181,7 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
         agent: agent.clone(),
         node: driver.node_id(),
         resume: resume_epoch,
-        grace_ms: if grace_ms == 0 {
-            DEFAULT_GRACE_MS
-        } else {
-            grace_ms
-        },
+        grace_ms: opening.grace_ms,
     };
     let actor = format_actor("agent", agent.as_str());
     let origin = opening.origin;
@@ -408,7 +411,7 @@ impl StreamSession {
                                 new_offers.push(Event::Offer(Offer {
                                     chat: Some(view::agent_chat_to_api(&state, chat, &self.agent)),
                                     assignment: chat.assignment,
-                                    until_ms: until,
+                                    expires_at: to_timestamp(until),
                                 }));
                             }
                         } else {
@@ -578,7 +581,7 @@ fn error_reply(request_id: String, status: &Status) -> ActionReply {
         field: field.unwrap_or_default(),
         log_index: 0,
         reason: reason.unwrap_or_default(),
-        retry_ms: retry.map_or(0, |d| u32::try_from(d.as_millis()).unwrap_or(u32::MAX)),
+        retry_delay: retry.and_then(|delay| delay.try_into().ok()),
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::to_timestamp;
 use meridian_runtime::blocking::spawn_blocking;
 use tokio::sync::Mutex;
 use tokio::sync::mpsc::{self, Sender};
@@ -58,7 +59,7 @@ async fn send_all(
         cluster_uuid: source.cluster_uuid,
         node_id: source.node_id,
         log_index: backup.index(),
-        at_ms: source.at_ms,
+        state_at: to_timestamp(source.at_ms),
         state_hash: source.state_hash,
         bytes: backup.length(),
         crc32c,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use meridian_proto::livechat::v1::*;
 use meridian_proto::peer::v1 as peer;
+use meridian_proto::time::{to_duration, to_timestamp};
 use meridian_raft::{RaftMember, RaftStatus};
 use meridian_routing::command::Command;
 use meridian_routing::ids::{NodeId, RegionId};
@@ -44,18 +45,24 @@ fn leadership_to_api(
         region_id: m.node.region.clone(),
         voter: m.voter,
         writes: stats.get(id).map_or(0, |n| n.writes),
-        write_us: stats.get(id).and_then(|n| n.write_us),
+        write_latency: stats.get(id).and_then(|n| {
+            std::time::Duration::from_micros(n.write_us?)
+                .try_into()
+                .ok()
+        }),
     };
     Leadership {
         leader_id: leader.as_ref().map_or(0, |(id, _)| *id),
         region_id: leader.map(|(_, node)| node.region).unwrap_or_default(),
         term: status.term,
-        led_ms: report.as_ref().map(|report| report.led_ms),
+        time_as_leader: report
+            .as_ref()
+            .and_then(|report| to_duration(report.led_ms)),
         follows_sun: report.as_ref().is_some_and(|report| report.follows),
         pin: pin.map(|pin| LeaderPin {
             region_id: pin.region.to_string(),
             by: pin.by,
-            at_ms: pin.at,
+            created_at: to_timestamp(pin.at),
         }),
         writes: stats.values().map(|n| n.writes).sum(),
         members: status.members.iter().map(member).collect(),

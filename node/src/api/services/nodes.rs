@@ -9,6 +9,7 @@ use meridian_raft::clocks::{CLOCK_OFFSET_MAX, ClockReading};
 use meridian_raft::{RaftMember, RaftStatus};
 use meridian_routing::command::Command;
 use meridian_routing::ids::NodeId;
+use meridian_routing::limits::DRAIN_MS;
 use meridian_routing::model::nodes::JoinToken;
 use tonic::{Request, Status};
 
@@ -17,6 +18,7 @@ use super::{audit_actor, origin_of, parse_digest, principal_of, request_key};
 use crate::admission::access::Principal;
 use crate::base::dial::PeerDialer;
 use crate::base::status::{conflict, invalid, not_found, reject_status};
+use crate::engine::convert::time_fields::{read_duration, require_timestamp};
 use crate::engine::driver::Driver;
 use crate::engine::prepare::prepare_command;
 
@@ -52,7 +54,7 @@ pub(super) fn invite_command(
     };
     let join_token = JoinToken {
         secret: parse_digest("secret_sha256", &request.secret_sha256)?,
-        until: request.until_ms,
+        until: require_timestamp("expires_at", request.expires_at)?,
         replaces,
         by: String::new(),
         at: 0,
@@ -82,17 +84,16 @@ pub(super) fn validate_join(
     let node = validate_member(dial, "member", &member)?;
     let id = member.node_id;
     principal.check_node(id)?;
+    let sent_at = require_timestamp("sent_at", request.sent_at)?;
     let group = driver.group()?;
     let clocks = group.agreed_time();
     let clocks = clocks.unwrap_or(ClockReading::exact(driver.wall_clock()));
-    let off = clocks
-        .offset_of(&ClockReading::exact(request.clock_ms))
-        .abs();
+    let off = clocks.offset_of(&ClockReading::exact(sent_at)).abs();
     if off > CLOCK_OFFSET_MAX {
         let problem = format!(
             "node {id}'s clock is {off} ms off the voters' clocks; synchronize it with NTP"
         );
-        return Err(invalid("clock_ms", &problem));
+        return Err(invalid("sent_at", &problem));
     }
     let status = group.status();
     if status.is_voter(id) {
@@ -138,10 +139,8 @@ pub(super) async fn handle_drain(
     driver.wait_linearizable().await?;
     let group = driver.group()?;
     let nodes = select_members(&group.status(), request.target)?;
-    let within_ms = match request.within_ms {
-        0 => DEFAULT_DRAIN_MS,
-        within => within,
-    };
+    let within_ms =
+        read_duration("timeout", request.timeout, DRAIN_MS)?.unwrap_or(DEFAULT_DRAIN_MS);
     let command = Command::DrainNodes {
         nodes: nodes.iter().copied().collect(),
         within_ms: (!request.undo).then_some(within_ms),

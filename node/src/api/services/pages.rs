@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use meridian_proto::livechat::v1::page_service_server::PageService;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::{to_duration, to_timestamp};
 use meridian_routing::ids::{AgentId, ChatId};
 use meridian_routing::model::conversation::EntryList;
 use meridian_routing::model::reason::{CandidateVerdict, DecisionReason};
@@ -131,7 +132,7 @@ fn earlier_chat_to_api(state: &State, chat: &Chat) -> EarlierChat {
     let agent = chat.answered_by.clone().unwrap_or_default();
     EarlierChat {
         chat_id: chat.id.to_string(),
-        arrived_ms: chat.arrived,
+        arrived_at: to_timestamp(chat.arrived),
         queue_id: chat.queue.to_string(),
         agent_name: state
             .agents()
@@ -167,7 +168,7 @@ impl PageService for PageHandler {
             agent_id,
             agent_name,
             workspace_name: state.workspace().name.clone(),
-            now_ms,
+            cluster_time: to_timestamp(now_ms),
         }))
     }
 
@@ -192,7 +193,7 @@ impl PageService for PageHandler {
             open: state.queue_open(queue),
             waiting: state.queue_counts(id).waiting,
             decline_reasons: queue.decline_reasons.clone(),
-            offer_timeout_ms: queue.offer_timeout_ms,
+            offer_timeout: to_duration(queue.offer_timeout_ms.into()),
         });
         Ok(Response::new(GetDeskResponse {
             queues: queues.collect(),
@@ -201,7 +202,7 @@ impl PageService for PageHandler {
             shifts: view::spans_to_api(&state, schedule, now_ms, -1..1),
             saved_replies: crate::engine::convert::api::workspace_to_api(state.workspace())
                 .saved_replies,
-            now_ms,
+            cluster_time: to_timestamp(now_ms),
         }))
     }
 
@@ -245,11 +246,11 @@ impl PageService for PageHandler {
                 })
                 .map(|chat| earlier_chat_to_api(&state, chat))
                 .collect(),
-            wrap_up_until_ms: match chat.phase {
-                Phase::WrapUp { until, .. } => until,
-                _ => 0,
+            wrap_up_ends_at: match chat.phase {
+                Phase::WrapUp { until, .. } => to_timestamp(until),
+                _ => None,
             },
-            now_ms,
+            cluster_time: to_timestamp(now_ms),
         }))
     }
 
@@ -288,7 +289,7 @@ impl PageService for PageHandler {
             },
             queues: queues.collect(),
             chat: chat.map(|chat| view::visitor_chat_to_api(&state, &chat)),
-            now_ms,
+            cluster_time: to_timestamp(now_ms),
         }))
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use meridian_proto::livechat::v1::privacy_service_server::PrivacyService;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::to_timestamp;
 use meridian_routing::command::Command;
 use meridian_routing::ids::ChatId;
 use meridian_routing::limits::{AUDIT_BYTES_MAX, CHAT_ID_BYTES_MAX};
@@ -191,9 +192,9 @@ impl PrivacyService for PrivacyHandler {
         let nodes_clean_ms = self.driver.now() + days_to_ms(LOG_DAYS);
         Ok(Response::new(EraseVisitorResponse {
             chat_ids: chats.into_iter().map(String::from).collect(),
-            nodes_clean_ms,
+            nodes_clean_at: to_timestamp(nodes_clean_ms),
             // Until the nodes are clean, a backup of an earlier state can still copy the data.
-            backups_clean_ms: nodes_clean_ms + days_to_ms(BACKUP_DAYS),
+            backups_clean_at: to_timestamp(nodes_clean_ms + days_to_ms(BACKUP_DAYS)),
         }))
     }
 

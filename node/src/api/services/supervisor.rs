@@ -8,6 +8,7 @@ use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
 use meridian_proto::livechat::v1::supervisor_service_server::SupervisorService;
 use meridian_proto::livechat::v1::{self, *};
+use meridian_proto::time::to_timestamp;
 use meridian_routing::command::Command;
 use meridian_routing::explain::what_if::WaitExplanation;
 use meridian_routing::ids::*;
@@ -26,6 +27,7 @@ use crate::base::status::{
     invalid, not_found, permission_denied, reject_status, replay_status, stream_ended,
 };
 use crate::engine::convert::command::RequestKey;
+use crate::engine::convert::time_fields::require_timestamp;
 use crate::engine::convert::{api, view};
 use crate::engine::driver::{Driver, WriteOrigin};
 use crate::engine::history::HistoryReader;
@@ -246,7 +248,7 @@ fn build_explanation(
             .map(view::candidate_to_api)
             .collect(),
         log_index: state.meta().index,
-        at_ms: state.meta().now,
+        state_at: to_timestamp(state.meta().now),
         wait_reasons: state
             .explain_wait(&chat.id, &candidates)
             .map(wait_reasons_to_api),
@@ -273,12 +275,12 @@ fn wait_reasons_to_api(w: WaitExplanation) -> WaitReasons {
         summary,
         rules: w.rules.iter().map(count).collect(),
         next_step: w.next_step.map(|next| NextStep {
-            at_ms: next.at,
+            starts_at: to_timestamp(next.at),
             agents: next.agents as u32,
-            agents_at_work: next.at_work as u32,
+            agents_staffed: next.at_work as u32,
             changes: next.changes,
         }),
-        next_shift_ms: w.next_shift.unwrap_or(0),
+        next_shift_at: w.next_shift.and_then(to_timestamp),
     }
 }
 
@@ -468,7 +470,9 @@ impl SupervisorService for SupervisorHandler {
             Response::new(response)
         };
         let moment = match ask.as_of {
-            Some(explain_chat_request::AsOf::AtMs(at)) => ReplayPoint::At(at),
+            Some(explain_chat_request::AsOf::AtTime(at)) => {
+                ReplayPoint::At(require_timestamp("at_time", Some(at))?)
+            }
             Some(explain_chat_request::AsOf::AtIndex(index)) => ReplayPoint::Index(index),
             None => {
                 let chat = self.find_chat(&id).await?;
@@ -504,9 +508,10 @@ impl SupervisorService for SupervisorHandler {
         let explained = explained.await.map_err(|e| replay_status(&e))?;
         explained.map(respond).map_err(|arrived: i64| {
             let field = match moment {
-                ReplayPoint::At(_) => "at_ms",
+                ReplayPoint::At(_) => "at_time",
                 ReplayPoint::Index(_) => "at_index",
             };
+            let arrived = to_timestamp(arrived).unwrap_or_default();
             let problem = format!("is before the chat arrived, which was at {arrived}");
             invalid(field, &problem)
         })

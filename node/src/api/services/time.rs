@@ -7,6 +7,7 @@ use meridian_routing::ids::Millis;
 use tonic::Status;
 
 use crate::base::status::{conflict, invalid};
+use crate::engine::convert::time_fields::read_timestamp;
 
 /// Builds the command that corrects the time. `clocks` is the time that a majority of voters agrees
 /// on.
@@ -26,7 +27,7 @@ pub(super) fn set_time_command(
                 .to_owned(),
         ));
     };
-    let to = match request.to_ms {
+    let to = match read_timestamp("cluster_time", request.cluster_time)? {
         None if clocks.is_certain() => clocks.earliest + (clocks.latest - clocks.earliest) / 2,
         None => {
             let apart = seconds(clocks.latest - clocks.earliest);
@@ -44,7 +45,7 @@ pub(super) fn set_time_command(
                      clocks first",
                     seconds(off)
                 );
-                return Err(invalid("to_ms", &problem));
+                return Err(invalid("cluster_time", &problem));
             }
         },
     };
@@ -57,6 +58,8 @@ fn seconds(ms: Millis) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use meridian_proto::time::to_timestamp;
+
     use super::*;
 
     const HOUR: Millis = 3_600_000;
@@ -66,7 +69,7 @@ mod tests {
         clocks: Option<(Millis, Millis)>,
     ) -> Result<Millis, String> {
         let request = SetTimeRequest {
-            to_ms,
+            cluster_time: to_ms.and_then(to_timestamp),
             ..Default::default()
         };
         let clocks = clocks.map(|(least, most)| ClockReading {

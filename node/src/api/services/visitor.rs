@@ -6,10 +6,11 @@ use std::sync::Arc;
 use meridian_calendar as calendar;
 use meridian_proto::livechat::v1::visitor_service_server::VisitorService;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::to_timestamp;
 use meridian_routing::command::{Command, NewChat};
 use meridian_routing::explain::estimated_wait;
 use meridian_routing::ids::*;
-use meridian_routing::limits::CHAT_LANGUAGES_MAX;
+use meridian_routing::limits::{CHAT_LANGUAGES_MAX, LEASE_MS};
 use meridian_routing::model::Phase;
 use meridian_routing::model::conversation::{EntryList, VisitContext};
 use meridian_routing::model::effect::{Answer, UnmetPreference};
@@ -24,6 +25,7 @@ use crate::base::credentials::{AccessRole, tokens};
 use crate::base::metrics;
 use crate::base::status::{conflict, invalid, overloaded, permission_denied, reject_status};
 use crate::engine::convert::command::RequestKey;
+use crate::engine::convert::time_fields::{read_duration, read_timestamp};
 use crate::engine::convert::{api, view};
 use crate::engine::driver::{Driver, WriteError, WriteOrigin};
 use crate::engine::history::HistoryReader;
@@ -232,7 +234,8 @@ impl VisitorHandler {
             kind: request.kind,
             preferred_agent: (!request.preferred_agent_id.is_empty())
                 .then_some(AgentId::from(request.preferred_agent_id)),
-            lease_ms: request.lease_ms,
+            lease_ms: read_duration("reconnect_timeout", request.reconnect_timeout, LEASE_MS)?
+                .unwrap_or(0),
             visit: Box::new(VisitContext {
                 time_zone: calendar::zone(&request.time_zone)
                     .map_or_else(|_| String::new(), |_| request.time_zone.clone()),
@@ -313,7 +316,7 @@ impl VisitorService for VisitorHandler {
             availability: chance.into(),
             position: estimate.place,
             expected_wait: estimate.wait.map(view::wait_to_api),
-            opens_ms: estimate.opens.unwrap_or(0),
+            opens_at: estimate.opens.and_then(to_timestamp),
             opens_local: local.unwrap_or_default(),
             ignored: unreadable.into_iter().map(view::ignored_to_api).collect(),
         }))
@@ -332,7 +335,7 @@ impl VisitorService for VisitorHandler {
             chat: chat.clone(),
             text: request.text,
             contact: request.contact,
-            at: request.call_back_at_ms,
+            at: read_timestamp("call_back_at", request.call_back_at)?.unwrap_or(0),
         };
         let actor = format_actor("chat", chat.as_str());
         let command = prepare_command(self.driver.replica(), command);

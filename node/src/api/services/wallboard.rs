@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use meridian_calendar::zone_coordinates;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::{ToMillis as _, to_duration, to_nonzero_duration, to_timestamp};
 use meridian_routing::ids::{Millis, RegionId};
 use meridian_routing::model::service_level::MinuteStats;
 use meridian_routing::model::{CloseTarget, Phase, Presence};
@@ -80,8 +81,8 @@ impl WallboardFeed {
         let stale_ms = driver
             .lifecycle()
             .isolated_since()
-            .map_or(0, |since| since.elapsed().as_millis());
-        board.stale_ms = u32::try_from(stale_ms).unwrap_or(u32::MAX);
+            .map_or(0, |since| since.elapsed().as_millis() as u64);
+        board.staleness = to_nonzero_duration(stale_ms);
         latest
             .insert((board, Instant::now() + UPDATE_INTERVAL))
             .clone()
@@ -164,7 +165,7 @@ fn list_queues(state: &State, now: Millis) -> Vec<(QueueState, u32)> {
 /// Returns a board with the totals of all queues, and the worst queues.
 fn summarize_queues(mut queues: Vec<(QueueState, u32)>, now: Millis) -> Wallboard {
     let mut board = Wallboard {
-        now_ms: now,
+        cluster_time: to_timestamp(now),
         ..Default::default()
     };
     let (mut total, mut targets, mut weights) = (MinuteStats::default(), 0, 0);
@@ -183,24 +184,27 @@ fn summarize_queues(mut queues: Vec<(QueueState, u32)>, now: Millis) -> Wallboar
     board.service_level_target = targets.checked_div(weights).unwrap_or(0) as u32;
     let arrivals = queues
         .iter()
-        .map(|(queue, _)| (queue.oldest_arrival_ms, &queue.queue_id));
+        .map(|(queue, _)| (queue.oldest_arrived_at.to_millis(), &queue.queue_id));
     if let Some((arrival, queue)) = arrivals.filter(|(arrival, _)| *arrival > 0).min() {
-        (board.oldest_arrival_ms, board.oldest_queue_id) = (arrival, queue.clone());
+        board.oldest_arrived_at = to_timestamp(arrival);
+        board.oldest_queue_id = queue.clone();
     }
     queues.sort_by_key(|(queue, target_ms)| {
-        let wait = (queue.oldest_arrival_ms > 0).then(|| now - queue.oldest_arrival_ms);
+        let wait = queue
+            .oldest_arrived_at
+            .map(|arrived| now - arrived.to_millis());
         let percent_of_target = wait.map(|wait| wait * 100 / Millis::from(*target_ms).max(1));
         let shortfall = queue
             .service_level_target
             .saturating_sub(queue.service_level.unwrap_or(100));
-        Reverse((percent_of_target, shortfall, queue.open, queue.accepted))
+        Reverse((percent_of_target, shortfall, queue.open, queue.received))
     });
     for (mut queue, service_level_threshold_ms) in queues.into_iter().take(QUEUES_MAX) {
         // Free text could name a person.
         queue.closed_reason.clear();
         board.queues.push(WallboardQueue {
             state: Some(queue),
-            service_level_threshold_ms,
+            service_level_threshold: to_duration(service_level_threshold_ms.into()),
         });
     }
     board
@@ -213,14 +217,14 @@ fn is_at_work(state: &State, agent: &AgentState) -> bool {
 }
 
 fn add_regions(board: &mut Wallboard, state: &State, waiting: &BTreeMap<RegionId, u32>) {
-    let (mut at_work, now) = (BTreeMap::new(), board.now_ms);
+    let (mut at_work, now) = (BTreeMap::new(), board.cluster_time.to_millis());
     for agent in state
         .agents()
         .values()
         .filter(|agent| is_at_work(state, agent))
     {
         *at_work.entry(&agent.config.region).or_default() += 1;
-        board.agents_at_work += 1;
+        board.agents_staffed += 1;
         board.agents_busy += u32::from(state.load(&agent.config.id) > 0);
     }
     for (id, region) in state.regions() {
@@ -233,12 +237,12 @@ fn add_regions(board: &mut Wallboard, state: &State, waiting: &BTreeMap<RegionId
             region_id: id.to_string(),
             time_zone: region.time_zone.clone(),
             place: locate_zone(&region.time_zone),
-            agents_at_work: at_work.get(id).copied().unwrap_or(0),
+            agents_staffed: at_work.get(id).copied().unwrap_or(0),
             waiting: waiting.get(id).copied().unwrap_or(0),
             rota: view::spans_to_api(state, Some(&region.schedule), now, -1..1),
-            opens_ms: off_duty
+            opens_at: off_duty
                 .and_then(|schedule| schedule.next_start(now))
-                .unwrap_or(0),
+                .and_then(to_timestamp),
             closed: state
                 .emergency_closes()
                 .any(|(closed, _)| *closed == target),
@@ -270,7 +274,7 @@ mod tests {
             let queue = QueueState {
                 queue_id: i.to_string(),
                 waiting: 1,
-                oldest_arrival_ms: i * 1_000,
+                oldest_arrived_at: to_timestamp(i * 1_000),
                 answered: 3,
                 answered_in_target: 2,
                 abandoned: 1,

@@ -207,6 +207,8 @@ fn encode_frame(message: &DynamicMessage) -> Bytes {
 
 #[cfg(test)]
 mod tests {
+    use meridian_proto::time::to_nonzero_duration;
+
     use super::*;
     use http_body::Body as _;
     use meridian_proto::livechat::v1::StartChatRequest;
@@ -238,8 +240,7 @@ mod tests {
 
     #[tokio::test]
     async fn json_becomes_one_message_of_grpc() {
-        let json =
-            r#"{"queueId": "support", "request_id": "a", "languages": ["en"], "leaseMs": 5000}"#;
+        let json = r#"{"queueId": "support", "request_id": "a", "languages": ["en"], "reconnectTimeout": "5s"}"#;
         let bytes = grpc(post(START, json)).await.expect("gRPC");
         let (head, message) = bytes.split_at(5);
         assert_eq!(head, [0, 0, 0, 0, message.len() as u8]);
@@ -247,7 +248,7 @@ mod tests {
             request_id: "a".into(),
             queue_id: "support".into(),
             languages: vec!["en".into()],
-            lease_ms: 5_000,
+            reconnect_timeout: to_nonzero_duration(5_000),
             ..Default::default()
         };
         assert_eq!(StartChatRequest::decode(message), Ok(expected));
@@ -263,6 +264,8 @@ mod tests {
             (r#"{"queue": "support"}"#, "message"),
             (r#"{} {}"#, "message"),
             (r#"{"priority": "high"}"#, "priority"),
+            (r#"{"reconnectTimeout": 5000}"#, "reconnectTimeout"),
+            (r#"{"reconnectTimeout": "5 min"}"#, "reconnectTimeout"),
             (
                 r#"{"skills": [{"skill": "a"}, {"level": -1}]}"#,
                 "skills[1].level",

@@ -362,7 +362,14 @@ mod tests {
         assert_eq!(rating["required"], json!(["requestId", "chatId", "rating"]));
         assert_eq!(rating["additionalProperties"], false);
         assert!(schemas["Chat"]["additionalProperties"].is_null());
-        assert!(schemas["Chat"]["properties"]["arrivedMs"]["pattern"].is_string());
+        assert_eq!(
+            schemas["Chat"]["properties"]["arrivedAt"]["format"],
+            "date-time"
+        );
+        assert_eq!(
+            schemas["HelloInput"]["properties"]["gracePeriod"]["default"],
+            "15s"
+        );
         let queue = &schemas["Queue"]["properties"];
         let timeout = &queue["offerTimeoutMs"];
         assert_eq!(timeout["anyOf"], json!([{"const": 0}, {"minimum": 1000}]));
@@ -408,7 +415,7 @@ mod tests {
         }
         let properties = &schemas["StartChatRequest"]["properties"];
         assert_eq!(properties["languages"]["items"]["type"], "string");
-        assert_eq!(schemas["Chat"]["properties"]["arrivedMs"]["type"], "string");
+        assert_eq!(schemas["Chat"]["properties"]["arrivedAt"]["type"], "string");
         assert!(
             properties["queueId"]["description"]
                 .as_str()

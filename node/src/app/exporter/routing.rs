@@ -59,13 +59,13 @@ fn register_queues(meter: &Meter, driver: &Arc<Driver>) {
     let about = (
         "meridian.queue.agents",
         "{agent}",
-        "Agents of a queue who are at work, and those with free capacity.",
+        "Working agents of a queue (staffed), and those with free capacity (ready).",
     );
     register_gauge(meter, driver, about, |d, emit| {
         let state = d.state();
         for id in state.queues().keys() {
             for (who, count) in [
-                ("at_work", state.agents_at_work(id)),
+                ("staffed", state.agents_staffed(id)),
                 ("ready", state.agents_ready(id)),
             ] {
                 emit(
@@ -213,7 +213,7 @@ fn register_service_levels(meter: &Meter, driver: &Arc<Driver>) {
         ),
         (
             (
-                "meridian.queue.recent_wait",
+                "meridian.queue.average_speed_of_answer",
                 "s",
                 "Mean wait of the chats answered within the last half hour.",
             ),
@@ -229,7 +229,7 @@ fn register_service_levels(meter: &Meter, driver: &Arc<Driver>) {
         ),
         (
             (
-                "meridian.queue.recent_handling",
+                "meridian.queue.average_handle_time",
                 "s",
                 "Mean time from answer to end of wrap-up, for chats ended within the last half \
                  hour.",
@@ -344,11 +344,11 @@ fn register_totals(meter: &Meter, driver: &Arc<Driver>) {
     let totals: [MetricReader<Totals, u64>; 6] = [
         (
             (
-                "meridian.chats.accepted",
+                "meridian.chats.received",
                 "{chat}",
-                "Chats accepted since the cluster was created.",
+                "Chats received since the cluster was created.",
             ),
-            |t| t.accepted,
+            |t| t.received,
         ),
         (
             (

@@ -14,6 +14,7 @@ pub use schedule::resolve_schedule;
 pub(crate) use schedule::schedule_to_api;
 
 use super::config::{ConfigValue as _, read_from_api};
+use super::time_fields::{TimeFieldError, read_duration};
 use crate::base::credentials::visitor_jwt::parse_public_key;
 use crate::base::settings::web::normalize_origin;
 use meridian_language::LanguageError;
@@ -144,14 +145,16 @@ pub fn changes_from_api(
 /// Converts the destination of a transfer.
 ///
 /// # Errors
-/// The destination is missing.
+/// The destination is missing, or its hold time is invalid.
 pub fn destination_from_api(to: Option<&api::Destination>) -> Result<TransferTo, Reject> {
     use api::destination::To;
     Ok(match to.and_then(|d| d.to.as_ref()) {
         Some(To::QueueId(queue)) => TransferTo::Queue(QueueId::from(queue.clone())),
         Some(To::AgentId(agent)) => TransferTo::Agent(AgentId::from(agent.clone())),
         Some(To::Skills(set)) => TransferTo::Skills(skills_from_api(&set.skills)),
-        Some(To::Region(region)) => TransferTo::Region(target_region_from_api(region)),
+        Some(To::Region(region)) => {
+            TransferTo::Region(target_region_from_api("to.region.hold_time", region)?)
+        }
         None => {
             let fix = "name a queue, an agent, skills or a region";
             return Err(invalid("to", "is missing", fix));
@@ -160,11 +163,19 @@ pub fn destination_from_api(to: Option<&api::Destination>) -> Result<TransferTo,
 }
 
 /// Converts a target region. The hold time defaults to one minute.
-pub fn target_region_from_api(to: &api::ToRegion) -> RegionHold {
-    RegionHold {
+///
+/// # Errors
+/// The hold time is invalid. The error names it `field`.
+pub fn target_region_from_api(
+    field: &str,
+    to: &api::ToRegion,
+) -> Result<RegionHold, TimeFieldError> {
+    let hold_ms = read_duration(field, to.hold_time, (1, limits::DAY_MS))?;
+
+    Ok(RegionHold {
         region: RegionId::from(to.region_id.clone()),
-        hold_ms: if to.hold_ms == 0 { 60_000 } else { to.hold_ms },
-    }
+        hold_ms: hold_ms.unwrap_or(60_000),
+    })
 }
 
 /// Returns the current configuration as an API message.

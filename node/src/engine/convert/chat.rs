@@ -275,7 +275,7 @@ pub(super) fn read_watch(number: u32) -> CodecResult<Option<SupervisionMode>> {
 pub(super) fn write_stats(queue: &QueueId, s: &QueueStats) -> log::QueueStats {
     let minute = |m: &MinuteStats| log::MinuteStats {
         minute: m.minute,
-        accepted: m.accepted,
+        received: m.received,
         answered: m.answered,
         in_target: m.in_target,
         abandoned: m.abandoned,
@@ -294,7 +294,7 @@ pub(super) fn write_stats(queue: &QueueId, s: &QueueStats) -> log::QueueStats {
 pub(super) fn read_stats(s: log::QueueStats) -> (QueueId, QueueStats) {
     let minute = |m: log::MinuteStats| MinuteStats {
         minute: m.minute,
-        accepted: m.accepted,
+        received: m.received,
         answered: m.answered,
         in_target: m.in_target,
         abandoned: m.abandoned,

@@ -75,7 +75,7 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
             invited: (m.invited.iter())
                 .map(|(node, join_token)| (*node, nodes::write_join_token(join_token)))
                 .collect(),
-            accepted: m.totals.accepted,
+            received: m.totals.received,
             answered: m.totals.answered,
             abandoned: m.totals.abandoned,
             expired: m.totals.expired,
@@ -128,7 +128,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
     Ok(match entity.entity.ok_or(CodecError::Missing("entity"))? {
         In::Meta(m) => {
             let totals = Totals {
-                accepted: m.accepted,
+                received: m.received,
                 answered: m.answered,
                 abandoned: m.abandoned,
                 expired: m.expired,

@@ -1,6 +1,7 @@
 //! Converts the entries of conversations to public API messages.
 
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::to_timestamp;
 use meridian_routing::model::conversation::{Attachment, Author, ConversationEntry, Person};
 
 /// Converts an entry. A visitor gets no ids of the staff or of their senders.
@@ -17,7 +18,7 @@ pub fn entry_to_api(entry: ConversationEntry, reader: &Person) -> api::Conversat
     let content = entry.content.unwrap_or_default();
     api::ConversationEntry {
         number: entry.number,
-        at_ms: entry.at,
+        created_at: to_timestamp(entry.at),
         kind: entry.kind as i32,
         author: entry.author.map(|author| author_to_api(author, reader)),
         text: content.text,

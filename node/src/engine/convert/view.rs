@@ -2,6 +2,7 @@
 
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
+use meridian_proto::time::{to_duration, to_nonzero_duration, to_timestamp};
 use meridian_routing::command::version::{ConfigVersion, EditKind, UndoEntry};
 use meridian_routing::explain::estimated_wait::WaitRange;
 use meridian_routing::ids::{AgentId, Millis, NodeId};
@@ -73,17 +74,17 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         phase: phase_to_api(&c.phase).into(),
         languages: c.languages.iter().map(|l| l.language.to_string()).collect(),
         priority: c.priority,
-        arrived_ms: c.arrived,
+        arrived_at: to_timestamp(c.arrived),
         agent_id: c
             .holders()
             .first()
             .map(|a| a.to_string())
             .unwrap_or_default(),
         position,
-        due_ms: state.expected_return(c).unwrap_or(0),
+        due_at: state.expected_return(c).and_then(to_timestamp),
         close_reason: close_reason(c).into(),
         log_index: c.index,
-        answered_ms: c.answered,
+        answered_at: to_timestamp(c.answered),
         answered_by: name(&c.answered_by),
         weight: c.weight,
         region_id: c.region.as_ref().map(|r| r.to_string()).unwrap_or_default(),
@@ -103,14 +104,14 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         purpose,
         assists: state.assists_of(&c.id).map(assist_to_api).collect(),
         supervisions: c.supervisions.iter().map(supervision_to_api).collect(),
-        lease_ms: c.lease_ms,
-        lease_ends_ms: match c.page {
-            PageState::Disconnected(until) if !c.is_closed() => until,
-            _ => 0,
+        reconnect_timeout: to_nonzero_duration(c.lease_ms.into()),
+        reconnect_deadline: match c.page {
+            PageState::Disconnected(until) if !c.is_closed() => to_timestamp(until),
+            _ => None,
         },
         message: c.message.clone(),
         contact: c.contact.clone(),
-        call_back_ms: c.call_back,
+        call_back_at: to_timestamp(c.call_back),
         escalation_channel,
         escalation_reference,
         topic: c.topic.clone(),
@@ -134,11 +135,11 @@ pub fn agent_chat_to_api(state: &State, c: &Chat, agent: &AgentId) -> api::Chat 
 /// Converts response times. Returns `None` until the staff has written.
 pub fn response_times_to_api(times: &ResponseTimes) -> Option<api::ResponseTimes> {
     Some(api::ResponseTimes {
-        first_ms: times.first_ms?,
+        first_response: to_duration(times.first_ms?),
         staff_count: times.staff_count,
-        staff_ms: times.staff_ms,
+        staff_total: to_duration(times.staff_ms),
         visitor_count: times.visitor_count,
-        visitor_ms: times.visitor_ms,
+        visitor_total: to_duration(times.visitor_ms),
     })
 }
 
@@ -163,26 +164,26 @@ pub fn visitor_chat_to_api(state: &State, c: &Chat) -> api::VisitorChat {
     api::VisitorChat {
         chat_id: c.id.to_string(),
         phase: phase_to_api(&c.phase).into(),
-        arrived_ms: c.arrived,
+        arrived_at: to_timestamp(c.arrived),
         position,
         expected_wait: state
             .estimated_wait(c)
             .filter(|_| position > 0)
             .map(wait_to_api),
-        due_ms: state.expected_return(c).unwrap_or(0),
+        due_at: state.expected_return(c).and_then(to_timestamp),
         queue_closed: closed_queue.is_some(),
-        opens_ms: closed_queue
+        opens_at: closed_queue
             .and_then(|q| state.next_opening(q))
-            .unwrap_or(0),
+            .and_then(to_timestamp),
         agent_name: agent.map(|a| a.config.name.clone()).unwrap_or_default(),
         agent_is_bot: agent.is_some_and(|a| a.config.bot),
-        answered_ms: c.answered,
+        answered_at: to_timestamp(c.answered),
         joined_names: joined.map(|a| a.config.name.clone()).collect(),
         close_reason: close_reason(c).into(),
         topic: c.topic.clone(),
         message: c.message.clone(),
         contact: c.contact.clone(),
-        call_back_ms: c.call_back,
+        call_back_at: to_timestamp(c.call_back),
         escalation_channel: match &c.phase {
             Phase::Escalated { channel, .. } => channel.clone(),
             _ => String::new(),
@@ -241,9 +242,9 @@ fn supervision_to_api(w: &Supervision) -> api::Supervision {
 /// Converts an estimated wait.
 pub fn wait_to_api(w: WaitRange) -> api::ExpectedWait {
     api::ExpectedWait {
-        mean_ms: w.mean,
-        low_ms: w.low,
-        high_ms: w.high,
+        mean: to_duration(w.mean.into()),
+        low: to_duration(w.low.into()),
+        high: to_duration(w.high.into()),
     }
 }
 
@@ -273,7 +274,7 @@ pub fn emergency_closes_to_api(state: &State) -> Vec<api::EmergencyClose> {
             CloseTarget::Queue(id) => api::emergency_close::Target::QueueId(id.to_string()),
             CloseTarget::Region(id) => api::emergency_close::Target::RegionId(id.to_string()),
         }),
-        until_ms: c.until,
+        ends_at: end_to_api(c.until),
         reason: c.why.clone(),
         by: c.by.clone(),
     };
@@ -297,9 +298,9 @@ pub fn agent_state_to_api(state: &State, a: &AgentState) -> api::AgentState {
         capacity: a.config.capacity_at(state.meta().now),
         epoch: a.epoch,
         node_id: a.node,
-        shift_edge_ms: schedule
+        shift_changes_at: schedule
             .and_then(|s| s.next_edge(state.meta().now))
-            .unwrap_or(0),
+            .and_then(to_timestamp),
         log_index: state.meta().index,
         overtime: a.overtime,
         removed: false,
@@ -309,12 +310,12 @@ pub fn agent_state_to_api(state: &State, a: &AgentState) -> api::AgentState {
             offers: a.tally.offers,
             accepted: a.tally.accepted,
             declined: a.tally.declined,
-            ignored: a.tally.ignored,
+            missed: a.tally.missed,
             handled: a.tally.handled,
-            handle_ms: a.tally.handle_ms,
+            total_handle_time: to_duration(a.tally.handle_ms),
         }),
         bot: a.config.bot,
-        break_due_ms: state.break_due(a).unwrap_or(0),
+        break_due_at: state.break_due(a).and_then(to_timestamp),
         break_due: a.break_due,
     }
 }
@@ -332,38 +333,46 @@ pub fn queue_state_to_api(state: &State, q: &Queue, now: Millis) -> api::QueueSt
         _ => None,
     });
     let service = state.recent_stats_at(&q.id, now);
-    let mean = |sum: u64, count: u32| {
-        let mean = sum.checked_div(count.into())?;
-        Some(u32::try_from(mean).unwrap_or(u32::MAX))
-    };
+
     api::QueueState {
         queue_id: q.id.to_string(),
         open,
-        next_opening_ms: next.unwrap_or(0),
+        opens_at: next.and_then(to_timestamp),
         waiting: counts.waiting,
         offered: counts.offered,
         active: counts.active,
         deferred: counts.deferred,
-        oldest_arrival_ms: state.oldest_waiting(&q.id).unwrap_or(0),
+        oldest_arrived_at: state.oldest_waiting(&q.id).and_then(to_timestamp),
         agents_ready: state.agents_ready(&q.id),
         wrap_up: counts.wrap_up,
         log_index: state.meta().index,
         removed: false,
-        accepted: service.accepted,
+        received: service.received,
         answered: service.answered,
         answered_in_target: service.in_target,
         abandoned: service.abandoned,
         service_level: service.service_level(),
         service_level_target: q.service_level,
-        wait_ms: mean(service.wait_ms, service.answered).unwrap_or(0),
-        handle_ms: mean(service.handle_ms, service.handled).unwrap_or(0),
-        wait_error_ms: mean(service.error_ms, service.estimated),
+        average_speed_of_answer: average_duration(service.wait_ms, service.answered),
+        average_handle_time: average_duration(service.handle_ms, service.handled),
+        average_estimate_error: average_duration(service.error_ms, service.estimated),
         expected_wait: state.estimated_queue_wait(&q.id).map(wait_to_api),
-        agents_at_work: state.agents_at_work(&q.id),
+        agents_staffed: state.agents_staffed(&q.id),
         escalated: counts.escalated,
-        closed_until_ms: emergency.map_or(0, |c| c.until),
+        emergency_closed: emergency.is_some(),
+        emergency_close_ends_at: emergency.and_then(|c| end_to_api(c.until)),
         closed_reason: emergency.map(|c| c.why.clone()).unwrap_or_default(),
     }
+}
+
+/// Returns the mean of `count` durations, or `None` without any.
+fn average_duration(total_ms: u64, count: u32) -> Option<prost_types::Duration> {
+    to_duration(total_ms.checked_div(count.into())?)
+}
+
+/// Converts an end time. Leaves it unset for "never".
+fn end_to_api(until: Millis) -> Option<prost_types::Timestamp> {
+    to_timestamp(until).filter(|_| until < TIME_MAX)
 }
 
 /// Converts an API key, omitting the digest of its secret.
@@ -373,21 +382,18 @@ pub fn key_to_api(key: &ApiKey) -> api::ApiKey {
         role: key.role.clone(),
         subject: key.subject.clone(),
         queue_ids: key.queues.iter().map(ToString::to_string).collect(),
-        until_ms: match key.until {
-            TIME_MAX.. => 0,
-            until => until,
-        },
+        expires_at: end_to_api(key.until),
         created_by: key.by.clone(),
-        created_ms: key.at,
+        created_at: to_timestamp(key.at),
     }
 }
 
 /// Converts a node's drain.
 pub fn drain_to_api(drain: &NodeDrain) -> api::Drain {
     api::Drain {
-        until_ms: drain.until,
+        deadline: to_timestamp(drain.until),
         by: drain.by.clone(),
-        at_ms: drain.at,
+        started_at: to_timestamp(drain.at),
     }
 }
 
@@ -396,7 +402,7 @@ pub fn join_token_to_api(node_id: NodeId, terms: &JoinToken, waits_for: String) 
     api::JoinToken {
         node_id,
         replaces_node_id: terms.replaces.unwrap_or(0),
-        until_ms: terms.until,
+        expires_at: to_timestamp(terms.until),
         by: terms.by.clone(),
         pending_reason: waits_for,
     }
@@ -407,7 +413,7 @@ pub fn audit_record_to_api(record: AuditEntry) -> api::AuditRecord {
     api::AuditRecord {
         number: record.number,
         log_index: record.index,
-        at_ms: record.at,
+        created_at: to_timestamp(record.at),
         actor: record.actor,
         action: record.what,
         digest: record.digest.to_vec(),
@@ -418,7 +424,7 @@ pub fn audit_record_to_api(record: AuditEntry) -> api::AuditRecord {
 pub fn cluster_origin_to_api(origin: log::ClusterOrigin) -> api::ClusterOrigin {
     let source = origin.source.unwrap_or_default();
     api::ClusterOrigin {
-        at_ms: origin.at,
+        created_at: to_timestamp(origin.at),
         actor: origin.actor,
         from: origin.from,
         loss_accepted: origin.loss_accepted,
@@ -429,7 +435,7 @@ pub fn cluster_origin_to_api(origin: log::ClusterOrigin) -> api::ClusterOrigin {
         from_node_id: source.node_id,
         from_version: source.version,
         log_index: origin.log_index,
-        state_at_ms: source.at_ms,
+        state_at: to_timestamp(source.at_ms),
         state_hash: source.state_hash,
     }
 }
@@ -440,7 +446,7 @@ pub fn version_to_api(version: &ConfigVersion, changed: u32) -> api::Configurati
     api::ConfigurationVersion {
         version: version.number,
         log_index: version.index,
-        at_ms: version.at,
+        created_at: to_timestamp(version.at),
         actor: version.actor.clone(),
         changes: version.changes.iter().map(object_change).collect(),
         changed,
@@ -479,9 +485,9 @@ fn object_change(change: &UndoEntry) -> api::ObjectChange {
 pub fn event_to_api(e: &TimelineEvent) -> api::ChatEvent {
     api::ChatEvent {
         log_index: e.index,
-        at_ms: e.at,
+        occurred_at: to_timestamp(e.at),
         version: e.version,
-        kind: event_name(e.kind).to_owned(),
+        kind: event_kind_to_api(e.kind).into(),
         agent_id: e.agent.as_ref().map(|a| a.to_string()).unwrap_or_default(),
         detail: e.detail.clone(),
         candidates: e.candidates.iter().map(candidate_to_api).collect(),
@@ -499,37 +505,37 @@ pub fn candidate_to_api(c: &Candidate) -> api::Candidate {
     }
 }
 
-fn event_name(what: EventKind) -> &'static str {
-    match what {
-        EventKind::Arrived => "arrived",
-        EventKind::Offered => "offered",
-        EventKind::Accepted => "accepted",
-        EventKind::Declined => "declined",
-        EventKind::OfferTimedOut => "offer timed out",
-        EventKind::OfferWithdrawn => "offer withdrawn",
-        EventKind::Deferred => "deferred",
-        EventKind::Returned => "requeued",
-        EventKind::AgentLost => "agent lost",
-        EventKind::Transferred => "transferred",
-        EventKind::Ended => "ended",
-        EventKind::WrappedUp => "wrapped up",
-        EventKind::Abandoned => "abandoned",
-        EventKind::Expired => "expired",
-        EventKind::Rated => "rated",
-        EventKind::Overflowed => "overflowed",
-        EventKind::Asked => "assist requested",
-        EventKind::Joined => "assist joined",
-        EventKind::Parted => "assist left",
-        EventKind::Unassisted => "assist failed",
-        EventKind::HandedOver => "handed over",
-        EventKind::Supervised => "supervised",
-        EventKind::Moved => "moved by a supervisor",
-        EventKind::ShiftOver => "shift ended",
-        EventKind::VisitorGone => "visitor disconnected",
-        EventKind::MessageLeft => "message left",
-        EventKind::Escalated => "escalated",
-        EventKind::Overdue => "overdue",
-        EventKind::Resumed => "resumed",
+fn event_kind_to_api(kind: EventKind) -> api::ChatEventKind {
+    match kind {
+        EventKind::Arrived => api::ChatEventKind::Arrived,
+        EventKind::Offered => api::ChatEventKind::Offered,
+        EventKind::Accepted => api::ChatEventKind::Accepted,
+        EventKind::Declined => api::ChatEventKind::Declined,
+        EventKind::OfferTimedOut => api::ChatEventKind::Missed,
+        EventKind::OfferWithdrawn => api::ChatEventKind::OfferWithdrawn,
+        EventKind::Deferred => api::ChatEventKind::Deferred,
+        EventKind::Returned => api::ChatEventKind::Requeued,
+        EventKind::AgentLost => api::ChatEventKind::AgentDisconnected,
+        EventKind::Transferred => api::ChatEventKind::Transferred,
+        EventKind::Ended => api::ChatEventKind::Ended,
+        EventKind::WrappedUp => api::ChatEventKind::WrappedUp,
+        EventKind::Abandoned => api::ChatEventKind::Abandoned,
+        EventKind::Expired => api::ChatEventKind::Expired,
+        EventKind::Rated => api::ChatEventKind::Rated,
+        EventKind::Overflowed => api::ChatEventKind::Overflowed,
+        EventKind::Asked => api::ChatEventKind::AssistRequested,
+        EventKind::Joined => api::ChatEventKind::AssistJoined,
+        EventKind::Parted => api::ChatEventKind::AssistLeft,
+        EventKind::Unassisted => api::ChatEventKind::AssistFailed,
+        EventKind::HandedOver => api::ChatEventKind::HandedOver,
+        EventKind::Supervised => api::ChatEventKind::Supervised,
+        EventKind::Moved => api::ChatEventKind::Reassigned,
+        EventKind::ShiftOver => api::ChatEventKind::ShiftEnded,
+        EventKind::VisitorGone => api::ChatEventKind::VisitorDisconnected,
+        EventKind::MessageLeft => api::ChatEventKind::MessageLeft,
+        EventKind::Escalated => api::ChatEventKind::Escalated,
+        EventKind::Overdue => api::ChatEventKind::Overdue,
+        EventKind::Resumed => api::ChatEventKind::Resumed,
     }
 }
 
@@ -575,15 +581,17 @@ mod tests {
 
     /// Every field sent to visitors. Add a field only if anonymous visitors may see it.
     const VISITOR_FIELDS: &[&str] = &[
+        "Duration.nanos",
+        "Duration.seconds",
         "EstimateWaitResponse.availability",
         "EstimateWaitResponse.expected_wait",
         "EstimateWaitResponse.ignored",
+        "EstimateWaitResponse.opens_at",
         "EstimateWaitResponse.opens_local",
-        "EstimateWaitResponse.opens_ms",
         "EstimateWaitResponse.position",
-        "ExpectedWait.high_ms",
-        "ExpectedWait.low_ms",
-        "ExpectedWait.mean_ms",
+        "ExpectedWait.high",
+        "ExpectedWait.low",
+        "ExpectedWait.mean",
         "IgnoredPreference.field",
         "IgnoredPreference.reason",
         "IgnoredPreference.value",
@@ -595,25 +603,27 @@ mod tests {
         "StartChatResponse.ignored",
         "StartChatResponse.resumed",
         "StartChatResponse.token",
+        "Timestamp.nanos",
+        "Timestamp.seconds",
         "VisitorChat.agent_is_bot",
         "VisitorChat.agent_name",
-        "VisitorChat.answered_ms",
-        "VisitorChat.arrived_ms",
-        "VisitorChat.call_back_ms",
+        "VisitorChat.answered_at",
+        "VisitorChat.arrived_at",
+        "VisitorChat.call_back_at",
         "VisitorChat.chat_id",
         "VisitorChat.close_reason",
         "VisitorChat.contact",
-        "VisitorChat.due_ms",
+        "VisitorChat.due_at",
+        "VisitorChat.escalation_channel",
         "VisitorChat.expected_wait",
         "VisitorChat.joined_names",
         "VisitorChat.message",
-        "VisitorChat.opens_ms",
+        "VisitorChat.opens_at",
         "VisitorChat.phase",
         "VisitorChat.position",
         "VisitorChat.queue_closed",
         "VisitorChat.rating",
         "VisitorChat.topic",
-        "VisitorChat.escalation_channel",
     ];
 
     fn collect_fields(message: &MessageDescriptor, fields: &mut BTreeSet<String>) {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::{JoinRequest, Member};
+use meridian_proto::time::to_timestamp;
 use meridian_raft::RaftStatus;
 use meridian_runtime::log_throttle::LogThrottle;
 use tokio::time::{sleep, timeout};
@@ -155,7 +156,7 @@ impl JoinClient {
     async fn send_join_request(&self, channel: &Channel, clock_ms: i64) -> Result<(), String> {
         let mut request = Request::new(JoinRequest {
             member: Some(self.member.clone()),
-            clock_ms,
+            sent_at: to_timestamp(clock_ms),
             cluster_id: self.cluster_id.clone(),
         });
         if let Some(JoinTokenSecret(token)) = &self.join_token {

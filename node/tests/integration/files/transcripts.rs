@@ -1,6 +1,13 @@
 //! Tests the staff's transcripts and the visitor's links.
 
+use meridian_proto::time::ToMillis as _;
+
 use super::*;
+
+fn parse_created_ms(line: &Value) -> i64 {
+    let created_at: prost_types::Timestamp = text_of(&line["entry"]["createdAt"]).parse().unwrap();
+    created_at.to_millis()
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn transcripts_merge_notes_across_pages_and_links_expire() {
@@ -33,20 +40,21 @@ async fn transcripts_merge_notes_across_pages_and_links_expire() {
         .collect();
     assert_eq!((texts, token), (expected, Value::Null));
     // Each response counts from the previous one, and the first from the question.
-    let number = |value: &Value| text_of(value).parse::<i64>().unwrap();
-    let mut previous = number(&lines[0]["entry"]["atMs"]);
-    lines.retain(|line| !line["responseMs"].is_null());
+
+    let mut previous = parse_created_ms(&lines[0]);
+    lines.retain(|line| !line["responseTime"].is_null());
     assert_eq!(lines.len(), 8);
     for line in lines {
-        previous += number(&line["responseMs"]);
-        assert_eq!(number(&line["entry"]["atMs"]), previous);
+        let response_time: prost_types::Duration = text_of(&line["responseTime"]).parse().unwrap();
+        previous += response_time.to_millis().cast_signed();
+        assert_eq!(parse_created_ms(&line), previous);
     }
 
-    let create_link = async |lifetime_ms: u32| {
-        let request = json!({"chatId": chat, "lifetimeMs": lifetime_ms});
+    let create_link = async |lifetime: Option<&str>| {
+        let request = json!({"chatId": chat, "lifetime": lifetime});
         text_of(&f.call("FileService/CreateTranscriptLink", request).await["url"])
     };
-    let (link, brief) = (create_link(0).await, create_link(1).await);
+    let (link, brief) = (create_link(None).await, create_link(Some("0.001s")).await);
     f.send_text(&chat, &anna, "after the link").await;
     let text = f.follow_link(&link).await.body;
     assert!(

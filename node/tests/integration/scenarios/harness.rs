@@ -7,6 +7,7 @@ use meridian_client::{
 };
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::ToMillis as _;
 use meridian_wan_proxy::{LinkId, LinkShape, LinkSpec, Wan};
 use tokio::time::{sleep, timeout};
 use tonic::transport::{Channel, Endpoint};
@@ -123,7 +124,8 @@ impl ChatScenario {
                 .await
                 .unwrap()
                 .get_ref()
-                .at_ms
+                .state_at
+                .to_millis()
                 < target
             {
                 sleep(Duration::from_millis(100)).await;

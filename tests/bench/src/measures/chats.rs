@@ -306,7 +306,7 @@ impl MeridianAgent {
                 }
                 Some(Event::Reply(reply)) => {
                     let sequence = reply.request_id.parse().unwrap_or(0);
-                    if reply.retry_ms > 0
+                    if reply.retry_delay.is_some()
                         && let Some(message) = self.unanswered.get(&sequence)
                     {
                         tokio::time::sleep(PAUSE).await;

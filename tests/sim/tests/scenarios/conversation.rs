@@ -8,6 +8,7 @@ use meridian_client::{
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
+use meridian_proto::time::ToMillis as _;
 use meridian_sim::cluster::client_host;
 
 use super::*;
@@ -107,7 +108,10 @@ impl ThreeRegionCluster {
         for node in [EU, US, AP] {
             let mut reader = ChatParticipant::new(self.rotate_from(OPERATOR, node), chat, None);
             let entries = reader.list_entries(Public, 0, 0).await.unwrap();
-            assert!(entries.is_sorted_by_key(|entry| entry.at_ms), "{entries:?}");
+            assert!(
+                entries.is_sorted_by_key(|entry| entry.created_at.to_millis()),
+                "{entries:?}"
+            );
             assert_eq!(message_texts(entries), expected);
         }
     }

@@ -1,6 +1,7 @@
 //! Tests leader placement on a simulated network: it follows the writes, does not flap, and
 //! respects a pin.
 
+use meridian_proto::time::ToMillis as _;
 use meridian_raft::Timing;
 
 use super::*;
@@ -20,7 +21,10 @@ async fn leadership_follows_writes_without_flapping() {
         (response.leader_id, response.region_id.as_str()),
         (EU.1, "eu")
     );
-    assert!(response.led_ms >= Some(120_000), "{response:?}");
+    assert!(
+        response.time_as_leader.to_millis() >= 120_000,
+        "{response:?}"
+    );
     let writes = |response: &Leadership, of: RegionNode| {
         let mut members = response.members.iter();
         members.find(|m| m.node_id == of.1).map_or(0, |m| m.writes)
@@ -31,7 +35,7 @@ async fn leadership_follows_writes_without_flapping() {
     );
     // A write in eu takes only one round trip to us.
     let us = response.members.iter().find(|m| m.node_id == EU.1);
-    let ms = us.and_then(|m| m.write_us).expect("known") / 1_000;
+    let ms = us.and_then(|m| m.write_latency).expect("known").to_millis();
     assert!((80..95).contains(&ms), "{response:?}");
 
     // A short burst from another region does not move leadership.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::{Parser, Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::agent_action::Action;
+use meridian_proto::time::to_nonzero_duration;
 
 use crate::commands::chats_and_agents::chat_actions::DestinationArgs;
 use crate::time::parse_duration;
@@ -145,7 +146,7 @@ pub fn parse_line(line: &str, chats: &ReplChats) -> ReplInput {
 }
 
 fn build_action(command: ReplCommand, chats: &ReplChats) -> Result<Option<Action>, String> {
-    let ms = |time: Duration| u32::try_from(time.as_millis()).unwrap_or(u32::MAX);
+    let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     let presence = |presence: api::Presence, overtime| {
         let presence = presence.into();
         Action::SetPresence(api::SetPresence { presence, overtime })
@@ -211,7 +212,7 @@ fn build_action(command: ReplCommand, chats: &ReplChats) -> Result<Option<Action
                 chat_id: active(chat)?,
                 purpose: purpose.into(),
                 to: Some(to.into_proto()),
-                patience_ms: ms(patience),
+                max_wait: to_nonzero_duration(ms(patience)),
                 note,
             })
         }
@@ -225,7 +226,7 @@ fn build_action(command: ReplCommand, chats: &ReplChats) -> Result<Option<Action
             chat_id: active(chat)?,
             channel: by,
             reference,
-            due_in_ms: ms(within),
+            due_in: to_nonzero_duration(ms(within)),
             note,
         }),
         ReplCommand::Close { chat, outcome } => Action::ResolveEscalation(api::ResolveEscalation {
@@ -262,6 +263,8 @@ fn resolve_chat(chat: Option<String>, candidates: &[String], how: &str) -> Resul
 
 #[cfg(test)]
 mod tests {
+    use meridian_proto::time::ToMillis as _;
+
     use super::*;
 
     fn sample_chats() -> ReplChats {
@@ -312,7 +315,7 @@ mod tests {
         };
         assert_eq!(ask.purpose(), api::Purpose::Join);
         assert_eq!(
-            (ask.patience_ms, ask.note.as_str()),
+            (ask.max_wait.to_millis(), ask.note.as_str()),
             (120_000, "a \"hard\" case")
         );
         let Action::Escalate(escalate) =
@@ -321,7 +324,7 @@ mod tests {
             panic!("an escalation");
         };
         assert_eq!(
-            (escalate.channel.as_str(), escalate.due_in_ms),
+            (escalate.channel.as_str(), escalate.due_in.to_millis()),
             ("e-mail", 7_200_000)
         );
         let Action::TransferChat(transfer) = action_for("transfer a2 --region ap --take-back")

@@ -7,6 +7,7 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
 use meridian_proto::livechat::v1::server_message::Event;
+use meridian_proto::time::to_nonzero_duration;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Response, Streaming};
@@ -44,7 +45,7 @@ impl<'a> AgentSessionStream<'a> {
         let hello = api::Hello {
             agent_id: agent.to_owned(),
             resume_epoch: 0,
-            grace_ms,
+            grace_period: to_nonzero_duration(grace_ms.into()),
         };
         let streams = open_session(&context.cluster, &hello).await?;
         Ok(Self {

@@ -7,6 +7,7 @@ use meridian_client::{
     ChatParticipant, ConversationFollower, EntryList, FollowEvent, FollowOptions, FollowUpdate,
 };
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::ToMillis as _;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 
@@ -239,11 +240,11 @@ impl RunningTalk<'_> {
 
 /// Describes the wait of a visitor who has no agent.
 fn describe_waiting(chat: &api::VisitorChat) -> Option<String> {
-    let due = DisplayClock::system().format_relative(chat.due_ms);
+    let due = DisplayClock::system().format_relative(chat.due_at.to_millis());
     Some(match chat.phase() {
         api::ChatPhase::Waiting => format!("waiting, position {}", chat.position),
         api::ChatPhase::Offered => "calling an agent".to_owned(),
-        api::ChatPhase::Deferred if chat.due_ms == 0 => "no agent is available".to_owned(),
+        api::ChatPhase::Deferred if chat.due_at.is_none() => "no agent is available".to_owned(),
         api::ChatPhase::Deferred => format!("an agent is expected {due}"),
         api::ChatPhase::Escalated => format!("continues by {}", chat.escalation_channel),
         _ => return None,

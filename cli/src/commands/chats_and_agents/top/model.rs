@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use jiff::tz::TimeZone;
 use meridian_calendar::zone_coordinates;
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::ToMillis as _;
 
 use super::nodes::{NodePoll, NodeTracker};
 
@@ -164,7 +165,7 @@ impl DashboardModel {
 
     fn set_chats(&mut self, mut chats: Vec<api::Chat>) {
         chats.sort_by(|a, b| {
-            let key = |c: &api::Chat| (c.position, c.arrived_ms);
+            let key = |c: &api::Chat| (c.position, c.arrived_at.to_millis());
             a.queue_id.cmp(&b.queue_id).then(key(a).cmp(&key(b)))
         });
         self.waiting.clear();
@@ -258,7 +259,7 @@ fn apply_stream_update<T: WatchItem>(all: &mut BTreeMap<String, T>, news: Stream
 pub enum AgentActivity {
     /// Disconnected, but still within the grace period.
     Disconnected,
-    /// Connected, but ignored several offers.
+    /// Connected, but missed several offers.
     NotResponding,
     /// Not signed on, though their shift has begun.
     Missing,
@@ -288,7 +289,9 @@ impl AgentActivity {
             api::Presence::Available if agent.load < agent.capacity => Self::Ready,
             api::Presence::Available => Self::Busy,
             // An agent without a schedule is always on shift and has no shift edge.
-            api::Presence::Offline if agent.on_shift && agent.shift_edge_ms != 0 => Self::Missing,
+            api::Presence::Offline if agent.on_shift && agent.shift_changes_at.is_some() => {
+                Self::Missing
+            }
             api::Presence::Offline | api::Presence::Unspecified => Self::Offline,
         }
     }

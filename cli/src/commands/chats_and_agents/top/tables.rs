@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use jiff::Timestamp;
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::ToMillis as _;
 use serde::Serialize;
 
 use super::daylight::Sun;
@@ -241,12 +242,12 @@ fn node_row(node: DashboardNode) -> DashboardRow<'static> {
 
 /// Returns the wait of the queue's oldest chat; `None` if no chat is waiting.
 fn waited_ms(queue: &api::QueueState, clock: &DisplayClock) -> Option<u64> {
-    let at = queue.oldest_arrival_ms;
+    let at = queue.oldest_arrived_at.to_millis();
     (at != 0).then(|| u64::try_from(clock.now_ms - at).unwrap_or(0))
 }
 
 fn chat_waited_ms(chat: &api::Chat, clock: &DisplayClock) -> u64 {
-    u64::try_from(clock.now_ms - chat.arrived_ms).unwrap_or(0)
+    u64::try_from(clock.now_ms - chat.arrived_at.to_millis()).unwrap_or(0)
 }
 
 /// Returns the longest wait in any queue, in ms.

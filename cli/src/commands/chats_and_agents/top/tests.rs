@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::to_timestamp;
 use ratatui::buffer::Buffer;
 use ratatui::crossterm::event::{KeyCode, KeyEvent};
 use ratatui::layout::Rect;
@@ -47,7 +48,7 @@ fn sample_agent(id: &str, region: &str, presence: api::Presence, load: u32) -> a
         load,
         capacity: 3,
         node_id: 1,
-        shift_edge_ms: fixed_clock().now_ms + 5_400_000,
+        shift_changes_at: to_timestamp(fixed_clock().now_ms + 5_400_000),
         ..Default::default()
     }
 }
@@ -76,7 +77,7 @@ fn sample_queues() -> Vec<api::QueueState> {
         queue_id: id.to_owned(),
         open: true,
         waiting,
-        oldest_arrival_ms: if waiting > 0 { now_ms - waited_ms } else { 0 },
+        oldest_arrived_at: to_timestamp(if waiting > 0 { now_ms - waited_ms } else { 0 }),
         agents_ready: 2,
         active: 4,
         service_level,
@@ -86,7 +87,7 @@ fn sample_queues() -> Vec<api::QueueState> {
     vec![
         api::QueueState {
             open: false,
-            next_opening_ms: now_ms + 63_000_000,
+            opens_at: to_timestamp(now_ms + 63_000_000),
             deferred: 4,
             active: 0,
             agents_ready: 0,
@@ -182,7 +183,7 @@ fn sample_chats() -> Vec<api::Chat> {
         languages: vec!["de".to_owned()],
         region_id: region.to_owned(),
         position,
-        arrived_ms: fixed_clock().now_ms - waited_ms,
+        arrived_at: to_timestamp(fixed_clock().now_ms - waited_ms),
         ..Default::default()
     };
     let support = (1..=9).map(|place| {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::{self as api, ChatEventKind};
 
 use super::final_state::FinalState;
 use super::history::DemoHistoryEntries;
@@ -59,9 +59,13 @@ fn list_owner_changes(events: &[api::ChatEvent]) -> Vec<(&str, u64, i64)> {
     let (mut owners, mut changes) = (BTreeSet::new(), Vec::new());
     for event in events {
         let (agent, index) = (event.agent_id.as_str(), event.log_index);
-        match event.kind.as_str() {
-            "accepted" | "resumed" if owners.insert(agent) => changes.push((agent, index, 1)),
-            "agent lost" | "transferred" | "ended" => {
+        match event.kind() {
+            ChatEventKind::Accepted | ChatEventKind::Resumed if owners.insert(agent) => {
+                changes.push((agent, index, 1))
+            }
+            ChatEventKind::AgentDisconnected
+            | ChatEventKind::Transferred
+            | ChatEventKind::Ended => {
                 let former = std::mem::take(&mut owners).into_iter();
                 changes.extend(former.map(|agent| (agent, index, -1)));
             }
@@ -81,11 +85,11 @@ mod tests {
     fn count_faults(change: impl FnOnce(&mut DemoHistoryEntries, &mut FinalState)) -> [u64; 3] {
         let (mut history, mut state) = (DemoHistoryEntries::default(), FinalState::new());
         for (chat, log_index, kind, agent) in [
-            ("a", 10, "accepted", "ana"),
-            ("a", 20, "agent lost", "ana"),
-            ("a", 20, "accepted", "bo"),
-            ("a", 30, "ended", "bo"),
-            ("b", 30, "accepted", "bo"),
+            ("a", 10, ChatEventKind::Accepted, "ana"),
+            ("a", 20, ChatEventKind::AgentDisconnected, "ana"),
+            ("a", 20, ChatEventKind::Accepted, "bo"),
+            ("a", 30, ChatEventKind::Ended, "bo"),
+            ("b", 30, ChatEventKind::Accepted, "bo"),
         ] {
             let visit: &mut Visit = history.visits.entry(chat.into()).or_default();
             visit.weight = 2;

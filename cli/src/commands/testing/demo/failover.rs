@@ -7,6 +7,7 @@ use meridian_local_cluster::{ClusterError, LocalCluster, LocalNode};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
+use meridian_proto::time::ToMillis as _;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::Code;
 
@@ -45,7 +46,7 @@ pub async fn kill_and_restart(
     sleep_until(at).await;
     let was_leader = nodes.leader().await == Some(victim);
     let bound_ms = nodes.nodes[survivor].status().await;
-    let bound_ms = bound_ms.map_or(0, |s| u64::from(s.failover_ms_max));
+    let bound_ms = bound_ms.map_or(0, |s| s.max_failover_time.to_millis());
     let killed = nodes.kill(i).await?;
     live.print_note(&match (was_leader, transfer_error) {
         (true, _) => format!("{region} is killed (SIGKILL); it led the cluster"),

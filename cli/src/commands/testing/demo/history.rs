@@ -242,6 +242,8 @@ impl Visit {
 
 #[cfg(test)]
 mod tests {
+    use meridian_proto::time::to_timestamp;
+
     use super::*;
 
     fn new_visit(chat: &api::Chat) -> Visit {
@@ -260,7 +262,7 @@ mod tests {
         api::Chat {
             phase: phase.into(),
             log_index,
-            arrived_ms: 5,
+            arrived_at: to_timestamp(5),
             ..Default::default()
         }
     }

@@ -23,6 +23,7 @@ use std::path::PathBuf;
 
 use meridian_local_cluster::{Distance, LocalCluster, NodePlacement};
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::ChatEventKind;
 use tempfile::TempDir;
 
 use crate::commands::stop_signal;
@@ -197,10 +198,17 @@ fn print_report(
 /// Picks an eventful chat whose timeline fits on a screen.
 fn pick_sample_chat(state: &FinalState) -> Option<api::ExplainChatResponse> {
     let known = state.values();
-    let answered = known.filter(|r| r.chat.answered_ms > 0);
+    let answered = known.filter(|r| r.chat.answered_at.is_some());
     let record = answered.max_by_key(|r| {
-        let offers = r.events.iter().filter(|e| e.kind == "offered").count();
-        let lost = r.events.iter().any(|e| e.kind == "agent lost");
+        let offers = r
+            .events
+            .iter()
+            .filter(|e| e.kind() == ChatEventKind::Offered)
+            .count();
+        let lost = r
+            .events
+            .iter()
+            .any(|e| e.kind() == ChatEventKind::AgentDisconnected);
         let candidates = r.events.iter().flat_map(|e| &e.candidates);
         let rules: BTreeSet<&str> = candidates.map(|c| c.rule.as_str()).collect();
         // Prefer few offers, then a lost agent, then many different rules.

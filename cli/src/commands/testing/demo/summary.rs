@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use meridian_loadgen::time_scale::TimeScale;
 use meridian_proto::livechat::v1::{Agent, ChatPhase, CloseReason, LanguageLevel};
+use meridian_proto::time::ToMillis as _;
 
 use super::final_state::FinalState;
 use super::history::DemoHistoryEntries;
@@ -48,7 +49,7 @@ pub fn summarize_run(
         if chat.close_reason() != CloseReason::Answered {
             continue;
         }
-        waits.push(chat.answered_ms - chat.arrived_ms);
+        waits.push(chat.answered_at.to_millis() - chat.arrived_at.to_millis());
         client_waits.extend(visit.client_wait_ms);
         let agent = agents.get(&chat.answered_by);
         let level = |language: &String| find_level(agent?, language);
@@ -58,7 +59,7 @@ pub fn summarize_run(
         translated +=
             u64::from(!speaks && levels().any(|level| level == LanguageLevel::Translated));
         first += u64::from(visit.languages.first().and_then(level) >= Some(LanguageLevel::Working));
-        match simulated_hour(scale, chat.answered_ms) {
+        match simulated_hour(scale, chat.answered_at.to_millis()) {
             Some(hour) => {
                 let region = agent.map_or("?", |agent| agent.region.as_str());
                 let hours = report.by_hour.entry(region.to_owned());
@@ -102,6 +103,7 @@ fn same_language(one: &str, other: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use meridian_proto::livechat::v1::{Chat, SpokenLanguage};
+    use meridian_proto::time::to_timestamp;
 
     use super::*;
     use crate::commands::testing::demo::history::Visit;
@@ -143,8 +145,8 @@ mod tests {
             state.entry(id.into()).or_default().chat = Chat {
                 phase: phase.into(),
                 close_reason: closed.into(),
-                arrived_ms: 100,
-                answered_ms: 600,
+                arrived_at: to_timestamp(100),
+                answered_at: to_timestamp(600),
                 answered_by: agents[0].id.clone(),
                 ..Default::default()
             };

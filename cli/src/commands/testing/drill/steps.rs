@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
+use meridian_proto::time::ToMillis as _;
 use tokio::sync::watch;
 use tonic::transport::Channel;
 
@@ -443,8 +444,12 @@ impl<'a> Drill<'a> {
     }
 
     fn failover_ms_max(&self) -> u64 {
-        let most = self.nodes.iter().map(|n| n.status.failover_ms_max).max();
-        most.unwrap_or(0).into()
+        let most = self
+            .nodes
+            .iter()
+            .map(|n| n.status.max_failover_time.to_millis())
+            .max();
+        most.unwrap_or(0)
     }
 
     /// Returns the session epoch of each signed-on agent.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use meridian_proto::livechat::v1::file_service_server::FileService;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::{to_duration, to_timestamp};
 use meridian_routing::command::Command;
 use meridian_routing::ids::{ChatId, Millis};
 use meridian_routing::model::conversation::{EntryList, Person};
@@ -20,6 +21,7 @@ use crate::api::diagnostics::FileFacts;
 use crate::base::settings::NodeSettings;
 use crate::base::status::{conflict, invalid};
 use crate::engine::convert::entry_view::entry_to_api;
+use crate::engine::convert::time_fields::read_duration;
 use crate::engine::driver::{Driver, WriteError, WriteOrigin};
 use crate::engine::grants::{LINK_LIFETIME_MS, TranscriptLink};
 use crate::engine::history::HistoryReader;
@@ -138,7 +140,7 @@ impl FileService for FileHandler {
         let lines = page.into_iter().map(|line| TranscriptLine {
             entry: Some(entry_to_api(line.entry, &caller.participant.person)),
             internal: line.list == EntryList::Internal,
-            response_ms: line.response_ms,
+            response_time: line.response_ms.and_then(to_duration),
         });
         response.lines = lines.collect();
         Ok(Response::new(response))
@@ -150,16 +152,8 @@ impl FileService for FileHandler {
     ) -> Result<Response<CreateTranscriptLinkResponse>, Status> {
         let (principal, request) = (principal_of(&request), request.into_inner());
         let caller = ChatCaller::identify(principal, request.staff)?;
-        let lifetime_ms = match request.lifetime_ms {
-            0 => LINK_LIFETIME_MS,
-            ms @ 1..=LINK_LIFETIME_MS => ms,
-            _ => {
-                return Err(invalid(
-                    "lifetime_ms",
-                    "is too long; give at most seven days",
-                ));
-            }
-        };
+        let lifetime_ms = read_duration("lifetime", request.lifetime, (1, LINK_LIFETIME_MS))?
+            .unwrap_or(LINK_LIFETIME_MS);
         let chat = self
             .read_fresh_chat(&caller, &request.chat_id, EntryList::Public)
             .await?;
@@ -172,7 +166,7 @@ impl FileService for FileHandler {
         let url = url.ok_or(WriteError::Starting)?;
         Ok(Response::new(CreateTranscriptLinkResponse {
             url,
-            expires_ms,
+            expires_at: to_timestamp(expires_ms),
         }))
     }
 

@@ -56,7 +56,7 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
             json!({"oneOf": [set("visitor_id"), set("chat_id")]})
         }
         "InviteNodeRequest" => {
-            json!({"anyOf": [set("undo"), {"allOf": [set("secret_sha256"), set("until_ms")]}]})
+            json!({"anyOf": [set("undo"), {"allOf": [set("secret_sha256"), set("expires_at")]}]})
         }
         "Member" => {
             let address = r"^([A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+\]):[1-9][0-9]{0,4}$";

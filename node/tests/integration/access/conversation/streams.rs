@@ -167,7 +167,7 @@ async fn updates_and_pages_are_bounded_and_complete() {
 async fn a_stream_holds_the_lease_shows_activity_and_leaves_an_isolated_node() {
     let fixture = AuthFixture::new(&[]).await;
     let driver = fixture.node.driver();
-    let visitor = fixture.open_chat(json!({"leaseMs": 600_000})).await;
+    let visitor = fixture.open_chat(json!({"reconnectTimeout": "600s"})).await;
     let is_connected =
         || driver.state().chats()[&visitor.chat_id().into()].page == PageState::Connected(1);
     let stream = watch_as_visitor(&fixture, &visitor, 0).await;

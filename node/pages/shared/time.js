@@ -1,0 +1,21 @@
+// Converts between the API's times and milliseconds, which the pages compute with.
+
+/** Returns milliseconds since 1970; 0 if unset. @param {Api.Timestamp | undefined} timestamp */
+export function parseTimestamp(timestamp) {
+  return timestamp ? Date.parse(timestamp) : 0;
+}
+
+/** Returns milliseconds; 0 if unset. @param {Api.Duration | undefined} duration */
+export function parseDuration(duration) {
+  return duration ? Math.round(1000 * parseFloat(duration)) : 0;
+}
+
+/** Converts milliseconds since 1970. Returns undefined for 0. @param {number} ms */
+export function toTimestamp(ms) {
+  return ms ? /** @type {Api.Timestamp} */ (new Date(ms).toISOString()) : undefined;
+}
+
+/** @param {number} ms @returns {Api.Duration} */
+export function toDuration(ms) {
+  return `${ms / 1000}s`;
+}
