@@ -1,8 +1,8 @@
 //! Reads and checks the `Timestamp` and `Duration` fields of requests.
 
 use meridian_proto::time::{Duration, Timestamp, ToMillis as _};
-use meridian_routing::effect::Reject;
 use meridian_routing::ids::Millis;
+use meridian_routing::model::effect::Reject;
 use meridian_schema::format_duration;
 use tonic::Status;
 
