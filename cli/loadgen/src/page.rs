@@ -260,7 +260,7 @@ fn build_plots(report: &LoadReport) -> Vec<Plot> {
             vec![
                 line("waiting", &|s| s.waiting as f64),
                 line("talking", &|s| s.talking as f64),
-                line("agents at work", &|s| s.agents as f64),
+                line("agents staffed", &|s| s.agents as f64),
             ],
         ),
         Plot {

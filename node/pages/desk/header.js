@@ -28,8 +28,9 @@ export function renderPresence(presence) {
 function Shift() {
   const { onShift, shiftChangesAt, breakDueAt, breakDue } = agent.value;
   const shift = directory.value.shifts?.find(({ endsAt }) => now.value < parseTimestamp(endsAt));
-  const [from, to] = [parseTimestamp(shift?.startsAt), parseTimestamp(shiftChangesAt)];
-  const hasBar = onShift && from < to;
+  const from = parseTimestamp(shift?.startsAt);
+  const to = parseTimestamp(shiftChangesAt);
+  const hasBar = onShift && shift && from < to;
   return div(
     { class: "row soft" },
     hasBar && progress({ "aria-label": t("shift"), max: to - from, value: now.value - from }),

@@ -64,10 +64,8 @@ function renderLine(chat, chatId, line) {
   const { entry = {}, internal } = line;
   const { kind, number = 0, text = "" } = entry;
   const key = internal ? -number : number;
-  const [name, time] = [
-    nameAuthor(chat, entry.author),
-    formatTime(parseTimestamp(entry.createdAt)),
-  ];
+  const name = nameAuthor(chat, entry.author);
+  const time = formatTime(parseTimestamp(entry.createdAt));
   if (!kind || kind === "ENTRY_KIND_UNSPECIFIED" || kind === "ENTRY_KIND_REMOVAL") return;
   if (kind !== "ENTRY_KIND_MESSAGE") {
     return p({ key, class: "event" }, joinParts(time, t(kind, { name })));
