@@ -51,11 +51,13 @@ fn main() -> ExitCode {
         Err(e) => {
             // Print one line: a backtrace would hide the fix. Some errors already include their
             // cause.
-            let causes = e.chain().skip(1).map(ToString::to_string);
-            let message = causes.fold(e.to_string(), |said, cause| match said.contains(&cause) {
-                true => said,
-                false => format!("{said}: {cause}"),
-            });
+            let mut message = e.to_string();
+            for cause in e.chain().skip(1).map(ToString::to_string) {
+                if !message.contains(&cause) {
+                    message = format!("{message}: {cause}");
+                }
+            }
+
             eprintln!("error: {message}");
             ExitCode::FAILURE
         }

@@ -410,14 +410,14 @@ fn check_ended_schedules(state: &State, found: &mut Vec<Finding>) {
         "their schedule has no shift left: they get offers only in overtime",
         "give the agent another schedule, or the schedule more shifts",
     );
-    let shut = state
+    let closed_for_good = state
         .queues()
         .values()
         .filter(|q| q.schedule.as_ref().is_some_and(over));
     add_findings(
         found,
         (Severity::Warning, "queue"),
-        shut.map(|q| q.id.to_string()).collect(),
+        closed_for_good.map(|q| q.id.to_string()).collect(),
         "it never opens again: every chat is deferred",
         "give the queue another schedule, or the schedule more hours",
     );

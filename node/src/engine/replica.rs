@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_raft::{ApplyOutput, StateMachine, WriteSet};
-use meridian_routing::command::Command;
+use meridian_routing::command::{Command, StampedCommand};
 use meridian_routing::model::effect::Effect;
 use meridian_routing::state::{Entity, EntityKey, State};
 use parking_lot::RwLock;
@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::base::env::{ApplyEvent, ApplyObserver};
+use crate::base::{metrics, telemetry};
 use crate::engine::cluster_time::LogTime;
 use crate::engine::convert::{command, entity, history};
 use crate::engine::subscriptions::Subscriptions;
@@ -78,6 +79,7 @@ impl RoutingStateMachine {
     ) -> (Self, SharedState, watch::Receiver<ReplicaProgress>) {
         let shared = SharedState::default();
         let (progress, receiver) = watch::channel(ReplicaProgress::default());
+
         let machine = Self {
             shared: shared.clone(),
             subscriptions,
@@ -123,15 +125,48 @@ impl RoutingStateMachine {
     /// Records the hash before the first command of a new minute.
     fn checkpoint_hash(&mut self, at: i64) {
         let minute = at.div_euclid(MINUTE_MS);
-        if minute > self.minute {
-            let ended = std::mem::replace(&mut self.minute, minute);
-            // Before the first command there was no minute.
-            if ended > 0 {
-                let hash = self.state_hash();
-                self.checkpoint = Some(HashCheckpoint {
-                    minute: ended,
-                    hash,
-                });
+        if minute <= self.minute {
+            return;
+        }
+
+        let ended = std::mem::replace(&mut self.minute, minute);
+        // Before the first command there was no minute.
+        if ended > 0 {
+            let hash = self.state_hash();
+            self.checkpoint = Some(HashCheckpoint {
+                minute: ended,
+                hash,
+            });
+        }
+    }
+
+    /// Decodes a committed command and its trace context. Aborts if this node cannot apply it,
+    /// because skipping it would make this replica diverge.
+    fn decode_or_abort(&self, index: u64, bytes: &[u8]) -> (StampedCommand, String) {
+        let (stamped, traceparent) = match command::decode(index, bytes) {
+            Ok(decoded) => decoded,
+            Err(e) => {
+                tracing::error!(index, error = %e, "a committed command cannot be read; aborting");
+                std::process::abort();
+            }
+        };
+
+        if let Command::SetFeatureLevel { level } = stamped.command
+            && let Err(error) = check_feature_level(self.supported_feature_level, level)
+        {
+            tracing::error!(index, error, "unsupported feature level; aborting");
+            std::process::abort();
+        }
+
+        (stamped, traceparent)
+    }
+
+    /// Marks keys as neither hashed nor persisted.
+    fn mark_changed<'a>(&mut self, keys: impl IntoIterator<Item = &'a EntityKey>) {
+        for key in keys {
+            match self.changed.get_mut(key) {
+                Some(hashed) => *hashed = false,
+                None => drop(self.changed.insert(key.clone(), false)),
             }
         }
     }
@@ -139,6 +174,7 @@ impl RoutingStateMachine {
     fn publish_progress(&self) {
         let before = self.progress.borrow().log_time;
         let state = self.shared.read();
+
         let mut log_time = LogTime {
             now: state.meta().now,
             correction: state.meta().correction,
@@ -153,10 +189,12 @@ impl RoutingStateMachine {
             log_time,
             checkpoint: self.checkpoint,
         };
+
         let drain = state.meta().drains.get(&self.node);
         self.subscriptions
             .set_drain_deadline(drain.map(|drain| drain.until));
         drop(state);
+
         self.progress
             .send_if_modified(|p| std::mem::replace(p, now) != now);
     }
@@ -165,13 +203,10 @@ impl RoutingStateMachine {
 /// Encodes the state as key-value records. Lazy, because all records together need as much memory
 /// as the state.
 pub fn encode_records(state: &State) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
-    let part = move |key| {
-        Some((
-            entity::encode_key(&key),
-            entity::encode(&state.entity(&key)?),
-        ))
-    };
-    state.keys().into_iter().filter_map(part)
+    state.keys().into_iter().filter_map(move |key| {
+        let value = entity::encode(&state.entity(&key)?);
+        Some((entity::encode_key(&key), value))
+    })
 }
 
 /// Computes the state hash from encoded records, in any order.
@@ -210,43 +245,29 @@ pub fn check_feature_level(supported: u32, level: u32) -> Result<(), String> {
 
 impl StateMachine for RoutingStateMachine {
     fn apply(&mut self, index: u64, bytes: &[u8]) -> ApplyOutput {
-        let (mut stamped, traceparent) = match command::decode(index, bytes) {
-            Ok(decoded) => decoded,
-            // Skipping the command would make this replica diverge.
-            Err(e) => {
-                tracing::error!(index, error = %e, "a committed command cannot be read; aborting");
-                std::process::abort();
-            }
-        };
-        if let Command::SetFeatureLevel { level } = stamped.command
-            && let Err(error) = check_feature_level(self.supported_feature_level, level)
-        {
-            tracing::error!(index, error, "unsupported feature level; aborting");
-            std::process::abort();
-        }
+        let (mut stamped, traceparent) = self.decode_or_abort(index, bytes);
         if mutants::is(Mutant::ReplicasDiffer) {
             stamped.at += self.node as i64;
         }
         self.checkpoint_hash(stamped.at);
+
         let began = std::time::Instant::now();
         let span = tracing::info_span!("apply", index, request_id = %stamped.request_id);
-        crate::base::telemetry::set_parent(&span, &traceparent);
+        telemetry::set_parent(&span, &traceparent);
         let _entered = span.enter();
+
         let shared = self.shared.clone();
         let mut state = shared.write();
         let outcome = state.apply(&stamped);
+
         // Record the trace before any stream can see the chat.
         if let (Command::StartChat(new), Ok(_)) = (&stamped.command, &outcome.result) {
             self.subscriptions.traces().record_span(&new.chat, &span);
         }
-        crate::base::metrics::observe_answers(&state, &stamped, &outcome.dirty);
-        crate::base::metrics::observe_messages(&state, &outcome);
-        for key in &outcome.dirty {
-            match self.changed.get_mut(key) {
-                Some(hashed) => *hashed = false,
-                None => drop(self.changed.insert(key.clone(), false)),
-            }
-        }
+        metrics::observe_answers(&state, &stamped, &outcome.dirty);
+        metrics::observe_messages(&state, &outcome);
+
+        self.mark_changed(&outcome.dirty);
         if let Some(observer) = self.apply_observer.clone()
             && let Err(broken) = observer.on_apply(ApplyEvent {
                 node: self.node,
@@ -266,15 +287,18 @@ impl StateMachine for RoutingStateMachine {
             std::process::abort();
         }
         drop(state);
+
         if let Command::PutApiKey(_) | Command::RemoveApiKey { .. } | Command::SignTokens { .. } =
             stamped.command
         {
             self.subscriptions.notify_credentials();
         }
+
         let history = history::encode_outcome(&outcome);
         let history = history.map(|(k, v)| (k, Some(v))).collect();
         self.pending.extend(outcome.effects);
-        crate::base::metrics::observe_apply(stamped.command.name(), began.elapsed());
+
+        metrics::observe_apply(stamped.command.name(), began.elapsed());
         ApplyOutput {
             reply: command::encode_reply(&outcome.result),
             history,
@@ -284,6 +308,7 @@ impl StateMachine for RoutingStateMachine {
     fn take_changes(&mut self) -> WriteSet {
         let shared = self.shared.clone();
         let state = shared.read();
+
         let changed = std::mem::take(&mut self.changed).into_iter();
         let writes = changed.map(|(key, hashed)| {
             let encoded_key = entity::encode_key(&key);
@@ -297,10 +322,11 @@ impl StateMachine for RoutingStateMachine {
     }
 
     fn restore(&mut self, entries: Vec<(Vec<u8>, Vec<u8>)>) -> Result<(), String> {
-        let mut entities = Vec::with_capacity(entries.len());
         self.hashes.clear();
         self.hash = 0;
         self.changed.clear();
+
+        let mut entities = Vec::with_capacity(entries.len());
         let skipped = usize::from(mutants::is(Mutant::RestartLacks));
         let count = entries.len().saturating_sub(skipped);
         for (key, value) in &entries[..count] {
@@ -312,12 +338,14 @@ impl StateMachine for RoutingStateMachine {
             entities.push(entity);
             self.put_hash(key, Some(value));
         }
+
         let state = State::restore(entities);
         // Use the leaders' stamps, which a time correction does not set back.
         let last = state.meta().stamp_of(state.meta().now);
         self.minute = last.div_euclid(MINUTE_MS);
         self.checkpoint = None;
         *self.shared.write() = state;
+
         self.pending.clear();
         self.subscriptions.notify_all();
         self.publish_progress();

@@ -40,16 +40,29 @@ fn register<K: std::hash::Hash + Eq>(
     let list = map.entry(key).or_default();
     list.retain(|w| w.strong_count() > 0);
     list.push(Arc::downgrade(&wake));
+
     // Streams that ended without anything changing leave empty entries; sweep as the map grows.
     if map.len().is_power_of_two() {
-        map.retain(|_, list| list.iter().any(|w| w.strong_count() > 0));
+        map.retain(|_, list| has_subscriber(list));
     }
     wake
 }
 
 fn count_subscribed<K>(map: &Mutex<HashMap<K, Vec<Weak<Notify>>>>) -> usize {
-    let alive = |list: &&Vec<Weak<Notify>>| list.iter().any(|w| w.strong_count() > 0);
-    map.lock().values().filter(alive).count()
+    map.lock()
+        .values()
+        .filter(|list| has_subscriber(list))
+        .count()
+}
+
+fn has_subscriber(list: &[Weak<Notify>]) -> bool {
+    list.iter().any(|w| w.strong_count() > 0)
+}
+
+fn notify_every_key<K>(map: &HashMap<K, Vec<Weak<Notify>>>) {
+    for wake in map.values().flatten().filter_map(Weak::upgrade) {
+        wake.notify_one();
+    }
 }
 
 fn notify_key<K: std::hash::Hash + Eq>(map: &mut HashMap<K, Vec<Weak<Notify>>>, key: &K) {
@@ -66,59 +79,72 @@ impl Subscriptions {
     pub fn subscribe_chat(&self, id: ChatId) -> ChangeSignal {
         register(&self.chats, id, ChangeSignal::default())
     }
+
     /// Watches several chats with one signal.
     pub fn subscribe_chats(&self, ids: impl IntoIterator<Item = ChatId>) -> ChangeSignal {
-        let add = |wake, id| register(&self.chats, id, wake);
-        ids.into_iter().fold(ChangeSignal::default(), add)
+        ids.into_iter().fold(ChangeSignal::default(), |wake, id| {
+            register(&self.chats, id, wake)
+        })
     }
+
     /// Watches one agent: presence, load, offers and chats held.
     pub fn subscribe_agent(&self, id: AgentId) -> ChangeSignal {
         register(&self.agents, id, ChangeSignal::default())
     }
+
     /// Watches everything.
     pub fn subscribe_all(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }
+
     /// Watches for changes that may revoke a key or a token.
     pub fn subscribe_credentials(&self) -> watch::Receiver<()> {
         self.credentials.subscribe()
     }
+
     /// Makes all streams verify their tokens again.
     pub fn notify_credentials(&self) {
         self.credentials.send_replace(());
     }
+
     /// Watches the drain deadline, in cluster time. `None` if the node is not drained.
     pub fn drain_deadline(&self) -> watch::Receiver<Option<Millis>> {
         self.drained.subscribe()
     }
+
     /// Sets or clears the drain deadline.
     pub fn set_drain_deadline(&self, until: Option<Millis>) {
-        let update = |known: &mut _| std::mem::replace(known, until) != until;
-        if self.drained.send_if_modified(update) {
-            match until {
-                Some(_) => {
-                    tracing::info!(
-                        "this node is drained: moving agents and visitors to other nodes"
-                    )
-                }
-                None => tracing::info!("this node accepts agents and visitors again"),
-            }
+        let changed = self
+            .drained
+            .send_if_modified(|known| std::mem::replace(known, until) != until);
+        if !changed {
+            return;
+        }
+
+        if until.is_some() {
+            tracing::info!("this node is drained: moving agents and visitors to other nodes");
+        } else {
+            tracing::info!("this node accepts agents and visitors again");
         }
     }
+
     /// Returns the trace contexts of chats.
     pub fn traces(&self) -> &ChatTraces {
         &self.traces
     }
+
     /// Returns the participants who are typing.
     pub fn typing(&self) -> &TypingTable {
         &self.typing
     }
+
     /// Records that a participant is typing, and wakes the chat's subscribers.
     pub fn notify_typing(&self, notice: TypingNotice) {
         let chat = notice.chat.clone();
         self.typing.insert(notice);
         notify_key(&mut self.chats.lock(), &chat);
     }
+
     /// Returns the numbers of chats and of agents that have subscribers.
     pub fn counts(&self) -> (usize, usize) {
         (
@@ -132,7 +158,9 @@ impl Subscriptions {
         if effects.is_empty() {
             return;
         }
-        let (mut chats, mut agents) = (self.chats.lock(), self.agents.lock());
+
+        let mut chats = self.chats.lock();
+        let mut agents = self.agents.lock();
         for effect in effects {
             match effect {
                 Effect::ChatChanged { chat } => notify_key(&mut chats, chat),
@@ -140,30 +168,19 @@ impl Subscriptions {
                 | Effect::OfferWithdrawn { agent, .. }
                 | Effect::AgentChanged { agent }
                 | Effect::SessionFenced { agent, .. } => notify_key(&mut agents, agent),
-                Effect::ConfigChanged => agents
-                    .values()
-                    .flatten()
-                    .filter_map(Weak::upgrade)
-                    .for_each(|w| w.notify_one()),
+                Effect::ConfigChanged => notify_every_key(&agents),
             }
         }
         drop((chats, agents));
+
         self.changes.send_modify(|n| *n += 1);
     }
 
     /// Wakes all subscribers after the whole state was replaced.
     pub fn notify_all(&self) {
         self.notify_credentials();
-        for list in self.chats.lock().values() {
-            list.iter()
-                .filter_map(Weak::upgrade)
-                .for_each(|w| w.notify_one());
-        }
-        for list in self.agents.lock().values() {
-            list.iter()
-                .filter_map(Weak::upgrade)
-                .for_each(|w| w.notify_one());
-        }
+        notify_every_key(&self.chats.lock());
+        notify_every_key(&self.agents.lock());
         self.changes.send_modify(|n| *n += 1);
     }
 }

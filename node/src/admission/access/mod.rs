@@ -156,12 +156,14 @@ impl Principal {
                 });
             }
         };
+
         let role = AccessRole::from_name(&key.role)?;
         let scope = match (role, key.subject.as_str()) {
             (AccessRole::Operator | AccessRole::Auditor, "") => Scope::One(key.id.clone()),
             (_, "") => Scope::Any,
             (_, one) => Scope::One(one.to_owned()),
         };
+
         Some(Self {
             role,
             name: key.id,
@@ -179,6 +181,7 @@ impl Principal {
             AccessRole::Visitor => Scope::Any,
             _ => Scope::One(name.clone()),
         };
+
         Some(Self {
             role,
             name,
@@ -190,12 +193,18 @@ impl Principal {
 
 type KeyedRateLimiter = RateLimiter<String, HashMapStateStore<String>, MonotonicClock>;
 
+fn new_rate_limiter(quota: fn(NonZeroU32) -> Quota, calls: u32) -> KeyedRateLimiter {
+    let calls = NonZeroU32::new(calls).unwrap_or(NonZeroU32::MIN);
+    KeyedRateLimiter::hashmap_with_clock(quota(calls), MonotonicClock)
+}
+
 /// Counts a call for `key`. Rejects it with the message `too_many` if the limit is exceeded.
 fn check_rate(limiter: &KeyedRateLimiter, key: &String, too_many: &str) -> Result<(), Status> {
     let allowed = limiter.check_key(key);
     if limiter.len() > RATE_LIMIT_KEYS_MAX {
         limiter.retain_recent();
     }
+
     allowed.map_err(|_| {
         metrics::observe_rejection("call", "rate_limit");
         overloaded(too_many)
@@ -225,12 +234,9 @@ impl AccessControl {
         oidc: Option<Arc<OidcProvider>>,
         require_auth: bool,
     ) -> Self {
-        let limiter = |quota: fn(NonZeroU32) -> Quota, calls: u32| {
-            let calls = NonZeroU32::new(calls).unwrap_or(NonZeroU32::MIN);
-            KeyedRateLimiter::hashmap_with_clock(quota(calls), MonotonicClock)
-        };
         let calls = settings.calls_per_second;
         let many = calls.saturating_mul(GATEWAY_RATE_FACTOR);
+
         Self {
             driver,
             rules: AccessRules::default(),
@@ -238,10 +244,13 @@ impl AccessControl {
             allow_anonymous: settings.allow_anonymous_visitors,
             oidc,
             call_limits: [
-                limiter(Quota::per_second, calls),
-                limiter(Quota::per_second, many),
+                new_rate_limiter(Quota::per_second, calls),
+                new_rate_limiter(Quota::per_second, many),
             ],
-            anonymous_chat_limit: limiter(Quota::per_minute, settings.anonymous_chats_per_minute),
+            anonymous_chat_limit: new_rate_limiter(
+                Quota::per_minute,
+                settings.anonymous_chats_per_minute,
+            ),
             log_throttle: LogThrottle::default(),
         }
     }
@@ -258,24 +267,30 @@ impl AccessControl {
         if !self.require_auth {
             return Ok(None);
         }
+
         let principal = self.authenticate(request)?;
         let anonymous = principal.scope == Scope::Anonymous;
         let allowed = principal.role == AccessRole::Operator || roles.contains(&principal.role);
         if !allowed || anonymous && !is_public(path) {
             metrics::observe_rejection("call", "role");
-            let (role, name) = (principal.role.as_str(), &principal.name);
+            let role = principal.role.as_str();
+            let name = &principal.name;
             self.log_rejection(format!("{role} '{name}' may not call {path}"));
-            return Err(match anonymous {
-                true => missing_credentials(),
-                false => permission_denied(format!("role {role} does not allow this")),
-            });
+            if anonymous {
+                return Err(missing_credentials());
+            }
+            return Err(permission_denied(format!(
+                "role {role} does not allow this"
+            )));
         }
+
         if !anonymous {
             self.check_call_rate(&principal)?;
         } else if path == START_CHAT {
             let source = request.extensions().get::<CallSource>();
             self.check_anonymous_chat_rate(source.and_then(|source| source.address))?;
         }
+
         Ok(Some(principal))
     }
 
@@ -288,32 +303,16 @@ impl AccessControl {
             let Some(token) = parse_bearer(value) else {
                 return Err(unauthenticated("authorization must be `Bearer TOKEN`"));
             };
-            if let Some(oidc) = &self.oidc
-                && !tokens::is_cluster_token(token)
-            {
-                let principal = oidc.authenticate(token, self.driver.now());
-                return principal.map_err(|reason| self.reject_oidc_token(&reason));
-            }
-            let credential = tokens::verify_token(token, &self.driver.state(), self.driver.now());
-            return credential
-                .filter(|found| self.oidc.is_some() || !matches!(found, Credential::Session(_)))
-                .and_then(Principal::from_credential)
-                .ok_or_else(|| {
-                    if !self.driver.lifecycle().is_ready() {
-                        // This replica may not have the newest keys yet.
-                        return WriteError::Starting.into();
-                    }
-                    metrics::observe_rejection("call", "unknown");
-                    self.log_rejection("invalid, deleted or expired token".to_owned());
-                    unauthenticated("the token is not valid or has expired: get a new one")
-                });
+            return self.authenticate_token(token);
         }
+
         // A widget's visitor stays a visitor, even if the browser has a staff certificate.
         let in_widget = request.extensions().get::<Arc<WidgetVisit>>().is_some();
         let identity = request
             .extensions()
             .get::<Arc<Identity>>()
             .filter(|_| !in_widget);
+
         match identity.and_then(|identity| Principal::from_certificate(identity)) {
             Some(principal) => Ok(principal),
             None if self.allow_anonymous || in_widget => Ok(Principal {
@@ -329,6 +328,34 @@ impl AccessControl {
         }
     }
 
+    /// Returns the principal of a token from this cluster or from the OIDC provider.
+    fn authenticate_token(&self, token: &str) -> Result<Principal, Status> {
+        if let Some(oidc) = &self.oidc
+            && !tokens::is_cluster_token(token)
+        {
+            let principal = oidc.authenticate(token, self.driver.now());
+            return principal.map_err(|reason| self.reject_oidc_token(&reason));
+        }
+
+        let credential = tokens::verify_token(token, &self.driver.state(), self.driver.now());
+        credential
+            .filter(|found| self.oidc.is_some() || !matches!(found, Credential::Session(_)))
+            .and_then(Principal::from_credential)
+            .ok_or_else(|| self.reject_cluster_token())
+    }
+
+    /// Returns the status for an unverified token. Counts and logs it if this node is ready.
+    fn reject_cluster_token(&self) -> Status {
+        if !self.driver.lifecycle().is_ready() {
+            // This replica may not have the newest keys yet.
+            return WriteError::Starting.into();
+        }
+
+        metrics::observe_rejection("call", "unknown");
+        self.log_rejection("invalid, deleted or expired token".to_owned());
+        unauthenticated("the token is not valid or has expired: get a new one")
+    }
+
     /// Converts an OIDC error to a status. Counts and logs it unless keys are merely unavailable.
     fn reject_oidc_token(&self, error: &OidcError) -> Status {
         let message = error.to_string();
@@ -339,6 +366,7 @@ impl AccessControl {
             }
             _ => ("unknown", unauthenticated(message.clone())),
         };
+
         metrics::observe_rejection("call", reason);
         self.log_rejection(message);
         status
@@ -395,9 +423,11 @@ pub async fn check_access(
         Ok(None) => return next.run(request).await,
         Err(status) => return status.into_http(),
     }
+
     let Some(token) = StreamToken::from_request(&access.driver, &request) else {
         return next.run(request).await;
     };
+
     // Guard both directions: an agent could stop reading, and still send actions.
     let request = request.map(|body| token.clone().guard_body(body));
     next.run(request).await.map(|body| token.guard_body(body))

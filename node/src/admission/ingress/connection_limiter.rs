@@ -60,17 +60,18 @@ pub fn accept_clients(
         number += 1;
         ready(admit_client(connection, number, &limit, &proxies))
     });
+
     let Some(tls) = tls else {
         return clients.boxed();
     };
-    let handshake = move |mut client: ClientConnection| {
+    spawn_handshakes(clients, move |mut client: ClientConnection| {
         let tls = tls.clone();
         async move {
             client.connection = tls.accept(listener, client.connection).await?;
             Some(client)
         }
-    };
-    spawn_handshakes(clients, handshake).boxed()
+    })
+    .boxed()
 }
 
 /// Accepts connections from other nodes, with TLS if it is configured.
@@ -79,14 +80,14 @@ pub fn accept_peers(
     tls: Option<Arc<Tls>>,
 ) -> BoxStream<'static, io::Result<IncomingConnection>> {
     let connections = skip_accept_errors(connections);
-    match tls {
-        Some(tls) => limit_handshakes(connections, move |c| {
-            tls.clone().accept(ListenerKind::Peers, c)
-        })
-        .map(Ok)
-        .boxed(),
-        None => connections.map(Ok).boxed(),
-    }
+    let Some(tls) = tls else {
+        return connections.map(Ok).boxed();
+    };
+
+    let authenticated = limit_handshakes(connections, move |connection| {
+        tls.clone().accept(ListenerKind::Peers, connection)
+    });
+    authenticated.map(Ok).boxed()
 }
 
 /// Limits concurrent handshakes and yields the connections that complete theirs.
@@ -99,6 +100,7 @@ fn limit_handshakes<F: Future<Output = Option<IncomingConnection>> + Send + 'sta
         let permit = acquire_permit(&limit, connection.address().map(client_prefix));
         ready(permit.map(|permit| (connection, permit)))
     });
+
     spawn_handshakes(admitted, move |(connection, permit)| {
         let pending = handshake(connection);
         async move {
@@ -138,11 +140,14 @@ fn spawn_handshakes<T, G: Send + 'static, F: Future<Output = Option<G>> + Send +
 
 /// Acquires a permit for a connection, or records its rejection.
 fn acquire_permit(limit: &PerAddressLimit, address: Option<IpAddr>) -> Option<Permit> {
-    let record_rejection = |full| {
-        metrics::observe_rejection("connection", limit_label(full));
-        tracing::debug!(?address, ?full, "connection rejected");
-    };
-    limit.try_acquire(address).map_err(record_rejection).ok()
+    match limit.try_acquire(address) {
+        Ok(permit) => Some(permit),
+        Err(full) => {
+            metrics::observe_rejection("connection", limit_label(full));
+            tracing::debug!(?address, ?full, "connection rejected");
+            None
+        }
+    }
 }
 
 fn admit_client(
@@ -154,6 +159,7 @@ fn admit_client(
     let exact = connection.address();
     let address = exact.map(client_prefix);
     let permit = acquire_permit(limit, address)?;
+
     Some(ClientConnection {
         connection,
         source: CallSource {
@@ -198,6 +204,7 @@ impl AsyncRead for ClientConnection {
         let Some((received, deadline)) = &mut self.preface else {
             return read;
         };
+
         match read {
             Poll::Ready(Ok(())) => {
                 *received += buf.filled().len() - before;
@@ -223,12 +230,15 @@ impl AsyncWrite for ClientConnection {
     ) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.connection).poll_write(cx, buf)
     }
+
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.connection).poll_flush(cx)
     }
+
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.connection).poll_shutdown(cx)
     }
+
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -236,6 +246,7 @@ impl AsyncWrite for ClientConnection {
     ) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.connection).poll_write_vectored(cx, bufs)
     }
+
     fn is_write_vectored(&self) -> bool {
         self.connection.is_write_vectored()
     }

@@ -205,11 +205,11 @@ fn reports_an_ended_schedule() {
     world.configure([ConfigChange::PutAgent(agent(&["support"]))]);
     assert_eq!(world.findings(), []);
 
-    let shut = Queue {
+    let closed = Queue {
         schedule: Some("over".into()),
         ..queue("support")
     };
-    world.configure([ConfigChange::PutQueue(shut)]);
+    world.configure([ConfigChange::PutQueue(closed)]);
     world.assert_one_finding(Severity::Warning, "queue support", "never opens again");
     let more = Schedule {
         id: "over".into(),
@@ -276,14 +276,14 @@ fn reports_emergency_closes() {
         (CloseTarget::Queue("support".into()), "queue support"),
         (CloseTarget::Region("eu".into()), "region eu"),
     ] {
-        let shut = |until| Command::EmergencyClose {
+        let close_until = |until| Command::EmergencyClose {
             target: what.clone(),
             until,
             why: "fire drill".to_owned(),
         };
-        world.apply(shut(NOW + DAY_MS));
+        world.apply(close_until(NOW + DAY_MS));
         world.assert_one_finding(Severity::Notice, about, "operator:ann: fire drill");
-        world.apply(shut(0));
+        world.apply(close_until(0));
         assert_eq!(world.findings(), []);
     }
 }

@@ -11,8 +11,10 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use super::error::{AttemptError, WriteError, retryable};
 use super::{Driver, ISOLATED_TIMEOUT, WRITE_TIMEOUT};
 
-/// Initial and maximum retry delay. The delay doubles on each retry.
-const RETRY: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(400));
+/// The delay before the first retry. It doubles on each retry.
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(20);
+/// The longest delay between retries.
+const RETRY_PAUSE_MAX: Duration = Duration::from_millis(400);
 
 impl Driver {
     /// Asks the leader to change the membership or transfer leadership. Repeating a completed
@@ -52,33 +54,38 @@ impl Driver {
         Ok(response.pending_reason)
     }
 
+    /// Sends a request to the current leader, which may be this node. Retries until `until`.
     pub(super) async fn send_to_leader(
         &self,
         request: LeaderRequest,
         until: Instant,
     ) -> Result<peer::ForwardedResponse, WriteError> {
-        self.retry_unless_isolated(until, |leader| {
-            let request = request.clone();
-            async move {
-                if leader == self.node {
-                    return self.handle_forwarded(self.node, request).await;
-                }
-                let group = self.group().map_err(retryable)?;
-                let to = self.find_member(leader)?;
-                let bytes = peer::ForwardedRequest {
-                    request: Some(request),
-                }
-                .encode_to_vec();
-                let reply = group
-                    .forward_command(&to, bytes)
-                    .await
-                    .map_err(|status| AttemptError::from_status(&status))?;
-                peer::ForwardedResponse::decode(&reply[..]).map_err(|e| {
-                    AttemptError::Internal(format!("a forwarded reply does not decode: {e}"))
-                })
-            }
-        })
-        .await
+        self.retry_unless_isolated(until, |leader| self.send_once(leader, request.clone()))
+            .await
+    }
+
+    async fn send_once(
+        &self,
+        leader: NodeId,
+        request: LeaderRequest,
+    ) -> Result<peer::ForwardedResponse, AttemptError> {
+        if leader == self.node {
+            return self.handle_forwarded(self.node, request).await;
+        }
+
+        let group = self.group().map_err(retryable)?;
+        let to = self.find_member(leader)?;
+        let bytes = peer::ForwardedRequest {
+            request: Some(request),
+        }
+        .encode_to_vec();
+        let reply = group
+            .forward_command(&to, bytes)
+            .await
+            .map_err(|status| AttemptError::from_status(&status))?;
+
+        peer::ForwardedResponse::decode(&reply[..])
+            .map_err(|e| AttemptError::Internal(format!("a forwarded reply does not decode: {e}")))
     }
 
     pub(super) fn find_member(&self, id: NodeId) -> Result<(NodeId, RaftNode), AttemptError> {
@@ -89,6 +96,7 @@ impl Driver {
             .members
             .get(&id)
             .map(|m| m.node.clone());
+
         known.map(|node| (id, node)).ok_or_else(|| {
             AttemptError::Retryable(format!("the leader, node {id}, is not a known member"))
         })
@@ -98,12 +106,12 @@ impl Driver {
     /// can try another.
     pub(super) fn request_deadline(&self) -> Instant {
         let isolated = self.lifecycle.isolated_since().is_some();
-        Instant::now()
-            + if isolated {
-                ISOLATED_TIMEOUT
-            } else {
-                WRITE_TIMEOUT
-            }
+        let timeout = if isolated {
+            ISOLATED_TIMEOUT
+        } else {
+            WRITE_TIMEOUT
+        };
+        Instant::now() + timeout
     }
 
     pub(super) fn no_leader_error(&self, reason: String) -> WriteError {
@@ -139,21 +147,23 @@ impl Driver {
     where
         F: Future<Output = Result<T, AttemptError>>,
     {
-        let mut pause = RETRY.0;
+        let mut pause = RETRY_PAUSE_MIN;
         let mut hint = None;
         let mut reason = "no leader is known".to_owned();
+
         loop {
             let leader = match hint.take() {
                 Some(leader) => Some(leader),
                 None => self.group()?.watch_status().borrow().leader,
             };
+
             if let Some(leader) = leader {
                 match timeout_at(until, attempt(leader)).await {
                     Ok(Ok(done)) => return Ok(done),
                     Ok(Err(AttemptError::NotLeader(next))) => {
                         reason = format!("node {leader} is not the leader");
                         hint = next.filter(|n| *n != leader);
-                        if hint.is_some() && pause == RETRY.0 {
+                        if hint.is_some() && pause == RETRY_PAUSE_MIN {
                             pause *= 2;
                             continue;
                         }
@@ -173,21 +183,29 @@ impl Driver {
                     }
                 }
             }
+
             let next = Instant::now() + pause;
             if next >= until {
                 return Err(self.no_leader_error(reason));
             }
-            // A change of leader ends the pause early.
-            let mut status = self.group()?.watch_status();
-            tokio::select! {
-                () = sleep_until(next) => {}
-                changed = status.wait_for(|s| s.role == RaftRole::Stopped || s.leader.is_some() && s.leader != leader) => {
-                    if changed.is_err() || changed.is_ok_and(|s| s.role == RaftRole::Stopped) {
-                        return Err(WriteError::Stopping);
-                    }
-                }
-            }
-            pause = (pause * 2).min(RETRY.1);
+            self.pause_until(next, leader).await?;
+            pause = (pause * 2).min(RETRY_PAUSE_MAX);
+        }
+    }
+
+    /// Waits until `next`, or until a node other than `leader` leads.
+    async fn pause_until(&self, next: Instant, leader: Option<NodeId>) -> Result<(), WriteError> {
+        let mut status = self.group()?.watch_status();
+        let changed = status.wait_for(|status| {
+            status.role == RaftRole::Stopped || status.leader.is_some() && status.leader != leader
+        });
+
+        tokio::select! {
+            () = sleep_until(next) => Ok(()),
+            changed = changed => match changed {
+                Ok(status) if status.role != RaftRole::Stopped => Ok(()),
+                _ => Err(WriteError::Stopping),
+            },
         }
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use meridian_proto::peer::v1 as peer;
 use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
-use meridian_raft::{NodeId, PeerHandler, RaftNode, RaftRole};
+use meridian_raft::{NodeId, PeerHandler, RaftGroup, RaftNode, RaftRole, RaftStatus};
 use prost::Message as _;
 use tonic::Status;
 use tracing::{Instrument as _, Span};
@@ -24,11 +24,15 @@ impl Driver {
         bytes: &[u8],
         span: Span,
     ) -> Result<peer::ForwardedResponse, AttemptError> {
-        let through = |trace| telemetry::propagate_context(&span, trace);
-        let stamped = command::stamp(bytes, self.next_stamp()?, through);
-        let stamped = stamped.map_err(|e| AttemptError::Internal(e.to_string()))?;
+        let at = self.next_stamp()?;
+        let stamped = command::stamp(bytes, at, |trace| {
+            telemetry::propagate_context(&span, trace)
+        })
+        .map_err(|e| AttemptError::Internal(e.to_string()))?;
+
         let proposed = self.group().map_err(retryable)?.propose(stamped);
         let (index, reply) = proposed.instrument(span).await?;
+
         Ok(peer::ForwardedResponse {
             index,
             reply,
@@ -44,42 +48,21 @@ impl Driver {
         request: LeaderRequest,
     ) -> Result<peer::ForwardedResponse, AttemptError> {
         let group = self.group().map_err(retryable)?;
+        let mut response = peer::ForwardedResponse::default();
+
         match request {
-            LeaderRequest::Command(bytes) => {
-                // A local request is already inside the span of its write.
-                let span = match from == self.node {
-                    true => Span::none(),
-                    false => tracing::info_span!("lead", from),
-                };
-                let response = self.propose(&bytes, span).await?;
-                // Do not count rejected commands: they change nothing and may be availability
-                // probes.
-                if let Ok(Ok(_)) = command::decode_reply(&response.reply) {
-                    self.leadership.record_write(from);
-                }
-                return Ok(response);
-            }
+            LeaderRequest::Command(bytes) => return self.propose_from(from, &bytes).await,
             LeaderRequest::Leadership(_) => {
-                let status = group.status();
-                if status.role != RaftRole::Leader {
-                    return Err(AttemptError::NotLeader(status.leader));
-                }
-                return Ok(peer::ForwardedResponse {
-                    leadership: Some(self.leadership.placement_report(group, &status)),
-                    ..Default::default()
-                });
+                let status = require_leadership(group)?;
+                response.leadership = Some(self.leadership.placement_report(group, &status));
             }
             LeaderRequest::AddLearner(node) => {
-                group
-                    .add_learner(
-                        node.id,
-                        RaftNode {
-                            address: node.address,
-                            region: node.region,
-                            cluster_uuid: String::new(),
-                        },
-                    )
-                    .await?
+                let learner = RaftNode {
+                    address: node.address,
+                    region: node.region,
+                    cluster_uuid: String::new(),
+                };
+                group.add_learner(node.id, learner).await?;
             }
             LeaderRequest::Typing(notices) => {
                 for notice in typing::read_notices(notices) {
@@ -88,20 +71,13 @@ impl Driver {
             }
             LeaderRequest::Promote(id) => group.promote(id).await?,
             LeaderRequest::CheckQuorumWithout(spare) => {
-                group
-                    .check_quorum_without(&spare.nodes.into_iter().collect())
-                    .await?
+                let nodes = spare.nodes.into_iter().collect();
+                group.check_quorum_without(&nodes).await?;
             }
             LeaderRequest::PendingReason(id) => {
-                let status = group.status();
-                if status.role != RaftRole::Leader {
-                    return Err(AttemptError::NotLeader(status.leader));
-                }
+                let status = require_leadership(group)?;
                 let mut blockers = membership::promotion_blockers(self.state(), group, &status);
-                return Ok(peer::ForwardedResponse {
-                    pending_reason: blockers.remove(&id).unwrap_or_default(),
-                    ..Default::default()
-                });
+                response.pending_reason = blockers.remove(&id).unwrap_or_default();
             }
             LeaderRequest::Remove(id) => group.remove_member(id).await?,
             LeaderRequest::TransferLeader(id) => {
@@ -111,7 +87,30 @@ impl Driver {
                 }
             }
         }
-        Ok(peer::ForwardedResponse::default())
+
+        Ok(response)
+    }
+
+    /// Proposes a command from a node, and counts it for leader placement.
+    async fn propose_from(
+        &self,
+        from: NodeId,
+        bytes: &[u8],
+    ) -> Result<peer::ForwardedResponse, AttemptError> {
+        // A local request is already inside the span of its write.
+        let span = if from == self.node {
+            Span::none()
+        } else {
+            tracing::info_span!("lead", from)
+        };
+        let response = self.propose(bytes, span).await?;
+
+        // Do not count rejected commands: they change nothing and may be availability probes.
+        if let Ok(Ok(_)) = command::decode_reply(&response.reply) {
+            self.leadership.record_write(from);
+        }
+
+        Ok(response)
     }
 
     /// On the leader, rejects a node that was removed from the cluster. That node then accepts no
@@ -122,6 +121,7 @@ impl Driver {
             .map_err(|e| Status::unavailable(e.to_string()))?;
         let status = group.watch_status();
         let status = status.borrow();
+
         if status.role != RaftRole::Leader || status.members.contains_key(&id) {
             return Ok(());
         }
@@ -129,6 +129,15 @@ impl Driver {
             "node {id} is not a member of this cluster: stop it"
         )))
     }
+}
+
+/// Returns the group's status if this node leads, or else a leader hint.
+fn require_leadership(group: &RaftGroup) -> Result<RaftStatus, AttemptError> {
+    let status = group.status();
+    if status.role != RaftRole::Leader {
+        return Err(AttemptError::NotLeader(status.leader));
+    }
+    Ok(status)
 }
 
 /// Handles forwarded requests and read index requests from peers. Never forwards a second time.
@@ -143,6 +152,7 @@ impl PeerHandler for ForwardHandler {
             Status::invalid_argument("the forwarded request is empty or from a newer version")
         })?;
         self.0.check_member(from)?;
+
         let response = self
             .0
             .handle_forwarded(from, request)
@@ -153,6 +163,7 @@ impl PeerHandler for ForwardHandler {
 
     async fn read_index(&self, _group: u32, from: NodeId) -> Result<u64, Status> {
         self.0.check_member(from)?;
+
         let group = self
             .0
             .group()

@@ -208,7 +208,7 @@ pub async fn raise_feature_level(driver: Arc<Driver>) {
         let Ok(group) = driver.group() else { continue };
         let status = group.status();
         ensure_token_secret(&driver).await;
-        // A member that has not said what it supports holds the level back.
+        // A member that has not reported what it supports holds the level back.
         let supported = |(id, member): (&NodeId, &RaftMember)| match *id == status.node_id {
             true => group.supported_feature_level(),
             false => member.supported_feature_level.unwrap_or(0),

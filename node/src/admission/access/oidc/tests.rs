@@ -257,9 +257,12 @@ fn accepts_only_the_providers_signing_keys() {
     for key in &keys {
         let token = key.sign(&operator);
         assert_eq!(believed(&token), Ok(AccessRole::Operator), "{token}");
-        let (said, _) = token.rsplit_once('.').expect("a signature");
-        let (others, unsigned) = (SigningKey::new(key.0).sign(&operator), format!("{said}."));
-        for forged in [others.as_str(), unsigned.as_str(), said, "", ".."] {
+        let (payload, _) = token.rsplit_once('.').expect("a signature");
+        let (others, unsigned) = (
+            SigningKey::new(key.0).sign(&operator),
+            format!("{payload}."),
+        );
+        for forged in [others.as_str(), unsigned.as_str(), payload, "", ".."] {
             assert_eq!(
                 believed(forged),
                 Err(OidcError::InvalidSignature),
