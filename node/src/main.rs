@@ -66,18 +66,25 @@ fn main() -> ExitCode {
 
 /// File descriptors reserved for the database and for peers.
 const RESERVED_FILES: usize = 1_024;
+/// `OPEN_MAX` of macOS, which reports an unlimited maximum but may reject more than this.
+const MACOS_FILES_MAX: u64 = 10_240;
 
 /// Raises the open file limit to its maximum, and lowers `connections_max` to fit.
 fn raise_file_limit(settings: &mut NodeSettings) -> anyhow::Result<()> {
     let limit = rustix::process::getrlimit(Resource::Nofile);
+    let wanted = match limit.maximum {
+        None if cfg!(target_os = "macos") => limit.current.map(|now| now.max(MACOS_FILES_MAX)),
+        maximum => maximum,
+    };
     let raised = Rlimit {
-        current: limit.maximum,
+        current: wanted,
         ..limit
     };
     let files = match rustix::process::setrlimit(Resource::Nofile, raised) {
-        Ok(()) => limit.maximum,
+        Ok(()) => wanted,
         Err(_) => limit.current,
     };
+
     let Some(files) = files else { return Ok(()) };
     let files = usize::try_from(files).unwrap_or(usize::MAX);
     let fit = files.saturating_sub(RESERVED_FILES);
@@ -87,6 +94,7 @@ fn raise_file_limit(settings: &mut NodeSettings) -> anyhow::Result<()> {
              -n, LimitNOFILE)"
         ));
     }
+
     if settings.connections_max > fit {
         eprintln!(
             "note: allowing {fit} connections instead of {}, because the open file limit is \

@@ -9,13 +9,11 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use futures::{Stream, StreamExt as _};
 use meridian_runtime::clock::{Clock, WallClock};
 use meridian_storage::Storage;
 use meridian_tls::Identity;
-use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tonic::transport::server::{Connected, TcpIncoming};
@@ -212,9 +210,19 @@ impl Environment {
     }
 }
 
-/// Closes a connection whose sent data stays unacknowledged this long. HTTP/2 pings also detect
-/// dead clients, but HTTP/1.1 streams would otherwise linger for 15 minutes.
-const TCP_USER_TIMEOUT: Duration = Duration::from_secs(20);
+/// Makes the kernel close a connection whose sent data stays unacknowledged. HTTP/2 pings also
+/// detect dead clients, but HTTP/1.1 streams would otherwise linger for 15 minutes.
+#[cfg(target_os = "linux")]
+fn set_user_timeout(stream: &TcpStream) {
+    const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
+
+    // On failure, a dead client is only detected later.
+    let _ = socket2::SockRef::from(stream).set_tcp_user_timeout(Some(TIMEOUT));
+}
+
+/// Does nothing, because `TCP_USER_TIMEOUT` exists only on Linux.
+#[cfg(not(target_os = "linux"))]
+fn set_user_timeout(_: &TcpStream) {}
 
 struct Tcp;
 #[tonic::async_trait]
@@ -225,8 +233,7 @@ impl Network for Tcp {
         // Messages are small, so Nagle's algorithm would greatly reduce throughput.
         let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
         let wrap = |stream: TcpStream| {
-            // On failure, a dead client is only detected later.
-            let _ = SockRef::from(&stream).set_tcp_user_timeout(Some(TCP_USER_TIMEOUT));
+            set_user_timeout(&stream);
             let address = stream.peer_addr().ok().map(|peer| peer.ip());
             IncomingConnection::new(stream).with_address(address)
         };

@@ -132,6 +132,7 @@ fn register_process(meter: &Meter, driver: &Arc<Driver>) {
         "Files and connections that this process has open.",
     );
     register_gauge(meter, driver, about, |_, emit| {
+        // Available only on Linux.
         if let Ok(open) = std::fs::read_dir("/proc/self/fd") {
             emit(open.count() as f64, &[]);
         }
