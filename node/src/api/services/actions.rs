@@ -25,100 +25,64 @@ pub(super) fn action_to_command(
     epoch: Epoch,
     action: Option<Action>,
 ) -> Result<Command, Status> {
+    let Some(action) = action else {
+        return Err(invalid("action", "is missing; set one action"));
+    };
+
     Ok(match action {
-        None => return Err(invalid("action", "is missing; set one action")),
-        Some(Action::Hello(_)) => {
+        Action::Hello(_) => {
             return Err(invalid(
                 "hello",
                 "the session is open already; open another stream for a new one",
             ));
         }
-        Some(Action::SetPresence(p)) => {
-            let presence = match Presence::try_from(p.presence) {
-                Ok(Presence::Available) => model::Presence::Available,
-                Ok(Presence::Break) => model::Presence::Break,
-                Ok(Presence::Draining) => model::Presence::Draining,
-                _ => {
-                    return Err(invalid(
-                        "presence",
-                        "cannot be chosen; give AVAILABLE, BREAK or DRAINING",
-                    ));
-                }
-            };
-            Command::SetPresence {
-                agent,
-                epoch,
-                presence,
-                overtime: p.overtime,
-            }
-        }
-        Some(Action::AcceptOffer(a)) => Command::AcceptOffer {
+        Action::SetPresence(p) => Command::SetPresence {
+            agent,
+            epoch,
+            presence: parse_presence(p.presence)?,
+            overtime: p.overtime,
+        },
+        Action::AcceptOffer(a) => Command::AcceptOffer {
             agent,
             epoch,
             chat: ChatId::from(a.chat_id),
             assignment: a.assignment,
         },
-        Some(Action::DeclineOffer(a)) => Command::DeclineOffer {
+        Action::DeclineOffer(a) => Command::DeclineOffer {
             agent,
             epoch,
             chat: ChatId::from(a.chat_id),
             assignment: a.assignment,
             reason: a.reason,
         },
-        Some(Action::EndChat(a)) => Command::EndChat {
+        Action::EndChat(a) => Command::EndChat {
             agent,
             epoch,
             chat: ChatId::from(a.chat_id),
         },
-        Some(Action::FinishWrapUp(a)) => Command::FinishWrapUp {
+        Action::FinishWrapUp(a) => Command::FinishWrapUp {
             agent,
             epoch,
             chat: ChatId::from(a.chat_id),
         },
-        Some(Action::TransferChat(t)) => {
-            let to = match t.to {
-                Some(transfer_chat::To::QueueId(queue)) => TransferTo::Queue(QueueId::from(queue)),
-                Some(transfer_chat::To::AgentId(other)) => TransferTo::Agent(AgentId::from(other)),
-                Some(transfer_chat::To::Skills(set)) => {
-                    TransferTo::Skills(api::skills_from_api(&set.skills))
-                }
-                Some(transfer_chat::To::Region(region)) => {
-                    TransferTo::Region(api::target_region_from_api("region.hold_time", &region)?)
-                }
-                None => {
-                    let problem = "is missing; name a queue, an agent, skills or a region";
-                    return Err(invalid("to", problem));
-                }
-            };
-            Command::TransferChat {
-                agent,
-                epoch,
-                chat: ChatId::from(t.chat_id),
-                to,
-                note: t.note,
-                take_back: t.take_back,
-            }
-        }
-        Some(Action::RequestAssist(a)) => Command::RequestAssist {
+        Action::TransferChat(t) => Command::TransferChat {
+            agent,
+            epoch,
+            chat: ChatId::from(t.chat_id),
+            to: parse_transfer_target(t.to)?,
+            note: t.note,
+            take_back: t.take_back,
+        },
+        Action::RequestAssist(a) => Command::RequestAssist {
             agent,
             epoch,
             chat: ChatId::from(a.chat_id),
-            purpose: match Purpose::try_from(a.purpose) {
-                Ok(Purpose::Handover) => model::Purpose::Handover,
-                Ok(Purpose::Consult) => model::Purpose::Consult,
-                Ok(Purpose::Join) => model::Purpose::Join,
-                _ => {
-                    return Err(invalid(
-                        "purpose",
-                        "is not allowed; give HANDOVER, CONSULT or JOIN",
-                    ));
-                }
-            },
+            purpose: parse_purpose(a.purpose)?,
             to: api::destination_from_api(a.to.as_ref()).map_err(|r| reject_status(&r))?,
             patience_ms: read_duration("max_wait", a.max_wait, PATIENCE_MS)?.unwrap_or(0),
             note: a.note,
         },
-        Some(Action::Escalate(e)) => Command::Escalate {
+        Action::Escalate(e) => Command::Escalate {
             agent,
             epoch,
             chat: ChatId::from(e.chat_id),
@@ -130,11 +94,51 @@ pub(super) fn action_to_command(
                 note: e.note,
             },
         },
-        Some(Action::ResolveEscalation(c)) => Command::ResolveEscalation {
+        Action::ResolveEscalation(c) => Command::ResolveEscalation {
             chat: ChatId::from(c.chat_id),
             outcome: c.outcome,
         },
-        Some(Action::SignOff(_)) => Command::CloseSession { agent, epoch },
+        Action::SignOff(_) => Command::CloseSession { agent, epoch },
+    })
+}
+
+fn parse_presence(presence: i32) -> Result<model::Presence, Status> {
+    match Presence::try_from(presence) {
+        Ok(Presence::Available) => Ok(model::Presence::Available),
+        Ok(Presence::Break) => Ok(model::Presence::Break),
+        Ok(Presence::Draining) => Ok(model::Presence::Draining),
+        _ => Err(invalid(
+            "presence",
+            "cannot be chosen; give AVAILABLE, BREAK or DRAINING",
+        )),
+    }
+}
+
+fn parse_purpose(purpose: i32) -> Result<model::Purpose, Status> {
+    match Purpose::try_from(purpose) {
+        Ok(Purpose::Handover) => Ok(model::Purpose::Handover),
+        Ok(Purpose::Consult) => Ok(model::Purpose::Consult),
+        Ok(Purpose::Join) => Ok(model::Purpose::Join),
+        _ => Err(invalid(
+            "purpose",
+            "is not allowed; give HANDOVER, CONSULT or JOIN",
+        )),
+    }
+}
+
+fn parse_transfer_target(to: Option<transfer_chat::To>) -> Result<TransferTo, Status> {
+    let Some(to) = to else {
+        let problem = "is missing; name a queue, an agent, skills or a region";
+        return Err(invalid("to", problem));
+    };
+
+    Ok(match to {
+        transfer_chat::To::QueueId(queue) => TransferTo::Queue(QueueId::from(queue)),
+        transfer_chat::To::AgentId(other) => TransferTo::Agent(AgentId::from(other)),
+        transfer_chat::To::Skills(set) => TransferTo::Skills(api::skills_from_api(&set.skills)),
+        transfer_chat::To::Region(region) => {
+            TransferTo::Region(api::target_region_from_api("region.hold_time", &region)?)
+        }
     })
 }
 
@@ -154,6 +158,7 @@ pub(super) async fn execute_action(
         let session = driver.state().check_session(agent, epoch);
         session.map_err(|r| reject_status(&r))?;
     }
+
     let origin = with_chat_trace(driver, &command, origin);
     let actor = session_actor(agent, epoch);
     let command = prepare_command(driver.replica(), command);

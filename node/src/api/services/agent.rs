@@ -3,7 +3,8 @@
 //! A bidirectional stream carries both actions and events. With a server stream, the client sends
 //! actions as separate unary calls.
 
-use std::collections::BTreeMap;
+mod sent_state;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,17 +14,17 @@ use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_server::AgentService;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::*;
-use meridian_proto::time::to_timestamp;
 use meridian_routing::command::Command;
 use meridian_routing::ids::*;
 use meridian_routing::limits::GRACE_MS;
+use meridian_routing::model::Presence;
 use meridian_routing::model::effect::Answer;
-use meridian_routing::model::{Phase, Presence};
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Request, Response, Status, Streaming};
 use tonic_types::StatusExt as _;
 use tracing::{Instrument as _, Span};
 
+use self::sent_state::SentState;
 use super::actions::{action_to_command, execute_action};
 use super::{UnboxingStream, format_actor, origin_of, principal_of, request_key, unbox_stream};
 use crate::admission::access::Principal;
@@ -70,10 +71,11 @@ impl AgentService for AgentHandler {
         &self,
         request: Request<Streaming<AgentAction>>,
     ) -> Result<Response<ServerMessageStream>, Status> {
-        let (origin, principal) = (origin_of(&request), principal_of(&request));
+        let origin = origin_of(&request);
+        let principal = principal_of(&request);
         let mut messages = request.into_inner();
-        let first = tokio::time::timeout(HELLO_TIMEOUT, messages.message());
-        let first = first
+
+        let first = tokio::time::timeout(HELLO_TIMEOUT, messages.message())
             .await
             .map_err(|_| invalid("hello", "timed out; send it as soon as the stream opens"))??
             .ok_or_else(|| invalid("hello", "the stream ended before the first message"))?;
@@ -81,6 +83,7 @@ impl AgentService for AgentHandler {
         let Some(Action::Hello(hello)) = first.action else {
             return Err(invalid("action", "the first message must be hello"));
         };
+
         self.start_session(&principal, origin, id, hello, messages.boxed())
             .await
     }
@@ -89,7 +92,9 @@ impl AgentService for AgentHandler {
         &self,
         request: Request<Hello>,
     ) -> Result<Response<ServerMessageStream>, Status> {
-        let (origin, principal) = (origin_of(&request), principal_of(&request));
+        let origin = origin_of(&request);
+        let principal = principal_of(&request);
+
         let id = self.driver.new_id().into();
         let silent = stream::pending().boxed();
         self.start_session(&principal, origin, id, request.into_inner(), silent)
@@ -100,15 +105,19 @@ impl AgentService for AgentHandler {
         &self,
         request: Request<PerformActionRequest>,
     ) -> Result<Response<ActionReply>, Status> {
-        let (origin, principal) = (origin_of(&request), principal_of(&request));
+        let origin = origin_of(&request);
+        let principal = principal_of(&request);
         let request = request.into_inner();
         principal.check_agent(&request.agent_id)?;
-        let (agent, epoch) = (AgentId::from(request.agent_id), request.epoch);
-        let message = request.message;
-        let message =
-            message.ok_or_else(|| invalid("message", "is missing; give the action to perform"))?;
+
+        let agent = AgentId::from(request.agent_id);
+        let epoch = request.epoch;
+        let message = request
+            .message
+            .ok_or_else(|| invalid("message", "is missing; give the action to perform"))?;
         let id = request_key(&message.request_id, &message)?;
         let command = action_to_command(agent.clone(), epoch, message.action)?;
+
         let index =
             execute_action(&self.driver, &agent, epoch, id.clone(), origin, command).await?;
         Ok(Response::new(success_reply(id.id, index)))
@@ -150,6 +159,7 @@ impl AgentHandler {
                 opened,
             },
         ));
+
         answer
             .await
             .map_err(|_| Status::internal("the session's task ended early"))??;
@@ -177,6 +187,7 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
     } = opening.hello;
     let agent = AgentId::from(agent_id);
     let wake = driver.subscriptions().subscribe_agent(agent.clone());
+
     let command = Command::OpenSession {
         agent: agent.clone(),
         node: driver.node_id(),
@@ -188,6 +199,7 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
     let source = origin.source;
     let command = prepare_command(driver.replica(), command);
     let written = driver.write(opening.id, actor, origin, command).await;
+
     let epoch = match written.map(|w| w.answer) {
         Ok(Answer::Session { epoch }) => epoch,
         Ok(_) => {
@@ -197,9 +209,11 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
         // The write may still commit. That session has no stream, so it is later marked lost.
         Err(e) => return drop(opening.opened.send(Err(e.into()))),
     };
-    let held = driver.sessions().register(agent.clone(), epoch);
+
+    let registration = driver.sessions().register(agent.clone(), epoch);
     // If the client has disconnected, the session finds its stream closed.
     let _ = opening.opened.send(Ok(()));
+
     let session = StreamSession {
         driver,
         agent,
@@ -212,7 +226,7 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
         in_flight: 0,
     };
     session.run(opening.messages).await;
-    drop(held);
+    drop(registration);
 }
 
 /// The server side of an agent's stream.
@@ -230,12 +244,18 @@ struct StreamSession {
     in_flight: usize,
 }
 
-/// The state last sent to the client.
-#[derive(Default)]
-struct SentState {
-    state: Option<AgentState>,
-    offers: BTreeMap<ChatId, u64>,
-    chats: BTreeMap<ChatId, Chat>,
+/// The result of comparing the state with a session.
+enum SessionUpdate {
+    /// The session continues after these events.
+    Events(Vec<Event>),
+    /// The stream ends with this item. Boxed to keep every session's future small.
+    Last(Box<Result<ServerMessage, Status>>),
+}
+
+impl SessionUpdate {
+    fn last_event(event: Event) -> Self {
+        Self::Last(Box::new(Ok(ServerMessage { event: Some(event) })))
+    }
 }
 
 /// The reason that a session ended.
@@ -259,14 +279,16 @@ impl StreamSession {
             pending,
             done,
         ));
+
         let mut end = if self.send_welcome().await {
             None
         } else {
             Some(StreamSessionEnd::Lost)
         };
-        let mut leave = DrainTimer::new(&self.driver);
+        let mut drain = DrainTimer::new(&self.driver);
+
         while end.is_none() {
-            let busy = self.in_flight > 0 || !self.sent.offers.is_empty();
+            let busy = self.in_flight > 0 || self.sent.has_offers();
             // Read the next message only when its command can be queued, and send replies first.
             // This applies backpressure without deadlock.
             let next = async {
@@ -287,7 +309,7 @@ impl StreamSession {
                     }
                     None => Some(StreamSessionEnd::Over),
                 },
-                () = leave.wait_due(&self.driver, busy) => {
+                () = drain.wait_due(&self.driver, busy) => {
                     self.redirect_client("the node is drained").await;
                     // Do not mark the session lost, so the client can resume it elsewhere without
                     // interruption. If it does not, the check for sessions without a stream finds
@@ -295,8 +317,8 @@ impl StreamSession {
                     end = Some(StreamSessionEnd::Over);
                 }
                 () = self.wake.notified() => end = self.send_updates().await,
-                (room, message) = next => end = match (room, message) {
-                    (Ok(room), Ok(Some(message))) => self.enqueue_action(message, room).await,
+                (permit, message) = next => end = match (permit, message) {
+                    (Ok(permit), Ok(Some(message))) => self.enqueue_action(message, permit).await,
                     (Err(_), _) => Some(StreamSessionEnd::Over),
                     // Closed without a sign-off.
                     (_, Ok(None)) => Some(StreamSessionEnd::Lost),
@@ -309,16 +331,23 @@ impl StreamSession {
                 },
             }
         }
+
         if let Some(StreamSessionEnd::Lost) = end {
-            let lose = Command::LoseSession {
-                agent: self.agent.clone(),
-                epoch: self.epoch,
-            };
-            // This is correctly rejected if a newer session has taken over. It also fails without a
-            // leader; the check for sessions without a stream then retries.
-            if let Err(e) = self.driver.write_as_node(lose).await {
-                tracing::debug!(agent = %self.agent, epoch = self.epoch, error = %e, "failed to record a lost session");
-            }
+            self.mark_lost().await;
+        }
+    }
+
+    /// Starts the session's grace period.
+    async fn mark_lost(&mut self) {
+        let lose = Command::LoseSession {
+            agent: self.agent.clone(),
+            epoch: self.epoch,
+        };
+
+        // This is correctly rejected if a newer session has taken over. It also fails without a
+        // leader; the check for sessions without a stream then retries.
+        if let Err(e) = self.driver.write_as_node(lose).await {
+            tracing::debug!(agent = %self.agent, epoch = self.epoch, error = %e, "failed to record a lost session");
         }
     }
 
@@ -335,150 +364,60 @@ impl StreamSession {
         sent.is_err().then_some(StreamSessionEnd::Lost)
     }
 
+    /// Sends the session's state and its offers. Returns false if the session has ended.
     async fn send_welcome(&mut self) -> bool {
-        let welcome = {
-            let state = self.driver.state();
-            let agent = state
-                .agents()
-                .get(&self.agent)
-                .map(|a| view::agent_state_to_api(&state, a));
-            self.sent.state = agent.clone().map(|a| AgentState { log_index: 0, ..a });
-            let owned = state
-                .held_chats(&self.agent)
-                .filter(|c| !matches!(c.phase, Phase::Offered { .. }));
-            self.sent.chats = owned
-                .map(|c| {
-                    (
-                        c.id.clone(),
-                        view::agent_chat_to_api(&state, c, &self.agent),
-                    )
-                })
-                .collect();
-            Welcome {
-                epoch: self.epoch,
-                state: agent,
-                chats: self.sent.chats.values().cloned().collect(),
-            }
-        };
+        let welcome = self
+            .sent
+            .build_welcome(&self.driver.state(), &self.agent, self.epoch);
+
         self.send_event(Event::Welcome(welcome)).await.is_none()
             && self.send_updates().await.is_none()
     }
 
     /// Sends the client everything that changed since the last update.
     async fn send_updates(&mut self) -> Option<StreamSessionEnd> {
-        let mut updates = Vec::new();
-        // Sent last, because a chat that the agent transferred may be offered back immediately.
-        let mut new_offers = Vec::new();
-        // The final message of the stream. Boxed to keep every session's future small.
-        let mut last = None;
-        {
-            let state = self.driver.state();
-            match state.agents().get(&self.agent) {
-                None => last = Some(Box::new(Ok(Event::Fenced(Fenced { epoch: 0 })))),
-                Some(a) if a.epoch != self.epoch => {
-                    let epoch = a.epoch;
-                    last = Some(Box::new(Ok(Event::Fenced(Fenced { epoch }))));
-                }
-                Some(a) if matches!(a.presence, Presence::Disconnected | Presence::Offline) => {
-                    last = match a.presence {
-                        // The reply already reports the sign-off.
-                        _ if self.signing_off => None,
-                        // Signed off by a unary call, or not resumed within the grace period.
-                        Presence::Offline => Some(Box::new(Ok(Event::State(
-                            view::agent_state_to_api(&state, a),
-                        )))),
-                        // The cluster declared this node lost. The session can resume within its
-                        // grace period.
-                        _ => {
-                            let gone = stream_ended("the session was lost for a while; resume it");
-                            Some(Box::new(Err(gone)))
-                        }
-                    };
-                }
-                Some(a) => {
-                    let mut now = view::agent_state_to_api(&state, a);
-                    now.log_index = 0;
-                    if self.sent.state.as_ref() != Some(&now) {
-                        self.sent.state = Some(now.clone());
-                        now.log_index = state.meta().index;
-                        updates.push(Event::State(now));
-                    }
-                    let (mut offers, mut chats) = (BTreeMap::new(), BTreeMap::new());
-                    for chat in state.held_chats(&self.agent) {
-                        if let Phase::Offered { until, .. } = chat.phase {
-                            offers.insert(chat.id.clone(), chat.assignment);
-                            if self.sent.offers.get(&chat.id) != Some(&chat.assignment) {
-                                new_offers.push(Event::Offer(Offer {
-                                    chat: Some(view::agent_chat_to_api(&state, chat, &self.agent)),
-                                    assignment: chat.assignment,
-                                    expires_at: to_timestamp(until),
-                                }));
-                            }
-                        } else {
-                            let now = view::agent_chat_to_api(&state, chat, &self.agent);
-                            if self.sent.chats.get(&chat.id) != Some(&now) {
-                                updates.push(Event::Chat(now.clone()));
-                            }
-                            chats.insert(chat.id.clone(), now);
-                        }
-                    }
-                    for (chat, assignment) in &self.sent.offers {
-                        if offers.get(chat) == Some(assignment) || chats.contains_key(chat) {
-                            continue;
-                        }
-                        // The chat was accepted and ended between two updates. Send the chat, not a
-                        // withdrawal.
-                        let mine = |c: &&Arc<meridian_routing::state::Chat>| {
-                            c.assignment == *assignment
-                                && c.answered_by.as_ref() == Some(&self.agent)
-                        };
-                        if let Some(past) = state.chats().get(chat).filter(mine) {
-                            updates.push(Event::Chat(view::agent_chat_to_api(
-                                &state,
-                                past,
-                                &self.agent,
-                            )));
-                        } else {
-                            updates.insert(
-                                0,
-                                Event::OfferWithdrawn(OfferWithdrawn {
-                                    chat_id: chat.to_string(),
-                                    assignment: *assignment,
-                                }),
-                            );
-                        }
-                    }
-                    for (id, sent) in self
-                        .sent
-                        .chats
-                        .iter()
-                        .filter(|(id, _)| !chats.contains_key(*id))
-                    {
-                        updates.push(Event::Chat(match state.chats().get(id) {
-                            Some(gone) => view::agent_chat_to_api(&state, gone, &self.agent),
-                            // An assist leaves the state as soon as it ends.
-                            None => Chat {
-                                phase: ChatPhase::Closed.into(),
-                                close_reason: CloseReason::Answered.into(),
-                                agent_id: String::new(),
-                                log_index: state.meta().index,
-                                ..sent.clone()
-                            },
-                        }));
-                    }
-                    (self.sent.offers, self.sent.chats) = (offers, chats);
-                }
+        let events = match self.compare_state() {
+            SessionUpdate::Events(events) => events,
+            SessionUpdate::Last(last) => {
+                let _ = self.out.send(last).await;
+                return Some(StreamSessionEnd::Over);
             }
-        }
-        for event in updates.into_iter().chain(new_offers) {
+        };
+
+        for event in events {
             let span = self.offer_span(&event);
             if let Some(end) = self.send_event(event).instrument(span).await {
                 return Some(end);
             }
         }
-        let last = (*last?).map(|event| ServerMessage { event: Some(event) });
-        let _ = self.out.send(Box::new(last)).await;
-        Some(StreamSessionEnd::Over)
+        None
+    }
+
+    /// Returns the changes since the last update, or the reason that the session is over.
+    fn compare_state(&mut self) -> SessionUpdate {
+        let state = self.driver.state();
+        let Some(agent) = state.agents().get(&self.agent) else {
+            return SessionUpdate::last_event(Event::Fenced(Fenced { epoch: 0 }));
+        };
+        if agent.epoch != self.epoch {
+            return SessionUpdate::last_event(Event::Fenced(Fenced { epoch: agent.epoch }));
+        }
+
+        let current = view::agent_state_to_api(&state, agent);
+        match agent.presence {
+            // The reply already reports the sign-off.
+            Presence::Disconnected | Presence::Offline if self.signing_off => {
+                SessionUpdate::Events(Vec::new())
+            }
+            // Signed off by a unary call, or not resumed within the grace period.
+            Presence::Offline => SessionUpdate::last_event(Event::State(current)),
+            // The cluster declared this node lost. The session can resume within its grace period.
+            Presence::Disconnected => {
+                let gone = stream_ended("the session was lost for a while; resume it");
+                SessionUpdate::Last(Box::new(Err(gone)))
+            }
+            _ => SessionUpdate::Events(self.sent.build_updates(&state, &self.agent, current)),
+        }
     }
 
     /// Returns a span for an offer in its chat's trace. The agent's response continues that trace.
@@ -491,9 +430,12 @@ impl StreamSession {
         else {
             return Span::none();
         };
+
         let id = chat.chat_id.as_str();
         let span = tracing::info_span!("offer", chat = id, agent = %self.agent, assignment);
-        let (traces, id) = (self.driver.subscriptions().traces(), ChatId::from(id));
+
+        let traces = self.driver.subscriptions().traces();
+        let id = ChatId::from(id);
         telemetry::set_parent(&span, &traces.get(&id));
         traces.record_span(&id, &span);
         span
@@ -506,15 +448,16 @@ impl StreamSession {
         message: AgentAction,
         permit: mpsc::Permit<'_, Box<SessionCommand>>,
     ) -> Option<StreamSessionEnd> {
-        let order = request_key(&message.request_id, &message).and_then(|id| {
+        let parsed = request_key(&message.request_id, &message).and_then(|id| {
             let command = action_to_command(self.agent.clone(), self.epoch, message.action)?;
             Ok((id, command))
         });
-        match order {
-            Ok(order) => {
-                self.signing_off |= matches!(order.1, Command::CloseSession { .. });
+
+        match parsed {
+            Ok((id, command)) => {
+                self.signing_off |= matches!(command, Command::CloseSession { .. });
                 self.in_flight += 1;
-                permit.send(Box::new(order));
+                permit.send(Box::new((id, command)));
                 None
             }
             Err(status) => {
@@ -534,23 +477,25 @@ async fn execute_commands(
     mut pending: mpsc::Receiver<Box<SessionCommand>>,
     done: mpsc::Sender<Option<Box<ActionReply>>>,
 ) {
-    while let Some(order) = pending.recv().await {
-        let (id, command) = *order;
-        let off = matches!(command, Command::CloseSession { .. });
+    while let Some(queued) = pending.recv().await {
+        let (id, command) = *queued;
+        let is_sign_off = matches!(command, Command::CloseSession { .. });
         let origin = WriteOrigin {
             source,
             ..WriteOrigin::default()
         };
         let result = execute_action(&driver, &agent, epoch, id.clone(), origin, command).await;
-        let over = off && result.is_ok();
+
+        let is_over = is_sign_off && result.is_ok();
         let reply = match result {
             Ok(index) => success_reply(id.id, index),
             Err(status) => error_reply(id.id, &status),
         };
+
         if done.send(Some(Box::new(reply))).await.is_err() {
             return;
         }
-        if over {
+        if is_over {
             // The session may have ended already.
             let _ = done.send(None).await;
             return;
@@ -574,6 +519,7 @@ fn error_reply(request_id: String, status: &Status) -> ActionReply {
         .map(|v| v.field.clone());
     let reason = details.error_info().map(|i| i.reason.clone());
     let retry = details.retry_info().and_then(|r| r.retry_delay);
+
     ActionReply {
         request_id,
         code: status.code().into(),

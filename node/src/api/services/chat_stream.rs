@@ -14,6 +14,7 @@ use super::{UnboxingStream, unbox_stream};
 use crate::base::status::{not_found, reject_status, stream_ended};
 use crate::engine::driver::{Driver, WriteError};
 use crate::engine::history::HistoryReader;
+use crate::engine::subscriptions::ChangeSignal;
 use crate::features::visitor_presence::VisitorPresence;
 use crate::ops::background::drain::DrainTimer;
 
@@ -67,6 +68,7 @@ async fn find_in_state_or_history<T>(
     if let Some(now) = find_in_state(driver, id, show) {
         return Ok(now);
     }
+
     let past = history.read_closed_chat(id).await?;
     let past = past.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))?;
     Ok(ChatStreamItem::new(&driver.state(), &past, show))
@@ -110,44 +112,94 @@ where
     if driver.drain_deadline().borrow().is_some() {
         return Err(WriteError::Drained.into());
     }
+
     // Subscribe before the first read, so that no change is missed.
     let wake = driver.subscriptions().subscribe_chat(id.clone());
     if !driver.state().chats().contains_key(&id) {
         // This replica may lag behind the one that accepted the chat.
         driver.wait_linearizable().await?;
     }
+
     let first = find_in_state_or_history(driver, history, &id, show).await?;
     let is_visitor = presence.is_some();
     if is_visitor && !first.closed && !driver.lifecycle().is_ready() {
         return Err(WriteError::Starting.into());
     }
+
     let pages = presence.filter(|_| first.live);
     let page = pages.map(|pages| pages.register_page(driver, id.clone()));
     let (send, receive) = mpsc::channel(4);
-    let driver = driver.clone();
-    let history = history.clone();
+    let mut stream = ChatStream {
+        driver: driver.clone(),
+        history: history.clone(),
+        id,
+        show,
+        is_visitor,
+        wake,
+        send,
+        last: first,
+    };
     tokio::spawn(async move {
-        let (mut last, mut leave, _page) = (first, DrainTimer::new(&driver), page);
+        stream.send_changes().await;
+        drop(page);
+    });
+
+    Ok(unbox_stream(receive))
+}
+
+/// The server side of one chat's stream.
+struct ChatStream<T> {
+    driver: Arc<Driver>,
+    history: HistoryReader,
+    id: ChatId,
+    show: ChatViewFn<T>,
+    is_visitor: bool,
+    wake: ChangeSignal,
+    send: mpsc::Sender<Box<Result<T, Status>>>,
+    /// The chat as it was last read.
+    last: ChatStreamItem<T>,
+}
+
+impl<T: Clone + PartialEq> ChatStream<T> {
+    /// Sends the chat, then each change, until the chat closes or the client must leave.
+    async fn send_changes(&mut self) {
+        let Self {
+            driver,
+            history,
+            id,
+            show,
+            is_visitor,
+            wake,
+            send,
+            last,
+        } = self;
+        let mut drain = DrainTimer::new(driver);
         if send.send(Box::new(Ok(last.view.clone()))).await.is_err() {
             return;
         }
+
         while !last.closed {
             tokio::select! {
                 () = wake.notified() => {}
                 () = tokio::time::sleep(POSITION_POLL_INTERVAL), if last.waiting => {}
                 () = send.closed() => return,
-                () = driver.lifecycle().stopped() => return redirect_client(&send, "the node is stopping").await,
-                () = driver.lifecycle().wait_not_ready(), if is_visitor => {
-                    return redirect_client(&send, "the node is isolated from the cluster").await;
+                () = driver.lifecycle().stopped() => {
+                    return redirect_client(send, "the node is stopping").await;
                 }
-                () = leave.wait_due(&driver, false) => return redirect_client(&send, "the node is drained").await,
+                () = driver.lifecycle().wait_not_ready(), if *is_visitor => {
+                    return redirect_client(send, "the node is isolated from the cluster").await;
+                }
+                () = drain.wait_due(driver, false) => {
+                    return redirect_client(send, "the node is drained").await;
+                }
             }
-            let now = match find_in_state(&driver, &id, show) {
+
+            let now = match find_in_state(driver, id, *show) {
                 Some(now) => now,
                 // The chat closed and left memory between two updates. Boxed to keep every stream's
                 // future small.
                 None => {
-                    match Box::pin(find_in_state_or_history(&driver, &history, &id, show)).await {
+                    match Box::pin(find_in_state_or_history(driver, history, id, *show)).await {
                         Ok(past) => past,
                         Err(why) => {
                             let _ = send.send(Box::new(Err(why))).await;
@@ -156,14 +208,14 @@ where
                     }
                 }
             };
+
             let changed = now.view != last.view;
-            last = now;
+            *last = now;
             if changed && send.send(Box::new(Ok(last.view.clone()))).await.is_err() {
                 return;
             }
         }
-    });
-    Ok(unbox_stream(receive))
+    }
 }
 
 /// Asks a client to watch its chat on another node.

@@ -33,8 +33,10 @@ use crate::engine::language;
 use crate::engine::prepare::prepare_command;
 use crate::features::visitor_presence::VisitorPresence;
 
-/// Minimum length and minimum number of distinct characters of an unguessable request id.
-const UNGUESSABLE: (usize, usize) = (32, 6);
+/// Minimum length of an unguessable request id.
+const UNGUESSABLE_LENGTH: usize = 32;
+/// Minimum number of distinct characters of an unguessable request id.
+const UNGUESSABLE_CHARACTERS: usize = 6;
 
 /// Actor kind of visitors, and the whole actor of a visitor without an id.
 const VISITOR: &str = "visitor";
@@ -56,6 +58,7 @@ fn authorize_start(
     if !principal.covers_queue(&request.queue_id) {
         return Err(permission_denied("this API key is not made for that queue"));
     }
+
     match &principal.scope {
         Scope::One(name) if principal.role == AccessRole::Visitor => {
             request.visitor_id.clone_from(name)
@@ -81,6 +84,7 @@ fn check_anonymous_fields(request: &StartChatRequest) -> Result<(), Status> {
         ("visitor_id", !request.visitor_id.is_empty()),
         ("preferred_agent_id", !request.preferred_agent_id.is_empty()),
     ];
+
     match given.into_iter().find(|(_, given)| *given) {
         Some((field, _)) => Err(invalid(
             field,
@@ -96,17 +100,57 @@ fn check_anonymous_fields(request: &StartChatRequest) -> Result<(), Status> {
 /// A retry returns the chat and its token, so the request id is the only proof of ownership. An
 /// address proves nothing: phones change theirs, and offices share one.
 fn check_unguessable(id: &str) -> Result<(), Status> {
-    let (length, different) = UNGUESSABLE;
-    let plain = |c: &u8| c.is_ascii_alphanumeric() || matches!(c, b'-' | b'_');
     let seen: BTreeSet<u8> = id.bytes().collect();
-    if id.len() >= length && seen.len() >= different && seen.iter().all(plain) {
+    let is_plain = seen
+        .iter()
+        .all(|c| c.is_ascii_alphanumeric() || matches!(c, b'-' | b'_'));
+    if id.len() >= UNGUESSABLE_LENGTH && seen.len() >= UNGUESSABLE_CHARACTERS && is_plain {
         return Ok(());
     }
+
     let problem = format!(
-        "can be guessed, which would expose the chat; without a visitor_id, use at least {length} \
-         random letters, digits, - and _, for example from crypto.randomUUID()"
+        "can be guessed, which would expose the chat; without a visitor_id, use at least \
+         {UNGUESSABLE_LENGTH} random letters, digits, - and _, for example from crypto.randomUUID()"
     );
     Err(invalid("request_id", &problem))
+}
+
+/// Removes unknown languages and those beyond the limit. Returns them with their reasons.
+fn remove_unusable_languages(languages: &mut Vec<String>) -> Vec<UnmetPreference> {
+    let mut ignored = Vec::new();
+    for value in std::mem::take(languages) {
+        let reason = if meridian_language::visitor_languages(&value).is_empty() {
+            "it is not a known language".to_owned()
+        } else if languages.len() >= CHAT_LANGUAGES_MAX {
+            format!("only the first {CHAT_LANGUAGES_MAX} count")
+        } else {
+            languages.push(value);
+            continue;
+        };
+        ignored.push(UnmetPreference {
+            field: "languages".to_owned(),
+            value,
+            reason,
+        });
+    }
+    ignored
+}
+
+/// Formats an instant as RFC 3339 with the offset of a time zone.
+fn format_local_time(at: Millis, zone: jiff::tz::TimeZone) -> Option<String> {
+    let at = jiff::Timestamp::from_millisecond(at).ok()?;
+    let local = at.to_zoned_datetime(zone);
+    Some(local.strftime("%Y-%m-%dT%H:%M:%S%:z").to_string())
+}
+
+fn availability_to_api(availability: estimated_wait::Availability) -> Availability {
+    match availability {
+        estimated_wait::Availability::Open => Availability::Open,
+        estimated_wait::Availability::Busy => Availability::Busy,
+        estimated_wait::Availability::Unstaffed => Availability::Unstaffed,
+        estimated_wait::Availability::Full => Availability::Full,
+        estimated_wait::Availability::Closed => Availability::Closed,
+    }
 }
 
 /// Implements `VisitorService`.
@@ -151,6 +195,7 @@ impl VisitorHandler {
         {
             return Ok(None);
         }
+
         let address = origin.source.and_then(|source| source.address);
         let reserved = self
             .waiting_limit
@@ -173,10 +218,12 @@ impl VisitorHandler {
     ) -> Result<Option<ChatId>, Status> {
         visit.check_queue(&request.queue_id)?;
         request.visitor_id.clone_from(&visit.visitor);
+
         let Some(chat) = visit.find_own_chat(&self.driver).await? else {
             return Ok(None);
         };
         request.previous_chat_id = chat.id.to_string();
+
         let has_ended = matches!(chat.phase, Phase::WrapUp { .. } | Phase::Closed(_));
         let actor = format_actor(VISITOR, &visit.visitor);
         let is_retry = self
@@ -193,30 +240,12 @@ impl VisitorHandler {
         &self,
         mut request: StartChatRequest,
     ) -> Result<(NewChat, Vec<UnmetPreference>), Status> {
-        let mut ignored = Vec::new();
-        let mut ignore = |text: &String, reason: String| {
-            ignored.push(UnmetPreference {
-                field: "languages".to_owned(),
-                value: text.clone(),
-                reason,
-            });
-        };
-        let mut count = 0;
-        request.languages.retain(|text| {
-            if meridian_language::visitor_languages(text).is_empty() {
-                ignore(text, "it is not a known language".to_owned());
-                return false;
-            }
-            count += 1;
-            if count > CHAT_LANGUAGES_MAX {
-                ignore(text, format!("only the first {CHAT_LANGUAGES_MAX} count"));
-            }
-            count <= CHAT_LANGUAGES_MAX
-        });
+        let ignored = remove_unusable_languages(&mut request.languages);
         if request.languages.is_empty() && request.accept_language.is_empty() {
             // No language is known, so accept any.
             request.accept_language = "*".to_owned();
         }
+
         let new = NewChat {
             chat: ChatId::from(self.driver.new_id()),
             queue: QueueId::from(request.queue_id),
@@ -273,6 +302,7 @@ impl VisitorService for VisitorHandler {
         if let Scope::Chat(chat) = &principal.scope {
             self.authorize_chat(&principal, chat).await?;
         }
+
         let visit = WidgetVisit::from_request(&request);
         let request = request.into_inner();
         // Browsers send Etc/Unknown, or zones newer than this node's data.
@@ -284,6 +314,7 @@ impl VisitorService for VisitorHandler {
         if principal.scope == Scope::Anonymous {
             check_anonymous_fields(&start)?;
         }
+
         let (new, unreadable) = self.new_chat(start)?;
         let command = Command::StartChat(new);
         command.validate().map_err(|r| reject_status(&r))?;
@@ -293,27 +324,15 @@ impl VisitorService for VisitorHandler {
                 "language resolution changed the command type",
             ));
         };
+
         let state = self.driver.state();
         let estimate = state
             .estimate_new_chat(&new)
             .map_err(|r| reject_status(&r))?;
-        let local = estimate.opens.and_then(|at| {
-            let at = jiff::Timestamp::from_millisecond(at).ok()?;
-            Some(
-                at.to_zoned_datetime(zone)
-                    .strftime("%Y-%m-%dT%H:%M:%S%:z")
-                    .to_string(),
-            )
-        });
-        let chance = match estimate.availability {
-            estimated_wait::Availability::Open => Availability::Open,
-            estimated_wait::Availability::Busy => Availability::Busy,
-            estimated_wait::Availability::Unstaffed => Availability::Unstaffed,
-            estimated_wait::Availability::Full => Availability::Full,
-            estimated_wait::Availability::Closed => Availability::Closed,
-        };
+
+        let local = estimate.opens.and_then(|at| format_local_time(at, zone));
         Ok(Response::new(EstimateWaitResponse {
-            availability: chance.into(),
+            availability: availability_to_api(estimate.availability).into(),
             position: estimate.place,
             expected_wait: estimate.wait.map(view::wait_to_api),
             opens_at: estimate.opens.and_then(to_timestamp),
@@ -326,11 +345,13 @@ impl VisitorService for VisitorHandler {
         &self,
         request: Request<LeaveMessageRequest>,
     ) -> Result<Response<LeaveMessageResponse>, Status> {
-        let (origin, principal) = (visitor_origin(&request), principal_of(&request));
+        let origin = visitor_origin(&request);
+        let principal = principal_of(&request);
         let request = request.into_inner();
         let id = request_key(&request.request_id, &request)?;
         let chat = ChatId::from(request.chat_id);
         self.authorize_chat(&principal, &chat).await?;
+
         let command = Command::LeaveMessage {
             chat: chat.clone(),
             text: request.text,
@@ -340,6 +361,7 @@ impl VisitorService for VisitorHandler {
         let actor = format_actor("chat", chat.as_str());
         let command = prepare_command(self.driver.replica(), command);
         self.driver.write(id, actor, origin, command).await?;
+
         Ok(Response::new(LeaveMessageResponse {
             chat: Some(self.load_visitor_chat(&chat).await?),
         }))
@@ -349,10 +371,12 @@ impl VisitorService for VisitorHandler {
         &self,
         request: Request<StartChatRequest>,
     ) -> Result<Response<StartChatResponse>, Status> {
-        let (origin, principal) = (visitor_origin(&request), principal_of(&request));
+        let origin = visitor_origin(&request);
+        let principal = principal_of(&request);
         let visit = WidgetVisit::from_request(&request);
         let mut request = authorize_start(&principal, request.into_inner())?;
         let id = request_key(&request.request_id, &request)?;
+
         if let Some(visit) = &visit
             && let Some(running) = self.prepare_widget_chat(visit, &mut request).await?
         {
@@ -363,26 +387,30 @@ impl VisitorService for VisitorHandler {
                 ..Default::default()
             }));
         }
+
         if request.visitor_id.is_empty() {
             check_unguessable(&request.request_id)?;
         }
         let (new, unreadable) = self.new_chat(request)?;
-        let place = self.reserve_slot(&principal, (&id, &origin), &new)?;
+        let slot = self.reserve_slot(&principal, (&id, &origin), &new)?;
+
         let actor = format_actor(VISITOR, &new.visitor);
         let command = prepare_command(self.driver.replica(), Command::StartChat(new));
         let written = self.driver.write(id, actor, origin, command).await?;
         let Answer::Chat { chat, ignored, .. } = written.answer else {
             return Err(Status::internal("a chat was started without an id"));
         };
-        if let Some(place) = place {
-            place.confirm(&chat);
+        if let Some(slot) = slot {
+            slot.confirm(&chat);
         }
+
         let visitor_chat = self.load_visitor_chat(&chat).await?;
         let mut token = tokens::issue_chat_token(&chat, &self.driver.state());
         if let Some(visit) = visit {
             let token = token.take().ok_or(WriteError::Starting)?;
             visit.new_token.get_or_init(|| token);
         }
+
         Ok(Response::new(StartChatResponse {
             chat: Some(visitor_chat),
             token: token.unwrap_or_default(),
@@ -404,6 +432,7 @@ impl VisitorService for VisitorHandler {
         let principal = principal_of(&request);
         let id = ChatId::from(request.into_inner().chat_id);
         self.authorize_chat(&principal, &id).await?;
+
         let pages = Some(&self.presence);
         let stream = chat_stream::stream_chat(
             &self.driver,
@@ -420,17 +449,20 @@ impl VisitorService for VisitorHandler {
         &self,
         request: Request<LeaveChatRequest>,
     ) -> Result<Response<LeaveChatResponse>, Status> {
-        let (origin, principal) = (visitor_origin(&request), principal_of(&request));
+        let origin = visitor_origin(&request);
+        let principal = principal_of(&request);
         let request = request.into_inner();
         let id = request_key(&request.request_id, &request)?;
         let chat = ChatId::from(request.chat_id);
         self.authorize_chat(&principal, &chat).await?;
+
         let actor = format_actor("chat", chat.as_str());
         let command = prepare_command(
             self.driver.replica(),
             Command::LeaveChat { chat: chat.clone() },
         );
         self.driver.write(id, actor, origin, command).await?;
+
         Ok(Response::new(LeaveChatResponse {
             chat: Some(self.load_visitor_chat(&chat).await?),
         }))
@@ -440,11 +472,13 @@ impl VisitorService for VisitorHandler {
         &self,
         request: Request<RateChatRequest>,
     ) -> Result<Response<RateChatResponse>, Status> {
-        let (origin, principal) = (visitor_origin(&request), principal_of(&request));
+        let origin = visitor_origin(&request);
+        let principal = principal_of(&request);
         let request = request.into_inner();
         let id = request_key(&request.request_id, &request)?;
         let chat = ChatId::from(request.chat_id);
         self.authorize_chat(&principal, &chat).await?;
+
         let actor = format_actor("chat", chat.as_str());
         let command = Command::RateChat {
             chat: chat.clone(),
@@ -453,6 +487,7 @@ impl VisitorService for VisitorHandler {
         };
         let command = prepare_command(self.driver.replica(), command);
         self.driver.write(id, actor, origin, command).await?;
+
         Ok(Response::new(RateChatResponse {
             chat: Some(self.load_visitor_chat(&chat).await?),
         }))
@@ -471,6 +506,7 @@ impl VisitorService for VisitorHandler {
                 "cannot issue a token: the chat was closed more than ten minutes ago",
             ));
         }
+
         let issued = tokens::issue_chat_token(&chat, &self.driver.state());
         let token = issued.ok_or(WriteError::Starting)?;
         Ok(Response::new(IssueTokenResponse { token }))
