@@ -9,7 +9,7 @@ workspace:
     - {channel: sms, weight: 1, interrupting: true}
   email_unread_after: 5m
   break_after: 4h
-  break: 30m
+  min_break: 30m
   widgets:
     - id: shop
       title: Acme help
@@ -41,7 +41,7 @@ schedules:
     requeue_on_timeout: true
   # Planned elsewhere, span by span.
   - id: rota
-    spans: [{from: 2026-12-01T08:00:00Z, to: 2026-12-01T12:00:00Z}, {from: 2026-12-02T08:00:00Z, to: 2026-12-02T16:00:00Z}]
+    spans: [{starts_at: 2026-12-01T08:00:00Z, ends_at: 2026-12-01T12:00:00Z}, {starts_at: 2026-12-02T08:00:00Z, ends_at: 2026-12-02T16:00:00Z}]
 
 queues:
   - id: sales
@@ -97,7 +97,7 @@ agents:
     queues: [{queue: sales, rank: 2, chats_max: 1}, support]
     capacity: 3
     interrupt_capacity: 1
-    ramp_up: [{until: 2026-12-01T09:00:00Z, capacity: 1}]
+    ramp_up: [{ends_at: 2026-12-01T09:00:00Z, capacity: 1}]
     team: red
     share: 150
   - {id: robo, name: Robo, region: eu, languages: [{language: en, level: fluent}], queues: [support], capacity: 50, bot: true}

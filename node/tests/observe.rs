@@ -9,6 +9,7 @@ use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::to_duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::timeout;
@@ -382,7 +383,7 @@ async fn retried_apply_returns_the_original_index() {
     let first = first.into_inner();
     assert!(!first.already_applied && first.log_index > 0 && !first.changes.is_empty());
     let mut changed = minimal_config();
-    changed.queues[0].offer_timeout_ms = 30_000;
+    changed.queues[0].offer_timeout = to_duration(30_000);
     let second = admin.apply(apply_request("two", changed.clone())).await;
     let second = second.expect("applied").into_inner();
     assert_eq!(second.changes[0].fields, ["offer_timeout: 20s -> 30s"]);
@@ -414,7 +415,7 @@ async fn retried_apply_returns_the_original_index() {
         }
     }
     assert_eq!(pages.len(), 2);
-    assert_eq!(pages[1].queues[0].offer_timeout_ms, 30_000);
+    assert_eq!(pages[1].queues[0].offer_timeout, to_duration(30_000));
     let whole = admin
         .get_configuration(GetConfigurationRequest::default())
         .await

@@ -7,6 +7,8 @@ use std::fmt;
 
 pub use prost_types::{Duration, Timestamp};
 
+use crate::livechat::v1::UtcSpan;
+
 /// The last millisecond of the year 9999, which is the latest valid [`Timestamp`].
 pub const TIMESTAMP_MS_MAX: i64 = 253_402_300_799_999;
 
@@ -39,6 +41,16 @@ pub fn to_duration(ms: u64) -> Option<Duration> {
 /// Converts milliseconds to a field. Leaves it unset for 0.
 pub fn to_nonzero_duration(ms: u64) -> Option<Duration> {
     to_duration(ms).filter(|_| ms > 0)
+}
+
+impl UtcSpan {
+    /// Creates a span from UTC milliseconds since 1970.
+    pub fn from_millis(start: i64, end: i64) -> Self {
+        Self {
+            starts_at: to_timestamp(start),
+            ends_at: to_timestamp(end),
+        }
+    }
 }
 
 /// The reason a [`Timestamp`] or [`Duration`] is invalid. Its text follows a field's name.

@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use jiff::tz::TimeZoneDatabase;
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::{Duration, ToMillis as _, to_nonzero_duration, to_timestamp};
 use meridian_traffic::shifts::is_open;
 
 use crate::time_scale::TimeScale;
@@ -13,7 +14,7 @@ const GRAIN_MS: i64 = 300_000;
 const BEFORE_MS: i64 = 6 * 3_600_000;
 const AFTER_MS: i64 = 12 * 3_600_000;
 /// Minimum offer timeout in ms. An offer must outlast a global round trip and a failover.
-const OFFER_TIMEOUT_MS_MIN: u32 = 3_000;
+const OFFER_TIMEOUT_MS_MIN: u64 = 3_000;
 
 /// Returns the open hours of a schedule as wall-clock spans, with margins around the run.
 pub fn spans(schedule: &api::Schedule, time_scale: &TimeScale) -> Vec<api::UtcSpan> {
@@ -27,8 +28,10 @@ pub fn spans(schedule: &api::Schedule, time_scale: &TimeScale) -> Vec<api::UtcSp
         if open {
             let (from_ms, to_ms) = (time_scale.wall_ms(at), time_scale.wall_ms(at + GRAIN_MS));
             match spans.last_mut() {
-                Some(last) if last.to_ms == from_ms => last.to_ms = to_ms,
-                _ => spans.push(api::UtcSpan { from_ms, to_ms }),
+                Some(last) if last.ends_at.to_millis() == from_ms => {
+                    last.ends_at = to_timestamp(to_ms)
+                }
+                _ => spans.push(api::UtcSpan::from_millis(from_ms, to_ms)),
             }
         }
         at += GRAIN_MS;
@@ -76,28 +79,28 @@ pub fn schedules(
 }
 
 /// Returns a setting's duration divided by `speedup`, in ms.
-pub fn scaled_ms(length: u32, speedup: f64) -> u32 {
-    (f64::from(length) / speedup) as u32
+pub fn scaled_ms(length: Option<Duration>, speedup: f64) -> u64 {
+    (length.to_millis() as f64 / speedup) as u64
 }
 
 /// Divides a setting's duration by `speedup`, down to `min_ms`.
-fn shorten(length: &mut u32, speedup: f64, min_ms: u32) {
-    *length = scaled_ms(*length, speedup).max(min_ms);
+fn shorten(length: &mut Option<Duration>, speedup: f64, min_ms: u64) {
+    *length = to_nonzero_duration(scaled_ms(*length, speedup).max(min_ms));
 }
 
 /// Shortens every duration that a generated queue sets.
 fn speed_up_queue(queue: &mut api::Queue, speedup: f64) {
-    shorten(&mut queue.offer_timeout_ms, speedup, OFFER_TIMEOUT_MS_MIN);
-    shorten(&mut queue.max_wait_ms, speedup, 1_000);
-    shorten(&mut queue.wrap_up_ms, speedup, 0);
-    shorten(&mut queue.ageing_ms, speedup, 0);
-    shorten(&mut queue.service_level_threshold_ms, speedup, 0);
-    shorten(&mut queue.sticky_ms, speedup, 0);
+    shorten(&mut queue.offer_timeout, speedup, OFFER_TIMEOUT_MS_MIN);
+    shorten(&mut queue.max_wait, speedup, 1_000);
+    shorten(&mut queue.wrap_up, speedup, 0);
+    shorten(&mut queue.ageing, speedup, 0);
+    shorten(&mut queue.service_level_threshold, speedup, 0);
+    shorten(&mut queue.sticky, speedup, 0);
 
     for step in &mut queue.steps {
-        shorten(&mut step.after_ms, speedup, 0);
+        shorten(&mut step.after, speedup, 0);
     }
     for overflow in &mut queue.overflow {
-        shorten(&mut overflow.after_ms, speedup, 0);
+        shorten(&mut overflow.after, speedup, 0);
     }
 }

@@ -208,11 +208,8 @@ impl LoadPlan {
     ) -> std::collections::BTreeMap<String, std::time::Duration> {
         let speedup = self.scenario.time.client_speed;
         let targets = self.organisation.queues.iter().map(|queue| {
-            let ms = scaled_ms(queue.service_level_threshold_ms, speedup);
-            (
-                queue.id.clone(),
-                std::time::Duration::from_millis(ms.into()),
-            )
+            let ms = scaled_ms(queue.service_level_threshold, speedup);
+            (queue.id.clone(), std::time::Duration::from_millis(ms))
         });
         targets.collect()
     }

@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use meridian_client::NodeRotation;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::time::ToMillis as _;
 use meridian_traffic::generate::WORKSPACE_NAME;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout};
@@ -391,7 +392,10 @@ impl LoadRun<'_> {
                         find_spans(&self.plan.organisation, id, &self.time_scale)
                     });
                     let shift = |s: &api::UtcSpan| {
-                        let (from, to) = (self.instant_at(s.from_ms), self.instant_at(s.to_ms));
+                        let (from, to) = (
+                            self.instant_at(s.starts_at.to_millis()),
+                            self.instant_at(s.ends_at.to_millis()),
+                        );
                         (from, to.min(run_end.leave_at))
                     };
                     let shifts = known.iter().map(shift);

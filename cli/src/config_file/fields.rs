@@ -45,8 +45,8 @@ fn render_section(path: &str, message: &MessageDescriptor, examples: &[YamlField
             setting.describe_rules(format_duration),
         );
         table += &format!("| `{name}`{star} | {kind} | {about}{rules} |\n");
-        let object = match setting.field.kind() {
-            Kind::Message(object) => object,
+        let object = match setting.nested_message() {
+            Some(object) => object,
             _ if setting.is_agent_queues() => find_message("ServedQueue"),
             _ => continue,
         };
@@ -61,7 +61,7 @@ fn render_section(path: &str, message: &MessageDescriptor, examples: &[YamlField
 fn describe_type(path: &str, setting: &Setting) -> String {
     let link = format!("[{path}](#{})", path.replace('.', ""));
     let single = match (setting.field.kind(), setting.format) {
-        (Kind::Message(_), _) => &link,
+        (Kind::Message(_), _) if !setting.is_time() => &link,
         _ if setting.is_agent_queues() => &format!("id or {link}"),
         (Kind::Enum(choices), _) => {
             let names = list_choices(&choices)
@@ -85,14 +85,11 @@ fn describe_type(path: &str, setting: &Setting) -> String {
     format!("{list}{single}")
 }
 
-/// Returns a proto comment without the API's units and zero values.
+/// Returns a proto comment without the API's zero values.
 fn adapt_comment(file: &FileDescriptor, path: &[i32]) -> String {
     let mut text = proto_comment(file, path).replace('\n', " ");
-    for unit in [" Both ends are UTC milliseconds", ", UTC milliseconds"] {
-        text.truncate(text.find(unit).unwrap_or(text.len()));
-    }
     for zero in ["; 0 = ", "; empty = ", "; absent = "] {
         text = text.replace(zero, "; omitted = ");
     }
-    format!("{}.", text.replace("_ms", "").trim_end_matches('.'))
+    format!("{}.", text.trim_end_matches('.'))
 }

@@ -2,6 +2,7 @@
 
 use meridian_calendar::CalendarError;
 use meridian_proto::livechat::v1::{Schedule, UtcSpan, WeeklyShift};
+use meridian_proto::time::ToMillis as _;
 
 use super::calendar::{self, DAYS};
 use super::reader::{FieldReader, YamlField, YamlObject};
@@ -54,13 +55,13 @@ fn report_calendar_error(reader: &mut FieldReader, object: &YamlObject<'_>, erro
 fn check_spans(reader: &mut FieldReader, object: &YamlObject<'_>, spans: &[UtcSpan]) {
     let (list, mut previous_end) = (object.field("spans"), i64::MIN);
     for (span, entry) in spans.iter().zip(list.entries()) {
-        if span.from_ms >= span.to_ms {
+        if span.starts_at.to_millis() >= span.ends_at.to_millis() {
             let problem = "ends before it begins; give the earlier instant first";
             reader.report_problem(&entry, problem);
-        } else if span.from_ms < previous_end {
+        } else if span.starts_at.to_millis() < previous_end {
             reader.report_problem(&entry, "begins before the span above ends; order the spans");
         }
-        previous_end = span.to_ms;
+        previous_end = span.ends_at.to_millis();
     }
     let is_set = |name| !object.field(name).entries().is_empty();
     if WEEKLY_FIELDS.into_iter().any(is_set) {

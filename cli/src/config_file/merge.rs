@@ -155,8 +155,8 @@ mod tests {
     fn an_empty_value_clears_a_field_and_a_list_replaces_the_list() {
         let workspace = "workspace: {fallbacks: [], break_after: 0s, order: ~}";
         let mut expected = current_config().workspace.unwrap();
-        assert!(!expected.fallbacks.is_empty() && expected.break_after_ms > 0);
-        (expected.fallbacks, expected.break_after_ms, expected.order) = (vec![], 0, 0);
+        assert!(!expected.fallbacks.is_empty() && expected.break_after.is_some());
+        (expected.fallbacks, expected.break_after, expected.order) = (vec![], None, 0);
         // The default order is by arrival.
         let mut found = apply_changes(workspace).workspace.unwrap();
         found.order = 0;
@@ -170,13 +170,10 @@ mod tests {
 
     #[test]
     fn spans_and_a_week_replace_each_other() {
-        let spans = "[{from: 2027-01-01T08:00:00Z, to: 2027-01-01T12:00:00Z}]";
+        let spans = "[{starts_at: 2027-01-01T08:00:00Z, ends_at: 2027-01-01T12:00:00Z}]";
         let day = &apply_changes(&format!("schedules: [{{id: day, spans: {spans}}}]")).schedules[0];
         assert_eq!((day.spans.len(), day.week.len()), (1, 0));
-        assert_eq!(
-            day.offer_cutoff_ms,
-            current_config().schedules[0].offer_cutoff_ms
-        );
+        assert_eq!(day.offer_cutoff, current_config().schedules[0].offer_cutoff);
         let week = "[{days: [mon], from: '08:00', to: '09:00'}]";
         let rota = format!("schedules: [{{id: rota, time_zone: Etc/UTC, week: {week}}}]");
         let rota = &apply_changes(&rota).schedules[0];

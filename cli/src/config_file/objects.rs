@@ -2,7 +2,7 @@
 
 use meridian_proto::livechat::v1::Configuration;
 use meridian_schema::{Setting, ValueFormat, find_message, list_settings};
-use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, Value};
+use prost_reflect::{DynamicMessage, MessageDescriptor, Value};
 
 use super::reader::{DuplicateTracker, FieldReader, YamlField, YamlObject};
 use super::references::{ConfigObjectKind, References};
@@ -115,7 +115,7 @@ impl ObjectReader<'_> {
         field: &YamlField<'_>,
         seen: &mut DuplicateTracker,
     ) -> Option<Value> {
-        if let Kind::Message(kind) = setting.field.kind() {
+        if let Some(kind) = setting.nested_message() {
             return self.read_message(&kind, field, seen).map(Value::Message);
         }
         let value = scalars::read_scalar(self.reader, setting, field)?;

@@ -1,6 +1,7 @@
 //! Checks the rules that span several fields, which options in the protos cannot express.
 
 use meridian_proto::livechat::v1::{Agent, Queue};
+use meridian_proto::time::ToMillis as _;
 use meridian_schema::{Setting, ValueFormat, format_duration};
 use prost_reflect::prost::Message;
 use prost_reflect::{DynamicMessage, ReflectMessage as _};
@@ -49,9 +50,10 @@ pub fn check_object(
 fn check_step_order(reader: &mut FieldReader, object: &YamlObject<'_>, queue: &Queue) {
     let mut previous = None;
     for (step, entry) in queue.steps.iter().zip(object.field("steps").entries()) {
-        let problem = match previous.replace(step.after_ms) {
-            None if step.after_ms != 0 => "the first step must hold from the start; give 0s".into(),
-            Some(last) if step.after_ms <= last => {
+        let after = u32::try_from(step.after.to_millis()).unwrap_or(u32::MAX);
+        let problem = match previous.replace(after) {
+            None if after != 0 => "the first step must hold from the start; give 0s".into(),
+            Some(last) if after <= last => {
                 let last = format_duration(last);
                 format!("step times must increase; give more than {last}")
             }
@@ -64,9 +66,9 @@ fn check_step_order(reader: &mut FieldReader, object: &YamlObject<'_>, queue: &Q
 fn check_ramp_order(reader: &mut FieldReader, object: &YamlObject<'_>, agent: &Agent) {
     let entries = object.field("ramp_up").entries();
     for (pair, entry) in agent.ramp_up.windows(2).zip(entries.iter().skip(1)) {
-        if pair[1].until_ms <= pair[0].until_ms {
+        if pair[1].ends_at.to_millis() <= pair[0].ends_at.to_millis() {
             let problem = "does not come after the one before; order them by time";
-            reader.report_problem(&entry.child("until"), problem);
+            reader.report_problem(&entry.child("ends_at"), problem);
         }
     }
 }

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use jiff::civil::{Date, DateTime};
 use jiff::tz::TimeZoneDatabase;
 use meridian_schema::{Setting, ValueFormat, describe_choices, list_choices};
-use prost_reflect::{EnumDescriptor, Kind, Value};
+use prost_reflect::{DynamicMessage, EnumDescriptor, Kind, Value};
 
 use super::calendar::DAYS;
 use super::hours::{DAY, parse_minutes};
@@ -12,6 +12,8 @@ use super::reader::{FieldReader, YamlField};
 use super::tree::YamlValue;
 
 /// Reads a value that is neither a list nor an object. Reports a missing one.
+///
+/// Returns `None` if the value is invalid or leaves the field unset.
 pub fn read_scalar(
     reader: &mut FieldReader,
     setting: &Setting,
@@ -21,15 +23,30 @@ pub fn read_scalar(
     Some(match (setting.field.kind(), setting.format) {
         (Kind::Bool, _) => Value::Bool(reader.read_bool(field)),
         (Kind::Enum(choices), _) => Value::EnumNumber(read_choice(reader, &choices, field)?),
-        (_, ValueFormat::Duration) => Value::U32(reader.read_millis(field, min, max)),
+        (_, ValueFormat::Duration) => {
+            let millis = reader.read_millis(field, min, max);
+            to_time_value(setting, millis.into())?
+        }
         (_, ValueFormat::Percent) => Value::U32(read_percent(reader, field, min, max)?),
         (Kind::Uint32, _) => Value::U32(reader.read_u32(field, min, max)),
-        (_, ValueFormat::Timestamp) => Value::I64(read_timestamp(reader, field)?),
+        (_, ValueFormat::Timestamp) => to_time_value(setting, read_timestamp(reader, field)?)?,
         (_, ValueFormat::Plain) => Value::String(reader.read_bounded_text(field, min, max)?),
         (_, ValueFormat::Language) => Value::String(reader.read_language(field)?),
         (_, format) if format.is_id() => Value::String(reader.read_id(field)?),
         (_, format) => Value::String(read_calendar_text(reader, format, field)?),
     })
+}
+
+/// Converts milliseconds to a `Duration` or a `Timestamp`. Returns `None` if they count as unset.
+fn to_time_value(setting: &Setting, millis: i64) -> Option<Value> {
+    if millis == 0 && !setting.keeps_zero() {
+        return None;
+    }
+
+    let mut time = DynamicMessage::new(setting.field.kind().as_message()?.clone());
+    time.set_field_by_name("seconds", Value::I64(millis / 1_000));
+    time.set_field_by_name("nanos", Value::I32((millis % 1_000) as i32 * 1_000_000));
+    Some(Value::Message(time))
 }
 
 fn read_choice(
@@ -117,10 +134,12 @@ fn read_calendar_text(
 /// Reads a timestamp as milliseconds since the Unix epoch.
 fn read_timestamp(reader: &mut FieldReader, field: &YamlField<'_>) -> Option<i64> {
     let text = reader.read_text(field, "an instant such as 2026-12-25T09:00:00Z")?;
-    let parsed = text.parse::<Timestamp>();
-    if parsed.is_err() {
-        let rule = "write it like 2026-12-25T09:00:00Z";
-        reader.report_problem(field, format!("'{text}' is not an instant; {rule}"));
-    }
-    Some(parsed.ok()?.as_millisecond())
+    let problem = match text.parse::<Timestamp>() {
+        Ok(time) if time >= Timestamp::UNIX_EPOCH => return Some(time.as_millisecond()),
+        Ok(_) => "is out of bounds; give a time in the years 1970 to 9999",
+        Err(_) => "is not an instant; write it like 2026-12-25T09:00:00Z",
+    };
+
+    reader.report_problem(field, format!("'{text}' {problem}"));
+    None
 }

@@ -1,6 +1,7 @@
 //! Tests valid files and the exact error messages for invalid ones.
 
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::{ToMillis as _, to_duration};
 
 use super::*;
 
@@ -51,13 +52,16 @@ fn parses_a_valid_file() {
     assert_eq!(c.schedules[0].holidays, ["2026-12-25", "2027-01-01"]);
     assert_eq!(c.schedules[0].week[1].from, "14:00");
     let queue = &c.queues[0];
-    assert_eq!(queue.steps[2].after_ms, 160_000);
+    assert_eq!(queue.steps[2].after.to_millis(), 160_000);
     assert_eq!(
         queue.steps[2].language_level,
         api::LanguageLevel::Translated as i32
     );
-    assert_eq!((queue.ageing_ms, queue.sticky_ms), (60_000, 86_400_000));
-    assert_eq!(queue.overflow[0].after_ms, 60_000);
+    assert_eq!(
+        (queue.ageing.to_millis(), queue.sticky.to_millis()),
+        (60_000, 86_400_000)
+    );
+    assert_eq!(queue.overflow[0].after.to_millis(), 60_000);
     assert_eq!(
         c.queues[1],
         api::Queue {
@@ -89,7 +93,10 @@ const POLICY: &str = include_str!("../../../deploy/examples/policy.yaml");
 fn policy_round_trips() {
     let file = ConfigFile::parse("policy.yaml", POLICY).unwrap();
     let (queue, agent) = (&file.configuration.queues[0], &file.configuration.agents[0]);
-    assert_eq!((queue.service_level, queue.reoffer_after_ms), (80, Some(0)));
+    assert_eq!(
+        (queue.service_level, queue.reoffer_after),
+        (80, to_duration(0))
+    );
     assert_eq!(queue.strategy, api::Strategy::RoundRobin as i32);
     assert_eq!(queue.overflow[1].service_level_below, 70);
     assert_eq!(queue.steps[0].nearest_regions, Some(0));
@@ -141,8 +148,13 @@ fn rejects_invalid_policies() {
             "'luck' is not a valid value; give arrival or deadline",
         ),
         (
-            "until: 2026-12-01T09:00:00Z",
-            "until: soon",
+            "ends_at: 2026-12-01T09:00:00Z",
+            "ends_at: 1969-12-01T09:00:00Z",
+            "is out of bounds; give a time in the years 1970 to 9999",
+        ),
+        (
+            "ends_at: 2026-12-01T09:00:00Z",
+            "ends_at: soon",
             "'soon' is not an instant",
         ),
     ];

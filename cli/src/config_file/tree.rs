@@ -184,16 +184,14 @@ impl<'de> Visitor<'de> for ValueVisitor {
 }
 
 /// Returns the deepest node on a field path such as `agents[3].languages[0]`. An index may also be
-/// an id. A name may end in a unit, as in `offer_timeout_ms`.
+/// an id.
 pub fn locate<'a>(root: &'a YamlNode, path: &str) -> Option<&'a YamlNode> {
     let mut node = root;
     let mut found = false;
     for step in split_path(path) {
         let next = match (&node.value, step) {
             (YamlValue::Map(fields), PathSegment::Name(name)) => {
-                let bare = name.replace("_ms", "");
-                let named = |wanted: &str| fields.iter().find(|(k, _)| k == wanted);
-                named(name).or_else(|| named(&bare)).map(|(_, n)| n)
+                fields.iter().find(|(key, _)| key == name).map(|(_, n)| n)
             }
             (YamlValue::List(list), PathSegment::Index(index)) => match index.parse::<usize>() {
                 Ok(index) => list.get(index),
@@ -272,7 +270,7 @@ queues:
         );
         assert_eq!(position_of("agents[1].capacity"), Some((7, 15)));
         assert_eq!(position_of("agents[b.c].capacity"), Some((7, 15)));
-        assert_eq!(position_of("queues[0].offer_timeout_ms"), Some((9, 28)));
+        assert_eq!(position_of("queues[0].offer_timeout"), Some((9, 28)));
         assert_eq!(position_of("agents[1].nowhere").map(|l| l.0), Some(6));
         assert_eq!(position_of("nowhere"), None);
     }

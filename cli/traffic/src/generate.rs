@@ -11,6 +11,7 @@ use meridian_proto::livechat::v1::{
     Agent, Configuration, LanguageFallback, LanguageLevel, Overflow, Queue, Region, RelaxationStep,
     Schedule, SkillLevel, SpokenLanguage, Workspace,
 };
+use meridian_proto::time::{Duration, to_nonzero_duration};
 
 use crate::draw::Draw;
 use crate::shifts::{SHIFTS, build_shift, select_days};
@@ -340,7 +341,7 @@ fn build_queues() -> Vec<Queue> {
             build_step(120, Translated, true, 10),
         ],
         overflow: vec![build_overflow(120)],
-        sticky_ms: seconds(1800),
+        sticky: seconds(1800),
         ..build_queue(TECHNICAL)
     };
     vec![general, billing, technical]
@@ -349,12 +350,12 @@ fn build_queues() -> Vec<Queue> {
 fn build_queue(id: &str) -> Queue {
     Queue {
         id: id.to_owned(),
-        offer_timeout_ms: seconds(20),
-        wrap_up_ms: seconds(30),
-        max_wait_ms: seconds(600),
+        offer_timeout: seconds(20),
+        wrap_up: seconds(30),
+        max_wait: seconds(600),
         max_size: 10_000,
-        ageing_ms: seconds(60),
-        service_level_threshold_ms: seconds(46),
+        ageing: seconds(60),
+        service_level_threshold: seconds(46),
         ..Default::default()
     }
 }
@@ -366,7 +367,7 @@ fn build_step(
     lower_skills_by: u32,
 ) -> RelaxationStep {
     RelaxationStep {
-        after_ms: seconds(after_seconds),
+        after: seconds(after_seconds),
         language_level: language_level.into(),
         fallback_languages,
         lower_skills_by,
@@ -376,13 +377,13 @@ fn build_step(
 
 fn build_overflow(after_seconds: u32) -> Overflow {
     Overflow {
-        after_ms: seconds(after_seconds),
+        after: seconds(after_seconds),
         queue: GENERAL.to_owned(),
         ..Default::default()
     }
 }
 
 /// Returns a length of time in the type of the settings.
-fn seconds(seconds: u32) -> u32 {
-    seconds * 1000
+fn seconds(seconds: u32) -> Option<Duration> {
+    to_nonzero_duration(u64::from(seconds) * 1000)
 }

@@ -20,7 +20,7 @@ schedule night spans=7h-17h,31h-41h handover=5m
 schedule always spans=0s-9000h
 region us night
 region eu day neighbours=us
-workspace acme fallbacks=ca:es+en capacity_costs=chat:1,chat/sales:2,sms:1! break_after=2h break=5m
+workspace acme fallbacks=ca:es+en capacity_costs=chat:1,chat/sales:2,sms:1! break_after=2h min_break=5m
 queue b staff=1 offer=10s schedule=day max_wait=2m max_size=6 simultaneous_offers=2 steps=0s/working/eu/skip,20s/translated/fallback/lower3 strategy=weighted
 queue a offer=20s wrap=10s steps=0s/fluent/nearest0/rank1/skip,10s/nearest1/want:billing:2,30s/working/fallback ageing=30s vip=3 sticky=5m preferred_agent_timeout=20s preferred_team_timeout=15s overflow=b@40s,b@0s/size3,b@5s/level50
 queue c auto strategy=round_robin overflow=a@0s/nobody wrap=5s

@@ -40,10 +40,7 @@ pub fn always_open(queue: Queue, agents: Vec<Agent>) -> Configuration {
         schedules: vec![Schedule {
             id: "always".into(),
             time_zone: "Etc/UTC".into(),
-            spans: vec![UtcSpan {
-                from_ms: 0,
-                to_ms: 1 << 47,
-            }],
+            spans: vec![UtcSpan::from_millis(0, 1 << 47)],
             ..Default::default()
         }],
         regions: (1..=3).map(region).collect(),

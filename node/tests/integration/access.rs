@@ -187,10 +187,7 @@ async fn initialize_and_configure(node: &Node) {
         schedules: vec![Schedule {
             id: "always".into(),
             time_zone: "Etc/UTC".into(),
-            spans: vec![UtcSpan {
-                from_ms: 0,
-                to_ms: 1 << 47,
-            }],
+            spans: vec![UtcSpan::from_millis(0, 1 << 47)],
             ..Default::default()
         }],
         regions: vec![Region {

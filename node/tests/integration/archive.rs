@@ -13,7 +13,7 @@ use meridian_proto::livechat::v1::page_service_client::PageServiceClient;
 use meridian_proto::livechat::v1::privacy_service_client::PrivacyServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
-use meridian_proto::time::ToMillis as _;
+use meridian_proto::time::{ToMillis as _, to_duration};
 use meridian_runtime::clock::{Clock as _, WallClock};
 use meridian_storage::archive::{read_blocks, unpack_block};
 use tonic::transport::Channel;
@@ -204,7 +204,7 @@ async fn erased_word_is_in_no_file_and_no_restored_backup() {
     let [dir, backups, restored] = [&dir, &backups, &restored].map(|dir| dir.path());
     let mut nodes = start_cluster(dir).await;
     let queue = Queue {
-        sticky_ms: 86_400_000,
+        sticky: to_duration(86_400_000),
         ..Default::default()
     };
     apply_config(

@@ -19,7 +19,7 @@ use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
-use meridian_proto::time::to_nonzero_duration;
+use meridian_proto::time::{to_duration, to_nonzero_duration};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -45,7 +45,7 @@ fn kill_test_config() -> Configuration {
         )
     });
     let queue = Queue {
-        offer_timeout_ms: 2_000,
+        offer_timeout: to_duration(2_000),
         ..Default::default()
     };
     world::always_open(queue, agents.collect())

@@ -18,7 +18,7 @@ use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::file_service_client::FileServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
-use meridian_proto::time::ToMillis as _;
+use meridian_proto::time::{ToMillis as _, to_duration};
 use meridian_wan_proxy::Cut;
 use tokio::time::timeout;
 
@@ -287,8 +287,8 @@ async fn double_click_at_two_nodes_starts_one_chat() {
 #[tokio::test]
 async fn sleeping_page_gets_the_newest_at_once_and_the_rest_without_a_gap() {
     let queue = Queue {
-        idle_warning_ms: Some(0),
-        idle_close_ms: Some(0),
+        idle_warning: to_duration(0),
+        idle_close: to_duration(0),
         ..Default::default()
     };
     let mut chat = ChatScenario::start_with(queue, &["--messages-per-second", "10000"]).await;
@@ -376,8 +376,8 @@ async fn typing_ends_without_a_connection_and_never_reveals_a_note() {
 async fn idle_chat_ends_only_if_the_visitor_owes_the_answer() {
     // Time must really pass: a jump looks like an outage, which restarts the visitor's time.
     let queue = Queue {
-        idle_warning_ms: Some(500),
-        idle_close_ms: Some(5_000),
+        idle_warning: to_duration(500),
+        idle_close: to_duration(5_000),
         ..Default::default()
     };
     let chat = ChatScenario::start_with(queue, &[]).await;

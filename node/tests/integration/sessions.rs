@@ -7,7 +7,7 @@ use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
-use meridian_proto::time::{ToMillis as _, to_nonzero_duration};
+use meridian_proto::time::{ToMillis as _, to_duration, to_nonzero_duration};
 use parking_lot::Mutex;
 use tokio::time::timeout;
 use tonic::Code;
@@ -65,7 +65,7 @@ async fn region_loss_keeps_resumed_chats_and_requeues_the_rest() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start_cluster(dir.path()).await;
     let queue = Queue {
-        offer_timeout_ms: 600_000,
+        offer_timeout: to_duration(600_000),
         ..Default::default()
     };
     let agents = [("anna", 2), ("bela", 2), ("carl", 1)];

@@ -44,7 +44,8 @@ fn render_all(
     let mut items = BTreeMap::new();
     while let Some(kind) = pending.pop() {
         if let Kind::Message(message) = kind {
-            pending.extend(message.fields().map(|field| field.kind()));
+            let parts = list_settings(&message).iter().filter(|s| !s.is_time());
+            pending.extend(parts.map(|setting| setting.field.kind()));
             items.insert(message.name().to_owned(), render_message(&message));
         } else if let Kind::Enum(choices) = kind {
             items.insert(choices.name().to_owned(), render_choices(&choices));
@@ -65,6 +66,14 @@ fn core_name(proto_name: &str) -> &str {
     }
 }
 
+/// Returns the core's name for a field. A duration is a plain number there, so it names its unit.
+fn core_field_name(setting: &Setting) -> String {
+    match setting.format {
+        ValueFormat::Duration => format!("{}_ms", setting.field.name()),
+        _ => setting.field.name().to_owned(),
+    }
+}
+
 fn core_settings(message: &MessageDescriptor) -> impl Iterator<Item = &'static Setting> {
     list_settings(message).iter().filter(|s| !s.is_merged())
 }
@@ -81,18 +90,19 @@ fn is_reference(setting: &Setting) -> bool {
 
 /// Returns true if the core holds the setting in an `Option`.
 fn is_optional(setting: &Setting) -> bool {
-    let may_be_absent = setting.field.supports_presence() || is_reference(setting);
+    let may_be_absent = setting.keeps_zero() || is_reference(setting);
     may_be_absent && !setting.required && !setting.field.is_list() && setting.default == 0
 }
 
 fn render_field_type(setting: &Setting) -> String {
     let single = match (setting.field.kind(), setting.format) {
         _ if setting.is_agent_queues() => core_name("ServedQueue").to_owned(),
+        (_, ValueFormat::Duration) => "u32".to_owned(),
+        (_, ValueFormat::Timestamp) => "Millis".to_owned(),
         (Kind::Message(message), _) => core_name(message.name()).to_owned(),
         (Kind::Enum(choices), _) => core_name(choices.name()).to_owned(),
         (Kind::Bool, _) => "bool".to_owned(),
         (Kind::Uint32, _) => "u32".to_owned(),
-        (_, ValueFormat::Timestamp) => "Millis".to_owned(),
         (_, ValueFormat::Language) => "Language".to_owned(),
         (_, format) if format.is_id() && format != ValueFormat::Id => format!("{format:?}Id"),
         (Kind::String, _) => "String".to_owned(),
@@ -126,7 +136,8 @@ fn render_struct(message: &MessageDescriptor) -> String {
     for setting in core_settings(message) {
         let rules = setting.describe_rules(|millis| format!("{millis} ms"));
         let doc = proto_comment(&file, setting.field.path()) + &rules;
-        let (field, kind) = (setting.field.name(), render_field_type(setting));
+        let field = core_field_name(setting);
+        let kind = render_field_type(setting);
         fields += &format!("    #[doc = {doc:?}]\n    pub {field}: {kind},\n");
         defaults += &format!("            {field}: {},\n", render_default(setting));
     }
@@ -164,7 +175,7 @@ pub enum {name} {{\n{variants}}}\n"
 
 /// Returns the lower bound once defaults are filled in: a default replaces 0.
 fn effective_min(setting: &Setting, min: u32) -> u32 {
-    min.max((setting.default > 0 && !setting.field.supports_presence()).into())
+    min.max((setting.default > 0 && !setting.keeps_zero()).into())
 }
 
 /// Renders the check of one `value`, whose path is `field`.
@@ -186,6 +197,10 @@ fn render_value_check(setting: &Setting) -> Option<String> {
             (_, ValueFormat::Timestamp, _) => "check_timestamp(&field, *value)?;".to_owned(),
             (Kind::String, _, Some((min, max))) => {
                 format!("check_length(&field, value, {min}, {max})?;")
+            }
+            (_, ValueFormat::Duration, Some((min, max))) => {
+                let min = effective_min(setting, min);
+                format!("check_duration(&field, *value, {min}, {max})?;")
             }
             (_, _, Some((min, max))) => {
                 let min = effective_min(setting, min);
@@ -242,7 +257,7 @@ fn render_field_checks(setting: &Setting) -> Vec<String> {
         lines.push(format!(
             "if *value != {own} && self.{} != {default} {{ \
              return Err(invalid(field, {problem:?}, {fix:?})); }}",
-            other.field.name()
+            core_field_name(other)
         ));
     }
     lines
@@ -258,7 +273,7 @@ fn render_checks(message: &MessageDescriptor) -> String {
             _ => format!("format!(\"{{at}}.{}\")", setting.name),
         };
         if !checks.is_empty() {
-            let name = setting.field.name();
+            let name = core_field_name(setting);
             lines.push(format!("let (field, value) = ({path}, &self.{name});"));
             lines.extend(checks);
         }
@@ -282,7 +297,9 @@ fn render_field_conversion(setting: &Setting) -> (String, String) {
         format!("ConfigValue::from_proto(&{value}, format_args!(\"{{at}}.{name}\"), source)?")
     };
     let (value, write) = (format!("proto.{field}"), format!("self.{field}.to_proto()"));
-    if setting.is_agent_queues() {
+    if setting.is_time() {
+        render_time_conversion(setting)
+    } else if setting.is_agent_queues() {
         let write = "list_queue_ids(self), served: list_served_queues(self)";
         (
             "merge_served_queues(proto, at, source)?".to_owned(),
@@ -293,7 +310,7 @@ fn render_field_conversion(setting: &Setting) -> (String, String) {
     } else if setting.field.is_list() {
         let (list, default) = (read(&value), render_default(setting));
         (format!("source.fill_default({list}, {default})"), write)
-    } else if setting.field.supports_presence() {
+    } else if setting.keeps_zero() {
         (
             read(&format!("{value}.unwrap_or({default})")),
             format!("Some({write})"),
@@ -306,12 +323,33 @@ fn render_field_conversion(setting: &Setting) -> (String, String) {
     }
 }
 
+/// Renders the expressions that convert a duration or a timestamp from and to its proto.
+fn render_time_conversion(setting: &Setting) -> (String, String) {
+    let field = setting.field.name();
+    let default = setting.default;
+    let arguments = format!("proto.{field}, format_args!(\"{{at}}.{field}\")");
+    let value = format!("self.{}", core_field_name(setting));
+
+    if setting.format == ValueFormat::Timestamp {
+        let read = format!("read_timestamp({arguments})?");
+        (read, format!("to_timestamp({value})"))
+    } else if setting.keeps_zero() {
+        let read = format!(
+            "if proto.{field}.is_some() {{ read_duration({arguments})? }} else {{ {default} }}"
+        );
+        (read, format!("to_duration({value}.into())"))
+    } else {
+        let read = format!("source.fill_default(read_duration({arguments})?, {default})");
+        (read, format!("to_nonzero_duration({value}.into())"))
+    }
+}
+
 fn render_struct_conversion(message: &MessageDescriptor) -> String {
     let proto = format!("api::{}", message.name());
     let (mut reads, mut writes) = (String::new(), String::new());
     for setting in core_settings(message) {
         let (read, write) = render_field_conversion(setting);
-        reads += &format!("            {}: {read},\n", setting.field.name());
+        reads += &format!("            {}: {read},\n", core_field_name(setting));
         writes += &format!("            {}: {write},\n", setting.field.name());
     }
     let read = format!("Ok(Self {{\n{reads}        }})");

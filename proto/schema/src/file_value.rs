@@ -4,7 +4,7 @@ use std::fmt;
 
 use prost_reflect::{DynamicMessage, Kind, ReflectMessage as _, Value};
 
-use crate::setting::{Setting, ValueFormat, choice_name, list_settings};
+use crate::setting::{Setting, ValueFormat, choice_name, list_settings, time_to_millis};
 
 /// A value as the configuration file writes it. Displays on one line, without quotes.
 #[derive(Clone, Debug)]
@@ -82,11 +82,16 @@ impl FileFormatter {
         match (value, setting.field.kind()) {
             (Value::Bool(flag), _) => FileValue::Bool(*flag),
             (Value::U32(number), _) => match setting.format {
-                ValueFormat::Duration => FileValue::Text(format_duration(*number)),
                 ValueFormat::Percent => FileValue::Text(format!("{number}%")),
                 _ => FileValue::Number(*number),
             },
-            (Value::I64(millis), _) => FileValue::Text((self.format_timestamp)(*millis)),
+            (Value::Message(time), _) if setting.format == ValueFormat::Timestamp => {
+                FileValue::Text((self.format_timestamp)(time_to_millis(time)))
+            }
+            (Value::Message(time), _) if setting.format == ValueFormat::Duration => {
+                let millis = u32::try_from(time_to_millis(time)).unwrap_or(u32::MAX);
+                FileValue::Text(format_duration(millis))
+            }
             (Value::EnumNumber(n), Kind::Enum(choices)) => {
                 FileValue::Text(choice_name(&choices, *n))
             }

@@ -119,12 +119,13 @@ fn find_option(options: &DynamicMessage, extension: &str, path: &str) -> Option<
     Some(value.clone())
 }
 
-/// Converts the `google.protobuf.Duration` of an option.
-fn duration_to_millis(duration: &DynamicMessage) -> Option<u32> {
-    let seconds = duration.get_field_by_name("seconds")?.as_i64()?;
-    let nanos = duration.get_field_by_name("nanos")?.as_i32()?;
+/// Converts a `google.protobuf.Duration` or `Timestamp` to milliseconds. Saturates on overflow.
+pub(crate) fn time_to_millis(time: &DynamicMessage) -> i64 {
+    let seconds = time.get_field_by_name("seconds").and_then(|v| v.as_i64());
+    let nanos = time.get_field_by_name("nanos").and_then(|v| v.as_i32());
 
-    u32::try_from(seconds * 1_000 + i64::from(nanos / 1_000_000)).ok()
+    let whole = seconds.unwrap_or(0).saturating_mul(1_000);
+    whole.saturating_add(i64::from(nanos.unwrap_or(0) / 1_000_000))
 }
 
 impl Setting {
@@ -136,7 +137,7 @@ impl Setting {
         let number = |value: Option<Value>| match value? {
             Value::U64(number) => u32::try_from(number).ok(),
             Value::EnumNumber(number) => u32::try_from(number).ok(),
-            Value::Message(duration) => duration_to_millis(&duration),
+            Value::Message(duration) => u32::try_from(time_to_millis(&duration)).ok(),
             other => other.as_u32(),
         };
         let bounds = |rules: &str, names: [&str; 2]| {
@@ -188,11 +189,24 @@ impl Setting {
 
     /// Returns the settings of the nested message; none for a scalar or a time.
     pub fn children(&self) -> &'static [Setting] {
+        self.nested_message().as_ref().map_or(&[], list_settings)
+    }
+
+    /// Returns true if zero is a value of its own. Otherwise zero counts as unset.
+    pub fn keeps_zero(&self) -> bool {
         if self.is_time() {
-            return &[];
+            return self.field.field_descriptor_proto().proto3_optional();
         }
 
-        self.field.kind().as_message().map_or(&[], list_settings)
+        self.field.supports_presence()
+    }
+
+    /// Returns the nested message; `None` for a scalar or a time.
+    pub fn nested_message(&self) -> Option<MessageDescriptor> {
+        match self.field.kind() {
+            Kind::Message(message) if !self.is_time() => Some(message),
+            _ => None,
+        }
     }
 
     /// Returns true for `Agent.served`, which the file and the core merge into `Agent.queues`.
@@ -210,6 +224,10 @@ impl Setting {
         message.has_field(&self.field)
             && match *message.get_field(&self.field) {
                 Value::U32(number) => self.default == 0 || number != self.default,
+                Value::Message(ref time) if self.is_time() => match time_to_millis(time) {
+                    0 => self.keeps_zero(),
+                    millis => millis != i64::from(self.default),
+                },
                 Value::EnumNumber(number) => number.unsigned_abs() != self.default,
                 _ => true,
             }

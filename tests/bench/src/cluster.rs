@@ -6,6 +6,7 @@ use anyhow::Context as _;
 use meridian_local_cluster::{Distance, LocalCluster, NodePlacement};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::time::to_duration;
 use tempfile::TempDir;
 use tonic::transport::{Channel, Endpoint};
 
@@ -75,8 +76,8 @@ impl BenchCluster {
         let cluster = Self { nodes, _dir: dir };
         let queue = api::Queue {
             id: QUEUE.to_owned(),
-            offer_timeout_ms: 60_000,
-            max_wait_ms: 86_400_000,
+            offer_timeout: to_duration(60_000),
+            max_wait: to_duration(86_400_000),
             max_size: 1_000_000,
             ..Default::default()
         };
@@ -91,10 +92,7 @@ impl BenchCluster {
         };
         let always = api::Schedule {
             id: ALWAYS.to_owned(),
-            spans: vec![api::UtcSpan {
-                from_ms: 0,
-                to_ms: END_OF_TIME_MS,
-            }],
+            spans: vec![api::UtcSpan::from_millis(0, END_OF_TIME_MS)],
             ..Default::default()
         };
         cluster

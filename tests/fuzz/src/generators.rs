@@ -198,7 +198,7 @@ pub fn gen_workspace(source: &mut FuzzInput<'_>) -> Workspace {
         }),
         email_unread_after_ms: 1_000,
         break_after_ms: gen_number(source, &TIMES),
-        break_ms: gen_number(source, &TIMES),
+        min_break_ms: gen_number(source, &TIMES),
         widgets: Vec::new(),
         saved_replies: Vec::new(),
     }
@@ -350,7 +350,7 @@ pub fn gen_agent(source: &mut FuzzInput<'_>) -> Agent {
         capacity,
         interrupt_capacity: gen_number(source, &[0, 1, 1_000]),
         ramp_up: source.vec_of(2, |s| Ramp {
-            until_ms: 3_600_000 * (1 + s.below(10) as i64),
+            ends_at: 3_600_000 * (1 + s.below(10) as i64),
             capacity: gen_number(s, &[1, 2]),
         }),
         share: gen_number(source, &[100, 1, 1_000]),

@@ -9,6 +9,7 @@ use meridian_node::base::settings::{LeadershipMode, NodeSettings};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::to_duration;
 use meridian_traffic::arrivals::{ArrivalParameters, Arrivals};
 use meridian_traffic::world::Demographics;
 use meridian_wan_proxy::Geography;
@@ -340,15 +341,12 @@ fn minimal_configuration() -> ApplyRequest {
     // Unused, but every region needs a schedule.
     let schedule = Schedule {
         id: "none".to_owned(),
-        spans: vec![UtcSpan {
-            from_ms: 0,
-            to_ms: 1,
-        }],
+        spans: vec![UtcSpan::from_millis(0, 1)],
         ..Default::default()
     };
     let queue = Queue {
         id: "q".to_owned(),
-        offer_timeout_ms: 60_000,
+        offer_timeout: to_duration(60_000),
         ..Default::default()
     };
     ApplyRequest {

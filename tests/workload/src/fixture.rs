@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use meridian_proto::livechat::v1::*;
+use meridian_proto::time::{ToMillis as _, to_duration, to_timestamp};
 use tokio::time::Instant;
 
 /// Languages spoken.
@@ -15,7 +16,7 @@ pub const QUEUES: [&str; 2] = ["q", "desk"];
 pub const AGENTS: u64 = 9;
 /// Longest wait in the first queue, in ms. Then a chat is deferred and must still be offered to the
 /// next free agent.
-const MAX_WAIT_MS: u32 = 8_000;
+const MAX_WAIT_MS: u64 = 8_000;
 /// Returns the capacity of agent `n`.
 pub fn capacity(n: u64) -> u32 {
     1 + n as u32 % 2
@@ -75,17 +76,19 @@ impl RunCalendar {
         let mut spans: Vec<UtcSpan> = Vec::new();
         for (from_ms, to_ms) in shifts.chain([(ms(self.ends), 1 << 47)]) {
             match spans.last_mut() {
-                Some(last) if last.to_ms >= from_ms => last.to_ms = to_ms,
-                _ => spans.push(UtcSpan { from_ms, to_ms }),
+                Some(last) if last.ends_at.to_millis() >= from_ms => {
+                    last.ends_at = to_timestamp(to_ms)
+                }
+                _ => spans.push(UtcSpan::from_millis(from_ms, to_ms)),
             }
         }
-        let hour = u32::try_from(self.day_length.as_millis() / 24).unwrap_or(u32::MAX);
+        let hour = u64::try_from(self.day_length.as_millis() / 24).unwrap_or(u64::MAX);
         Schedule {
             id,
             time_zone: "Etc/UTC".to_owned(),
             spans,
-            offer_cutoff_ms: if handover { hour / 2 } else { 0 },
-            handover_ms: if handover { hour * 2 } else { 0 },
+            offer_cutoff: to_duration(if handover { hour / 2 } else { 0 }),
+            handover: to_duration(if handover { hour * 2 } else { 0 }),
             requeue_on_timeout: handover,
             ..Default::default()
         }
@@ -128,10 +131,10 @@ pub fn test_configuration(calendar: &RunCalendar, agents: u64, handover: bool) -
     let queue = |id: &str, schedule: String| Queue {
         id: id.to_owned(),
         schedule,
-        offer_timeout_ms: 5_000,
-        wrap_up_ms: 3_000,
-        reoffer_after_ms: Some(5_000),
-        sticky_ms: 60_000,
+        offer_timeout: to_duration(5_000),
+        wrap_up: to_duration(3_000),
+        reoffer_after: to_duration(5_000),
+        sticky: to_duration(60_000),
         vip_priority: 2,
         ..Default::default()
     };
@@ -148,7 +151,7 @@ pub fn test_configuration(calendar: &RunCalendar, agents: u64, handover: bool) -
         regions: (0..3).map(region).collect(),
         queues: vec![
             Queue {
-                max_wait_ms: MAX_WAIT_MS,
+                max_wait: to_duration(MAX_WAIT_MS),
                 ..queue(QUEUES[0], String::new())
             },
             queue(QUEUES[1], "desk".to_owned()),

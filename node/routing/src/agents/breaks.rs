@@ -26,7 +26,7 @@ impl State {
     /// Records that an agent starts working. Resets the work period only after a pause long enough
     /// to be a break.
     pub(crate) fn begin_work(&mut self, id: &AgentId) {
-        let (now, rest) = (self.meta.now, Millis::from(self.workspace.break_ms));
+        let (now, rest) = (self.meta.now, Millis::from(self.workspace.min_break_ms));
         self.edit_agent(id, |a| {
             let rested = a.stopped_at != 0 && now - a.stopped_at >= rest;
             if a.working_since == 0 || rested {

@@ -230,14 +230,14 @@ impl Agent {
 
     /// Returns the capacity at `now`, which is lower during ramp-up.
     pub fn capacity_at(&self, now: Millis) -> u32 {
-        let ramp = self.ramp_up.iter().find(|r| r.until_ms > now);
+        let ramp = self.ramp_up.iter().find(|r| r.ends_at > now);
         ramp.map_or(self.capacity, |r| r.capacity)
     }
 
     /// Returns the end of the current ramp-up step.
     pub(crate) fn ramp_end(&self, now: Millis) -> Option<Millis> {
-        let ramp = self.ramp_up.iter().find(|r| r.until_ms > now);
-        ramp.map(|r| r.until_ms)
+        let ramp = self.ramp_up.iter().find(|r| r.ends_at > now);
+        ramp.map(|r| r.ends_at)
     }
 }
 

@@ -212,7 +212,7 @@ pub fn parse_workspace(args: &Args<'_>) -> Command {
             .collect(),
         email_unread_after_ms: args.ms("email_unread", 0),
         break_after_ms: args.ms("break_after", 0),
-        break_ms: args.ms("break", 0),
+        min_break_ms: args.ms("min_break", 0),
         widgets: Vec::new(),
         saved_replies: Vec::new(),
     }));
@@ -318,7 +318,7 @@ pub fn parse_agent(args: &Args<'_>) -> Command {
     let ramp = |r: &&str| {
         let (until, capacity) = r.split_once(':').expect("ramp until:capacity");
         Ramp {
-            until_ms: millis(until),
+            ends_at: millis(until),
             capacity: capacity.parse().expect("a capacity"),
         }
     };

@@ -230,6 +230,8 @@ fn format_timestamp(ms: i64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use meridian_proto::time::to_duration;
+
     use super::*;
 
     fn diff_lines(now: &Configuration, put: &Configuration, removed: &[&str]) -> Vec<String> {
@@ -286,15 +288,15 @@ mod tests {
 
     #[test]
     fn formats_durations_and_steps_as_in_the_file() {
-        let step = |after_ms, level: LanguageLevel| RelaxationStep {
-            after_ms,
+        let step = |after_ms: u64, level: LanguageLevel| RelaxationStep {
+            after: to_duration(after_ms),
             language_level: level.into(),
             ..Default::default()
         };
         let queue = |offer_timeout_ms, second: LanguageLevel, overflow| Configuration {
             queues: vec![Queue {
                 id: "q".into(),
-                offer_timeout_ms,
+                offer_timeout: to_duration(offer_timeout_ms),
                 steps: vec![step(0, LanguageLevel::Fluent), step(90_000, second)],
                 overflow,
                 ..Default::default()
@@ -303,7 +305,7 @@ mod tests {
         };
         let now = queue(20_000, LanguageLevel::Working, vec![]);
         let overflow = Overflow {
-            after_ms: 60_000,
+            after: to_duration(60_000),
             queue: "other".into(),
             ..Default::default()
         };
@@ -404,10 +406,7 @@ mod tests {
             schedules: vec![Schedule {
                 id: "s".into(),
                 spans: (0..1_000)
-                    .map(|i| UtcSpan {
-                        from_ms: first + i * 2_000,
-                        to_ms: first + i * 2_000 + 1_000,
-                    })
+                    .map(|i| UtcSpan::from_millis(first + i * 2_000, first + i * 2_000 + 1_000))
                     .collect(),
                 ..Default::default()
             }],
@@ -417,7 +416,7 @@ mod tests {
         assert_eq!(lines.len(), LINES_MAX);
         assert_eq!(
             lines[0],
-            "spans: - {from: 1970-01-01T00:00:00Z, to: 1970-01-01T00:00:01Z}"
+            "spans: - {starts_at: 1970-01-01T00:00:00Z, ends_at: 1970-01-01T00:00:01Z}"
         );
         assert_eq!(lines[LINES_MAX - 1], "… and 1801 more lines");
     }

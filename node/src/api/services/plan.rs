@@ -353,10 +353,7 @@ mod tests {
         let spans = |id: String| Schedule {
             id,
             spans: (0..5_000)
-                .map(|i| UtcSpan {
-                    from_ms: i * 1_000_000_000,
-                    to_ms: i * 1_000_000_000 + 900_000_000,
-                })
+                .map(|i| UtcSpan::from_millis(i * 1_000_000_000, i * 1_000_000_000 + 900_000_000))
                 .collect(),
             ..Default::default()
         };

@@ -371,10 +371,17 @@ mod tests {
             "15s"
         );
         let queue = &schemas["Queue"]["properties"];
-        let timeout = &queue["offerTimeoutMs"];
-        assert_eq!(timeout["anyOf"], json!([{"const": 0}, {"minimum": 1000}]));
-        assert_eq!(timeout["maximum"], 3_600_000);
-        assert_eq!(timeout["default"], 20_000);
+        let timeout = &queue["offerTimeout"];
+        assert!(
+            timeout["description"]
+                .as_str()
+                .unwrap()
+                .contains(" 1s to 1h.")
+        );
+        assert_eq!(timeout["default"], "20s");
+        let size = &queue["maxSize"];
+        assert_eq!(size["maximum"], 1_000_000);
+        assert_eq!(size["default"], 10_000);
         assert_eq!(queue["id"]["pattern"], "^[a-z0-9][a-z0-9._-]{0,63}$");
         assert_eq!(queue["declineReasons"]["maxItems"], 32);
         assert_eq!(queue["declineReasons"]["items"]["maxLength"], 256);

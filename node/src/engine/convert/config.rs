@@ -6,6 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Arguments;
 
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::{
+    Duration, Timestamp, ToMillis as _, to_duration, to_nonzero_duration, to_timestamp,
+};
 use meridian_routing::ids::*;
 use meridian_routing::model::effect::Reject;
 use meridian_routing::model::*;
@@ -87,7 +90,7 @@ macro_rules! convert_with_from {
     )*};
 }
 
-convert_with_from!(bool: bool, u32: u32, i64: i64, Option<u32>: Option<u32>, String: String);
+convert_with_from!(bool: bool, u32: u32, Option<u32>: Option<u32>, String: String);
 convert_with_from!(AgentId: String, QueueId: String, RegionId: String);
 convert_with_from!(ScheduleId: String, SkillId: String);
 
@@ -130,6 +133,24 @@ impl<T: ConfigValue> ConfigValue for Vec<T> {
     fn to_proto(&self) -> Self::Proto {
         self.iter().map(T::to_proto).collect()
     }
+}
+
+/// Reads a duration as milliseconds; 0 if it is unset. The core checks the setting's bounds.
+pub(super) fn read_duration(duration: Option<Duration>, at: Arguments<'_>) -> Result<u32, Reject> {
+    let millis = duration.try_to_millis().map_err(|error| {
+        let fix = "give a duration such as 20s";
+        invalid(&at.to_string(), error.to_string(), fix)
+    })?;
+
+    Ok(u32::try_from(millis).unwrap_or(u32::MAX))
+}
+
+/// Reads a timestamp as UTC milliseconds; 0 if it is unset.
+pub(super) fn read_timestamp(time: Option<Timestamp>, at: Arguments<'_>) -> Result<Millis, Reject> {
+    time.try_to_millis().map_err(|error| {
+        let fix = "give a time such as 2026-12-25T09:00:00Z";
+        invalid(&at.to_string(), error.to_string(), fix)
+    })
 }
 
 fn unknown_choice(at: Arguments<'_>, number: i32, choices: &str) -> Reject {

@@ -198,19 +198,90 @@ fn damaged_and_newer_bytes_are_errors() {
 fn schedule_with_span(from_ms: i64, to_ms: i64) -> meridian_proto::livechat::v1::Schedule {
     meridian_proto::livechat::v1::Schedule {
         id: "rota".into(),
-        spans: vec![meridian_proto::livechat::v1::UtcSpan { from_ms, to_ms }],
+        spans: vec![meridian_proto::livechat::v1::UtcSpan {
+            starts_at: Some(unchecked_timestamp(from_ms)),
+            ends_at: Some(unchecked_timestamp(to_ms)),
+        }],
         ..Default::default()
     }
+}
+
+fn unchecked_timestamp(ms: i64) -> meridian_proto::time::Timestamp {
+    meridian_proto::time::Timestamp {
+        seconds: ms.div_euclid(1_000),
+        nanos: ms.rem_euclid(1_000) as i32 * 1_000_000,
+    }
+}
+
+/// Returns a configuration whose queue and schedule have `duration` in several settings.
+fn config_with_durations(
+    duration: Option<meridian_proto::time::Duration>,
+) -> meridian_proto::livechat::v1::Configuration {
+    use meridian_proto::livechat::v1 as api;
+
+    api::Configuration {
+        schedules: vec![api::Schedule {
+            handover: duration,
+            ..schedule_with_span(0, 5)
+        }],
+        queues: vec![api::Queue {
+            id: "q".into(),
+            offer_timeout: duration,
+            reoffer_after: duration,
+            ..Default::default()
+        }],
+        ..Default::default()
+    }
+}
+
+#[test]
+fn config_reads_a_zero_duration_as_unset_unless_it_is_optional() {
+    let zero = config_with_durations(meridian_proto::time::to_duration(0));
+    let zero = super::api::changes_from_api(&zero, 0).expect("valid");
+    let unset = super::api::changes_from_api(&config_with_durations(None), 0).expect("valid");
+
+    assert_eq!(zero[0], unset[0], "the schedules have the same source");
+    for (changes, reoffer_after_ms) in [(zero, 0), (unset, 60_000)] {
+        let meridian_routing::command::ConfigChange::PutQueue(queue) = &changes[1] else {
+            panic!("{changes:?}");
+        };
+        assert_eq!(queue.offer_timeout_ms, 20_000);
+        assert_eq!(queue.reoffer_after_ms, reoffer_after_ms);
+    }
+}
+
+#[test]
+fn config_rejects_a_negative_duration_by_field() {
+    let negative = meridian_proto::time::Duration {
+        seconds: -1,
+        nanos: 0,
+    };
+    let mut config = config_with_durations(Some(negative));
+
+    let rejection = super::api::changes_from_api(&config, 0).expect_err("rejected");
+    assert!(
+        rejection
+            .to_string()
+            .starts_with("schedules[0].handover: must not be negative")
+    );
+
+    config.schedules.clear();
+    let rejection = super::api::changes_from_api(&config, 0).expect_err("rejected");
+    assert!(
+        rejection
+            .to_string()
+            .starts_with("queues[0].offer_timeout: must not be negative")
+    );
 }
 
 #[test]
 fn rejects_out_of_range_spans_by_field() {
     let last = meridian_routing::limits::TIME_MAX;
     for (from, to, field) in [
-        (i64::MIN, i64::MAX, "s.spans[0].from"),
-        (-1, 5, "s.spans[0].from"),
-        (0, last + 1, "s.spans[0].to"),
-        (0, i64::MAX, "s.spans[0].to"),
+        (i64::MIN, i64::MAX, "s.spans[0].starts_at"),
+        (-1, 5, "s.spans[0].starts_at"),
+        (0, last + 1, "s.spans[0].ends_at"),
+        (0, i64::MAX, "s.spans[0].ends_at"),
     ] {
         let rejection = super::api::resolve_schedule("s", &schedule_with_span(from, to), 0)
             .expect_err("rejected");

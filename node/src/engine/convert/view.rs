@@ -260,10 +260,7 @@ pub fn spans_to_api(
     let spans = schedule.into_iter().flat_map(|schedule| &schedule.spans);
     let spans = spans.filter(|span| span.end > from && span.start < to);
     spans
-        .map(|span| api::UtcSpan {
-            from_ms: span.start,
-            to_ms: span.end,
-        })
+        .map(|span| api::UtcSpan::from_millis(span.start, span.end))
         .collect()
 }
 

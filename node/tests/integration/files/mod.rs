@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use meridian_proto::livechat::v1::{Agent, Queue};
+use meridian_proto::time::to_duration;
 use serde_json::{Value, json};
 
 use crate::cluster::desktop::Desktop;
@@ -54,7 +55,7 @@ fn expect_json(response: CurlResponse) -> Value {
 
 impl FilesFixture {
     /// Starts the nodes with extra `flags`. A flag that begins with `3:` is for node 3 only.
-    async fn start(dir: &Path, flags: &[String], email_unread_after_ms: u32) -> Self {
+    async fn start(dir: &Path, flags: &[String], email_unread_after_ms: u64) -> Self {
         let nodes = start_cluster_with_each(dir, |id| {
             let own = flags
                 .iter()
@@ -74,7 +75,7 @@ impl FilesFixture {
             ..support_agent("bot", "r1", "en", 9)
         };
         let mut config = always_open(Queue::default(), vec![anna, bot]);
-        config.workspace.as_mut().unwrap().email_unread_after_ms = email_unread_after_ms;
+        config.workspace.as_mut().unwrap().email_unread_after = to_duration(email_unread_after_ms);
         apply_config(&nodes[..2], config).await;
         let mut anna = Desktop::open(&nodes[0], 0).await.unwrap();
         anna.set_available().await;

@@ -7,7 +7,7 @@ workspace:
     - {channel: chat, kind: sales, weight: 2}
     - {channel: sms, weight: 1, interrupting: true}
   break_after: 4h
-  break: 30m
+  min_break: 30m
 regions:
   - {id: eu, time_zone: Europe/Berlin, schedule: day, neighbours: [us]}
   - {id: us, time_zone: America/New_York, schedule: day}
@@ -53,7 +53,7 @@ agents:
     queues: [{queue: sales, rank: 2, chats_max: 1}, support]
     capacity: 3
     interrupt_capacity: 1
-    ramp_up: [{until: 2026-12-01T09:00:00Z, capacity: 1}]
+    ramp_up: [{ends_at: 2026-12-01T09:00:00Z, capacity: 1}]
     team: red
     share: 150
   - {id: robo, name: Robo, region: eu, languages: [{language: en, level: fluent}], queues: [support], capacity: 50, bot: true}

@@ -188,7 +188,12 @@ impl DashboardModel {
         self.regions = config.regions.into_iter().map(region).collect();
         let queues = config.queues.into_iter();
         self.targets = queues
-            .map(|q| (q.id, q.service_level_threshold_ms))
+            .map(|q| {
+                (
+                    q.id,
+                    u32::try_from(q.service_level_threshold.to_millis()).unwrap_or(u32::MAX),
+                )
+            })
             .collect();
     }
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::time::to_timestamp;
+use meridian_proto::time::{to_duration, to_timestamp};
 use ratatui::buffer::Buffer;
 use ratatui::crossterm::event::{KeyCode, KeyEvent};
 use ratatui::layout::Rect;
@@ -117,7 +117,7 @@ fn sample_config() -> api::Configuration {
         ],
         queues: vec![api::Queue {
             id: "support-vip".to_owned(),
-            service_level_threshold_ms: 120_000,
+            service_level_threshold: to_duration(120_000),
             ..Default::default()
         }],
         ..Default::default()

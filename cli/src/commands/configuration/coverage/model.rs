@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use meridian_calendar::{HORIZON_DAYS_MAX, Millis, Span, zone_data_version};
 use meridian_language::{LanguageError, NEAR, Variety, distance, resolve_desired, resolve_spoken};
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::ToMillis as _;
 use meridian_routing::command::{Command, ConfigChange, StampedCommand};
 use meridian_routing::ids::{RegionId, ScheduleId};
 use meridian_routing::model::{Region, Schedule};
@@ -39,8 +40,8 @@ pub(super) fn resolve_schedules(
             planned => planned
                 .iter()
                 .map(|s| Span {
-                    start: s.from_ms,
-                    end: s.to_ms,
+                    start: s.starts_at.to_millis(),
+                    end: s.ends_at.to_millis(),
                 })
                 .collect(),
         };
@@ -50,7 +51,7 @@ pub(super) fn resolve_schedules(
             horizon: first + Millis::from(HORIZON_DAYS_MAX) * DAY_MS,
             zone_data: zone_data_version().to_owned(),
             source: Vec::new(),
-            offer_cutoff_ms: given.offer_cutoff_ms,
+            offer_cutoff_ms: u32::try_from(given.offer_cutoff.to_millis()).unwrap_or(u32::MAX),
             handover_ms: 0,
             requeue_on_timeout: false,
         };

@@ -5,6 +5,7 @@ use jiff::Timestamp;
 use jiff::civil::Date;
 use meridian_calendar::{HORIZON_DAYS_MAX, LintFinding, osm};
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::ToMillis as _;
 use serde::Serialize;
 use tonic::Code;
 
@@ -120,7 +121,7 @@ fn lint_schedule(
 ) -> Result<Vec<Violation>, CliError> {
     if let Some(last) = schedule.spans.last() {
         // Explicit UTC spans can only be checked for expiry.
-        let passed = last.to_ms <= Timestamp::now().as_millisecond();
+        let passed = last.ends_at.to_millis() <= Timestamp::now().as_millisecond();
         let old = passed.then(|| Violation {
             description: "are all in the past; add future spans".to_owned(),
             ..empty_violation(format!("{at}.spans"))

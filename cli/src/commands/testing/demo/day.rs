@@ -12,6 +12,7 @@ use meridian_loadgen::time_scale::TimeScale;
 use meridian_local_cluster::LocalCluster;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::time::ToMillis as _;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -177,8 +178,13 @@ impl DemoRun<'_> {
             let spans = self.plan.shift_spans(&agent.schedule, self.scale);
             let shifts = spans
                 .into_iter()
-                .filter(|s| s.to_ms > now)
-                .map(|s| (self.instant_at(s.from_ms), self.instant_at(s.to_ms)));
+                .filter(|s| s.ends_at.to_millis() > now)
+                .map(|s| {
+                    (
+                        self.instant_at(s.starts_at.to_millis()),
+                        self.instant_at(s.ends_at.to_millis()),
+                    )
+                });
             let agent = SimulatedAgent {
                 number: number as u64,
                 id: agent.id.clone(),

@@ -11,9 +11,9 @@ impl PendingConfig<'_> {
             let at = format!("{at}.ramp_up[{i}]");
             let most = agent.capacity.into();
             check_range(&format!("{at}.capacity"), ramp.capacity.into(), 1, most)?;
-            if i > 0 && agent.ramp_up[i - 1].until_ms >= ramp.until_ms {
+            if i > 0 && agent.ramp_up[i - 1].ends_at >= ramp.ends_at {
                 return Err(invalid(
-                    format!("{at}.until"),
+                    format!("{at}.ends_at"),
                     "does not come after the one before",
                     "order them by rising time",
                 ));

@@ -31,6 +31,20 @@ fn check_timestamp(field: &str, time: Millis) -> CheckResult {
     Err(invalid(field, problem, format!("give 0 to {TIME_MAX}")))
 }
 
+/// Rejects a duration that is out of range. All numbers are milliseconds.
+fn check_duration(field: &str, value: u32, min: u32, max: u32) -> CheckResult {
+    if (min..=max).contains(&value) {
+        return Ok(());
+    }
+
+    let problem = if value < min {
+        "is too short"
+    } else {
+        "is too long"
+    };
+    Err(invalid(field, problem, format!("give {min}ms to {max}ms")))
+}
+
 // `check_fields` of each configuration type, generated from the options in config.proto.
 include!(concat!(env!("OUT_DIR"), "/config_checks.rs"));
 
@@ -324,10 +338,9 @@ impl<'a> PendingConfig<'a> {
 
 fn check_schedule(schedule: &Schedule, at: &str) -> CheckResult {
     check_id(&format!("{at}.id"), schedule.id.as_str())?;
-    let last = schedule.offer_cutoff_ms.into();
-    check_range(&format!("{at}.offer_cutoff"), last, 0, DAY_MS.into())?;
-    let handover = schedule.handover_ms.into();
-    check_range(&format!("{at}.handover"), handover, 0, DAY_MS.into())?;
+    let cutoff = schedule.offer_cutoff_ms;
+    check_duration(&format!("{at}.offer_cutoff"), cutoff, 0, DAY_MS)?;
+    check_duration(&format!("{at}.handover"), schedule.handover_ms, 0, DAY_MS)?;
     check_range(
         &format!("{at}.spans"),
         schedule.spans.len() as u64,

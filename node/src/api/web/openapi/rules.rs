@@ -68,7 +68,7 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
         }
         "PinLeaderRequest" => json!({"oneOf": [set("region_id"), set("unpin")]}),
         "Queue" => {
-            let first = json!({"properties": {"afterMs": {"const": 0}}});
+            let first = json!({"properties": {"after": {"pattern": r"^0{1,7}(\.0{1,9})?s$"}}});
             fields.restrict_value("steps", json!({"prefixItems": [first]}))
         }
         "RequestAssist" => among(

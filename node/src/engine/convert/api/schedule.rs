@@ -7,6 +7,7 @@ use meridian_calendar::{
     self as calendar, CalendarError, ClosedPeriod, WeeklyPlan, WeeklyShift, WorkingHours,
 };
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::to_nonzero_duration;
 use meridian_routing::ids::*;
 use meridian_routing::limits;
 use meridian_routing::model::effect::Reject;
@@ -14,6 +15,7 @@ use meridian_routing::model::*;
 use prost::Message as _;
 
 use super::{HORIZON_DAYS, invalid};
+use crate::engine::convert::config::{read_duration, read_timestamp};
 
 pub(super) fn calendar_error(at: &str, error: &CalendarError) -> Reject {
     let (field, rest) = error.field_and_problem();
@@ -40,14 +42,36 @@ pub fn resolve_schedule(at: &str, s: &api::Schedule, now: Millis) -> Result<Sche
     let spans = hours
         .resolve(from, HORIZON_DAYS)
         .map_err(|e| calendar_error(at, &e.with_entry_indices(&shifts, &pauses)))?;
+
     Ok(Schedule {
-        id: ScheduleId::from(s.id.clone()),
         spans,
         horizon: from + Millis::from(HORIZON_DAYS) * Millis::from(limits::DAY_MS),
         zone_data: calendar::zone_data_version().to_owned(),
-        source: s.encode_to_vec(),
-        offer_cutoff_ms: s.offer_cutoff_ms,
-        handover_ms: s.handover_ms,
+        ..build_empty_schedule(at, s)?
+    })
+}
+
+/// Builds a schedule that has the settings and the source of `s`, but no spans.
+fn build_empty_schedule(at: &str, s: &api::Schedule) -> Result<Schedule, Reject> {
+    let offer_cutoff_ms = read_duration(s.offer_cutoff, format_args!("{at}.offer_cutoff"))?;
+    let handover_ms = read_duration(s.handover, format_args!("{at}.handover"))?;
+
+    // Equal schedules must have equal sources, however a client writes their durations. The source
+    // omits explicit spans, because the core already stores and limits them.
+    let source = api::Schedule {
+        spans: Vec::new(),
+        offer_cutoff: to_nonzero_duration(offer_cutoff_ms.into()),
+        handover: to_nonzero_duration(handover_ms.into()),
+        ..s.clone()
+    };
+    Ok(Schedule {
+        id: ScheduleId::from(s.id.clone()),
+        spans: Vec::new(),
+        horizon: Millis::MAX,
+        zone_data: String::new(),
+        source: source.encode_to_vec(),
+        offer_cutoff_ms,
+        handover_ms,
         requeue_on_timeout: s.requeue_on_timeout,
     })
 }
@@ -65,49 +89,18 @@ fn schedule_from_spans(at: &str, s: &api::Schedule) -> Result<Schedule, Reject> 
     if !s.time_zone.is_empty() {
         calendar::zone(&s.time_zone).map_err(|e| calendar_error(at, &e))?;
     }
+
     let mut spans = Vec::with_capacity(s.spans.len());
     for (i, span) in s.spans.iter().enumerate() {
-        let at = format!("{at}.spans[{i}]");
         spans.push(Span {
-            start: check_timestamp(&format!("{at}.from"), span.from_ms)?,
-            end: check_timestamp(&format!("{at}.to"), span.to_ms)?,
+            start: read_timestamp(span.starts_at, format_args!("{at}.spans[{i}].starts_at"))?,
+            end: read_timestamp(span.ends_at, format_args!("{at}.spans[{i}].ends_at"))?,
         });
     }
-    // Omit the spans from the source: the core already stores and limits them.
-    let source = api::Schedule {
-        id: s.id.clone(),
-        time_zone: s.time_zone.clone(),
-        offer_cutoff_ms: s.offer_cutoff_ms,
-        handover_ms: s.handover_ms,
-        requeue_on_timeout: s.requeue_on_timeout,
-        ..Default::default()
-    }
-    .encode_to_vec();
     Ok(Schedule {
-        id: ScheduleId::from(s.id.clone()),
         spans,
-        horizon: Millis::MAX,
-        zone_data: String::new(),
-        source,
-        offer_cutoff_ms: s.offer_cutoff_ms,
-        handover_ms: s.handover_ms,
-        requeue_on_timeout: s.requeue_on_timeout,
+        ..build_empty_schedule(at, s)?
     })
-}
-
-/// Rejects a timestamp outside the range that the log supports.
-fn check_timestamp(field: &str, at: Millis) -> Result<Millis, Reject> {
-    if (0..=limits::TIME_MAX).contains(&at) {
-        return Ok(at);
-    }
-    Err(invalid(
-        field,
-        format!("{at} ms is out of bounds"),
-        format!(
-            "give 0 to {} ms, which is 1970 to the end of 9999",
-            limits::TIME_MAX
-        ),
-    ))
 }
 
 /// Expands shifts or breaks to one item per day, in input order. Also returns each item's input
@@ -280,10 +273,7 @@ pub(crate) fn schedule_to_api(s: &Schedule) -> api::Schedule {
         message.spans = s
             .spans
             .iter()
-            .map(|span| api::UtcSpan {
-                from_ms: span.start,
-                to_ms: span.end,
-            })
+            .map(|span| api::UtcSpan::from_millis(span.start, span.end))
             .collect();
     }
     message
