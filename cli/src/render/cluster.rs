@@ -38,7 +38,7 @@ impl ClusterReport {
             .iter()
             .find(|(_, s)| s.node_id == status.leader_id)
         {
-            status.invited.clone_from(&leader.invited);
+            status.join_tokens.clone_from(&leader.join_tokens);
         }
 
         let mut problems = Vec::new();
@@ -88,7 +88,7 @@ impl ClusterReport {
         if !status.members.is_empty() {
             text += &format!("\n{}\n", output.format_table(&status.members));
         }
-        for join_token in &status.invited {
+        for join_token in &status.join_tokens {
             text += &format!("\n{}\n", describe_join_token(join_token));
         }
         if !status.origins.is_empty() {
@@ -302,11 +302,11 @@ mod tests {
             pending_reason: waits_for.to_owned(),
             ..Default::default()
         };
-        response_mut(&mut answers, 0).invited = vec![join_token("it lags")];
+        response_mut(&mut answers, 0).join_tokens = vec![join_token("it lags")];
         let second = response_mut(&mut answers, 1);
-        (second.applied_index, second.invited) = (10, vec![join_token("")]);
+        (second.applied_index, second.join_tokens) = (10, vec![join_token("")]);
         let status = ClusterReport::new(answers).expect("they answered").status;
-        let words: Vec<_> = status.invited.iter().map(describe_join_token).collect();
+        let words: Vec<_> = status.join_tokens.iter().map(describe_join_token).collect();
         assert_eq!(
             words,
             ["node 4 is invited to vote in place of node 3 by operator:ann: it lags"]

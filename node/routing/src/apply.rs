@@ -211,11 +211,13 @@ impl State {
                 Ok(Answer::Done)
             }
             Command::InviteNode { node, join_token } => {
-                self.meta.invited.invite(*node, join_token, actor, now)?;
+                self.meta
+                    .join_tokens
+                    .invite(*node, join_token, actor, now)?;
                 Ok(Answer::Done)
             }
             Command::DeleteJoinToken { node, .. } => {
-                self.meta.invited.delete(*node)?;
+                self.meta.join_tokens.delete(*node)?;
                 Ok(Answer::Done)
             }
             Command::SetTime { to } => self.set_time(*to),

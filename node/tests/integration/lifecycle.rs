@@ -112,13 +112,13 @@ async fn chats_survive_node_replacement_and_drain() {
     .await;
     wait_until("no join token is pending", async || {
         let status = nodes[0].status().await;
-        status.is_some_and(|status| status.invited.is_empty())
+        status.is_some_and(|status| status.join_tokens.is_empty())
     })
     .await;
     // A retry after a lost response creates no second join token.
     invite(&channels, 4, 3).await;
     let status = nodes[0].status().await.expect("it answers");
-    assert!(status.invited.is_empty(), "{status:?}");
+    assert!(status.join_tokens.is_empty(), "{status:?}");
 
     // An agent has a chat, and another on offer, when their node is drained.
     let mut desktop = Desktop::open_on_any(&nodes[..1], 0).await;

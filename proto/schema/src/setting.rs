@@ -43,9 +43,9 @@ pub enum ValueFormat {
     EndTime,
     Weekday,
     Percent,
-    /// A `google.protobuf.Duration`, or a `uint32` with `_ms` in its name.
+    /// A `google.protobuf.Duration`.
     Duration,
-    /// A `google.protobuf.Timestamp`, or an `int64` with `_ms` in its name.
+    /// A `google.protobuf.Timestamp`.
     Timestamp,
 }
 
@@ -86,7 +86,7 @@ impl ValueFormat {
 pub struct Setting {
     /// The field in the proto.
     pub field: FieldDescriptor,
-    /// The name in the configuration file and in errors: the field's name without `_ms`.
+    /// The name in the configuration file and in errors.
     pub name: String,
     /// The syntax of the value, or of each entry.
     pub format: ValueFormat,
@@ -153,7 +153,7 @@ impl Setting {
         let entries = bounds("repeated", ["min_items", "max_items"]);
         let required = is_true(rule("required")) || entries.is_some_and(|(min, _)| min > 0);
         Self {
-            name: field.name().replace("_ms", ""),
+            name: field.name().to_owned(),
             format: match field.kind() {
                 Kind::Message(m) if m.full_name() == "google.protobuf.Duration" => {
                     ValueFormat::Duration
@@ -161,8 +161,6 @@ impl Setting {
                 Kind::Message(m) if m.full_name() == "google.protobuf.Timestamp" => {
                     ValueFormat::Timestamp
                 }
-                Kind::Uint32 if field.name().contains("_ms") => ValueFormat::Duration,
-                Kind::Int64 if field.name().contains("_ms") => ValueFormat::Timestamp,
                 _ => ValueFormat::from_number(number(option("format")).unwrap_or(0) as usize),
             },
             required,

@@ -145,7 +145,7 @@ pub async fn invite_replacement(
         });
         let status = status.await.map_err(refused)?;
         // The leader deletes the join token once the other is out.
-        let awaited = status.invited.iter().any(|one| one.node_id == new);
+        let awaited = status.join_tokens.iter().any(|one| one.node_id == new);
         if status.applied_index >= invited.log_index && !awaited {
             trace.log_event(format!("node {new} votes in place of {old}"));
             return Ok(());

@@ -29,7 +29,7 @@ impl Meta {
             pin.at = shift_time(pin.at, by);
         }
         self.drains.move_times(by);
-        self.invited.move_times(by);
+        self.join_tokens.move_times(by);
     }
 }
 

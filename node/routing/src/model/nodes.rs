@@ -270,7 +270,7 @@ mod tests {
             audit_text,
             Ok(Some("invited node 4 in place of node 3".into()))
         );
-        let kept = &state.meta().invited[&4];
+        let kept = &state.meta().join_tokens[&4];
         assert_eq!((kept.secret, kept.at), ([2; 32], 1_000));
         assert_eq!(kept.by, "operator:ann");
 

@@ -41,7 +41,7 @@ pub struct Meta {
     /// Nodes that are drained.
     pub drains: Drains,
     /// Nodes that may join.
-    pub invited: JoinTokens,
+    pub join_tokens: JoinTokens,
     /// Chat counts since the cluster was created.
     pub totals: Totals,
     /// The cut-offs for packing and deleting old data.
@@ -61,7 +61,7 @@ impl Default for Meta {
             pin: None,
             audit: AuditChain::default(),
             drains: Drains::default(),
-            invited: JoinTokens::default(),
+            join_tokens: JoinTokens::default(),
             totals: Totals::default(),
             archive: ArchivePlan::default(),
         }

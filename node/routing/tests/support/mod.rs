@@ -440,7 +440,7 @@ impl Play {
             let (until, by) = (drain.until, &drain.by);
             lines.push(format!("  node {node} is drained by {until}ms, says {by}"));
         }
-        for (node, join_token) in self.state.meta().invited.iter() {
+        for (node, join_token) in self.state.meta().join_tokens.iter() {
             let place = match join_token.replaces {
                 Some(old) => format!(" in place of node {old}"),
                 None => String::new(),

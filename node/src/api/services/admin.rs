@@ -395,7 +395,7 @@ impl AdminService for AdminHandler {
         let mut waits = membership::promotion_blockers(self.driver.state(), group, &status);
         let (feature_level, invited) = {
             let state = self.driver.state();
-            let invited = state.meta().invited.iter().map(|(id, terms)| {
+            let invited = state.meta().join_tokens.iter().map(|(id, terms)| {
                 let waits_for = waits.remove(id).unwrap_or_default();
                 view::join_token_to_api(*id, terms, waits_for)
             });
@@ -424,7 +424,7 @@ impl AdminService for AdminHandler {
                 .map(view::cluster_origin_to_api)
                 .collect(),
             not_ready: self.driver.not_ready_reason().unwrap_or_default(),
-            invited,
+            join_tokens: invited,
             writes_in_flight: self.driver.writes_in_flight() as u32,
             writes_waiting: self.driver.writes_waiting() as u32,
         }))

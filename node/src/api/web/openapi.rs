@@ -269,9 +269,6 @@ fn find_request_pattern(setting: &Setting) -> Option<&'static str> {
         Kind::Message(_) if setting.format == ValueFormat::Duration => {
             r"^[0-9]{1,7}(\.[0-9]{1,9})?s$"
         }
-        Kind::Int64 if setting.format == ValueFormat::Timestamp => {
-            "^([0-9]{1,14}|253402300799999)$"
-        }
         Kind::Int64 => "^-?[0-9]{1,18}$",
         Kind::Uint64 if setting.required => "^[1-9][0-9]{0,18}$",
         Kind::Uint64 => "^[0-9]{1,19}$",

@@ -61,7 +61,7 @@ pub fn verify_token(token: &str, state: &State, now: Millis) -> Option<Credentia
     if let Some(node) = token.strip_prefix(JOIN_TOKEN_PREFIX) {
         let (id, secret) = node.split_once('.')?;
         let id = id.parse().ok()?;
-        let invited = state.meta().invited.get(&id)?;
+        let invited = state.meta().join_tokens.get(&id)?;
         let right = has_digest(secret, &invited.secret) && now < invited.until;
         return right.then_some(Credential::Node(id));
     }

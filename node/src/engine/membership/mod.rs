@@ -31,7 +31,7 @@ pub(crate) fn membership_view(
 ) -> MembershipView {
     let (invited, drains, level) = {
         let meta = state.meta();
-        let invited = meta.invited.iter().map(|(id, i)| (*id, i.replaces));
+        let invited = meta.join_tokens.iter().map(|(id, i)| (*id, i.replaces));
         (invited.collect(), meta.drains.clone(), meta.feature_level)
     };
     drop(state);
@@ -76,6 +76,6 @@ pub(crate) fn membership_view(
     };
     MembershipView {
         members: status.members.iter().map(describe).collect(),
-        invited,
+        join_tokens: invited,
     }
 }

@@ -24,7 +24,7 @@ pub(crate) struct MembershipView {
     /// Every member.
     pub(crate) members: BTreeMap<NodeId, MemberView>,
     /// The invited nodes, each with the member that it replaces, if any.
-    pub(crate) invited: BTreeMap<NodeId, Option<NodeId>>,
+    pub(crate) join_tokens: BTreeMap<NodeId, Option<NodeId>>,
 }
 
 /// One atomic change of the voters.
@@ -52,7 +52,7 @@ impl MembershipView {
     /// Returns the next promotion, if any, and the blockers of the other invited nodes.
     pub(crate) fn plan_promotion(&self) -> (Option<Promotion>, PromotionBlockers) {
         let (mut eligible, mut blockers) = (Vec::new(), PromotionBlockers::new());
-        for (id, replaces) in &self.invited {
+        for (id, replaces) in &self.join_tokens {
             let waits_for = match self.members.get(id) {
                 None => Some("it has not joined yet: start it with --join".to_owned()),
                 Some(member) => member.blocker.clone(),
@@ -147,7 +147,7 @@ mod tests {
             add(*id, region, false);
         }
         let invited = learners.iter().map(|(id, _, replaces)| (*id, *replaces));
-        scene.invited = invited.collect();
+        scene.join_tokens = invited.collect();
         scene
     }
 
@@ -206,7 +206,7 @@ mod tests {
             promotion(&[5], Some(2))
         );
         let mut absent = view_with(&[]);
-        absent.invited.insert(4, None);
+        absent.join_tokens.insert(4, None);
         assert_eq!(check_plan(&absent, Some((4, "--join"))), None);
     }
 

@@ -129,7 +129,7 @@ impl JoinClient {
         );
         let (id, mut last_reason) = (driver.node_id(), String::new());
         loop {
-            let invited = driver.state().meta().invited.contains_key(&id);
+            let invited = driver.state().meta().join_tokens.contains_key(&id);
             if group.status().is_voter(id) {
                 break;
             }

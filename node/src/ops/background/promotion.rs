@@ -38,7 +38,10 @@ pub async fn run_promotions(driver: Arc<Driver>) {
 async fn reconcile_members(driver: &Driver, group: &RaftGroup, status: &RaftStatus) {
     let (invited, drains) = {
         let state = driver.state();
-        (state.meta().invited.clone(), state.meta().drains.clone())
+        (
+            state.meta().join_tokens.clone(),
+            state.meta().drains.clone(),
+        )
     };
     // Clear the drains of removed nodes.
     let gone = drains
