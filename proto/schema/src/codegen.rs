@@ -331,15 +331,14 @@ fn render_time_conversion(setting: &Setting) -> (String, String) {
     let value = format!("self.{}", core_field_name(setting));
 
     if setting.format == ValueFormat::Timestamp {
-        let read = format!("read_timestamp({arguments})?");
+        let read = format!("read_timestamp_setting({arguments})?");
         (read, format!("to_timestamp({value})"))
     } else if setting.keeps_zero() {
-        let read = format!(
-            "if proto.{field}.is_some() {{ read_duration({arguments})? }} else {{ {default} }}"
-        );
+        let set = format!("read_duration_setting({arguments})?");
+        let read = format!("if proto.{field}.is_some() {{ {set} }} else {{ {default} }}");
         (read, format!("to_duration({value}.into())"))
     } else {
-        let read = format!("source.fill_default(read_duration({arguments})?, {default})");
+        let read = format!("source.fill_default(read_duration_setting({arguments})?, {default})");
         (read, format!("to_nonzero_duration({value}.into())"))
     }
 }

@@ -136,7 +136,10 @@ impl<T: ConfigValue> ConfigValue for Vec<T> {
 }
 
 /// Reads a duration as milliseconds; 0 if it is unset. The core checks the setting's bounds.
-pub(super) fn read_duration(duration: Option<Duration>, at: Arguments<'_>) -> Result<u32, Reject> {
+pub(super) fn read_duration_setting(
+    duration: Option<Duration>,
+    at: Arguments<'_>,
+) -> Result<u32, Reject> {
     let millis = duration.try_to_millis().map_err(|error| {
         let fix = "give a duration such as 20s";
         invalid(&at.to_string(), error.to_string(), fix)
@@ -146,7 +149,10 @@ pub(super) fn read_duration(duration: Option<Duration>, at: Arguments<'_>) -> Re
 }
 
 /// Reads a timestamp as UTC milliseconds; 0 if it is unset.
-pub(super) fn read_timestamp(time: Option<Timestamp>, at: Arguments<'_>) -> Result<Millis, Reject> {
+pub(super) fn read_timestamp_setting(
+    time: Option<Timestamp>,
+    at: Arguments<'_>,
+) -> Result<Millis, Reject> {
     time.try_to_millis().map_err(|error| {
         let fix = "give a time such as 2026-12-25T09:00:00Z";
         invalid(&at.to_string(), error.to_string(), fix)

@@ -15,7 +15,7 @@ use meridian_routing::model::*;
 use prost::Message as _;
 
 use super::{HORIZON_DAYS, invalid};
-use crate::engine::convert::config::{read_duration, read_timestamp};
+use crate::engine::convert::config::{read_duration_setting, read_timestamp_setting};
 
 pub(super) fn calendar_error(at: &str, error: &CalendarError) -> Reject {
     let (field, rest) = error.field_and_problem();
@@ -53,8 +53,8 @@ pub fn resolve_schedule(at: &str, s: &api::Schedule, now: Millis) -> Result<Sche
 
 /// Builds a schedule that has the settings and the source of `s`, but no spans.
 fn build_empty_schedule(at: &str, s: &api::Schedule) -> Result<Schedule, Reject> {
-    let offer_cutoff_ms = read_duration(s.offer_cutoff, format_args!("{at}.offer_cutoff"))?;
-    let handover_ms = read_duration(s.handover, format_args!("{at}.handover"))?;
+    let offer_cutoff_ms = read_duration_setting(s.offer_cutoff, format_args!("{at}.offer_cutoff"))?;
+    let handover_ms = read_duration_setting(s.handover, format_args!("{at}.handover"))?;
 
     // Equal schedules must have equal sources, however a client writes their durations. The source
     // omits explicit spans, because the core already stores and limits them.
@@ -93,8 +93,11 @@ fn schedule_from_spans(at: &str, s: &api::Schedule) -> Result<Schedule, Reject> 
     let mut spans = Vec::with_capacity(s.spans.len());
     for (i, span) in s.spans.iter().enumerate() {
         spans.push(Span {
-            start: read_timestamp(span.starts_at, format_args!("{at}.spans[{i}].starts_at"))?,
-            end: read_timestamp(span.ends_at, format_args!("{at}.spans[{i}].ends_at"))?,
+            start: read_timestamp_setting(
+                span.starts_at,
+                format_args!("{at}.spans[{i}].starts_at"),
+            )?,
+            end: read_timestamp_setting(span.ends_at, format_args!("{at}.spans[{i}].ends_at"))?,
         });
     }
     Ok(Schedule {
