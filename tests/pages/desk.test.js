@@ -9,7 +9,10 @@ import { eventually } from "./harness/wait.js";
 /** Returns the settings for one shift, given in hours from now. */
 function planShift(id, ...hours) {
   const [from, to] = hours.map((hour) => new Date(Date.now() + hour * 3_600_000).toISOString());
-  return { agent: { schedule: id }, schedules: [{ id, spans: [{ starts_at: from, ends_at: to }] }] };
+  return {
+    agent: { schedule: id },
+    schedules: [{ id, spans: [{ starts_at: from, ends_at: to }] }],
+  };
 }
 
 async function download(page, start) {
