@@ -214,7 +214,7 @@ mod tests {
         );
         assert_eq!(
             serde_json::to_string(&agent).unwrap(),
-            r#"{"agentId":"ana","name":"Ana","regionId":"eu","presence":"PRESENCE_AVAILABLE","onShift":true,"load":1,"capacity":3,"epoch":"4","nodeId":"2","shiftEdgeMs":"1060000","logIndex":"9"}"#
+            r#"{"agentId":"ana","name":"Ana","regionId":"eu","presence":"PRESENCE_AVAILABLE","onShift":true,"load":1,"capacity":3,"epoch":"4","nodeId":"2","shiftChangesAt":"1970-01-01T00:17:40Z","logIndex":"9"}"#
         );
     }
 

@@ -51,8 +51,8 @@ async fn lists_gaps_with_next_agent_and_exits_1() {
     assert_eq!(
         out(&output),
         "\
-QUEUE    LANGUAGE  DAYS  HOURS        ZONE  TIMES  DATES       ON SHIFT  NEXT
-support  en        Tue   18:00-19:00  UTC   1      2026-01-13  nobody    kai (ap)
+QUEUE    LANGUAGE  DAYS  HOURS        TIME ZONE  TIMES  DATES       ON SHIFT  NEXT
+support  en        Tue   18:00-19:00  UTC        1      2026-01-13  nobody    kai (ap)
 support: da: gaps unknown, as no speaker has a schedule: ida
 support: en: not counted, as they have no schedule: noa
 "
