@@ -49,14 +49,14 @@ install_prometheus() (
   rm -rf "$tools" && mkdir -p "$TOOLS" && mv unpacked "$tools"
 )
 
-# Installs the pinned dependencies of docs/clients, and the OpenAPI validator.
+# Installs the pinned dependencies of docs/guides/clients, and the OpenAPI validator.
 install_clients() {
-  local clients="$ROOT/docs/clients" tools="$TOOLS/clients" validator=openapi-spec-validator==0.9.0
+  local clients="$ROOT/docs/guides/clients" tools="$TOOLS/clients" validator=openapi-spec-validator==0.9.0
   local wanted
   wanted="$validator $(cat "$clients/python/requirements.txt" "$clients/typescript/package.json")"
   [ "$(cat "$tools/installed" 2>/dev/null)" = "$wanted" ] && return
 
-  echo "setup: installing the packages of docs/clients into $tools"
+  echo "setup: installing the packages of docs/guides/clients into $tools"
   rm -rf "$tools" && mkdir -p "$tools/typescript"
   python3 -m venv "$tools/python"
   "$tools/python/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: \
