@@ -185,10 +185,21 @@ fn shows_an_own_agent_and_widget_and_leaves_nothing_behind() {
 }
 
 #[test]
-fn notes_a_missing_agent_and_widget() {
+fn adds_a_widget_to_a_file_without_one() {
     let temporary = tempfile::tempdir().unwrap();
     let dir = temporary.path();
     fs::write(dir.join("team.yaml"), "queues: [{id: repairs}]").unwrap();
+
+    let trial = Trial::start(dir, "-f team.yaml");
+    assert!(fetch(trial.address("website")).contains("data-widget=\"website\""));
+    assert!(trial.stop().contains("for the queue 'repairs'"));
+}
+
+#[test]
+fn notes_a_missing_agent_and_widget() {
+    let temporary = tempfile::tempdir().unwrap();
+    let dir = temporary.path();
+    fs::write(dir.join("team.yaml"), "workspace: {name: Bikes}").unwrap();
 
     let trial = Trial::start(dir, "-f team.yaml");
     assert!(trial.addresses["desk"].is_null());

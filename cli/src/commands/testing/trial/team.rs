@@ -14,6 +14,9 @@ use crate::error::CliError;
 const EXAMPLE: &str = include_str!("team.yaml");
 const EXAMPLE_REGION: &str = "dublin";
 const EXAMPLE_SUPERVISOR: &str = "mei";
+/// Names for a file that has no workspace or no widget.
+const WORKSPACE_NAME: &str = "Support";
+const WIDGET_ID: &str = "website";
 
 /// A configuration file that has not been parsed yet.
 pub struct TeamFile {
@@ -131,10 +134,8 @@ async fn apply_file(
 
     let mut put = file.configuration.clone();
     put.workspace = put.workspace.or_else(|| current.workspace.clone());
-    let opened = put
-        .workspace
-        .as_mut()
-        .and_then(|w| allow_website(w, website));
+    let note = allow_website(&mut put, website);
+
     let request = api::ApplyRequest {
         request_id: new_request_id(),
         put: Some(put.clone()),
@@ -150,22 +151,45 @@ async fn apply_file(
     call.await
         .map_err(|failure| file.locate_violations(failure))?;
 
-    if let Some(widget) = opened {
-        let note = format!("Added {website} to the origins of the widget '{widget}'.");
+    if let Some(note) = note {
         context.output.print_note(&note);
     }
     Ok(put)
 }
 
-/// Adds the website to the first widget for anonymous visitors. Returns its id if it changed.
-fn allow_website(workspace: &mut api::Workspace, website: &str) -> Option<String> {
+/// Lets the website show the first widget for anonymous visitors. Adds a widget if there is none.
+///
+/// Returns a note on the change, if any.
+fn allow_website(configuration: &mut api::Configuration, website: &str) -> Option<String> {
+    let workspace = configuration
+        .workspace
+        .get_or_insert_with(|| api::Workspace {
+            name: WORKSPACE_NAME.to_owned(),
+            ..Default::default()
+        });
+    if workspace.widgets.is_empty() {
+        let queue = &configuration.queues.first()?.id;
+        workspace.widgets.push(api::Widget {
+            id: WIDGET_ID.to_owned(),
+            origins: vec![website.to_owned()],
+            queues: vec![queue.clone()],
+            ..Default::default()
+        });
+        return Some(format!(
+            "Added the widget '{WIDGET_ID}' for the queue '{queue}'."
+        ));
+    }
+
     let widget = workspace.widgets.iter_mut().find(|w| !w.require_token)?;
     if widget.origins.iter().any(|origin| origin == website) {
         return None;
     }
 
     widget.origins.push(website.to_owned());
-    Some(widget.id.clone())
+    let id = &widget.id;
+    Some(format!(
+        "Added {website} to the origins of the widget '{id}'."
+    ))
 }
 
 async fn fetch_agents_on_shift(context: &Context) -> Result<BTreeSet<String>, CliError> {
