@@ -54,7 +54,7 @@ pub enum Mutant {
     /// A restart omits data.
     RestartLacks,
     /// Data read from disk is not checked for corruption.
-    DamageBelieved,
+    ChecksumIgnored,
     /// Only the last request of each caller is deduplicated.
     LastRequestAlone,
     /// A snapshot takes effect before it is complete.
@@ -70,7 +70,7 @@ pub enum Mutant {
     /// A reused request id gets the cached answer regardless of content.
     RepeatsUncompared,
     /// A node trusts its own clock instead of the majority's.
-    OwnClockBelieved,
+    OwnClockTrusted,
     /// A chat that waited for the longest time leaves the line.
     DeferredLeavesLine,
     /// A hand-over skips an entry number.
@@ -108,7 +108,7 @@ pub const ALL: [Mutant; 37] = [
     Mutant::ReplicasDiffer,
     Mutant::SnapshotLacks,
     Mutant::RestartLacks,
-    Mutant::DamageBelieved,
+    Mutant::ChecksumIgnored,
     Mutant::LastRequestAlone,
     Mutant::InstalledInPieces,
     Mutant::FilesUnsynced,
@@ -116,7 +116,7 @@ pub const ALL: [Mutant; 37] = [
     Mutant::LaterFirst,
     Mutant::DeadlineForgotten,
     Mutant::RepeatsUncompared,
-    Mutant::OwnClockBelieved,
+    Mutant::OwnClockTrusted,
     Mutant::DeferredLeavesLine,
     Mutant::EntryNumberSkipped,
     Mutant::MessagesRepeat,

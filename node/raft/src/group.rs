@@ -1,11 +1,12 @@
-//! Assembles and runs one Raft group on this node.
+//! Runs one Raft group on this node.
 
 mod members;
 mod snapshot;
+mod start;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,32 +15,30 @@ use meridian_proto::log::v1 as log_pb;
 use meridian_proto::peer::v1 as pb;
 use meridian_proto::peer::v1::peer_server::PeerServer;
 use meridian_runtime::blocking::spawn_blocking;
-use meridian_runtime::clock::{Clock, WallClock};
+use meridian_runtime::clock::Clock;
 use meridian_storage::snapshot::SnapshotFile;
-use meridian_storage::{Db, EngineStats, Storage, StorageError};
+use meridian_storage::{EngineStats, StorageError};
 use openraft::errors::{InitializeError, RaftError};
 use openraft::raft::ClientWriteResponse;
 use openraft::{Raft, ReadPolicy};
 use rustix::fs::StatVfs;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::backup::ReplayedState;
-use crate::campaign::{self, LeaderContact};
+use crate::campaign::LeaderContact;
 use crate::clocks::{self, CLOCK_OFFSET_MAX, ClockReading};
-use crate::error::{MemberError, ProposeError, ReadError, StartError};
+use crate::error::{MemberError, ProposeError, ReadError};
 use crate::forwarder::Forwarder;
-use crate::log_store::LogStore;
-use crate::machine::StateMachine;
-use crate::network::PeerNetwork;
-use crate::peers::{Connector, Lane, MESSAGE_BYTES_MAX, Peers, PingFailure};
-use crate::probe::probe_members;
+use crate::peers::{Lane, MESSAGE_BYTES_MAX, Peers, PingFailure};
 use crate::replay::{ReplayError, ReplayLog};
 use crate::service::{PeerHandler, PeerService};
 use crate::state_machine::{StateMachineStore, StateReader};
-use crate::status::{self, RaftRole, RaftStatus};
+use crate::status::{RaftRole, RaftStatus};
 use crate::timing::Timing;
 use crate::types::{Config, NodeId, Proposal, RaftNode};
+
+pub use start::GroupConfig;
 
 /// The longest command, in bytes. One must always fit into a message between nodes.
 pub const COMMAND_BYTES_MAX: usize = 8 << 20;
@@ -49,68 +48,6 @@ const CONTROL_BYTES_MAX: usize = 64 << 10;
 
 /// Maximum time that a backup waits for a snapshot installation.
 const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Startup configuration of a group.
-#[derive(Clone)]
-pub struct GroupConfig {
-    /// The data directory, created if absent.
-    pub data_dir: PathBuf,
-    /// The storage backend.
-    pub storage: Arc<dyn Storage>,
-    /// The cluster name, in printable ASCII. Nodes of other clusters are rejected.
-    pub cluster_id: String,
-    /// This node's ID. Never reused for another node, or for a voter that lost its data.
-    pub node_id: NodeId,
-    /// The group's number.
-    pub group: u32,
-    /// The timeouts; see [`Timing::derive`].
-    pub timing: Timing,
-    /// Connects to other nodes.
-    pub connector: Arc<dyn Connector>,
-    /// Number of entries between snapshots, at least 1.
-    pub snapshot_every: u64,
-    /// Number of entries kept in the log before a snapshot.
-    pub log_to_keep: u64,
-    /// Bytes retained for replay. 0 disables retention.
-    pub replay_bytes: u64,
-    /// The highest feature level that the state machine supports, reported to peers.
-    pub supported_feature_level: u32,
-    /// The clock reported to peers.
-    pub clock: Arc<dyn Clock>,
-    /// Maximum number of commands in flight. More are rejected with [`ProposeError::Busy`].
-    pub in_flight_max: usize,
-}
-
-impl GroupConfig {
-    /// Creates a configuration with these defaults:
-    /// - a snapshot every 50,000 entries, with 20,000 entries kept before it
-    /// - no replay retention
-    /// - at most 10,000 commands in flight
-    pub fn new(
-        data_dir: PathBuf,
-        storage: Arc<dyn Storage>,
-        cluster_id: String,
-        node_id: NodeId,
-        timing: Timing,
-        connector: Arc<dyn Connector>,
-    ) -> Self {
-        Self {
-            data_dir,
-            storage,
-            cluster_id,
-            node_id,
-            group: 1,
-            timing,
-            connector,
-            snapshot_every: 50_000,
-            log_to_keep: 20_000,
-            replay_bytes: 0,
-            supported_feature_level: 0,
-            clock: Arc::new(WallClock),
-            in_flight_max: 10_000,
-        }
-    }
-}
 
 /// A running group. Clones are handles to the same one.
 #[derive(Clone)]
@@ -139,106 +76,6 @@ pub struct RaftGroup {
 }
 
 impl RaftGroup {
-    /// Opens the data directory and starts Raft on it. A new node waits to be initialized or to be
-    /// added by a leader.
-    ///
-    /// # Errors
-    /// [`StartError::Storage`] if the directory cannot be trusted, [`StartError::Config`] if the
-    /// configuration cannot be used.
-    pub async fn start(
-        config: GroupConfig,
-        machine: impl StateMachine,
-    ) -> Result<Self, StartError> {
-        let raft_config = config
-            .timing
-            .raft_config(
-                &config.cluster_id,
-                config.snapshot_every,
-                config.log_to_keep,
-            )
-            .validate()
-            .map_err(|error| StartError::Config(error.to_string()))?;
-        let peers = Peers::new(
-            &config.cluster_id,
-            config.group,
-            config.node_id,
-            config.connector.clone(),
-            config.timing.clone(),
-        )
-        .map_err(StartError::Config)?;
-
-        let identity = log_pb::Identity {
-            cluster_id: config.cluster_id.clone(),
-            node_id: config.node_id,
-            group: config.group,
-        };
-        let (data_dir, group) = (config.data_dir.clone(), config.group);
-        let (storage, replay_bytes) = (config.storage.clone(), config.replay_bytes);
-        let opened = spawn_blocking(move || {
-            let snapshots = data_dir.join("snapshots");
-            let db = Db::open(&*storage, &data_dir)?;
-            db.claim(&identity)?;
-            let machine = StateMachineStore::open(db.clone(), group, snapshots, Box::new(machine))?;
-            let log = LogStore::new(db.clone(), group);
-            machine.enable_replay(&log, replay_bytes);
-            Ok::<_, StorageError>((db, log, machine))
-        });
-        let (db, log, machine) = opened
-            .await
-            .map_err(|error| StartError::Config(format!("the machine panicked: {error}")))??;
-        let (closed, reader) = (db.closed(), machine.reader());
-        // Set the cluster UUID before serving, so that no request from another cluster is ever
-        // accepted.
-        peers.set_members(reader.members());
-
-        let raft = Raft::new(
-            config.node_id,
-            Arc::new(raft_config),
-            PeerNetwork(peers.clone(), reader.clone()),
-            log,
-            machine,
-        )
-        .await?;
-        let status = status::spawn_watcher(raft.metrics(), peers.clone(), config.timing.clone());
-        tokio::spawn(probe_members(
-            peers.clone(),
-            status.clone(),
-            config.timing.clone(),
-        ));
-        let membership_lock = Arc::new(tokio::sync::Mutex::new(()));
-        let finisher =
-            members::finish_joint_changes(raft.clone(), status.clone(), membership_lock.clone());
-        let leader_contact = LeaderContact::default();
-        let campaigns = campaign::run_campaigns(
-            raft.clone(),
-            peers.clone(),
-            leader_contact.clone(),
-            status.clone(),
-            config.timing.clone(),
-        );
-        let snapshots = snapshot::trigger_snapshots(raft.clone(), reader.pacer().clone());
-        Ok(Self {
-            raft,
-            membership_lock,
-            _membership_task: Arc::new(AbortOnDropHandle::new(tokio::spawn(finisher))),
-            _campaign_task: Arc::new(AbortOnDropHandle::new(tokio::spawn(campaigns))),
-            _snapshot_task: Arc::new(AbortOnDropHandle::new(tokio::spawn(snapshots))),
-            leader_contact,
-            timing: config.timing,
-            forwarder: Forwarder::new(peers.clone()),
-            peers,
-            cluster: config.cluster_id,
-            reader,
-            replay_lock: Arc::default(),
-            status,
-            closed,
-            supported_feature_level: config.supported_feature_level,
-            clock: config.clock,
-            in_flight: Arc::new(Semaphore::new(config.in_flight_max)),
-            in_flight_max: config.in_flight_max,
-        })
-    }
-
     /// Returns the gRPC service for peers. Mount it on [`super::peers::server`]. Set `TCP_NODELAY`
     /// on accepted connections, or commits on a LAN are much slower.
     pub fn peer_service(&self, handler: Arc<dyn PeerHandler>) -> PeerServer<PeerService> {
@@ -253,6 +90,7 @@ impl RaftGroup {
             clock: self.clock.clone(),
             log_throttle: Arc::default(),
         };
+
         PeerServer::new(service)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
@@ -270,6 +108,7 @@ impl RaftGroup {
         for node in voters.values_mut() {
             node.cluster_uuid = cluster_uuid.to_owned();
         }
+
         self.raft.initialize(voters).await.map_err(
             |error: RaftError<Config, InitializeError<Config>>| match error {
                 RaftError::Fatal(fatal) => fatal.into(),
@@ -293,21 +132,8 @@ impl RaftGroup {
                 max: COMMAND_BYTES_MAX,
             });
         }
-        let busy = ProposeError::Busy {
-            in_flight_max: self.in_flight_max,
-        };
-        // Entries of an earlier leader count too: none has a caller here.
-        let uncommitted = {
-            let status = self.status.borrow();
-            match status.role {
-                RaftRole::Leader => status.last_log.saturating_sub(status.committed),
-                _ => 0,
-            }
-        };
-        let permit = self.in_flight.clone().try_acquire_owned();
-        let (Ok(permit), true) = (permit, uncommitted < self.in_flight_max as u64) else {
-            return Err(busy);
-        };
+        let permit = self.acquire_proposal_permit()?;
+
         // Spawned, so that a cancelled caller's command holds its permit until the outcome is
         // known.
         let raft = self.raft.clone();
@@ -315,11 +141,27 @@ impl RaftGroup {
             let _permit = permit;
             raft.client_write(Proposal(command.into())).await
         });
+
         let written = write
             .await
             .map_err(|ended| ProposeError::Stopped(ended.to_string()))?;
         let ClientWriteResponse { log_id, data, .. } = written?;
         Ok((log_id.index, data.0))
+    }
+
+    /// Counts a command as in flight. Rejects it if too many are in flight or uncommitted.
+    fn acquire_proposal_permit(&self) -> Result<OwnedSemaphorePermit, ProposeError> {
+        let in_flight_max = self.in_flight_max;
+
+        // Entries of an earlier leader count too: none has a caller here.
+        let status = self.status.borrow();
+        let uncommitted = status.last_log.saturating_sub(status.committed);
+        if status.role == RaftRole::Leader && uncommitted >= in_flight_max as u64 {
+            return Err(ProposeError::Busy { in_flight_max });
+        }
+
+        let permit = self.in_flight.clone().try_acquire_owned();
+        permit.map_err(|_| ProposeError::Busy { in_flight_max })
     }
 
     /// Confirms leadership with a majority and returns the index for a linearizable read. Any node
@@ -356,6 +198,7 @@ impl RaftGroup {
         if command.len() <= CONTROL_BYTES_MAX && self.peers.forwards_many(*id) {
             return self.forwarder.forward_command(*id, node, command).await;
         }
+
         // A large one in front of heartbeats would make this node look dead.
         let lane = if command.len() > CONTROL_BYTES_MAX {
             Lane::Bulk
@@ -366,6 +209,7 @@ impl RaftGroup {
             .peers
             .client(*id, node, lane)
             .map_err(tonic::Status::unavailable)?;
+
         let route = self.peers.route(*id);
         let request = self.peers.request(pb::ForwardRequest { route, command });
         Ok(client.forward(request).await?.into_inner().reply)
@@ -384,6 +228,7 @@ impl RaftGroup {
             .peers
             .client(*id, node, Lane::Control)
             .map_err(tonic::Status::unavailable)?;
+
         let route = self.peers.route(*id);
         let request = self.peers.request(pb::ReadIndexRequest { route });
         Ok(client.read_index(request).await?.into_inner().index)
@@ -418,7 +263,7 @@ impl RaftGroup {
         replayed: Option<ReplayedState>,
         at_ms: i64,
     ) -> Result<SnapshotFile, StorageError> {
-        let (status, reader) = (self.status(), self.reader.clone());
+        let status = self.status();
         let backup = log_pb::Backup {
             cluster_id: self.cluster.clone(),
             cluster_uuid: status.cluster_uuid().to_owned(),
@@ -427,23 +272,27 @@ impl RaftGroup {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             state_hash: 0,
         };
-        let failed = |error| StorageError::io(&PathBuf::from("backup"))(error);
+
         let replayed = Arc::new(replayed);
         let mut applied = self.watch_applied();
         loop {
             applied.mark_unchanged();
-            let (reader, replayed, backup) = (reader.clone(), replayed.clone(), backup.clone());
+            let reader = self.reader.clone();
+            let replayed = replayed.clone();
+            let backup = backup.clone();
             let written =
                 spawn_blocking(move || reader.write_backup(replayed.as_ref().as_ref(), backup))
                     .await;
-            let written = written.map_err(|panicked| failed(std::io::Error::other(panicked)))?;
+            let written =
+                written.map_err(|panicked| backup_error(std::io::Error::other(panicked)))?;
             if let Some(file) = written? {
                 return Ok(file);
             }
+
             // A snapshot is being installed. Retry afterwards.
             let settled = tokio::time::timeout(SNAPSHOT_INSTALL_TIMEOUT, applied.changed()).await;
             if !matches!(settled, Ok(Ok(()))) {
-                return Err(failed(std::io::ErrorKind::TimedOut.into()));
+                return Err(backup_error(std::io::ErrorKind::TimedOut.into()));
             }
         }
     }
@@ -457,6 +306,7 @@ impl RaftGroup {
                 return last.clone();
             }
         }
+
         RaftStatus::from_metrics(&self.raft.metrics(), &self.peers, &self.timing)
     }
 
@@ -467,6 +317,7 @@ impl RaftGroup {
         let ended = status
             .wait_for(|status| status.role == RaftRole::Stopped)
             .await;
+
         let failure = ended.ok().and_then(|status| status.failure.clone());
         failure.unwrap_or_else(|| "shut down".to_owned())
     }
@@ -506,19 +357,23 @@ impl RaftGroup {
     pub fn voter_clocks(&self) -> BTreeMap<NodeId, ClockReading> {
         let status = self.status.borrow();
         let voters = status.members.iter().filter(|(_, member)| member.voter);
-        let clock = |(&id, _): (&NodeId, _)| match id == status.node_id {
-            true => Some((id, ClockReading::exact(self.clock.now()))),
-            false => Some((id, self.peers.estimate_clock(id)?)),
-        };
-        voters.filter_map(clock).collect()
+        voters
+            .filter_map(|(&id, _)| {
+                if id == status.node_id {
+                    return Some((id, ClockReading::exact(self.clock.now())));
+                }
+                Some((id, self.peers.estimate_clock(id)?))
+            })
+            .collect()
     }
 
     /// Returns the time that a majority of voters agrees on, or `None` if too few responded
     /// recently.
     pub fn agreed_time(&self) -> Option<ClockReading> {
-        if mutants::is(Mutant::OwnClockBelieved) {
+        if mutants::is(Mutant::OwnClockTrusted) {
             return Some(ClockReading::exact(self.clock.now()));
         }
+
         let clocks: Vec<_> = self.voter_clocks().into_values().collect();
         let status = self.status.borrow();
         let voters = status.members.values().filter(|member| member.voter);
@@ -530,6 +385,7 @@ impl RaftGroup {
         let Some(agreed) = self.agreed_time() else {
             return BTreeSet::new();
         };
+
         let clocks = self.voter_clocks().into_iter();
         let wrong = clocks.filter(|(_, clock)| agreed.offset_of(clock).abs() > CLOCK_OFFSET_MAX);
         wrong.map(|(id, _)| id).collect()
@@ -577,4 +433,8 @@ impl RaftGroup {
     pub fn closed(&self) -> watch::Receiver<()> {
         self.closed.clone()
     }
+}
+
+fn backup_error(error: std::io::Error) -> StorageError {
+    StorageError::io(Path::new("backup"))(error)
 }

@@ -9,7 +9,7 @@ use crate::command::describe::describe_command;
 use crate::command::version::ConfigVersion;
 use crate::command::{Command, StampedCommand};
 use crate::ids::name::Name;
-use crate::ids::{AgentId, ChatId, Epoch};
+use crate::ids::{AgentId, ChatId, Epoch, NodeId};
 use crate::limits::*;
 use crate::model::audit::AuditEntry;
 use crate::model::conversation::{EntryRow, StaffResponse};
@@ -48,27 +48,33 @@ impl State {
     /// Due deadlines fire first, in order, at the time of the command. After an outage, new
     /// timeouts therefore start now rather than in the past.
     pub fn apply(&mut self, stamped: &StampedCommand) -> Outcome {
+        self.advance_to(stamped);
+        self.fire_due_deadlines();
+
+        if let Some(cached) = self.cached_answer(stamped) {
+            return self.take_outcome(cached);
+        }
+
+        let result = self.execute(stamped);
+        self.match_waiting_chats();
+
+        if let Ok(answer) = &result {
+            self.append_audit_entry(stamped);
+            self.cache_answer(stamped, answer);
+        }
+        self.take_outcome(result)
+    }
+
+    /// Advances the time and the log index to those of a command.
+    fn advance_to(&mut self, stamped: &StampedCommand) {
         let at = self.meta.time_of(stamped.at);
         self.meta.now = self.meta.now.max(at.min(TIME_MAX));
         if mutants::is(Mutant::TimeRunsBack) {
             self.meta.now = at;
         }
+
         self.meta.index = stamped.index;
         self.work.dirty.push(EntityKey::Meta);
-        self.fire_due_deadlines();
-        let result = match self.cached_answer(stamped) {
-            Some(first) => first,
-            None => {
-                let result = self.execute(stamped);
-                self.match_waiting_chats();
-                if let Ok(answer) = &result {
-                    self.append_audit_entry(stamped);
-                    self.cache_answer(stamped, answer);
-                }
-                result
-            }
-        };
-        self.take_outcome(result)
     }
 
     fn execute(&mut self, stamped: &StampedCommand) -> Result<Answer, Reject> {
@@ -136,14 +142,14 @@ impl State {
                 patience_ms,
                 note,
             } => {
-                let ask = AssistParams {
+                let params = AssistParams {
                     chat,
                     purpose: *purpose,
                     to,
                     patience_ms: *patience_ms,
                     note,
                 };
-                self.request_assist(agent, *epoch, &ask)
+                self.request_assist(agent, *epoch, &params)
             }
             Command::VisitorSeen { chat, node } => self.visitor_seen(chat, *node),
             Command::VisitorGone { chat, node } => self.visitor_gone(chat, *node),
@@ -162,12 +168,10 @@ impl State {
             Command::ResolveEscalation { chat, outcome } => {
                 self.resolve_escalation(chat, outcome, actor)
             }
-            Command::EmergencyClose {
-                target: what,
-                until,
-                why,
-            } => self.set_emergency_close(what, *until, why, actor),
-            Command::Supervise { chat, mode: how } => self.supervise(chat, actor, *how),
+            Command::EmergencyClose { target, until, why } => {
+                self.set_emergency_close(target, *until, why, actor)
+            }
+            Command::Supervise { chat, mode } => self.supervise(chat, actor, *mode),
             Command::MoveChat { chat, to, note } => self.move_chat(chat, to, note, actor),
             Command::SendMessages(batch) => self.send_messages(batch),
             Command::RemoveMessage { by, row } => self.remove_message(by, row),
@@ -235,6 +239,7 @@ impl State {
             if at > self.meta.now {
                 break;
             }
+
             // Clients could not act while there was no leader, so their timeouts restart.
             let overdue = self.meta.now - at > OVERDUE_MS;
             match &deadline {
@@ -263,16 +268,18 @@ impl State {
                 Deadline::Idle(chat) if overdue => self.restart_idle_time(chat),
                 Deadline::Idle(chat) => self.on_idle_deadline(chat),
                 Deadline::Escalated(chat) => self.requeue_overdue(chat),
-                Deadline::Reopen(what) => self.reopen(what),
+                Deadline::Reopen(target) => self.reopen(target),
                 Deadline::Break(agent) => self.mark_break_due(agent),
                 Deadline::Ramp(agent) => self.ramp_up(agent),
                 Deadline::Slide(queue) => self.slide_window(queue),
             }
+
             debug_assert!(
                 !self.index.deadlines.contains(&(at, deadline)),
                 "a deadline must remove itself"
             );
         }
+
         self.match_waiting_chats();
     }
 
@@ -282,6 +289,7 @@ impl State {
         if stamped.request_id.is_empty() || mutants::is(Mutant::RequestsRepeat) {
             return None;
         }
+
         let request = self.requests.find(&stamped.actor, &stamped.request_id)?;
         if mutants::is(Mutant::LastRequestAlone) {
             let mut newest = self.requests.by_number().values().rev();
@@ -290,24 +298,30 @@ impl State {
                 return None;
             }
         }
-        if let Err(other) = request.check_repeat(&stamped.request_digest) {
-            return Some(Err(other));
+        if let Err(conflict) = request.check_repeat(&stamped.request_digest) {
+            return Some(Err(conflict));
         }
-        // A cached session that has ended is useless, so open a new one. But if newer sessions
-        // exist, this request is late or duplicated. A new session would then fence the live one
-        // and have no client.
-        let superseded = |agent: &AgentId, epoch: Epoch| {
-            let newest = self.agents.get(agent).map(|a| a.epoch);
-            newest > Some(epoch)
-        };
-        if let (Command::OpenSession { agent, node, .. }, Answer::Session { epoch }) =
-            (&stamped.command, &request.answer)
-            && !superseded(agent, *epoch)
-            && (self.check_session(agent, *epoch).is_err() || self.agents[agent].node != *node)
+
+        if let Command::OpenSession { agent, node, .. } = &stamped.command
+            && let Answer::Session { epoch } = &request.answer
+            && self.must_reopen_session(agent, *epoch, *node)
         {
             return None;
         }
         Some(Ok(request.answer.clone()))
+    }
+
+    /// Returns true if a retried `OpenSession` needs a new session, because the cached one has
+    /// ended or is on another node.
+    fn must_reopen_session(&self, agent: &AgentId, epoch: Epoch, node: NodeId) -> bool {
+        // If newer sessions exist, the request is late or duplicated. A new session would fence the
+        // live one and have no client.
+        let newest = self.agents.get(agent).map(|a| a.epoch);
+        if newest > Some(epoch) {
+            return false;
+        }
+
+        self.check_session(agent, epoch).is_err() || self.agents[agent].node != node
     }
 
     fn cache_answer(&mut self, stamped: &StampedCommand, answer: &Answer) {
@@ -348,60 +362,28 @@ impl State {
         self.work.record = Some(record);
     }
 
-    /// Returns the agent's load above their limit. The limit is the capacity for ordinary chats,
-    /// and capacity plus interrupt capacity for all chats.
-    pub(crate) fn excess_load(&self, id: &AgentId) -> u32 {
-        let Some(agent) = self.agents.get(id) else {
-            return 0;
-        };
-        let capacity = agent.config.capacity_at(self.meta.now);
-        let ordinary = self.held_chats(id).filter(|c| !c.interrupting);
-        let ordinary: u32 = ordinary.map(|c| c.weight).sum();
-        let above = self
-            .load(id)
-            .saturating_sub(capacity + agent.config.interrupt_capacity);
-        above.max(ordinary.saturating_sub(capacity))
-    }
-
-    /// Permanently shrinks the excess left by a lowered capacity as the load falls.
-    fn shrink_excess(&mut self) {
-        for id in &self.work.touched {
-            // Fast path: most agents have no excess.
-            if self.agents.get(id).is_none_or(|a| a.excess == 0) {
-                continue;
-            }
-            let excess = self.excess_load(id);
-            if let Some(agent) = self.agents.get_mut(id).map(Arc::make_mut) {
-                let excess = agent.excess.min(excess);
-                if agent.excess != excess {
-                    agent.excess = excess;
-                    self.work.dirty.push(EntityKey::Agent(id.clone()));
-                }
-            }
-        }
-    }
-
     fn take_outcome(&mut self, result: Result<Answer, Reject>) -> Outcome {
         self.work.touched.sort_unstable();
         self.work.touched.dedup();
         self.shrink_excess();
+
         let mut work = std::mem::take(&mut self.work);
         work.dirty.sort_unstable();
         work.dirty.dedup();
+
         let mut effects = work.effects;
         for key in &work.dirty {
             if let EntityKey::Chat(chat) = key {
                 effects.push(Effect::ChatChanged { chat: chat.clone() });
             }
         }
-        effects.extend(
-            work.touched
-                .into_iter()
-                .map(|agent| Effect::AgentChanged { agent }),
-        );
+        for agent in work.touched {
+            effects.push(Effect::AgentChanged { agent });
+        }
         if work.configured {
             effects.push(Effect::ConfigChanged);
         }
+
         Outcome {
             result,
             effects,

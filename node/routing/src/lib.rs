@@ -11,7 +11,7 @@
 //!    - [`explain`]: reasons for decisions, estimates and previews
 //!    - [`admin`]: configuration and other commands of operators
 //!    - `messages`: conversations and emails
-//!    - `agents`: sessions, presence and breaks
+//!    - `agents`: sessions, presence, breaks and load
 //!    - `chats`: a chat from its start to its close
 //!    - [`matching`]: eligibility, the choice of an agent, offers
 //! 3. [`state`]: the entities, their container and the indexes derived from them.

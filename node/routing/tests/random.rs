@@ -112,8 +112,8 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
             })
         }),
         1 => (1..12u32, 0..7usize).prop_map(|(h, n)| {
-            let what = ["shut queue a", "shut queue b", "shut region eu", "unshut queue a", "unshut queue b", "unshut region eu", "shut region us"][n];
-            ScriptStep::Line(if n % 2 == 0 && !what.starts_with('u') { format!("{what} until={h}h") } else { what.to_owned() })
+            let what = ["emergency-close queue a", "emergency-close queue b", "emergency-close region eu", "reopen queue a", "reopen queue b", "reopen region eu", "emergency-close region us"][n];
+            ScriptStep::Line(if n % 2 == 0 && !what.starts_with("reopen") { format!("{what} until={h}h") } else { what.to_owned() })
         }),
         1 => (chat.clone(), 0..6usize).prop_map(|(c, n)| {
             let what = ["barge", "whisper", "off", "queue=b", "agent=a4", "region=eu"][n];
@@ -333,7 +333,7 @@ proptest! {
     #[test]
     fn corrected_clock_matches_accurate_clock(steps in prop::collection::vec(arbitrary_step(), 1..200), corrected in 0..200usize) {
         // User-chosen times do not shift, so skip commands that depend on them.
-        let chosen = |line: &str| ["schedule", "clock", "shut queue", "settime"].iter().any(|word| line.starts_with(word));
+        let chosen = |line: &str| ["schedule", "clock", "emergency-close queue", "settime"].iter().any(|word| line.starts_with(word));
         let (mut right, mut wrong) = (Play::default(), Play::default());
         right.now = 100 * 3_600_000;
         wrong.now = right.now + CLOCK_ERROR_MS;

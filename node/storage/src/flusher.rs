@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::engine::{Engine, SyncLatency};
-use crate::error::StorageError;
+use crate::error::{EngineError, StorageError};
 use crate::watermark::SyncWatermark;
 
 /// A callback that runs once all earlier writes are durable, or the fsync has failed.
@@ -52,30 +52,33 @@ impl Flusher {
         sync_latency: Option<SyncLatency>,
     ) -> std::io::Result<Self> {
         let syncer = WalSyncer::new(engine, synced);
-        let Some(latency) = sync_latency else {
-            let (queue, jobs) = channel();
-            let thread = std::thread::Builder::new()
-                .name("meridian-flush".to_owned())
-                .spawn(move || run_flush_thread(syncer, &jobs))?;
-            return Ok(Self::Thread {
-                queue: Some(queue),
-                thread: Some(thread),
-            });
-        };
+        match sync_latency {
+            None => Self::start_thread(syncer),
+            Some(latency) => Ok(Self::start_task(syncer, latency)),
+        }
+    }
+
+    fn start_thread(syncer: WalSyncer) -> std::io::Result<Self> {
+        let (queue, jobs) = channel();
+        let thread = std::thread::Builder::new()
+            .name("meridian-flush".to_owned())
+            .spawn(move || run_flush_thread(syncer, &jobs))?;
+
+        Ok(Self::Thread {
+            queue: Some(queue),
+            thread: Some(thread),
+        })
+    }
+
+    fn start_task(syncer: WalSyncer, latency: SyncLatency) -> Self {
         let disk = Arc::new(Mutex::new(SimulatedFlushQueue {
             syncer,
             queue: Vec::new(),
         }));
         let wake = Arc::new(Notify::new());
-        let (task_disk, woken) = (disk.clone(), wake.clone());
-        let task = tokio::spawn(async move {
-            loop {
-                woken.notified().await;
-                tokio::time::sleep(latency.get()).await;
-                flush_queue(&task_disk);
-            }
-        });
-        Ok(Self::Task { disk, wake, task })
+
+        let task = tokio::spawn(run_flush_task(disk.clone(), wake.clone(), latency));
+        Self::Task { disk, wake, task }
     }
 
     pub(crate) fn request_sync(&self, on_synced: OnSynced) {
@@ -106,8 +109,8 @@ impl Flusher {
         match self {
             Self::Thread { queue, .. } => {
                 if let Some(queue) = queue {
-                    // The thread outlives the sender unless it panicked, and then the next sync
-                    // says so.
+                    // The thread outlives the sender unless it panicked, which the next sync
+                    // reports.
                     let _ = queue.send(FlushJob::FlushToOs);
                 }
             }
@@ -140,6 +143,18 @@ pub(crate) struct SimulatedFlushQueue {
     queue: Vec<OnSynced>,
 }
 
+async fn run_flush_task(
+    disk: Arc<Mutex<SimulatedFlushQueue>>,
+    wake: Arc<Notify>,
+    latency: SyncLatency,
+) {
+    loop {
+        wake.notified().await;
+        tokio::time::sleep(latency.get()).await;
+        flush_queue(&disk);
+    }
+}
+
 /// Syncs, then runs the callbacks without the lock, because they may queue more.
 fn flush_queue(disk: &Mutex<SimulatedFlushQueue>) {
     let mut state = disk.lock();
@@ -147,9 +162,11 @@ fn flush_queue(disk: &Mutex<SimulatedFlushQueue>) {
     if waiting.is_empty() {
         return;
     }
+
     state.syncer.try_flush(sync_wal);
     let failure = state.syncer.failure.clone();
     drop(state);
+
     notify_waiters(waiting, failure.as_deref());
 }
 
@@ -167,6 +184,15 @@ struct WalSyncer {
     /// After a failed sync the kernel may have dropped the pages: a later success would prove
     /// nothing about them, so the first failure is final.
     failure: Option<String>,
+}
+
+/// A failure to flush the write-ahead log, or to record how far it is durable.
+#[derive(Debug, thiserror::Error)]
+enum FlushError {
+    #[error("{0}")]
+    Engine(EngineError),
+    #[error("{0}")]
+    Watermark(StorageError),
 }
 
 fn sync_error(what: &str) -> StorageError {
@@ -190,17 +216,18 @@ impl WalSyncer {
     }
 
     fn flush_to_os(&mut self) {
-        self.try_flush(|engine, _| engine.flush_to_os().map_err(|error| error.to_string()));
+        self.try_flush(|engine, _| engine.flush_to_os().map_err(FlushError::Engine));
     }
 
     fn try_flush(
         &mut self,
-        flush: impl FnOnce(&dyn Engine, &mut SyncWatermark) -> Result<(), String>,
+        flush: impl FnOnce(&dyn Engine, &mut SyncWatermark) -> Result<(), FlushError>,
     ) {
-        if self.failure.is_none() {
-            self.failure = flush(&*self.engine, &mut self.synced)
-                .inspect_err(|error| tracing::error!(%error, "the log cannot be written"))
-                .err();
+        if self.failure.is_none()
+            && let Err(error) = flush(&*self.engine, &mut self.synced)
+        {
+            tracing::error!(%error, "the log cannot be written");
+            self.failure = Some(error.to_string());
         }
     }
 
@@ -222,12 +249,14 @@ fn run_flush_thread(mut syncer: WalSyncer, jobs: &Receiver<FlushJob>) {
                 waiting.push(on_synced);
             }
         }
+
         if waiting.is_empty() {
             syncer.flush_to_os();
         } else {
             syncer.sync_and_notify(waiting);
         }
     }
+
     syncer.final_sync();
 }
 
@@ -240,14 +269,14 @@ pub fn set_sync_observer(observer: fn(Duration)) {
 
 /// Syncs the log, then records the watermark, so that recovery detects the loss of acknowledged
 /// writes.
-fn sync_wal(engine: &dyn Engine, synced: &mut SyncWatermark) -> Result<(), String> {
+fn sync_wal(engine: &dyn Engine, synced: &mut SyncWatermark) -> Result<(), FlushError> {
     let began = std::time::Instant::now();
+
     // Read first, because the fsync may not cover concurrent writes.
     let number = engine.sequence();
-    engine.sync().map_err(|error| error.to_string())?;
-    synced
-        .advance_to(number)
-        .map_err(|error| error.to_string())?;
+    engine.sync().map_err(FlushError::Engine)?;
+    synced.advance_to(number).map_err(FlushError::Watermark)?;
+
     if let Some(observe) = SYNC_OBSERVER.get() {
         observe(began.elapsed());
     }

@@ -47,7 +47,7 @@ pub fn unseal<'a>(
         });
     }
     let matches = head[1..] == checksum(head[0], key, payload).to_be_bytes();
-    if !matches && !mutants::is(Mutant::DamageBelieved) {
+    if !matches && !mutants::is(Mutant::ChecksumIgnored) {
         return Err(corrupt("the checksum does not match"));
     }
     Ok(payload)

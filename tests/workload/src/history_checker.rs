@@ -47,7 +47,7 @@ struct CheckerState {
     leaders: BTreeMap<u64, u64>,
     /// The log index of the newest checked state.
     checked: u64,
-    seen: TransitionChecker,
+    transitions: TransitionChecker,
     entries: EntryChecker,
     /// Results and acknowledgements of requests.
     acknowledged: Acknowledgements,
@@ -109,17 +109,17 @@ impl HistoryChecker {
     }
 
     /// Creates a checker for nodes in other processes. The callback fetches their applied commands.
-    pub fn with_catch_up(trace: Trace, catches_up: CatchUpFn) -> Self {
+    pub fn with_catch_up(trace: Trace, catch_up: CatchUpFn) -> Self {
         Self {
-            catch_up: Some(catches_up),
+            catch_up: Some(catch_up),
             ..Self::new(trace)
         }
     }
 
     /// Catches up with all commands applied so far and locks the state.
     fn lock_caught_up(&self) -> MutexGuard<'_, CheckerState> {
-        if let Some(catches_up) = &self.catch_up {
-            catches_up();
+        if let Some(catch_up) = &self.catch_up {
+            catch_up();
         }
         self.state.lock()
     }
@@ -130,9 +130,9 @@ impl HistoryChecker {
     }
 
     /// Marks the start of a request as if it had been sent at an earlier instant.
-    pub fn begin_request_at(&self, moment: Instant) -> RequestStart {
+    pub fn begin_request_at(&self, sent: Instant) -> RequestStart {
         let state = self.state.lock();
-        let before = state.answered.partition_point(|(at, _)| *at <= moment);
+        let before = state.answered.partition_point(|(at, _)| *at <= sent);
         RequestStart(before.checked_sub(1).map_or(0, |n| state.answered[n].1))
     }
 
@@ -163,6 +163,7 @@ impl HistoryChecker {
     pub fn summarize(&self) -> HistorySummary {
         let state = self.lock_caught_up();
         let (chats, agents) = state.linearizability.check_histories();
+
         HistorySummary {
             acknowledged: state.acknowledged.len(),
             acknowledged_lost: state.acknowledged.lost() + state.lost.len(),
@@ -187,6 +188,7 @@ impl HistoryChecker {
         if succeeded {
             state.linearizability.complete_op(actor, request);
         }
+
         let at = match state
             .acknowledged
             .check_response(actor, request, succeeded, index)
@@ -195,6 +197,7 @@ impl HistoryChecker {
             Ok(None) => return,
             Err(violation) => return state.record_violation(violation),
         };
+
         if at <= started.0 {
             state.record_violation(format!(
                 "linearizable: {request} of {actor} was applied at {at}, but sent after {} was \
@@ -202,6 +205,7 @@ impl HistoryChecker {
                 started.0
             ));
         }
+
         state.advance_acknowledged(at);
     }
 
@@ -222,15 +226,16 @@ impl HistoryChecker {
                 started.0
             ));
         }
+
         state.advance_acknowledged(index);
     }
 
     /// Checks the log index of a chat read and records its result.
-    pub fn complete_chat_read(&self, look: &PendingChatRead, index: u64, seen: ChatOp) {
-        self.check_read_index(look.start, index);
+    pub fn complete_chat_read(&self, read: &PendingChatRead, index: u64, seen: ChatOp) {
+        self.check_read_index(read.start, index);
         self.lock_caught_up()
             .linearizability
-            .complete_read(&look.chat, look.key, seen);
+            .complete_read(&read.chat, read.key, seen);
     }
 
     /// Checks that a chat had the returned state at this log index, however old.
@@ -329,66 +334,92 @@ impl CheckerState {
         }
     }
 
+    /// Records a command's result, then checks its fencing and the entries that it appended.
+    fn check_outcome(&mut self, event: &ApplyEvent<'_>) -> Result<(), String> {
+        let command = event.command;
+        let outcome = event.outcome;
+
+        // Both record the command, so both run even if the first finds a violation.
+        let is_first = self.acknowledged.record_applied(command, &outcome.result);
+        let entries = self
+            .entries
+            .check_rows(&command.command, &outcome.entries, event.state);
+
+        if is_first? {
+            invariants::check_command_fencing(command, event.state)?;
+        }
+        entries
+    }
+
+    /// Checks the state after a command, alone and against the previous one.
+    fn check_invariants(&mut self, event: &ApplyEvent<'_>) -> Result<(), String> {
+        if event.command.index.is_multiple_of(INDEXES_EVERY) {
+            invariants::check(event.state)?;
+        } else {
+            invariants::check_without_index(event.state)?;
+        }
+
+        self.transitions.check_next(event.state)
+    }
+
     fn record_violation(&mut self, what: String) {
         self.violation.get_or_insert(what);
     }
 }
 
 impl ApplyObserver for HistoryChecker {
-    fn on_apply(&self, moment: ApplyEvent<'_>) -> Result<(), String> {
+    fn on_apply(&self, event: ApplyEvent<'_>) -> Result<(), String> {
         let mut state = self.state.lock();
-        let index = moment.command.index;
+        let command = event.command;
+        let index = command.index;
+
         if index.is_multiple_of(HASHES_EVERY) {
-            let hash = (moment.hash)();
-            state.check_state_hash(moment.node, index, hash, &moment.command.command);
+            let hash = (event.hash)();
+            state.check_state_hash(event.node, index, hash, &command.command);
         }
+
         // Check each index once. All nodes apply it, and a restarted node applies it again.
         if index <= state.checked {
             return Ok(());
         }
         state.checked = index;
-        let command = moment.command;
         *state.kinds.entry(command.command.name()).or_default() += 1;
-        let first = state
-            .acknowledged
-            .record_applied(command, &moment.outcome.result);
-        let acted = first.and_then(|first| match first {
-            true => invariants::check_command_fencing(command, moment.state),
-            false => Ok(()),
-        });
-        let appended =
-            state
-                .entries
-                .check_rows(&command.command, &moment.outcome.entries, moment.state);
-        if let Err(violation) = acted.and(appended) {
+
+        if let Err(violation) = state.check_outcome(&event) {
             state.record_violation(violation);
         }
-        let granted = moment.outcome.result.is_ok();
+
         // Only the time changed, so the invariants still hold. A full check after every rejection
         // would delay the workload.
-        if !granted && moment.outcome.dirty == [EntityKey::Meta] {
+        let succeeded = event.outcome.result.is_ok();
+        if !succeeded && event.outcome.dirty == [EntityKey::Meta] {
             return Ok(());
         }
+
         state
             .linearizability
-            .record_applied(command, granted, moment.state);
-        // A deferred live chat waits for its visitor's page, however long that takes.
-        let awaits_page = |c: &Chat| {
-            c.deferred().is_some() && c.lease_ms > 0 && !matches!(c.page, PageState::Connected(_))
-        };
-        let open = moment.state.chats().values();
-        let open = open.filter(|c| !c.is_closed() && !awaits_page(c));
-        state.open = open.map(|c| c.id.to_string()).collect();
-        let check = match index.is_multiple_of(INDEXES_EVERY) {
-            true => invariants::check,
-            false => invariants::check_without_index,
-        };
-        let checked = check(moment.state).and_then(|()| state.seen.check_next(moment.state));
-        if let Err(violation) = checked {
+            .record_applied(command, succeeded, event.state);
+        let open = event
+            .state
+            .chats()
+            .values()
+            .filter(|chat| needs_agent(chat));
+        state.open = open.map(|chat| chat.id.to_string()).collect();
+
+        if let Err(violation) = state.check_invariants(&event) {
             self.trace
                 .log_event(format!("violation at {index}: {violation}"));
             state.record_violation(format!("{violation}, after {:?}", command.command));
         }
         Ok(())
     }
+}
+
+/// Returns true if agents still have to serve the chat.
+fn needs_agent(chat: &Chat) -> bool {
+    // A deferred live chat waits for its visitor's page, however long that takes.
+    let awaits_page = chat.deferred().is_some()
+        && chat.lease_ms > 0
+        && !matches!(chat.page, PageState::Connected(_));
+    !chat.is_closed() && !awaits_page
 }

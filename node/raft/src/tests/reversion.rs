@@ -93,7 +93,7 @@ async fn crashed_core_is_reported_as_stopped() {
     assert_eq!(group.status().role, RaftRole::Leader);
     let died = group.raft.with_raft_state(|_| panic!("as a bug would"));
     assert!(died.await.is_err());
-    let failure = expect_soon("it is said to have stopped", group.wait_stopped()).await;
+    let failure = expect_soon("the group reports its stop", group.wait_stopped()).await;
     assert!(failure.contains("ended"), "{failure}");
     let status = group.status();
     assert_eq!((status.role, status.leader), (RaftRole::Stopped, None));

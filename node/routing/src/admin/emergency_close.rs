@@ -15,14 +15,14 @@ impl State {
     }
 
     pub(crate) fn queue_emergency_close(&self, queue: &QueueId) -> Option<&EmergencyClose> {
-        let mut shut = self.active_emergency_closes();
-        let shut = shut.find(|(shut, _)| matches!(shut, CloseTarget::Queue(id) if id == queue));
-        shut.map(|(_, close)| close)
+        self.active_emergency_closes()
+            .find(|(target, _)| matches!(target, CloseTarget::Queue(id) if id == queue))
+            .map(|(_, close)| close)
     }
 
     pub(crate) fn is_region_closed(&self, region: &RegionId) -> bool {
-        let mut shut = self.active_emergency_closes();
-        shut.any(|(shut, _)| matches!(shut, CloseTarget::Region(id) if id == region))
+        self.active_emergency_closes()
+            .any(|(target, _)| matches!(target, CloseTarget::Region(id) if id == region))
     }
 
     /// Returns the closes in effect; usually none, so scanning is cheap. Excludes expired ones, so

@@ -109,24 +109,24 @@ impl State {
         let line_ids: Vec<ChatGroupId> = self.index.chat_group_ids.values().copied().collect();
         for id in line_ids {
             let rows = &self.index.chat_groups[id];
-            let entries = |stage| {
-                self.eligibilities(&rows.key, stage, &key)
+            let entries = |step| {
+                self.eligibilities(&rows.key, step, &key)
                     .unwrap_or_default()
             };
             let fits: Vec<_> = rows.steps.iter().map(entries).collect();
             let rows = &mut self.index.chat_groups[id];
-            for (stage, entries) in fits.into_iter().enumerate() {
+            for (step, entries) in fits.into_iter().enumerate() {
                 for entry in entries {
                     let agent_groups = &self.index.agent_groups;
                     let of = |e: Eligibility, key| (e.fit, key, e.reach);
                     let new = of(entry, &*key);
                     let before =
                         |r: &EligibleGroup| of(r.entry, &*agent_groups[r.agent_group].key) < new;
-                    let at = rows.fits[stage].partition_point(before);
-                    rows.fits[stage].insert(at, EligibleGroup { entry, agent_group });
-                    let held = &rows.steps[stage].tiers[usize::from(entry.fit.tier)].only;
-                    if !rows.waiting[stage].is_empty() && !matches!(held, HoldScope::Agent(_)) {
-                        chat_groups.insert((id, stage));
+                    let at = rows.fits[step].partition_point(before);
+                    rows.fits[step].insert(at, EligibleGroup { entry, agent_group });
+                    let held = &rows.steps[step].tiers[usize::from(entry.fit.tier)].only;
+                    if !rows.waiting[step].is_empty() && !matches!(held, HoldScope::Agent(_)) {
+                        chat_groups.insert((id, step));
                     }
                 }
             }

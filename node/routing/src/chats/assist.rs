@@ -225,7 +225,7 @@ impl State {
         self.withdraw_silently(id);
         self.remove_assist(id);
         let what = match assistant {
-            Some(_) => EventKind::Parted,
+            Some(_) => EventKind::AssistLeft,
             None => EventKind::Unassisted,
         };
         let event = self.new_event(what, assistant.as_ref(), why);

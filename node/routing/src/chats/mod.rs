@@ -65,18 +65,13 @@ impl State {
         };
         let (weight, interrupting) = self.load_of(channel, &new.kind, new.weight);
         self.check_weight(queue, weight, interrupting)?;
+
         let now = self.meta.now;
-        let mut languages: Vec<WantedLanguage> = Vec::new();
-        for wanted in &new.languages {
-            if !languages.iter().any(|l| l.language == wanted.language) {
-                languages.push(wanted.clone());
-            }
-        }
         let chat = Chat {
             id: new.chat.clone(),
             queue: new.queue.clone(),
             phase: Phase::Waiting,
-            languages,
+            languages: dedup_languages(&new.languages),
             region,
             visitor: new.visitor.clone(),
             skills,
@@ -122,6 +117,7 @@ impl State {
             events: Vec::new(),
             index: self.meta.index,
         };
+
         Ok(Admission {
             chat,
             place: self.nearest_open_queue(queue).map(|q| q.id.clone()),
@@ -144,24 +140,25 @@ impl State {
         if let Some(queue) = self.queues.get(place.as_ref().unwrap_or(&new.queue)) {
             self.check_full(queue)?;
         }
-        let mut meanings = false;
+
+        let mut eligibility_changed = false;
         for resolved in &new.resolved {
-            meanings |= self.store_language(resolved);
+            eligibility_changed |= self.store_language(resolved);
         }
-        if meanings {
+        if eligibility_changed {
             self.rebuild_chat_groups();
         }
-        let without = ignored
-            .iter()
-            .map(|i| format!("without {} '{}': {}", i.field, i.value, i.reason));
-        let without: Vec<_> = without.collect();
-        chat.push_event(self.new_event(EventKind::Arrived, None, &without.join("; ")));
+
+        let detail = describe_unmet_preferences(&ignored);
+        chat.push_event(self.new_event(EventKind::Arrived, None, &detail));
         self.meta.totals.received += 1;
         self.begin_archive_days();
         self.count_event(place.as_ref().unwrap_or(&new.queue), StatsEvent::Received);
+
         self.chats.insert(new.chat.clone(), Arc::new(chat));
         self.append_visitor_text(&new.chat, &new.topic);
         self.enqueue_or_defer(&new.chat, place);
+
         // Match first, so that the answer does not report a wait that is already over.
         self.match_waiting_chats();
         let chat = &self.chats[&new.chat];
@@ -169,6 +166,7 @@ impl State {
             let wait = self.estimated_wait(chat);
             self.edit_chat(&new.chat, |c| c.estimate_ms = wait.map(|w| w.mean));
         }
+
         Ok(Answer::Chat {
             chat: new.chat.clone(),
             phase: self.chats[&new.chat].phase.clone(),
@@ -191,6 +189,7 @@ impl State {
             | Phase::Deferred { .. }
             | Phase::Escalated { .. } => {
                 self.withdraw_all(id, EventKind::OfferWithdrawn, detail, false);
+
                 // Once an agent has answered, leaving is an end, not an abandon.
                 if self.chats[id].answered > 0 {
                     let event = self.unserved_event(id, EventKind::Ended, detail);
@@ -207,6 +206,7 @@ impl State {
                 }
             }
         }
+
         Ok(self.chat_answer(id))
     }
 
@@ -214,8 +214,11 @@ impl State {
     /// wrap-up.
     pub(crate) fn start_wrap_up(&mut self, id: &ChatId, agent: &AgentId, detail: &str) {
         self.end_all_assists(id, "the chat ended");
+
         let queue = self.queues.get(&self.chats[id].queue);
-        let (wrap_up, sticky) = queue.map_or((0, 0), |q| (q.wrap_up_ms, q.sticky_ms));
+        let wrap_up = queue.map_or(0, |q| q.wrap_up_ms);
+        let sticky = queue.map_or(0, |q| q.sticky_ms);
+
         let until = self.meta.now + Millis::from(wrap_up);
         let event = self.new_event(EventKind::Ended, Some(agent), detail);
         let visitor = self.chats[id].visitor.clone();
@@ -226,6 +229,7 @@ impl State {
             };
             c.push_event(event);
         });
+
         if sticky > 0 && !visitor.is_empty() {
             let last = LastAgent {
                 agent: agent.clone(),
@@ -233,6 +237,7 @@ impl State {
             };
             self.set_last_agent(visitor, Some(last));
         }
+
         if wrap_up == 0 {
             self.complete_wrap_up(id);
         }
@@ -244,26 +249,31 @@ impl State {
             Some(last) => self.visitors.insert(visitor.clone(), last),
             None => self.visitors.remove(&visitor),
         };
-        let (due, before) = (&mut self.index.deadlines, old.map(|l| l.until));
-        move_deadline(due, before, after, || Deadline::Visitor(visitor.clone()));
+
+        let before = old.map(|l| l.until);
+        move_deadline(&mut self.index.deadlines, before, after, || {
+            Deadline::Visitor(visitor.clone())
+        });
         self.work.dirty.push(EntityKey::Visitor(visitor));
     }
 
     /// Closes a chat whose wrap-up was finished or timed out.
     pub(crate) fn complete_wrap_up(&mut self, id: &ChatId) {
-        let agent = self.chats[id].holders().first().cloned();
-        let (queue, took) = {
-            let chat = &self.chats[id];
-            (chat.queue.clone(), self.meta.now - chat.answered)
-        };
+        let now = self.meta.now;
+        let chat = &self.chats[id];
+        let agent = chat.holders().first().cloned();
+        let queue = chat.queue.clone();
+        let took = now - chat.answered;
+
         self.count_event(&queue, StatsEvent::Handled { took });
+
         let event = self.new_event(EventKind::WrappedUp, agent.as_ref(), "");
         self.append_chat_event(id, event);
         if !mutants::is(Mutant::Uncounted) {
             self.meta.totals.answered += 1;
         }
         self.close_chat(id, ChatOutcome::Answered);
-        let now = self.meta.now;
+
         if let Some(agent) = agent {
             self.edit_agent(&agent, |a| {
                 a.idle_since = now;
@@ -302,14 +312,15 @@ impl State {
         }
     }
 
-    pub(crate) fn close_chat(&mut self, id: &ChatId, how: ChatOutcome) {
+    pub(crate) fn close_chat(&mut self, id: &ChatId, outcome: ChatOutcome) {
         let now = self.meta.now;
         self.edit_chat(id, |c| {
-            c.phase = Phase::Closed(how);
+            c.phase = Phase::Closed(outcome);
             c.closed = now;
             c.exclusions.clear();
             c.supervisions.clear();
         });
+
         self.announce(id, EntryKind::Closed, None);
         self.work.history.insert(id.clone(), self.chats[id].clone());
     }
@@ -331,6 +342,7 @@ impl State {
         wanted: &str,
     ) -> Result<(), Reject> {
         self.check_session(agent, epoch)?;
+
         let chat = self.chat(id)?;
         if chat.holders().contains(agent) && phase(&chat.phase) {
             return Ok(());
@@ -347,8 +359,7 @@ impl State {
         epoch: Epoch,
         id: &ChatId,
     ) -> Result<(), Reject> {
-        let active = |p: &Phase| matches!(p, Phase::Active { .. });
-        self.check_owner(agent, epoch, id, active, "active")
+        self.check_owner(agent, epoch, id, is_active, "active")
     }
 
     pub(crate) fn end_chat(
@@ -358,10 +369,12 @@ impl State {
         id: &ChatId,
     ) -> Result<Answer, Reject> {
         self.check_active_owner(agent, epoch, id)?;
-        if let Some((chat, _)) = self.chats[id].assist.clone() {
+
+        if let Some((parent, _)) = self.chats[id].assist.clone() {
             self.end_assist(id, "");
-            return Ok(self.chat_answer(&chat));
+            return Ok(self.chat_answer(&parent));
         }
+
         self.start_wrap_up(id, agent, "");
         Ok(self.chat_answer(id))
     }
@@ -372,8 +385,8 @@ impl State {
         epoch: Epoch,
         id: &ChatId,
     ) -> Result<Answer, Reject> {
-        let wraps_up = |p: &Phase| matches!(p, Phase::WrapUp { .. });
-        self.check_owner(agent, epoch, id, wraps_up, "in wrap-up")?;
+        self.check_owner(agent, epoch, id, is_in_wrap_up, "in wrap-up")?;
+
         self.complete_wrap_up(id);
         Ok(self.chat_answer(id))
     }
@@ -386,34 +399,60 @@ impl State {
     ) -> Result<Answer, Reject> {
         self.check_visitor_chat(id)?;
         let chat = self.chat(id)?;
-        if matches!(
-            chat.phase,
-            Phase::Closed(ChatOutcome::Abandoned | ChatOutcome::Expired)
-        ) {
-            return Err(Reject::Conflict(format!(
-                "no agent answered chat '{id}', so there is nothing to rate"
-            )));
-        }
-        if !matches!(
-            chat.phase,
-            Phase::Closed(ChatOutcome::Answered) | Phase::WrapUp { .. }
-        ) {
-            return Err(Reject::Conflict(format!(
-                "chat '{id}' is not over; rate it once it has ended"
-            )));
+        match chat.phase {
+            Phase::Closed(ChatOutcome::Answered) | Phase::WrapUp { .. } => {}
+            Phase::Closed(ChatOutcome::Abandoned | ChatOutcome::Expired) => {
+                return Err(Reject::Conflict(format!(
+                    "no agent answered chat '{id}', so there is nothing to rate"
+                )));
+            }
+            _ => {
+                return Err(Reject::Conflict(format!(
+                    "chat '{id}' is not over; rate it once it has ended"
+                )));
+            }
         }
         if chat.rating > 0 {
             return Err(Reject::Conflict(format!("chat '{id}' is rated already")));
         }
+
         let event = self.new_event(EventKind::Rated, None, &format!("{rating} of 5"));
         self.edit_chat(id, |c| {
             c.rating = rating;
             c.comment = comment.to_owned();
             c.push_event(event);
         });
+
         if self.chats[id].is_closed() {
             self.work.history.insert(id.clone(), self.chats[id].clone());
         }
         Ok(Answer::Done)
     }
+}
+
+/// Keeps the first mention of each language.
+fn dedup_languages(wanted: &[WantedLanguage]) -> Vec<WantedLanguage> {
+    let mut languages: Vec<WantedLanguage> = Vec::new();
+    for wanted in wanted {
+        if !languages.iter().any(|l| l.language == wanted.language) {
+            languages.push(wanted.clone());
+        }
+    }
+    languages
+}
+
+fn describe_unmet_preferences(unmet: &[UnmetPreference]) -> String {
+    let parts: Vec<_> = unmet
+        .iter()
+        .map(|p| format!("without {} '{}': {}", p.field, p.value, p.reason))
+        .collect();
+    parts.join("; ")
+}
+
+fn is_active(phase: &Phase) -> bool {
+    matches!(phase, Phase::Active { .. })
+}
+
+fn is_in_wrap_up(phase: &Phase) -> bool {
+    matches!(phase, Phase::WrapUp { .. })
 }

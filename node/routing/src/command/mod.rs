@@ -388,13 +388,15 @@ impl Command {
 /// Counts the changes that the caller requested. Excludes version preconditions and language data
 /// added by the proposer.
 pub(crate) fn count_requested_changes(changes: &[ConfigChange]) -> u64 {
-    let is_requested = |c: &&ConfigChange| {
-        !matches!(
-            c,
-            ConfigChange::LearnLanguage(_) | ConfigChange::IfVersion(_)
-        )
-    };
-    changes.iter().filter(is_requested).count() as u64
+    changes
+        .iter()
+        .filter(|c| {
+            !matches!(
+                c,
+                ConfigChange::LearnLanguage(_) | ConfigChange::IfVersion(_)
+            )
+        })
+        .count() as u64
 }
 
 /// One change of configuration. `Put` adds or replaces the whole object.

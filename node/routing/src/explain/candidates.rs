@@ -110,10 +110,10 @@ impl State {
     /// Returns the best-fitting agent groups with their routes, and whether more exist. Skips empty
     /// groups, which not every replica has.
     fn best_agent_groups<'a>(&self, context: &MatchContext<'a>) -> (Vec<GroupRoutes<'a>>, bool) {
-        let at = &context.rows.steps[context.stage];
+        let at = &context.rows.steps[context.step];
         let several = at.tiers.len() > 1 || at.reach.len() > 1;
         let mut nearest: Vec<GroupRoutes> = Vec::new();
-        let fits = &context.rows.fits[context.stage];
+        let fits = &context.rows.fits[context.step];
         let some =
             |row: &&EligibleGroup| !self.index.agent_groups[row.agent_group].members.is_empty();
         let mut more = false;
@@ -174,15 +174,15 @@ impl State {
         let mut rejected = Vec::new();
         // The first remaining step at which each agent group is eligible.
         let mut eligible_at = BTreeMap::new();
-        for (stage, fits) in context
+        for (step, fits) in context
             .rows
             .fits
             .iter()
             .enumerate()
-            .skip(context.stage)
+            .skip(context.step)
             .rev()
         {
-            eligible_at.extend(fits.iter().map(|row| (row.agent_group, stage)));
+            eligible_at.extend(fits.iter().map(|row| (row.agent_group, step)));
         }
         let mut routes: BTreeMap<AgentGroupId, Vec<EligibleGroup>> = BTreeMap::new();
         for row in context.fits() {
@@ -250,7 +250,7 @@ impl State {
     /// Returns the agent groups of each reachable queue, by group key. A group appears once per
     /// queue it serves.
     fn reachable_agent_groups(&self, context: &MatchContext) -> impl Iterator<Item = AgentGroupId> {
-        let reach = context.rows.steps[context.stage].reach.iter();
+        let reach = context.rows.steps[context.step].reach.iter();
         let agent_groups = reach.filter_map(|r| self.index.queue_agent_groups.get(&r.queue));
         agent_groups.flatten().map(|(_, agent_group)| *agent_group)
     }
@@ -264,17 +264,16 @@ impl State {
         agent: &AgentId,
         sun: &SunOrder,
     ) -> Result<AgentRank, Candidate> {
-        let (rows, stage) = (context.rows, context.stage);
+        let (rows, step) = (context.rows, context.step);
         let no = |reason| Err(Candidate::rejected(agent, reason));
         if routes.is_empty() {
             let key = &self.index.agent_groups[agent_group].key;
-            let misfit = self.eligibilities(&rows.key, &rows.steps[stage], key).err();
+            let misfit = self.eligibilities(&rows.key, &rows.steps[step], key).err();
             return no(DecisionReason::Ineligible(
                 misfit.unwrap_or(Ineligibility::Queue),
             ));
         }
-        let mine =
-            |row: &&EligibleGroup| rows.held_for(stage, row).is_none_or(|only| only == agent);
+        let mine = |row: &&EligibleGroup| rows.held_for(step, row).is_none_or(|only| only == agent);
         let mine = || routes.iter().filter(mine);
         let mut first = None;
         for row in mine().filter(|row| context.conditions.allows(&row.entry)) {
@@ -289,7 +288,7 @@ impl State {
         }
         no(first.unwrap_or_else(|| {
             let in_reach = mine().all(|row| context.conditions.allows_queue(&row.entry));
-            match &rows.steps[stage].tiers[usize::from(context.conditions.tier)].only {
+            match &rows.steps[step].tiers[usize::from(context.conditions.tier)].only {
                 _ if !in_reach => DecisionReason::NoOverflow,
                 HoldScope::Anyone => DecisionReason::EarlierStep,
                 only => DecisionReason::HeldFor(only.clone()),

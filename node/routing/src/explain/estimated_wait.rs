@@ -84,8 +84,8 @@ impl State {
     /// Estimates the remaining wait of a chat. Returns `None` without an eligible agent at work or
     /// a recently handled chat in the queue.
     pub fn estimated_wait(&self, chat: &Chat) -> Option<WaitRange> {
-        let (chat_group, stage) = self.index.chat_group_of(&chat.id)?;
-        self.estimated_wait_at(chat, &self.index.chat_groups[chat_group], stage)
+        let (chat_group, step) = self.index.chat_group_of(&chat.id)?;
+        self.estimated_wait_at(chat, &self.index.chat_groups[chat_group], step)
     }
 
     /// Estimates the wait of a real or hypothetical chat in the given group and step.
@@ -93,16 +93,16 @@ impl State {
         &self,
         chat: &Chat,
         rows: &ChatGroupRows,
-        stage: usize,
+        step: usize,
     ) -> Option<WaitRange> {
         let waited = self.meta.now - chat.since;
         let mut best: Option<WaitRange> = None;
-        for (at, step) in rows.steps.iter().enumerate().skip(stage) {
-            let until = (step.after - waited).max(0).unsigned_abs();
+        for (at, resolved) in rows.steps.iter().enumerate().skip(step) {
+            let until = (resolved.after - waited).max(0).unsigned_abs();
             if best.is_some_and(|best| until >= u64::from(best.mean)) {
                 break;
             }
-            let later = at > stage;
+            let later = at > step;
             if let Some(wait) = self.estimate_for_step(chat, rows, at, later) {
                 let wait = wait.delayed_by(until);
                 best = best.filter(|best| best.mean <= wait.mean).or(Some(wait));
@@ -137,19 +137,19 @@ impl State {
         &self,
         chat: &Chat,
         rows: &ChatGroupRows,
-        stage: usize,
+        step: usize,
         later: bool,
     ) -> Option<WaitRange> {
         let index = &self.index;
-        let conditions = self.evaluate_conditions(rows, stage);
+        let conditions = self.evaluate_conditions(rows, step);
         let mut slots: BTreeMap<AgentGroupId, u64> = BTreeMap::new();
         let mut free = 0;
-        for row in rows.fits[stage]
+        for row in rows.fits[step]
             .iter()
             .filter(|r| conditions.allows(&r.entry))
         {
             let agent_group = &index.agent_groups[row.agent_group];
-            let at_work = match rows.held_for(stage, row) {
+            let at_work = match rows.held_for(step, row) {
                 Some(agent) => usize::from(index.at_work(agent)),
                 None => agent_group.at_work,
             };
@@ -207,10 +207,10 @@ impl State {
         if chat_groups.len() > ESTIMATE_GROUPS_MAX {
             return None;
         }
-        for (chat_group, stage) in chat_groups {
+        for (chat_group, step) in chat_groups {
             let other = &index.chat_groups[*chat_group];
             let (mut ours, mut all) = (0, 0);
-            for row in &other.fits[*stage] {
+            for row in &other.fits[*step] {
                 let agent_group = &index.agent_groups[row.agent_group];
                 let theirs = agent_group.at_work as u64 * u64::from(agent_group.key.capacity);
                 all += theirs;
@@ -220,7 +220,7 @@ impl State {
                     0
                 };
             }
-            let waiting = other.waiting[*stage].len();
+            let waiting = other.waiting[*step].len();
             sum += ahead(&other.key.queue, waiting) * ours / all.max(1);
         }
         Some(sum)

@@ -27,16 +27,16 @@ impl State {
         &self,
         chat: &Chat,
         rows: &ChatGroupRows,
-        stage: usize,
+        step: usize,
     ) -> Option<NextStep> {
-        let (now, next) = (&rows.steps[stage], rows.steps.get(stage + 1)?);
+        let (now, next) = (&rows.steps[step], rows.steps.get(step + 1)?);
         // A chat held for one agent is not open to the rest of their group.
-        let eligible_at = |stage: usize| -> BTreeSet<AgentGroupId> {
-            let rows_of = rows.fits[stage].iter();
-            let open = rows_of.filter(|row| rows.held_for(stage, row).is_none());
+        let eligible_at = |step: usize| -> BTreeSet<AgentGroupId> {
+            let rows_of = rows.fits[step].iter();
+            let open = rows_of.filter(|row| rows.held_for(step, row).is_none());
             open.map(|row| row.agent_group).collect()
         };
-        let (before, after) = (eligible_at(stage), eligible_at(stage + 1));
+        let (before, after) = (eligible_at(step), eligible_at(step + 1));
         let new = || {
             after
                 .difference(&before)
@@ -57,18 +57,18 @@ impl State {
         next: &ResolvedStep,
     ) -> Vec<String> {
         let mut changes = Vec::new();
-        let held = |stage: &ResolvedStep| stage.tiers.first().map(|tier| tier.only.clone());
+        let held = |step: &ResolvedStep| step.tiers.first().map(|tier| tier.only.clone());
         match (held(now), held(next)) {
             (Some(before), Some(after)) if before == after => {}
             (_, Some(HoldScope::Anyone)) => changes.push("no longer held".to_owned()),
             (_, Some(after)) => changes.push(format!("held for {after}")),
             (_, None) => {}
         }
-        let step = |stage: &ResolvedStep| {
-            let step = stage.tiers.first().map_or(0, |tier| tier.step);
+        let configured = |resolved: &ResolvedStep| {
+            let step = resolved.tiers.first().map_or(0, |tier| tier.step);
             self.queues.get(queue)?.steps.get(step)
         };
-        if let Some((now, next)) = step(now).zip(step(next)) {
+        if let Some((now, next)) = configured(now).zip(configured(next)) {
             changes.extend(describe_differences(now, next));
         }
         let known = |queue: &QueueId| now.reach.iter().any(|reach| reach.queue == *queue);

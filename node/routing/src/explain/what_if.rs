@@ -39,7 +39,7 @@ pub struct WhatIfOutcome {
 impl State {
     /// Summarizes the [`Self::current_candidates`] of a waiting chat; `None` if it is not waiting.
     pub fn explain_wait(&self, id: &ChatId, candidates: &[Candidate]) -> Option<WaitExplanation> {
-        let (chat, (chat_group, stage)) = self.chats.get(id).zip(self.index.chat_group_of(id))?;
+        let (chat, (chat_group, step)) = self.chats.get(id).zip(self.index.chat_group_of(id))?;
         let rows = &self.index.chat_groups[chat_group];
         let mut counts: BTreeMap<DecisionRule, u32> = BTreeMap::new();
         for candidate in candidates {
@@ -53,7 +53,7 @@ impl State {
         };
         Some(WaitExplanation {
             rules,
-            next_step: self.next_step(chat, rows, stage),
+            next_step: self.next_step(chat, rows, step),
             next_shift,
         })
     }

@@ -17,7 +17,7 @@ pub(super) fn check_no_missed_match(
     let mut looked_at = 0;
     for chat in waiting.by_ref().take(chats_max) {
         looked_at += 1;
-        let Some((chat_group, stage)) = state.index.chat_group_of(&chat.id) else {
+        let Some((chat_group, step)) = state.index.chat_group_of(&chat.id) else {
             let id = &chat.id;
             return Err(match chat.phase {
                 Phase::Waiting => format!("10: chat '{id}' waits in no line"),
@@ -25,7 +25,7 @@ pub(super) fn check_no_missed_match(
             });
         };
         for agent in state.agents.keys() {
-            if may_take(state, chat, (chat_group, stage), agent, 0) {
+            if may_take(state, chat, (chat_group, step), agent, 0) {
                 return Err(format!(
                     "5: chat '{}' waits though agent '{agent}' may take it",
                     chat.id
@@ -72,8 +72,8 @@ pub(super) fn may_take(
     }
     let agent_group = AgentGroup::from_agent(&agent.config, state.meta.now);
     let rows = &state.index.chat_groups[at.0];
-    let stage = &rows.steps[at.1];
-    let Ok(entries) = state.eligibilities(&state.chat_group_key(chat), stage, &agent_group) else {
+    let step = &rows.steps[at.1];
+    let Ok(entries) = state.eligibilities(&state.chat_group_key(chat), step, &agent_group) else {
         return false;
     };
     let (conditions, full) = (
@@ -81,11 +81,11 @@ pub(super) fn may_take(
         state.full_queues(agent),
     );
     let allows = |e: &Eligibility| {
-        let theirs = match &stage.tiers[usize::from(e.fit.tier)].only {
+        let theirs = match &step.tiers[usize::from(e.fit.tier)].only {
             HoldScope::Agent(only) => only == id,
             _ => true,
         };
-        theirs && conditions.allows(e) && !full.contains(&stage.reach[usize::from(e.reach)].queue)
+        theirs && conditions.allows(e) && !full.contains(&step.reach[usize::from(e.reach)].queue)
     };
     let reserved = |agent_group| state.reserved_for_heavier(chat, agent_group, id);
     entries.iter().any(allows) && !state.index.agent_group_of(id).is_some_and(reserved)

@@ -51,9 +51,9 @@ pub fn check_without_index(state: &State) -> Result<(), String> {
 /// # Errors
 /// As [`check`].
 pub fn check_within(state: &State, pairs_max: usize) -> Result<(usize, usize), String> {
-    let looked_at = check_entities(state, pairs_max)?;
+    let examined = check_entities(state, pairs_max)?;
     counters::check_counters(state)?;
-    Ok(looked_at)
+    Ok(examined)
 }
 
 fn check_entities(state: &State, pairs_max: usize) -> Result<(usize, usize), String> {
@@ -61,7 +61,7 @@ fn check_entities(state: &State, pairs_max: usize) -> Result<(usize, usize), Str
     owner::check_assists(state)?;
     fencing::check_offline_agents(state)?;
     deadlines::check_deadlines(state)?;
-    let looked_at = matched::check_no_missed_match(state, pairs_max)?;
+    let examined = matched::check_no_missed_match(state, pairs_max)?;
     order::check_serving_order(state)?;
-    Ok(looked_at)
+    Ok(examined)
 }

@@ -66,20 +66,20 @@ fn is_comparable(one: &Chat, other: &Chat) -> bool {
 /// Returns true if the agent could have taken `chat` at time `at`, instead of another of equal
 /// weight.
 fn could_have_taken(state: &State, chat: &Chat, agent: &AgentId, at: Millis) -> bool {
-    let Some((chat_group, stage)) = state.index.chat_group_of(&chat.id) else {
+    let Some((chat_group, step)) = state.index.chat_group_of(&chat.id) else {
         return false;
     };
-    let stages = &state.index.chat_groups[chat_group].steps;
-    let then = stages.iter().rposition(|s| s.after <= at - chat.since);
+    let steps = &state.index.chat_groups[chat_group].steps;
+    let then = steps.iter().rposition(|s| s.after <= at - chat.since);
     let declined = |(who, until): &(AgentId, Millis)| who == agent && *until > at;
     let bounded = |a: &crate::state::AgentState| a.config.queues.iter().any(|q| q.chats_max > 0);
-    then.unwrap_or(0) == stage
-        && stages[stage].is_unconditional()
+    then.unwrap_or(0) == step
+        && steps[step].is_unconditional()
         && !chat
             .exclusions
             .iter()
             .chain(&chat.transferred_by)
             .any(declined)
         && !state.agents.get(agent).is_none_or(|a| bounded(a))
-        && may_take(state, chat, (chat_group, stage), agent, chat.weight)
+        && may_take(state, chat, (chat_group, step), agent, chat.weight)
 }

@@ -29,9 +29,9 @@ impl State {
             let Some((language, _)) = rows.key.languages.first() else {
                 continue;
             };
-            let stages = rows.waiting.iter().enumerate();
-            for (stage, waiting) in stages.filter(|(_, waiting)| !waiting.is_empty()) {
-                let covered = rows.fits[stage..].iter().flatten().any(at_work);
+            let steps = rows.waiting.iter().enumerate();
+            for (step, waiting) in steps.filter(|(_, waiting)| !waiting.is_empty()) {
+                let covered = rows.fits[step..].iter().flatten().any(at_work);
                 let count = waiting.len() as u32;
                 let sum = awaited.entry((&rows.key.queue, language)).or_default();
                 sum.waiting += count;
@@ -106,51 +106,51 @@ impl State {
         let index = &mut self.index;
         let rows = &mut index.chat_groups[at];
         let passed = |s: &ResolvedStep| s.after <= now - since;
-        let stage = rows.steps.iter().rposition(passed).unwrap_or(0);
-        if let Some(next) = rows.steps.get(stage + 1) {
+        let step = rows.steps.iter().rposition(passed).unwrap_or(0);
+        if let Some(next) = rows.steps.get(step + 1) {
             deadlines.push((since + next.after, Deadline::NextStep(id.clone())));
         }
-        if rows.waiting[stage].is_empty() {
-            for row in &rows.fits[stage] {
-                match rows.held_for(stage, row) {
+        if rows.waiting[step].is_empty() {
+            for row in &rows.fits[step] {
+                match rows.held_for(step, row) {
                     Some(agent) => {
                         let held = index.held.entry(agent.clone()).or_default();
-                        held.insert((at, stage));
+                        held.insert((at, step));
                     }
                     None => {
                         index.agent_groups[row.agent_group]
                             .chat_groups
-                            .insert((at, stage));
+                            .insert((at, step));
                     }
                 }
             }
             if rows.key.weight > 1 {
-                index.heavy.insert((at, stage));
+                index.heavy.insert((at, step));
             }
         }
-        rows.waiting[stage].insert((order, id.clone()));
-        let is_first = rows.waiting[stage].first().is_some_and(|(_, c)| c == id);
+        rows.waiting[step].insert((order, id.clone()));
+        let is_first = rows.waiting[step].first().is_some_and(|(_, c)| c == id);
         let order_of_queue = index.order.entry(queue.clone()).or_default();
         order_of_queue.insert((order, id.clone()));
         if waits {
             let arrivals = index.arrivals.entry(queue).or_default();
             arrivals.insert((arrived, id.clone()));
         }
-        self.work.chat_groups.insert((at, stage));
+        self.work.chat_groups.insert((at, step));
         // Only the first chat of a group reserves capacity.
         if is_first {
-            self.recheck_reservation(at, stage);
+            self.recheck_reservation(at, step);
         }
-        (at, stage, order)
+        (at, step, order)
     }
 
     /// Marks for matching the agents who may have reserved capacity for a group of heavy chats.
-    fn recheck_reservation(&mut self, chat_group: ChatGroupId, stage: usize) {
+    fn recheck_reservation(&mut self, chat_group: ChatGroupId, step: usize) {
         let index = &self.index;
         let rows = &index.chat_groups[chat_group];
         if rows.key.weight > 1 {
             let ready = |r: &&EligibleGroup| !index.agent_groups[r.agent_group].ready.is_empty();
-            let fits = rows.fits[stage].iter().filter(ready);
+            let fits = rows.fits[step].iter().filter(ready);
             self.work.agent_groups.extend(fits.map(|r| r.agent_group));
         }
     }
@@ -161,10 +161,10 @@ impl State {
     /// may then use the reserved capacity.
     pub(crate) fn recheck_reservations(&mut self, is_affected: impl Fn(&ResolvedStep) -> bool) {
         let heavy = self.index.heavy.iter().copied();
-        let affected = heavy
-            .filter(|&(group, stage)| is_affected(&self.index.chat_groups[group].steps[stage]));
-        for (chat_group, stage) in affected.collect::<Vec<_>>() {
-            self.recheck_reservation(chat_group, stage);
+        let affected =
+            heavy.filter(|&(group, step)| is_affected(&self.index.chat_groups[group].steps[step]));
+        for (chat_group, step) in affected.collect::<Vec<_>>() {
+            self.recheck_reservation(chat_group, step);
         }
     }
 
@@ -173,21 +173,21 @@ impl State {
     pub(crate) fn leave_chat_group(
         &mut self,
         chat_group: ChatGroupId,
-        stage: usize,
+        step: usize,
         key: &(i64, ChatId),
     ) {
-        self.recheck_reservation(chat_group, stage);
+        self.recheck_reservation(chat_group, step);
         let index = &mut self.index;
         let rows = &mut index.chat_groups[chat_group];
-        rows.waiting[stage].remove(key);
-        if !rows.waiting[stage].is_empty() {
+        rows.waiting[step].remove(key);
+        if !rows.waiting[step].is_empty() {
             return;
         }
-        for row in &rows.fits[stage] {
-            match rows.held_for(stage, row) {
+        for row in &rows.fits[step] {
+            match rows.held_for(step, row) {
                 Some(agent) => {
                     if let Some(held) = index.held.get_mut(agent) {
-                        held.remove(&(chat_group, stage));
+                        held.remove(&(chat_group, step));
                         if held.is_empty() {
                             index.held.remove(agent);
                         }
@@ -196,11 +196,11 @@ impl State {
                 None => {
                     index.agent_groups[row.agent_group]
                         .chat_groups
-                        .remove(&(chat_group, stage));
+                        .remove(&(chat_group, step));
                 }
             }
         }
-        index.heavy.remove(&(chat_group, stage));
+        index.heavy.remove(&(chat_group, step));
         if index.chat_group_ids.len() > CHAT_GROUPS_MAX
             && rows.waiting.iter().all(BTreeSet::is_empty)
         {
@@ -273,10 +273,10 @@ impl State {
 
     /// Builds the index rows of an empty chat group.
     pub(crate) fn build_chat_group_rows(&self, key: ChatGroup) -> ChatGroupRows {
-        let stages = self.resolve_steps(&key);
+        let steps = self.resolve_steps(&key);
         let mut fits = Vec::new();
-        for stage in &stages {
-            let reach = stage
+        for step in &steps {
+            let reach = step
                 .reach
                 .iter()
                 .filter_map(|r| self.index.queue_agent_groups.get(&r.queue))
@@ -284,7 +284,7 @@ impl State {
             let agent_groups: BTreeSet<&(Arc<AgentGroup>, AgentGroupId)> = reach.collect();
             let mut fitting = Vec::new();
             for (b, agent_group) in agent_groups {
-                let entries = self.eligibilities(&key, stage, b).unwrap_or_default();
+                let entries = self.eligibilities(&key, step, b).unwrap_or_default();
                 fitting.extend(entries.into_iter().map(|entry| EligibleGroup {
                     entry,
                     agent_group: *agent_group,
@@ -295,9 +295,9 @@ impl State {
             fits.push(fitting);
         }
         ChatGroupRows {
-            waiting: vec![BTreeSet::new(); stages.len()],
+            waiting: vec![BTreeSet::new(); steps.len()],
             key,
-            steps: stages,
+            steps,
             fits,
         }
     }
@@ -305,8 +305,8 @@ impl State {
 
 impl ChatGroupRows {
     /// Returns the single agent that a row is restricted to at a step, if any.
-    pub(crate) fn held_for(&self, stage: usize, row: &EligibleGroup) -> Option<&AgentId> {
-        match &self.steps[stage].tiers[usize::from(row.entry.fit.tier)].only {
+    pub(crate) fn held_for(&self, step: usize, row: &EligibleGroup) -> Option<&AgentId> {
+        match &self.steps[step].tiers[usize::from(row.entry.fit.tier)].only {
             HoldScope::Agent(agent) => Some(agent),
             HoldScope::Team(_) | HoldScope::Region(_) | HoldScope::Anyone => None,
         }

@@ -7,6 +7,7 @@
 //! [`crate::limits::EXCLUSIONS_MAX`] exclusions, and an agent can decline only what was offered.
 
 pub mod chat_groups;
+mod exclusion;
 mod languages;
 mod offer;
 mod priority;
@@ -19,10 +20,9 @@ use std::collections::BTreeSet;
 use meridian_mutants::{self as mutants, Mutant};
 
 use crate::ids::*;
-use crate::limits::HEAVY_WAITS_MS;
 use crate::matching::relaxation::Conditions;
 use crate::matching::sun::SunOrder;
-use crate::model::eligibility::{Fit, HoldScope};
+use crate::model::eligibility::{Fit, HoldScope, ResolvedStep};
 use crate::model::reason::DecisionReason;
 use crate::model::*;
 use crate::state::index::available_agents::GroupMatch;
@@ -55,11 +55,20 @@ pub(crate) enum MatchResult {
     NoCapacity,
 }
 
+/// The next chat to match in one chat group and step. Compared in serving order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct GroupHead {
+    /// The chat's sort key and id.
+    place: (i64, ChatId),
+    chat_group: ChatGroupId,
+    step: usize,
+}
+
 /// The inputs for matching one real or hypothetical chat.
 pub(crate) struct MatchContext<'a> {
     pub chat: &'a Chat,
     pub rows: &'a ChatGroupRows,
-    pub stage: usize,
+    pub step: usize,
     /// The current result of the step's dynamic conditions.
     pub conditions: Conditions,
     pub strategy: Strategy,
@@ -68,7 +77,7 @@ pub(crate) struct MatchContext<'a> {
 impl MatchContext<'_> {
     /// Returns the eligible agent groups, best fit first.
     pub fn fits(&self) -> &[EligibleGroup] {
-        &self.rows.fits[self.stage]
+        &self.rows.fits[self.step]
     }
 
     /// Returns the routes of one agent group.
@@ -80,7 +89,7 @@ impl MatchContext<'_> {
 
     /// Returns the queue through which a row is eligible.
     fn via(&self, row: &EligibleGroup) -> &QueueId {
-        &self.rows.steps[self.stage].reach[usize::from(row.entry.reach)].queue
+        &self.rows.steps[self.step].reach[usize::from(row.entry.reach)].queue
     }
 }
 
@@ -93,49 +102,69 @@ impl State {
         if self.work.agent_groups.is_empty() && self.work.chat_groups.is_empty() {
             return;
         }
+
         let sun = self.sun_order();
         loop {
-            let mut chat_groups = std::mem::take(&mut self.work.chat_groups);
-            for agent_group in std::mem::take(&mut self.work.agent_groups) {
-                if !mutants::is(Mutant::FreeUnseen) {
-                    chat_groups.extend(&self.index.agent_groups[agent_group].chat_groups);
-                }
-            }
-            let head = |(chat_group, stage)| {
-                let (order, chat) = self.index.head(chat_group, stage, None)?.clone();
-                Some((order, chat, chat_group, stage))
-            };
-            let mut heads: BTreeSet<_> = chat_groups.into_iter().filter_map(head).collect();
+            let mut heads = self.take_affected_heads();
             if heads.is_empty() {
                 return;
             }
-            let next = |heads: &mut BTreeSet<_>| match mutants::is(Mutant::LaterFirst) {
-                true => heads.pop_last(),
-                false => heads.pop_first(),
-            };
-            while let Some((order, chat, chat_group, stage)) = next(&mut heads) {
-                let Some(context) = self.match_context_at(&chat, chat_group, stage) else {
-                    continue;
-                };
-                match self.find_best_agent(&context, &sun, &[]) {
-                    MatchResult::Best(chosen) => {
-                        let detail = self.offer_detail(&context, &chosen);
-                        let candidates = self.collect_candidates(&context, Some(&chosen), &sun);
-                        let to = self.offer_recipients(&context, chosen, &sun);
-                        self.make_offer(&chat, &to, &detail, candidates);
-                    }
-                    MatchResult::AllExcluded => {}
-                    // The remaining chats of this group would not find an agent either.
-                    MatchResult::NoCapacity => continue,
-                }
-                // Earlier chats found no agent, and offers only reduce free capacity.
-                if let Some((order, chat)) =
-                    self.index.head(chat_group, stage, Some(&(order, chat)))
-                {
-                    heads.insert((*order, chat.clone(), chat_group, stage));
-                }
+
+            while let Some(head) = pop_next_head(&mut heads) {
+                heads.extend(self.match_head(&head, &sun));
             }
         }
+    }
+
+    /// Returns the first chat of each chat group and step that is marked for matching, and clears
+    /// the marks.
+    fn take_affected_heads(&mut self) -> BTreeSet<GroupHead> {
+        let mut affected = std::mem::take(&mut self.work.chat_groups);
+        for agent_group in std::mem::take(&mut self.work.agent_groups) {
+            if !mutants::is(Mutant::FreeUnseen) {
+                affected.extend(&self.index.agent_groups[agent_group].chat_groups);
+            }
+        }
+
+        affected
+            .into_iter()
+            .filter_map(|(chat_group, step)| {
+                let place = self.index.head(chat_group, step, None)?.clone();
+                Some(GroupHead {
+                    place,
+                    chat_group,
+                    step,
+                })
+            })
+            .collect()
+    }
+
+    /// Offers a chat to the best agent, if there is one. Returns the next chat of its group that
+    /// may find an agent.
+    fn match_head(&mut self, head: &GroupHead, sun: &SunOrder) -> Option<GroupHead> {
+        let (_, chat) = &head.place;
+        let context = self.match_context_at(chat, head.chat_group, head.step)?;
+
+        match self.find_best_agent(&context, sun, &[]) {
+            MatchResult::Best(chosen) => {
+                let detail = self.offer_detail(&context, &chosen);
+                let candidates = self.collect_candidates(&context, Some(&chosen), sun);
+                let to = self.offer_recipients(&context, chosen, sun);
+                self.make_offer(chat, &to, &detail, candidates);
+            }
+            MatchResult::AllExcluded => {}
+            // The remaining chats of this group would not find an agent either.
+            MatchResult::NoCapacity => return None,
+        }
+
+        // Earlier chats found no agent, and offers only reduce free capacity.
+        let next = self
+            .index
+            .head(head.chat_group, head.step, Some(&head.place))?;
+        Some(GroupHead {
+            place: next.clone(),
+            ..*head
+        })
     }
 
     /// Returns the chosen agent and, for a multi-agent offer, the next best agents of the same
@@ -147,9 +176,10 @@ impl State {
         sun: &SunOrder,
     ) -> Vec<AgentRank> {
         let queue = self.queues.get(&context.chat.queue);
-        let many = queue.map_or(1, |q| q.simultaneous_offers as usize);
+        let wanted = queue.map_or(1, |q| q.simultaneous_offers as usize);
+
         let mut to = vec![chosen];
-        while to.len() < many {
+        while to.len() < wanted {
             match self.find_best_agent(context, sun, &to) {
                 MatchResult::Best(next) if next.via == to[0].via => to.push(next),
                 _ => break,
@@ -160,21 +190,19 @@ impl State {
 
     /// Returns the match context of a chat in line.
     pub(crate) fn match_context(&self, id: &ChatId) -> Option<MatchContext<'_>> {
-        let (chat_group, stage) = self.index.chat_group_of(id)?;
-        self.match_context_at(id, chat_group, stage)
+        let (chat_group, step) = self.index.chat_group_of(id)?;
+        self.match_context_at(id, chat_group, step)
     }
 
     fn match_context_at(
         &self,
         id: &ChatId,
         chat_group: ChatGroupId,
-        stage: usize,
+        step: usize,
     ) -> Option<MatchContext<'_>> {
-        Some(self.build_match_context(
-            self.chats.get(id)?,
-            &self.index.chat_groups[chat_group],
-            stage,
-        ))
+        let chat = self.chats.get(id)?;
+        let rows = &self.index.chat_groups[chat_group];
+        Some(self.build_match_context(chat, rows, step))
     }
 
     /// Builds the match context for a chat in the given group and step.
@@ -182,52 +210,16 @@ impl State {
         &self,
         chat: &'a Chat,
         rows: &'a ChatGroupRows,
-        stage: usize,
+        step: usize,
     ) -> MatchContext<'a> {
         let queue = self.queues.get(&chat.queue);
         MatchContext {
             chat,
             rows,
-            stage,
-            conditions: self.evaluate_conditions(rows, stage),
+            step,
+            conditions: self.evaluate_conditions(rows, step),
             strategy: queue.map_or(Strategy::default(), |q| q.strategy),
         }
-    }
-
-    /// Returns true if the chat must not be offered to the agent now.
-    pub(crate) fn is_excluded(&self, chat: &Chat, agent: &AgentId) -> bool {
-        let is_it = |(who, until): &(AgentId, Millis)| who == agent && *until > self.meta.now;
-        chat.exclusions.iter().any(is_it)
-            || (chat.transferred_by.iter().any(is_it) && self.others_at_work(chat, agent))
-            || self.takes_part_in_parent(chat, agent)
-    }
-
-    /// Returns true if another eligible agent is at work, free or not. Ignores agents who declined
-    /// the chat.
-    fn others_at_work(&self, chat: &Chat, agent: &AgentId) -> bool {
-        let index = &self.index;
-        let Some((chat_group, stage)) = index.chat_group_of(&chat.id) else {
-            return true;
-        };
-        let refused = chat
-            .exclusions
-            .iter()
-            .filter(|(_, until)| *until > self.meta.now);
-        let mut without: BTreeSet<&AgentId> = refused.map(|(who, _)| who).collect();
-        without.insert(agent);
-        without.retain(|agent| index.at_work(agent));
-        let rows = &index.chat_groups[chat_group];
-        rows.fits[stage]
-            .iter()
-            .any(|row| match rows.held_for(stage, row) {
-                Some(only) => index.at_work(only) && !without.contains(only),
-                None => {
-                    let on_bench =
-                        |agent: &&&AgentId| index.agent_group_of(agent) == Some(row.agent_group);
-                    index.agent_groups[row.agent_group].at_work
-                        > without.iter().filter(on_bench).count()
-                }
-            })
     }
 
     /// Returns the best agent for a chat, other than those in `taken`.
@@ -250,8 +242,9 @@ impl State {
                 }
             }
         }
+
         let mut best: Option<AgentRank> = None;
-        let mut refused = false;
+        let mut excluded = false;
         for row in context.fits() {
             if best.as_ref().is_some_and(|b| b.fit < row.entry.fit) {
                 break;
@@ -259,6 +252,7 @@ impl State {
             if !conditions.allows(&row.entry) {
                 continue;
             }
+
             match self.find_best_in_group(context, row, sun, taken) {
                 MatchResult::Best(head) => {
                     best = Some(match best {
@@ -266,13 +260,14 @@ impl State {
                         None => head,
                     })
                 }
-                MatchResult::AllExcluded => refused = true,
+                MatchResult::AllExcluded => excluded = true,
                 MatchResult::NoCapacity => {}
             }
         }
+
         match best {
             Some(best) => MatchResult::Best(best),
-            None if refused => MatchResult::AllExcluded,
+            None if excluded => MatchResult::AllExcluded,
             None => MatchResult::NoCapacity,
         }
     }
@@ -285,10 +280,11 @@ impl State {
         sun: &SunOrder,
         taken: &[AgentRank],
     ) -> MatchResult {
-        let (chat, strategy) = (context.chat, context.strategy);
-        let is_taken = |agent: &AgentId| taken.iter().any(|t| t.agent == *agent);
-        if let Some(agent) = context.rows.held_for(context.stage, row) {
-            if is_taken(agent) {
+        let chat = context.chat;
+        let strategy = context.strategy;
+
+        if let Some(agent) = context.rows.held_for(context.step, row) {
+            if is_taken(taken, agent) {
                 return MatchResult::NoCapacity;
             }
             return match self.rank_agent(context, row, agent, sun) {
@@ -297,6 +293,7 @@ impl State {
                 Err(_) => MatchResult::NoCapacity,
             };
         }
+
         let agent_group = &self.index.agent_groups[row.agent_group];
         let via = context.via(row);
         let Some(load_max) = agent_group
@@ -306,15 +303,16 @@ impl State {
         else {
             return MatchResult::NoCapacity;
         };
-        let may = |agent: &AgentId| {
+
+        let best = agent_group.ready.best(strategy, load_max, via, |agent| {
             !self.is_excluded(chat, agent)
-                && !is_taken(agent)
+                && !is_taken(taken, agent)
                 && !self.reserved_for_heavier(chat, row.agent_group, agent)
-        };
-        match agent_group.ready.best(strategy, load_max, via, may) {
-            GroupMatch::Agent(load, (first, idle_since, agent)) => {
-                let first = self.strategy_key(strategy, row.agent_group, load, first);
-                MatchResult::Best(self.build_rank(row, sun, first, idle_since, &agent, via))
+        });
+        match best {
+            GroupMatch::Agent(load, (key, idle_since, agent)) => {
+                let key = self.strategy_key(strategy, row.agent_group, load, key);
+                MatchResult::Best(self.build_rank(row, sun, key, idle_since, &agent, via))
             }
             GroupMatch::AllExcluded => MatchResult::AllExcluded,
             GroupMatch::NoCapacity => MatchResult::NoCapacity,
@@ -350,13 +348,16 @@ impl State {
         let chat = context.chat;
         let agent_group = &self.index.agent_groups[row.agent_group];
         let via = context.via(row);
-        let (room, weight) = (agent_group.key.load_limit(chat.interrupting), chat.weight);
-        let full = |load| DecisionReason::Full { load, room, weight };
+        let room = agent_group.key.load_limit(chat.interrupting);
+        let weight = chat.weight;
+
         let Some(ready) = self.index.ready_row(agent) else {
-            return Err(full(self.load(agent)));
+            let load = self.load(agent);
+            return Err(DecisionReason::Full { load, room, weight });
         };
         if ready.load + weight > room {
-            return Err(full(ready.load));
+            let load = ready.load;
+            return Err(DecisionReason::Full { load, room, weight });
         }
         if ready.full.contains(via) {
             return Err(DecisionReason::QueueCap(via.clone()));
@@ -367,13 +368,14 @@ impl State {
         if self.is_excluded(chat, agent) {
             return Err(DecisionReason::Declined(self.exclusion_period(chat)));
         }
+
         let key = match context.strategy {
             Strategy::RoundRobin => ready.turn,
             Strategy::Weighted => ready.pass,
             _ => 0,
         };
-        let first = self.strategy_key(context.strategy, row.agent_group, ready.load, key);
-        Ok(self.build_rank(row, sun, first, ready.idle_since, agent, via))
+        let key = self.strategy_key(context.strategy, row.agent_group, ready.load, key);
+        Ok(self.build_rank(row, sun, key, ready.idle_since, agent, via))
     }
 
     fn build_rank(
@@ -397,85 +399,31 @@ impl State {
         }
     }
 
-    /// Returns true if the agent's capacity is reserved for a heavier chat ahead of this one.
-    ///
-    /// The heavier chat must have waited [`HEAVY_WAITS_MS`]. Without this rule, light chats would
-    /// take every free unit and starve it.
-    pub(crate) fn reserved_for_heavier(
-        &self,
-        chat: &Chat,
-        agent_group: AgentGroupId,
-        agent: &AgentId,
-    ) -> bool {
-        if self.index.heavy.is_empty() {
-            return false;
-        }
-        let place = (self.sort_key(chat), chat.id.clone());
-        let chat_groups = self.index.agent_groups[agent_group].chat_groups.iter();
-        let held = self.index.held.get(agent).into_iter().flatten();
-        chat_groups
-            .chain(held)
-            .filter(|at| self.index.heavy.contains(at))
-            .filter(|(chat_group, _)| self.index.chat_groups[*chat_group].key.weight > chat.weight)
-            .filter_map(|(chat_group, stage)| {
-                Some((
-                    chat_group,
-                    stage,
-                    self.index.head(*chat_group, *stage, None)?,
-                ))
-            })
-            .filter(|(_, _, head)| **head < place)
-            .map(|(chat_group, stage, (_, id))| (chat_group, stage, &self.chats[id]))
-            .any(|(chat_group, stage, heavy)| {
-                self.meta.now - heavy.since >= HEAVY_WAITS_MS
-                    && !self.is_excluded(heavy, agent)
-                    && self.allows_agent_group(*chat_group, *stage, agent_group)
-            })
-    }
-
-    /// Returns true if the step's dynamic conditions currently allow the agent group.
-    fn allows_agent_group(
-        &self,
-        chat_group: ChatGroupId,
-        stage: usize,
-        agent_group: AgentGroupId,
-    ) -> bool {
-        let rows = &self.index.chat_groups[chat_group];
-        if rows.steps[stage].is_unconditional() {
-            return true;
-        }
-        let of_bench = rows.fits[stage]
-            .iter()
-            .filter(|r| r.agent_group == agent_group);
-        let conditions = self.evaluate_conditions(rows, stage);
-        of_bench
-            .into_iter()
-            .any(|row| conditions.allows(&row.entry))
-    }
-
     /// Describes the step, hold and overflow that led to an offer. Empty if the queue's
     /// requirements never change.
     fn offer_detail(&self, context: &MatchContext, chosen: &AgentRank) -> String {
-        let (via, tier) = (&chosen.via, usize::from(chosen.fit.tier));
         let rows = context.rows;
-        let at = &rows.steps[context.stage];
+        let step = &rows.steps[context.step];
+        let tier = &step.tiers[usize::from(chosen.fit.tier)];
+        let via = &chosen.via;
         let mut parts = Vec::new();
-        if rows.steps.len() > 1 || at.tiers.len() > 1 || at.reach.len() > 1 {
-            let steps = self
+
+        if rows.steps.len() > 1 || step.tiers.len() > 1 || step.reach.len() > 1 {
+            let number = tier.step + 1;
+            let count = self
                 .queues
                 .get(&rows.key.queue)
                 .map_or(1, |q| q.steps.len());
-            let mut reach: Vec<_> = at.reach.iter().map(|r| r.queue.as_str()).collect();
-            let mut seen = BTreeSet::new();
-            reach.retain(|q| seen.insert(*q));
-            let (step, reach) = (at.tiers[tier].step + 1, reach.join(", "));
-            parts.push(format!("step {step} of {steps}, in reach of {reach}"));
+            let reach = describe_reach(step);
+            parts.push(format!("step {number} of {count}, in reach of {reach}"));
         }
-        match &at.tiers[tier].only {
+
+        match &tier.only {
             HoldScope::Anyone => {}
             only => parts.push(format!("held for {only}")),
         }
-        let hops = at
+
+        let hops = step
             .reach
             .iter()
             .find(|r| r.queue == *via)
@@ -485,6 +433,27 @@ impl State {
             1 => parts.push(format!("overflowed to '{via}'")),
             n => parts.push(format!("overflowed to '{via}' by {n} hops")),
         }
+
         parts.join(", ")
     }
+}
+
+/// Removes the head that is first in serving order.
+fn pop_next_head(heads: &mut BTreeSet<GroupHead>) -> Option<GroupHead> {
+    if mutants::is(Mutant::LaterFirst) {
+        return heads.pop_last();
+    }
+    heads.pop_first()
+}
+
+fn is_taken(taken: &[AgentRank], agent: &AgentId) -> bool {
+    taken.iter().any(|rank| rank.agent == *agent)
+}
+
+/// Lists the queues that a step reaches, each once.
+fn describe_reach(step: &ResolvedStep) -> String {
+    let mut seen = BTreeSet::new();
+    let mut queues: Vec<_> = step.reach.iter().map(|r| r.queue.as_str()).collect();
+    queues.retain(|queue| seen.insert(*queue));
+    queues.join(", ")
 }

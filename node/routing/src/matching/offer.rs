@@ -23,17 +23,21 @@ impl State {
         detail: &str,
         candidates: Vec<Candidate>,
     ) {
-        let Some((best, c)) = to.first().zip(self.chats.get(chat)) else {
+        let Some(best) = to.first() else { return };
+        let Some(c) = self.chats.get(chat) else {
             return;
         };
+
         let queue = self.queues.get(&c.queue);
         let auto_accept = queue.is_some_and(|q| q.auto_accept);
-        let share_of = queue.filter(|q| q.strategy == Strategy::Weighted);
-        let share_of = share_of.map(|q| q.id.clone());
+        let weighted_queue = queue
+            .filter(|q| q.strategy == Strategy::Weighted)
+            .map(|q| q.id.clone());
         let assignment = c.assignment + 1;
         let until = self.meta.now + self.offer_timeout(c);
-        let mut agents: Vec<AgentId> = to.iter().map(|p| p.agent.clone()).collect();
+        let mut agents: Vec<AgentId> = to.iter().map(|rank| rank.agent.clone()).collect();
         agents.sort();
+
         let mut detail = detail.to_owned();
         if agents.len() > 1 {
             let comma = if detail.is_empty() { "" } else { ", " };
@@ -43,8 +47,9 @@ impl State {
             candidates,
             ..self.new_event(EventKind::Offered, Some(&best.agent), &detail)
         };
+
         // Must precede `edit_chat`, which refreshes the agents' index rows.
-        self.advance_turns(&agents, share_of);
+        self.advance_turns(&agents, weighted_queue);
         self.edit_chat(chat, |c| {
             c.assignment = assignment;
             c.via = best.via.clone();
@@ -55,6 +60,7 @@ impl State {
             c.push_event(event);
         });
         self.meta.totals.offers += agents.len() as u64;
+
         if auto_accept {
             self.assign_chat(chat, &best.agent, "automatically");
             return;
@@ -71,32 +77,36 @@ impl State {
 
     /// Advances each agent's round-robin turn and, for a weighted queue, their pass. The caller
     /// must refresh their index rows.
-    fn advance_turns(&mut self, agents: &[AgentId], share_of: Option<QueueId>) {
-        let (index, weighted, mut at) = (self.meta.index, share_of.is_some(), 0);
-        if let Some(queue) = share_of {
-            let passes = agents.iter().filter_map(|a| self.agents.get(a));
-            let least = passes.map(|a| a.pass).min().unwrap_or(0);
-            at = self.statistics.raise_pass(&queue, least);
+    fn advance_turns(&mut self, agents: &[AgentId], weighted_queue: Option<QueueId>) {
+        let mut queue_pass = None;
+        if let Some(queue) = weighted_queue {
+            let recipients = agents.iter().filter_map(|a| self.agents.get(a));
+            let least = recipients.map(|a| a.pass).min().unwrap_or(0);
+            queue_pass = Some(self.statistics.raise_pass(&queue, least));
             self.work.dirty.push(EntityKey::Stats(queue));
         }
+
         for id in agents {
             let Some(agent) = self.agents.get_mut(id).map(Arc::make_mut) else {
                 continue;
             };
-            agent.turn = index;
+
+            agent.turn = self.meta.index;
             agent.tally.offers += 1;
-            if weighted {
-                agent.pass = agent.pass.max(at) + STRIDE / u64::from(agent.config.share.max(1));
+            if let Some(queue_pass) = queue_pass {
+                let stride = STRIDE / u64::from(agent.config.share.max(1));
+                agent.pass = agent.pass.max(queue_pass) + stride;
             }
             self.work.dirty.push(EntityKey::Agent(id.clone()));
         }
     }
 
     fn offer_timeout(&self, chat: &Chat) -> Millis {
-        let queue = self.queues.get(&chat.queue);
         if mutants::is(Mutant::OffersStand) {
             return Millis::from(DAY_MS);
         }
+
+        let queue = self.queues.get(&chat.queue);
         Millis::from(queue.map_or(HOUR_MS, |q| q.offer_timeout_ms))
     }
 
@@ -120,12 +130,12 @@ impl State {
     pub(crate) fn withdraw_all(
         &mut self,
         chat: &ChatId,
-        what: EventKind,
+        kind: EventKind,
         detail: &str,
         exclude: bool,
     ) {
         for agent in self.chats[chat].holders().to_vec() {
-            self.withdraw(chat, &agent, what, detail, exclude);
+            self.withdraw(chat, &agent, kind, detail, exclude);
         }
     }
 
@@ -135,7 +145,7 @@ impl State {
         &mut self,
         chat: &ChatId,
         agent: &AgentId,
-        what: EventKind,
+        kind: EventKind,
         detail: &str,
         exclude: bool,
     ) {
@@ -148,6 +158,7 @@ impl State {
         if others.len() == to.len() {
             return;
         }
+
         let phase = if others.is_empty() {
             Phase::Waiting
         } else {
@@ -156,12 +167,13 @@ impl State {
                 until: *until,
             }
         };
-        let event = self.new_event(what, Some(agent), detail);
-        let (now, period) = (self.meta.now, self.exclusion_period(c));
+        let event = self.new_event(kind, Some(agent), detail);
+        let now = self.meta.now;
+        let period = self.exclusion_period(c);
         self.edit_chat(chat, |c| {
             c.phase = phase;
             c.exclusions
-                .retain(|(who, until)| *until > now && who != agent);
+                .retain(|(excluded, until)| *until > now && excluded != agent);
             if exclude && period > 0 {
                 c.exclusions.push((agent.clone(), now + period));
                 if c.exclusions.len() > EXCLUSIONS_MAX {
@@ -170,11 +182,13 @@ impl State {
             }
             c.push_event(event);
         });
+
         self.work.effects.push(Effect::OfferWithdrawn {
             agent: agent.clone(),
             chat: chat.clone(),
             assignment,
         });
+
         // An assist addressed to a specific agent is not offered to others.
         let c = &self.chats[chat];
         if c.phase == Phase::Waiting
@@ -192,6 +206,7 @@ impl State {
         let Phase::Offered { to, .. } = &c.phase else {
             return;
         };
+
         for agent in to {
             self.work.effects.push(Effect::OfferWithdrawn {
                 agent: agent.clone(),
@@ -206,9 +221,11 @@ impl State {
         let Phase::Offered { to, until } = self.chats[chat].phase.clone() else {
             return;
         };
+
         let made = until - self.offer_timeout(&self.chats[chat]);
         let queue = self.queues.get(&self.chats[chat].queue);
         let max_missed_offers = queue.map_or(MAX_MISSED_OFFERS_DEFAULT, |q| q.max_missed_offers);
+
         self.withdraw_all(chat, EventKind::OfferTimedOut, "", true);
         for agent in to {
             self.count_missed_offer(&agent, made, max_missed_offers);
@@ -219,10 +236,11 @@ impl State {
     /// responding.
     fn count_missed_offer(&mut self, agent: &AgentId, made: Millis, max_missed_offers: u32) {
         let now = self.meta.now;
-        let mut gone = false;
+        let mut stopped_responding = false;
         self.edit_agent(agent, |a: &mut AgentState| {
             a.idle_since = now;
             a.tally.missed += 1;
+
             // Concurrent offers count only once.
             if a.missed > 0 && made < a.missed_at {
                 return;
@@ -231,10 +249,11 @@ impl State {
             a.missed_at = now;
             if a.missed >= max_missed_offers && a.presence == Presence::Available {
                 a.presence = Presence::NotResponding;
-                gone = true;
+                stopped_responding = true;
             }
         });
-        if gone {
+
+        if stopped_responding {
             self.withdraw_offers(agent, "the agent does not respond");
         }
     }
@@ -248,6 +267,7 @@ impl State {
         assignment: u64,
     ) -> Result<(), Reject> {
         self.check_session(agent, epoch)?;
+
         let c = self.chat(chat)?;
         match &c.phase {
             Phase::Offered { to, .. } if to.contains(agent) && c.assignment == assignment => Ok(()),
@@ -275,6 +295,7 @@ impl State {
         assignment: u64,
     ) -> Result<Answer, Reject> {
         self.check_offer(agent, epoch, chat, assignment)?;
+
         let others = self.chats[chat].holders().to_vec();
         for other in others.iter().filter(|a| *a != agent) {
             self.withdraw(
@@ -285,11 +306,13 @@ impl State {
                 false,
             );
         }
-        let of = self.chats[chat].assist.clone().map(|(of, _)| of);
+
+        let parent = self.chats[chat].assist.clone().map(|(parent, _)| parent);
         self.assign_chat(chat, agent, "");
+
         // An accepted handover no longer exists, so answer with the parent chat.
-        let theirs = of.filter(|_| !self.chats.contains_key(chat));
-        Ok(self.chat_answer(theirs.as_ref().unwrap_or(chat)))
+        let parent = parent.filter(|_| !self.chats.contains_key(chat));
+        Ok(self.chat_answer(parent.as_ref().unwrap_or(chat)))
     }
 
     /// Makes the agent the owner of an offered chat.
@@ -299,6 +322,7 @@ impl State {
         if self.chats[chat].answered == 0 && self.chats[chat].assist.is_none() {
             self.count_answered(chat);
         }
+
         self.edit_chat(chat, |c| {
             c.phase = Phase::Active {
                 agent: agent.clone(),
@@ -316,6 +340,7 @@ impl State {
             a.idle_since = now;
             a.tally.accepted += 1;
         });
+
         self.on_assist_accepted(chat, agent);
     }
 
@@ -337,19 +362,23 @@ impl State {
                 fix: format!("give one of: {}", reasons.join("; ")),
             });
         }
-        let of = self.chats[chat].assist.clone().map(|(of, _)| of);
+
+        let parent = self.chats[chat].assist.clone().map(|(parent, _)| parent);
         let bot = self.agents.get(agent).is_some_and(|a| a.config.bot);
         self.withdraw(chat, agent, EventKind::Declined, reason, true);
         if bot && self.chats.contains_key(chat) {
             self.edit_chat(chat, |c| c.people_only = true);
         }
+
         let now = self.meta.now;
         self.edit_agent(agent, |a| {
             a.missed = 0;
             a.idle_since = now;
             a.tally.declined += 1;
         });
-        let gone = of.filter(|_| !self.chats.contains_key(chat));
-        Ok(self.chat_answer(gone.as_ref().unwrap_or(chat)))
+
+        // A declined assist may no longer exist, so answer with the parent chat.
+        let parent = parent.filter(|_| !self.chats.contains_key(chat));
+        Ok(self.chat_answer(parent.as_ref().unwrap_or(chat)))
     }
 }

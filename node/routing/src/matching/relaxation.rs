@@ -35,12 +35,12 @@ impl State {
         times.extend(holds.iter().map(|(_, until)| *until));
         times.sort_unstable();
         times.dedup();
-        let stage = |after| ResolvedStep {
+        let step = |after| ResolvedStep {
             after,
             tiers: tiers_at(queue, &holds, after),
             reach: reach.iter().filter(|r| r.after <= after).cloned().collect(),
         };
-        times.into_iter().map(stage).collect()
+        times.into_iter().map(step).collect()
     }
 
     /// Returns the holds for an agent and their team, each with the waiting time at which it ends.
@@ -109,8 +109,8 @@ impl State {
     }
 
     /// Evaluates the dynamic conditions of a step.
-    pub(crate) fn evaluate_conditions(&self, rows: &ChatGroupRows, stage: usize) -> Conditions {
-        let at = &rows.steps[stage];
+    pub(crate) fn evaluate_conditions(&self, rows: &ChatGroupRows, step: usize) -> Conditions {
+        let at = &rows.steps[step];
         let mut blocked = 0;
         for (n, reach) in at.reach.iter().enumerate() {
             let open = reach.conditions.iter().all(|g| self.condition_holds(g));
@@ -118,7 +118,7 @@ impl State {
         }
         // The first tier with an agent at work disables all later tiers.
         let last = at.tiers.len() as u16 - 1;
-        let tier = (0..last).find(|way| self.is_tier_staffed(rows, stage, *way, blocked));
+        let tier = (0..last).find(|way| self.is_tier_staffed(rows, step, *way, blocked));
         Conditions {
             blocked,
             tier: tier.unwrap_or(last),
@@ -126,10 +126,10 @@ impl State {
     }
 
     /// Returns true if any agent of the tier is at work, free or not.
-    fn is_tier_staffed(&self, rows: &ChatGroupRows, stage: usize, tier: u16, blocked: u64) -> bool {
-        let of_way = rows.fits[stage].iter().filter(|r| r.entry.fit.tier == tier);
+    fn is_tier_staffed(&self, rows: &ChatGroupRows, step: usize, tier: u16, blocked: u64) -> bool {
+        let of_way = rows.fits[step].iter().filter(|r| r.entry.fit.tier == tier);
         let mut open = of_way.filter(|r| blocked & (1 << r.entry.reach) == 0);
-        match &rows.steps[stage].tiers[usize::from(tier)].only {
+        match &rows.steps[step].tiers[usize::from(tier)].only {
             HoldScope::Agent(agent) => open.next().is_some() && self.index.at_work(agent),
             _ => open.any(|r| self.index.agent_groups[r.agent_group].at_work > 0),
         }
@@ -164,7 +164,7 @@ impl State {
             let some = waiting.filter(|(_, set)| !set.is_empty());
             self.work
                 .chat_groups
-                .extend(some.map(|(stage, _)| (*chat_group, stage)));
+                .extend(some.map(|(step, _)| (*chat_group, step)));
         }
     }
 }

@@ -51,7 +51,7 @@ impl State {
     pub(crate) fn eligibilities(
         &self,
         chat_group: &ChatGroup,
-        stage: &ResolvedStep,
+        resolved: &ResolvedStep,
         agent_group: &AgentGroup,
     ) -> Result<Vec<Eligibility>, Ineligibility> {
         if agent_group.bot && chat_group.people_only {
@@ -59,7 +59,7 @@ impl State {
         }
         let mut entries = Vec::new();
         let mut misfit = Ineligibility::Held;
-        for (tier, rule) in stage.tiers.iter().enumerate() {
+        for (tier, rule) in resolved.tiers.iter().enumerate() {
             match &rule.only {
                 HoldScope::Agent(agent) => {
                     let agent = self.agents.get(agent);
@@ -78,7 +78,7 @@ impl State {
                 .get(&chat_group.queue)
                 .and_then(|q| q.steps.get(rule.step));
             let Some(step) = step else { continue };
-            for (reach, queue) in stage.reach.iter().enumerate() {
+            for (reach, queue) in resolved.reach.iter().enumerate() {
                 match self.score_fit(chat_group, step, queue, agent_group) {
                     Ok(fit) => entries.push(Eligibility {
                         fit: Fit {

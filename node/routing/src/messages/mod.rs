@@ -13,20 +13,24 @@ use crate::model::Phase;
 use crate::model::conversation::*;
 use crate::model::effect::{Answer, MessageError, Reject};
 use crate::model::timeline::EventKind;
+use crate::model::validate::check_range;
 use crate::state::State;
 
 impl State {
     /// Appends the messages of a batch that are not stored yet.
     pub(crate) fn send_messages(&mut self, batch: &MessageBatch) -> Result<Answer, Reject> {
-        let (id, person) = (&batch.chat, &batch.by.person);
+        let id = &batch.chat;
+        let person = &batch.by.person;
         self.check_visitor_chat(id)?;
         let chat = self.chat(id)?;
+
         // A retry gets its answer even if its sender has left since.
         if let Some(receipt) = chat.conversation.find_repeat(batch)
             && !mutants::is(Mutant::MessagesRepeat)
         {
             return Ok(Answer::Sent(receipt));
         }
+
         self.check_may_write(chat, &batch.by, batch.list)?;
         let before = chat.conversation.receipt_for(batch);
         let next = before.last_sequence + 1;
@@ -38,14 +42,17 @@ impl State {
             return Err(Reject::Message(MessageError::OutOfOrder, problem));
         }
         chat.conversation.check_size(batch.list)?;
-        let list = match mutants::is(Mutant::NotesPublic) {
-            true => EntryList::Public,
-            false => batch.list,
+
+        let list = if mutants::is(Mutant::NotesPublic) {
+            EntryList::Public
+        } else {
+            batch.list
         };
         for (content, sequence) in batch.messages.iter().zip(batch.first_sequence..) {
             if sequence < next && !mutants::is(Mutant::MessagesRepeat) {
                 continue;
             }
+
             let entry = ConversationEntry {
                 content: Some(content.clone()),
                 sender: batch.sender.clone(),
@@ -60,6 +67,7 @@ impl State {
             };
             self.edit_conversation(id, |c| c.remember_sender(position));
         }
+
         if *person == Person::Visitor {
             self.resume_chat(id);
         }
@@ -73,6 +81,7 @@ impl State {
         if text.is_empty() || size.is_err() {
             return 0;
         }
+
         let entry = ConversationEntry {
             content: Some(text.into()),
             ..self.new_entry(EntryKind::Message, Some(&Person::Visitor))
@@ -87,7 +96,9 @@ impl State {
             .as_ref()
             .is_some_and(|a| a.person == Person::Visitor);
         let number = self.append_entry(id, list, entry);
-        let (now, arrived) = (self.meta.now, self.chats[id].arrived);
+
+        let now = self.meta.now;
+        let arrived = self.chats[id].arrived;
         match list {
             EntryList::Internal => {}
             EntryList::Public if by_visitor => {
@@ -111,6 +122,7 @@ impl State {
                 if self.chats[id].page_gone() {
                     self.restart_lease(id);
                 }
+
                 let event = self.new_event(EventKind::Resumed, Some(&agent), detail);
                 self.edit_chat(id, |c| {
                     c.phase = Phase::Active { agent };
@@ -128,12 +140,14 @@ impl State {
         by: &Participant,
         row: &EntryRow,
     ) -> Result<Answer, Reject> {
-        let (id, number) = (&row.chat, row.entry.number);
+        let id = &row.chat;
+        let number = row.entry.number;
         self.check_visitor_chat(id)?;
         let chat = self.chat(id)?;
         self.check_may_remove(chat, by, row)?;
         let newest = chat.conversation.newest_number(row.list);
-        crate::model::validate::check_range("number", number.into(), 1, newest.into())?;
+        check_range("number", number.into(), 1, newest.into())?;
+
         // Offers show copies of these two messages.
         let left_message = chat.conversation.left_message_number;
         match row.list {
@@ -144,6 +158,7 @@ impl State {
             _ => {}
         }
         self.refresh_assist_previews(id);
+
         self.work.entries.push(row.clone());
         let removal = ConversationEntry {
             removed_number: number,
@@ -171,7 +186,9 @@ impl State {
             let Some(chat) = self.chats.get(&mark.chat) else {
                 continue;
             };
-            let (known, closed) = (&chat.conversation, chat.is_closed());
+
+            let known = &chat.conversation;
+            let closed = chat.is_closed();
             let number = mark.number.min(known.public_count);
             match &mark.by.person {
                 Person::Visitor if number > known.visitor_read => {
@@ -186,6 +203,7 @@ impl State {
                 }
                 _ => continue,
             }
+
             if closed {
                 let chat = self.chats[&mark.chat].clone();
                 self.work.history.insert(mark.chat.clone(), chat);
@@ -205,6 +223,7 @@ impl Conversation {
         } else {
             return Ok(());
         };
+
         Err(Reject::Full {
             field: field.into(),
             limit: limit.into(),
@@ -216,12 +235,18 @@ impl Conversation {
     fn remember_sender(&mut self, new: SenderPosition) {
         self.senders
             .retain(|s| s.person != new.person || s.id != new.id);
-        let is_theirs = |s: &SenderPosition| s.person == new.person;
-        if self.senders.iter().filter(|s| is_theirs(s)).count() >= SENDERS_MAX
-            && let Some(oldest) = self.senders.iter().position(is_theirs)
+
+        let count = self
+            .senders
+            .iter()
+            .filter(|s| s.person == new.person)
+            .count();
+        if count >= SENDERS_MAX
+            && let Some(oldest) = self.senders.iter().position(|s| s.person == new.person)
         {
             self.senders.remove(oldest);
         }
+
         self.senders.reserve_exact(1);
         self.senders.push(new);
     }
@@ -234,6 +259,7 @@ impl Conversation {
         if self.last_staff_number >= self.last_visitor_number {
             self.unanswered_since = now;
         }
+
         self.last_visitor_number = self.public_count;
         self.idle_due = 0;
     }
@@ -243,11 +269,13 @@ impl Conversation {
         if previous > self.last_visitor_number {
             return None;
         }
+
         let asked = std::mem::replace(&mut self.unanswered_since, now);
         if previous == 0 {
             self.times.first_ms = Some(now.abs_diff(arrived));
             return self.times.first_ms.map(StaffResponse::First);
         }
+
         self.times.staff_count += 1;
         self.times.staff_ms += now.abs_diff(asked);
         Some(StaffResponse::Later(now.abs_diff(asked)))

@@ -62,7 +62,7 @@ pub enum EventKind {
     /// An assisting agent joined.
     Joined = 18,
     /// An assisting agent left.
-    Parted = 19,
+    AssistLeft = 19,
     /// No agent accepted the assist.
     Unassisted = 20,
     /// Another agent took over through a handover.
@@ -106,7 +106,7 @@ impl EventKind {
         Self::Overflowed,
         Self::Asked,
         Self::Joined,
-        Self::Parted,
+        Self::AssistLeft,
         Self::Unassisted,
         Self::HandedOver,
         Self::Supervised,

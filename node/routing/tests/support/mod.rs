@@ -334,14 +334,14 @@ impl Play {
                 chat: args.word(1).into(),
                 outcome: "solved".into(),
             },
-            "shut" => {
+            "emergency-close" => {
                 let until = args
                     .named
                     .get("until")
                     .map_or(253_402_300_799_999, |u| millis(u));
                 parse_emergency_close(&args, until)
             }
-            "unshut" => parse_emergency_close(&args, 0),
+            "reopen" => parse_emergency_close(&args, 0),
             "feature-level" => Command::SetFeatureLevel {
                 level: args.word(1).parse().expect("a level"),
             },

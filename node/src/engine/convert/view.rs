@@ -522,7 +522,7 @@ fn event_kind_to_api(kind: EventKind) -> api::ChatEventKind {
         EventKind::Overflowed => api::ChatEventKind::Overflowed,
         EventKind::Asked => api::ChatEventKind::AssistRequested,
         EventKind::Joined => api::ChatEventKind::AssistJoined,
-        EventKind::Parted => api::ChatEventKind::AssistLeft,
+        EventKind::AssistLeft => api::ChatEventKind::AssistLeft,
         EventKind::Unassisted => api::ChatEventKind::AssistFailed,
         EventKind::HandedOver => api::ChatEventKind::HandedOver,
         EventKind::Supervised => api::ChatEventKind::Supervised,

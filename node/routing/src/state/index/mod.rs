@@ -217,17 +217,17 @@ impl Index {
     }
     /// Returns the group and step of a chat in line.
     pub(crate) fn chat_group_of(&self, chat: &ChatId) -> Option<(ChatGroupId, usize)> {
-        let (chat_group, stage, ..) = self.chats.get(chat)?.chat_group?;
-        Some((chat_group, stage))
+        let (chat_group, step, ..) = self.chats.get(chat)?.chat_group?;
+        Some((chat_group, step))
     }
     /// Returns the first chat of a group and step, or the first one following `after`.
     pub(crate) fn head(
         &self,
         chat_group: ChatGroupId,
-        stage: usize,
+        step: usize,
         after: Option<&(i64, ChatId)>,
     ) -> Option<&(i64, ChatId)> {
-        let waiting = self.chat_groups.get(chat_group)?.waiting.get(stage)?;
+        let waiting = self.chat_groups.get(chat_group)?.waiting.get(step)?;
         match after {
             None => waiting.first(),
             Some(key) => waiting

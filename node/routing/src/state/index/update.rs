@@ -147,8 +147,8 @@ impl State {
             let held = index.held.get(id).into_iter().flatten();
             self.work.chat_groups.extend(held);
             if agent_group.at_work == 0 {
-                let tiers = |(chat_group, stage): &&(ChatGroupId, usize)| {
-                    index.chat_groups[*chat_group].steps[*stage].tiers.len() > 1
+                let tiers = |(chat_group, step): &&(ChatGroupId, usize)| {
+                    index.chat_groups[*chat_group].steps[*step].tiers.len() > 1
                 };
                 self.work
                     .chat_groups

@@ -128,7 +128,7 @@ impl State {
                 }
             }
         }
-        if let Some((chat_group, stage, order)) = row.chat_group {
+        if let Some((chat_group, step, order)) = row.chat_group {
             let key = (order, id.clone());
             if let Some(set) = index.order.get_mut(&chat.queue) {
                 set.remove(&key);
@@ -137,7 +137,7 @@ impl State {
                 set.remove(&(chat.arrived, id.clone()));
             }
             let (queue, length) = (chat.queue.clone(), index.line_length(&chat.queue));
-            self.leave_chat_group(chat_group, stage, &key);
+            self.leave_chat_group(chat_group, step, &key);
             self.recheck_reservations(|step| {
                 step.conditions()
                     .any(|c| c.waiting_min == length + 1 && c.queue == queue)

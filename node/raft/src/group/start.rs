@@ -1,0 +1,201 @@
+//! Configures a group, opens its stores and starts its tasks.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use meridian_proto::log::v1 as log_pb;
+use meridian_runtime::blocking::spawn_blocking;
+use meridian_runtime::clock::{Clock, WallClock};
+use meridian_storage::{Db, Storage, StorageError};
+use openraft::Raft;
+use tokio::sync::Semaphore;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{RaftGroup, members, snapshot};
+use crate::campaign::{self, LeaderContact};
+use crate::error::StartError;
+use crate::forwarder::Forwarder;
+use crate::log_store::LogStore;
+use crate::machine::StateMachine;
+use crate::network::PeerNetwork;
+use crate::peers::{Connector, Peers};
+use crate::probe::probe_members;
+use crate::state_machine::StateMachineStore;
+use crate::status;
+use crate::timing::Timing;
+use crate::types::NodeId;
+
+/// Startup configuration of a group.
+#[derive(Clone)]
+pub struct GroupConfig {
+    /// The data directory, created if absent.
+    pub data_dir: PathBuf,
+    /// The storage backend.
+    pub storage: Arc<dyn Storage>,
+    /// The cluster name, in printable ASCII. Nodes of other clusters are rejected.
+    pub cluster_id: String,
+    /// This node's ID. Never reused for another node, or for a voter that lost its data.
+    pub node_id: NodeId,
+    /// The group's number.
+    pub group: u32,
+    /// The timeouts; see [`Timing::derive`].
+    pub timing: Timing,
+    /// Connects to other nodes.
+    pub connector: Arc<dyn Connector>,
+    /// Number of entries between snapshots, at least 1.
+    pub snapshot_every: u64,
+    /// Number of entries kept in the log before a snapshot.
+    pub log_to_keep: u64,
+    /// Bytes retained for replay. 0 disables retention.
+    pub replay_bytes: u64,
+    /// The highest feature level that the state machine supports, reported to peers.
+    pub supported_feature_level: u32,
+    /// The clock reported to peers.
+    pub clock: Arc<dyn Clock>,
+    /// Maximum number of commands in flight. More are rejected with [`ProposeError::Busy`].
+    pub in_flight_max: usize,
+}
+
+impl GroupConfig {
+    /// Creates a configuration with these defaults:
+    /// - a snapshot every 50,000 entries, with 20,000 entries kept before it
+    /// - no replay retention
+    /// - at most 10,000 commands in flight
+    pub fn new(
+        data_dir: PathBuf,
+        storage: Arc<dyn Storage>,
+        cluster_id: String,
+        node_id: NodeId,
+        timing: Timing,
+        connector: Arc<dyn Connector>,
+    ) -> Self {
+        Self {
+            data_dir,
+            storage,
+            cluster_id,
+            node_id,
+            group: 1,
+            timing,
+            connector,
+            snapshot_every: 50_000,
+            log_to_keep: 20_000,
+            replay_bytes: 0,
+            supported_feature_level: 0,
+            clock: Arc::new(WallClock),
+            in_flight_max: 10_000,
+        }
+    }
+}
+
+impl RaftGroup {
+    /// Opens the data directory and starts Raft on it. A new node waits to be initialized or to be
+    /// added by a leader.
+    ///
+    /// # Errors
+    /// [`StartError::Storage`] if the directory cannot be trusted, [`StartError::Config`] if the
+    /// configuration cannot be used.
+    pub async fn start(
+        config: GroupConfig,
+        machine: impl StateMachine,
+    ) -> Result<Self, StartError> {
+        let raft_config = config
+            .timing
+            .raft_config(
+                &config.cluster_id,
+                config.snapshot_every,
+                config.log_to_keep,
+            )
+            .validate()
+            .map_err(|error| StartError::Config(error.to_string()))?;
+        let peers = Peers::new(
+            &config.cluster_id,
+            config.group,
+            config.node_id,
+            config.connector.clone(),
+            config.timing.clone(),
+        )
+        .map_err(StartError::Config)?;
+
+        let store_config = config.clone();
+        let opened = spawn_blocking(move || open_stores(&store_config, machine));
+        let (db, log, machine) = opened
+            .await
+            .map_err(|error| StartError::Config(format!("the machine panicked: {error}")))??;
+        let closed = db.closed();
+        let reader = machine.reader();
+
+        // Set the cluster UUID before serving, so that no request from another cluster is ever
+        // accepted.
+        peers.set_members(reader.members());
+
+        let raft = Raft::new(
+            config.node_id,
+            Arc::new(raft_config),
+            PeerNetwork(peers.clone(), reader.clone()),
+            log,
+            machine,
+        )
+        .await?;
+
+        let status = status::spawn_watcher(raft.metrics(), peers.clone(), config.timing.clone());
+        tokio::spawn(probe_members(
+            peers.clone(),
+            status.clone(),
+            config.timing.clone(),
+        ));
+
+        let membership_lock = Arc::new(tokio::sync::Mutex::new(()));
+        let finisher =
+            members::finish_joint_changes(raft.clone(), status.clone(), membership_lock.clone());
+        let leader_contact = LeaderContact::default();
+        let campaigns = campaign::run_campaigns(
+            raft.clone(),
+            peers.clone(),
+            leader_contact.clone(),
+            status.clone(),
+            config.timing.clone(),
+        );
+        let snapshots = snapshot::trigger_snapshots(raft.clone(), reader.pacer().clone());
+
+        Ok(Self {
+            raft,
+            membership_lock,
+            _membership_task: Arc::new(AbortOnDropHandle::new(tokio::spawn(finisher))),
+            _campaign_task: Arc::new(AbortOnDropHandle::new(tokio::spawn(campaigns))),
+            _snapshot_task: Arc::new(AbortOnDropHandle::new(tokio::spawn(snapshots))),
+            leader_contact,
+            timing: config.timing,
+            forwarder: Forwarder::new(peers.clone()),
+            peers,
+            cluster: config.cluster_id,
+            reader,
+            replay_lock: Arc::default(),
+            status,
+            closed,
+            supported_feature_level: config.supported_feature_level,
+            clock: config.clock,
+            in_flight: Arc::new(Semaphore::new(config.in_flight_max)),
+            in_flight_max: config.in_flight_max,
+        })
+    }
+}
+
+/// Opens the database, checks that it belongs to this node, and opens both stores. Blocks.
+fn open_stores(
+    config: &GroupConfig,
+    machine: impl StateMachine,
+) -> Result<(Arc<Db>, LogStore, StateMachineStore), StorageError> {
+    let db = Db::open(&*config.storage, &config.data_dir)?;
+    db.claim(&log_pb::Identity {
+        cluster_id: config.cluster_id.clone(),
+        node_id: config.node_id,
+        group: config.group,
+    })?;
+
+    let snapshots = config.data_dir.join("snapshots");
+    let machine = StateMachineStore::open(db.clone(), config.group, snapshots, Box::new(machine))?;
+    let log = LogStore::new(db.clone(), config.group);
+    machine.enable_replay(&log, config.replay_bytes);
+
+    Ok((db, log, machine))
+}

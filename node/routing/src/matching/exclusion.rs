@@ -1,0 +1,108 @@
+//! Rules that keep a chat from an agent who is eligible and free.
+
+use std::collections::BTreeSet;
+
+use crate::ids::*;
+use crate::limits::HEAVY_WAITS_MS;
+use crate::state::index::{AgentGroupId, ChatGroupId};
+use crate::state::{Chat, State};
+
+impl State {
+    /// Returns true if the chat must not be offered to the agent now.
+    pub(crate) fn is_excluded(&self, chat: &Chat, agent: &AgentId) -> bool {
+        let now = self.meta.now;
+        excludes(&chat.exclusions, agent, now)
+            || (excludes(chat.transferred_by.as_slice(), agent, now)
+                && self.others_at_work(chat, agent))
+            || self.takes_part_in_parent(chat, agent)
+    }
+
+    /// Returns true if another eligible agent is at work, free or not. Ignores agents who declined
+    /// the chat.
+    fn others_at_work(&self, chat: &Chat, agent: &AgentId) -> bool {
+        let index = &self.index;
+        let Some((chat_group, step)) = index.chat_group_of(&chat.id) else {
+            return true;
+        };
+
+        let exclusions = chat
+            .exclusions
+            .iter()
+            .filter(|(_, until)| *until > self.meta.now);
+        let mut excluded: BTreeSet<&AgentId> = exclusions.map(|(agent, _)| agent).collect();
+        excluded.insert(agent);
+        excluded.retain(|agent| index.at_work(agent));
+
+        let rows = &index.chat_groups[chat_group];
+        rows.fits[step].iter().any(|row| {
+            if let Some(only) = rows.held_for(step, row) {
+                return index.at_work(only) && !excluded.contains(only);
+            }
+
+            let excluded_members = excluded
+                .iter()
+                .filter(|agent| index.agent_group_of(agent) == Some(row.agent_group));
+            index.agent_groups[row.agent_group].at_work > excluded_members.count()
+        })
+    }
+
+    /// Returns true if the agent's capacity is reserved for a heavier chat ahead of this one.
+    ///
+    /// The heavier chat must have waited [`HEAVY_WAITS_MS`]. Without this rule, light chats would
+    /// take every free unit and starve it.
+    pub(crate) fn reserved_for_heavier(
+        &self,
+        chat: &Chat,
+        agent_group: AgentGroupId,
+        agent: &AgentId,
+    ) -> bool {
+        if self.index.heavy.is_empty() {
+            return false;
+        }
+
+        let place = (self.sort_key(chat), chat.id.clone());
+        let eligible = self.index.agent_groups[agent_group].chat_groups.iter();
+        let held = self.index.held.get(agent).into_iter().flatten();
+        let mut heavier = eligible
+            .chain(held)
+            .filter(|at| self.index.heavy.contains(at))
+            .filter(|(chat_group, _)| self.index.chat_groups[*chat_group].key.weight > chat.weight);
+
+        heavier.any(|&(chat_group, step)| {
+            let head = self.index.head(chat_group, step, None);
+            let Some((_, id)) = head.filter(|head| **head < place) else {
+                return false;
+            };
+
+            let heavy = &self.chats[id];
+            self.meta.now - heavy.since >= HEAVY_WAITS_MS
+                && !self.is_excluded(heavy, agent)
+                && self.allows_agent_group(chat_group, step, agent_group)
+        })
+    }
+
+    /// Returns true if the step's dynamic conditions currently allow the agent group.
+    fn allows_agent_group(
+        &self,
+        chat_group: ChatGroupId,
+        step: usize,
+        agent_group: AgentGroupId,
+    ) -> bool {
+        let rows = &self.index.chat_groups[chat_group];
+        if rows.steps[step].is_unconditional() {
+            return true;
+        }
+
+        let conditions = self.evaluate_conditions(rows, step);
+        rows.fits[step]
+            .iter()
+            .any(|row| row.agent_group == agent_group && conditions.allows(&row.entry))
+    }
+}
+
+/// Returns true if one of the exclusions names the agent and has not ended.
+fn excludes(exclusions: &[(AgentId, Millis)], agent: &AgentId, now: Millis) -> bool {
+    exclusions
+        .iter()
+        .any(|(excluded, until)| excluded == agent && *until > now)
+}
