@@ -36,8 +36,8 @@ KEYS
   q, Ctrl-C          quit
 
 LEGEND
-  2m40s late         waited longer than the service_level_threshold of the queue
-  50s long           longer than 46s, within the service_level_threshold of the queue
+  2m40s late         waited longer than the queue's service level threshold
+  50s long           longer than 46s, but within that threshold
   level 82%/90%      answered in time in the last half hour, and the target
   ready, busy        available agents with and without free capacity
   missing            not signed on, though the shift has begun

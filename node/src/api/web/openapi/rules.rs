@@ -78,7 +78,7 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
         "Schedule" => {
             let no_plan =
                 fields.leave_unset(&["week", "holidays", "exceptions", "breaks", "closures"]);
-            json!({"anyOf": [{"allOf": [set("timeZone"), unset("spans")]}, {"allOf": [set("spans"), no_plan]}]})
+            json!({"anyOf": [{"allOf": [set("time_zone"), unset("spans")]}, {"allOf": [set("spans"), no_plan]}]})
         }
         "SetPresence" => among(
             "presence",
