@@ -102,9 +102,9 @@ async fn prints_name_and_wide_formats() {
     );
     assert_eq!(
         cli(&["agents", "-o", "wide"]).await,
-        "AGENT  NAME  REGION  PRESENCE   SHIFT  LOAD  NODE  SHIFT CHANGE  TEAM  SESSION  EXTRA  BREAK DUE\n\
-         ana    ANA   eu      available  off    0/3   -     -             gold  4        0      -\n\
-         ben    BEN   eu      break      off    0/3   -     -             gold  4        0      -\n"
+        "AGENT  NAME  REGION  PRESENCE   SHIFT  LOAD  NODE  SHIFT CHANGE  TEAM  SESSION  INTERRUPT CAPACITY  BREAK DUE\n\
+         ana    ANA   eu      available  off    0/3   -     -             gold  4        0                   -\n\
+         ben    BEN   eu      break      off    0/3   -     -             gold  4        0                   -\n"
     );
     let one = cli(&["agents", "show", "ben"]).await;
     assert!(

@@ -278,7 +278,7 @@ async fn routes_chats_during_certificate_rotation() {
             let reply = certs
                 .run_cli(&urls, &["chats", "explain", &id, "--fresh", "-o", "json"])
                 .await;
-            if out(&reply).contains("\"accepted\"") {
+            if out(&reply).contains("CHAT_EVENT_KIND_ACCEPTED") {
                 return;
             }
         }

@@ -144,7 +144,7 @@ function renderEarlierChat(chat, earlier) {
     bdi({ class: "clipped" }, earlier.topic ?? earlier.queueId),
     span(
       { class: "soft" },
-      joinParts(formatDate(parseTimestamp(earlier.arrivedAt)), earlier.agentName),
+      joinParts(formatDate(parseTimestamp(earlier.arrivedAt)), earlier.answeredByName),
     ),
   );
 }

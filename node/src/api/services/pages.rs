@@ -134,12 +134,12 @@ fn earlier_chat_to_api(state: &State, chat: &Chat) -> EarlierChat {
         chat_id: chat.id.to_string(),
         arrived_at: to_timestamp(chat.arrived),
         queue_id: chat.queue.to_string(),
-        agent_name: state
+        answered_by_name: state
             .agents()
             .get(&agent)
             .map(|agent| agent.config.name.clone())
             .unwrap_or_default(),
-        agent_id: agent.into(),
+        answered_by: agent.into(),
         topic: chat.topic.clone(),
     }
 }
