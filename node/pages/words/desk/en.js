@@ -193,7 +193,7 @@ export default {
   state: "State",
   longest: "Longest wait",
   serviceLevel: "Service level",
-  free: "Free / at work",
+  free: "Free / staffed",
   age: "Duration",
   action: "Action",
   all: "All",

@@ -16,7 +16,7 @@ export default {
   longest: "longest wait",
   serviceLevel: "service level",
   target: "target {percent}",
-  busy: "agents with a chat / at work",
+  busy: "agents with a chat / staffed",
   queue: "queue",
   free: "free agents",
   soon: "act soon",
