@@ -7,6 +7,9 @@ INSTALL := bash tests/scripts/install-tools.sh
 # Tests use programs from sbin, which an ordinary user's PATH lacks.
 export PATH := $(PATH):/usr/sbin:/sbin
 
+# --workspace selects the same features as the tests, so that both share the compiled dependencies.
+BUILD = cargo build --locked --workspace --bin meridian --bin meridian-node
+
 # Release builds ignore the prebuilt RocksDB and its library path. They compile it and link it statically.
 RELEASE = ROCKSDB_COMPILE=1 RUSTFLAGS="$(RUSTFLAGS)" cargo build --locked --release
 
@@ -21,9 +24,8 @@ setup: ## install what the build needs, and a prebuilt RocksDB if a conda client
 setup-tests: setup ## install the tools that `cargo test` needs
 	@$(INSTALL) system prometheus clients
 
-# --workspace selects the same features as the tests, so that both share every compiled crate.
 build: setup ## build meridian and meridian-node for development
-	cargo build --locked --workspace --bin meridian --bin meridian-node
+	$(BUILD)
 
 try: build ## run an example team and website, and answer a visitor in your browser; TRY="--data-dir DIR"
 	$(TARGET)/debug/meridian try $(TRY)
@@ -38,7 +40,8 @@ check: setup style schema pages chart pure deny lint ## run all lints
 test-rust: setup-tests ## run the tests of all crates
 	cargo test --workspace --locked
 
-test-pages: build ## test the web pages in Chromium; PAGES=wall.test.js
+test-pages: setup ## test the web pages in Chromium; PAGES=wall.test.js; PROFILE=dev compiles faster
+	$(BUILD) --profile $(or $(PROFILE),test)
 	@$(INSTALL) system pages browser
 	cd tests/pages && timeout --foreground --kill-after=10 30m \
 	node --test --test-concurrency=2 --test-reporter=spec $(or $(PAGES),*.test.js)
