@@ -53,10 +53,11 @@ fn parse_checkpoint(text: &str) -> Result<(u64, String), String> {
     let parts = text.split_once(':');
     let parts = parts.and_then(|(number, digest)| Some((number.parse().ok()?, digest)));
     let parts = parts.filter(|(_, digest)| digest.len() >= 8);
+    let parts = parts.filter(|(_, digest)| digest.bytes().all(|byte| byte.is_ascii_hexdigit()));
     parts
         .map(|(number, digest): (u64, &str)| (number, digest.to_ascii_lowercase()))
         .ok_or_else(|| {
-            format!("'{text}' is not NUMBER:DIGEST with at least 8 digits of the digest")
+            format!("'{text}' is not NUMBER:DIGEST with at least 8 hex digits, as `audit verify` prints it")
         })
 }
 

@@ -139,8 +139,8 @@ pub(super) async fn handle_drain(
     driver.wait_linearizable().await?;
     let group = driver.group()?;
     let nodes = select_members(&group.status(), request.target)?;
-    let within_ms =
-        read_duration("timeout", request.timeout, DRAIN_MS)?.unwrap_or(DEFAULT_DRAIN_MS);
+    let timeout = request.timeout.filter(|_| !request.undo);
+    let within_ms = read_duration("timeout", timeout, DRAIN_MS)?.unwrap_or(DEFAULT_DRAIN_MS);
     let command = Command::DrainNodes {
         nodes: nodes.iter().copied().collect(),
         within_ms: (!request.undo).then_some(within_ms),
