@@ -169,7 +169,8 @@ async fn prints_cluster_changes() {
     assert_eq!(pinned["pin"]["by"], "operator:ann", "{pinned}");
     let writes = read_u64(&pinned["members"][0]["writes"]).unwrap();
     assert_eq!(writes * 100 / read_u64(&pinned["writes"]).unwrap(), 25);
-    assert_eq!(pinned["members"][2]["writeUs"], Value::Null, "{pinned}");
+    assert!(pinned["members"][0]["writeLatency"].is_string(), "{pinned}");
+    assert!(pinned["members"][2]["writeLatency"].is_null(), "{pinned}");
     let unpinned = meridian(&["cluster", "leader", "--unpin", "--endpoint", &url]).await;
     assert!(!out(&unpinned).contains("pinned"), "{}", out(&unpinned));
     let both = ["cluster", "leader", "--unpin", "--pin", "us"];

@@ -26,7 +26,7 @@ async fn desk_and_board_describe_a_returning_visitors_chat() {
     let mut browser = Browser::new(nodes[0].listen);
     let mut anna = Desktop::open(&nodes[0], 0).await.unwrap();
     anna.set_available().await;
-    for topic in ["first", "second", "third"] {
+    for topic in ["first", "refund", "third"] {
         let request = json!({
             "requestId": topic, "topic": topic, "visitorId": "jo-jo", "queueId": "support",
             "languages": ["pt-PT"], "timeZone": "Europe/Lisbon", "regionId": "r1",
@@ -89,7 +89,7 @@ async fn desk_and_board_describe_a_returning_visitors_chat() {
         .iter()
         .map(|flow| (&*flow.time_zone, &*flow.region_id, flow.chats));
     assert_eq!(Vec::from_iter(flows), [("Europe/Lisbon", "r2", 2)]);
-    for private in ["anna", "jo-jo", "second", &chat_id] {
+    for private in ["anna", "jo-jo", "refund", &chat_id] {
         assert!(!format!("{board:?}").contains(private), "{board:?}");
     }
     nodes[1].kill();

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use meridian_storage::RocksStorage;
@@ -193,7 +194,8 @@ impl RaftTestCluster {
         self.dirs
             .entry(id)
             .or_insert_with(|| TempDir::new().unwrap());
-        let address = self.addresses.get(&id).copied();
+        let known = self.addresses.get(&id).copied();
+        let address = known.unwrap_or_else(make_private_address);
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -203,8 +205,7 @@ impl RaftTestCluster {
         let (group, address) = runtime
             .spawn(async move {
                 let group = RaftGroup::start(config, Counter::default()).await.unwrap();
-                let any = SocketAddr::from(([127, 0, 0, 1], 0));
-                let listener = TcpListener::bind(address.unwrap_or(any)).unwrap();
+                let listener = bind_when_free(address).await;
                 listener.set_nonblocking(true).unwrap();
                 let address = listener.local_addr().unwrap();
                 let listener = tokio::net::TcpListener::from_std(listener).unwrap();
@@ -328,4 +329,25 @@ impl RaftTestCluster {
             self.kill(id).await;
         }
     }
+}
+
+/// Returns a loopback address that no other test uses, so that none takes a killed node's port.
+fn make_private_address() -> SocketAddr {
+    static COUNT: AtomicU16 = AtomicU16::new(1);
+
+    let [high, low] = COUNT.fetch_add(1, Ordering::Relaxed).to_be_bytes();
+    SocketAddr::from(([127, 1, high, low], 0))
+}
+
+/// Binds the address. A killed node's runtime closes its listener in the background.
+async fn bind_when_free(address: SocketAddr) -> TcpListener {
+    let bind = async {
+        loop {
+            match TcpListener::bind(address) {
+                Ok(listener) => return listener,
+                Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,
+            }
+        }
+    };
+    expect_soon("the node's address is free", bind).await
 }
