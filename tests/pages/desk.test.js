@@ -225,7 +225,10 @@ describe("the desk", () => {
     await desk.press("Enter");
     await desk.offer.waitFor({ state: "detached" });
     const { events } = await declined.call("SupervisorService/ExplainChat");
-    assert.equal(events.find(({ kind }) => kind === "CHAT_EVENT_KIND_DECLINED").detail, "Wrong topic");
+    assert.equal(
+      events.find(({ kind }) => kind === "CHAT_EVENT_KIND_DECLINED").detail,
+      "Wrong topic",
+    );
 
     const visitor = await office.addChat("Help");
     await desk.offer.waitFor();
