@@ -420,8 +420,12 @@ impl SimNode {
     }
 
     /// Returns the cluster time on this node.
+    ///
+    /// A node that lost all its state knows no time until it hears from its peers. It is not ready
+    /// until then, and returns `None`.
     pub fn cluster_time(&self) -> Option<i64> {
-        Some(self.running.as_ref()?.driver().now())
+        let now = self.running.as_ref()?.driver().now();
+        (now != 0 || self.is_ready()).then_some(now)
     }
 
     /// Adds latency to every fsync. Zero restores the normal speed.
