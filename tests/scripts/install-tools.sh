@@ -86,6 +86,7 @@ install_pages() {
 install_browser() {
   local packages=() fonts
   has_command chromium || packages+=(chromium chromium-sandbox)
+  has_command firefox-esr || packages+=(firefox-esr)
   has_command haproxy || packages+=(haproxy)
   # The tests show Arabic, Hebrew and Japanese. Other systems than Debian use their own fonts.
   for fonts in fonts-noto-core fonts-noto-cjk; do

@@ -8,23 +8,32 @@ import { chromium } from "playwright-core";
 import { TARGET } from "./cluster.js";
 import { TIMEOUT_MS } from "./wait.js";
 
-const PICTURES = process.env.PAGES_PICTURES ?? join(TARGET, "pictures");
+export const PICTURES = process.env.PAGES_PICTURES ?? join(TARGET, "pictures");
+
+const LOOPBACK_ONLY = "MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1";
 
 /** Chromium logs every failed request. Tests that inject faults expect these lines. */
 export const NETWORK_ERRORS = /net::ERR_|status of 50[34]/;
 
-/** Starts Chromium with an empty profile. It trusts the keys of the cluster's nodes. */
-export function launchBrowser(cluster) {
+/** Returns the path of a program in PATH. */
+export function findProgram(name) {
+  const candidates = process.env.PATH.split(delimiter).map((folder) => join(folder, name));
+  return candidates.find(existsSync) ?? assert.fail(`${name} is missing: run \`make test-pages\``);
+}
+
+/**
+ * Starts Chromium with an empty profile. It trusts the keys of the cluster's nodes. `hostRules` are
+ * more rules for its resolver.
+ */
+export function launchBrowser(cluster, hostRules = []) {
   const keys = (cluster?.nodes ?? []).map(({ id }) => {
     const { publicKey } = new X509Certificate(cluster.readCertificateFile(`node-${id}.pem`));
     return createHash("sha256")
       .update(publicKey.export({ type: "spki", format: "der" }))
       .digest("base64");
   });
-  const candidates = process.env.PATH.split(delimiter).map((folder) => join(folder, "chromium"));
   return chromium.launch({
-    executablePath:
-      candidates.find(existsSync) ?? assert.fail("chromium is missing: run `make test-pages`"),
+    executablePath: findProgram("chromium"),
     chromiumSandbox: process.getuid?.() !== 0,
     args: [
       ...["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking"],
@@ -32,7 +41,7 @@ export function launchBrowser(cluster) {
       "--disable-audio-output",
       // With frames in other processes, a click right after a layout change can hit the wrong frame.
       "--disable-site-isolation-trials",
-      "--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1",
+      `--host-resolver-rules=${[...hostRules, LOOPBACK_ONLY].join(", ")}`,
       `--ignore-certificate-errors-spki-list=${keys}`,
     ],
   });

@@ -23,9 +23,12 @@ export class Cluster {
   /** The running nodes. New connections go to the first. */
   nodes = [];
 
-  /** Starts the nodes. `flags` gets the origin and returns more flags for every node. */
-  static async start({ size = 1, flags = () => [] } = {}) {
-    const cluster = new Cluster();
+  /**
+   * Starts the nodes. `flags` gets the origin and returns more flags for every node. `environment`
+   * has more variables for them.
+   */
+  static async start({ size = 1, flags = () => [], environment } = {}) {
+    const cluster = Object.assign(new Cluster(), { environment });
     try {
       await cluster.#form(size, flags);
       return cluster;
@@ -57,7 +60,12 @@ export class Cluster {
     ];
     const child = spawn(join(BINARIES, "meridian-node"), [...settings, ...flags], {
       cwd: this.directory,
-      env: { ...process.env, RUST_LOG: "info", MERIDIAN_CALLS_PER_SECOND: "1000" },
+      env: {
+        ...process.env,
+        RUST_LOG: "info",
+        MERIDIAN_CALLS_PER_SECOND: "1000",
+        ...this.environment,
+      },
     });
     process.once("exit", () => child.kill("SIGKILL"));
     const node = { id, child, log: "", exited: once(child, "exit") };

@@ -1,0 +1,74 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { machine, tmpdir } from "node:os";
+import { join } from "node:path";
+import { eventually } from "./wait.js";
+
+const DAY_MS = 86_400_000;
+
+/** Returns the next Friday as a UTC midnight. It is at least one day ahead. */
+export function findNextFriday() {
+  const day = new Date(Date.now() + 2 * DAY_MS);
+  day.setUTCHours(0, 0, 0, 0);
+  return day.getTime() + ((12 - day.getUTCDay()) % 7) * DAY_MS;
+}
+
+/** Returns the instant of a local time, such as "09:30", some days after a UTC midnight. */
+export function findLocalTime(midnight, days, time, timeZone) {
+  const [hours, minutes] = time.split(":").map(Number);
+  const asUtc = midnight + days * DAY_MS + (hours * 60 + minutes) * 60_000;
+  const local = new Date(asUtc).toLocaleString("sv-SE", { timeZone });
+  const offset = Date.parse(`${local.replace(" ", "T")}Z`) - asUtc;
+  return asUtc - offset;
+}
+
+/** The wall clock of a cluster's nodes, moved by libfaketime. Time passes; it is not corrected. */
+export class MovableClock {
+  #directory = mkdtempSync(join(tmpdir(), "meridian-clock-"));
+  #file = join(this.#directory, "offset");
+  #offsetMs = 0;
+
+  /** The variables that make a process use this clock. */
+  environment = {
+    LD_PRELOAD: `/usr/lib/${machine()}-linux-gnu/faketime/libfaketimeMT.so.1`,
+    FAKETIME_TIMESTAMP_FILE: this.#file,
+    FAKETIME_DONT_FAKE_MONOTONIC: "1",
+    FAKETIME_CACHE_DURATION: "1",
+  };
+
+  constructor(start) {
+    this.#write(start);
+  }
+
+  now() {
+    return Date.now() + this.#offsetMs;
+  }
+
+  /** Moves the clock forward, and waits until the cluster's time has followed. */
+  async advanceTo(cluster, instant) {
+    assert.ok(instant > this.now(), "the clock only moves forward");
+    this.#write(instant);
+
+    // A new leader follows its voters' clocks at once. An old one would wait for half a minute.
+    const leader = await cluster.findLeader();
+    const nodeId = cluster.nodes.find((node) => node !== leader).id;
+    await cluster.call("AdminService/TransferLeader", { nodeId });
+
+    await eventually(async () => {
+      const { clusterTime } = await cluster.call("PageService/WhoAmI");
+      assert.ok(Date.parse(clusterTime) >= instant, `the cluster's time is ${clusterTime}`);
+    });
+  }
+
+  remove() {
+    rmSync(this.#directory, { recursive: true, force: true });
+  }
+
+  #write(instant) {
+    const seconds = Math.ceil((instant - Date.now()) / 1000);
+    this.#offsetMs = seconds * 1000;
+    // A node must never read a partial file.
+    writeFileSync(`${this.#file}.new`, `+${seconds}\n`);
+    renameSync(`${this.#file}.new`, this.#file);
+  }
+}
