@@ -12,6 +12,8 @@ const VENDORED = {
   "signals.mjs": "@preact/signals/dist/signals.mjs",
   "signals-core.mjs": "@preact/signals-core/dist/signals-core.mjs",
   "signals-license.txt": "@preact/signals/LICENSE",
+  "linkify.mjs": "linkifyjs/dist/linkify.mjs",
+  "linkify-license.txt": "linkifyjs/LICENSE",
   "atkinson.woff2": `${FONT}/files/atkinson-hyperlegible-next-latin-wght-normal.woff2`,
   "atkinson-ext.woff2": `${FONT}/files/atkinson-hyperlegible-next-latin-ext-wght-normal.woff2`,
   "atkinson-license.txt": `${FONT}/LICENSE`,
