@@ -40,10 +40,11 @@ test("vendored files equal their packages", () => {
 
 test("every language has every text, placeholder and plural form", async () => {
   globalThis.navigator ??= { languages: [] };
+  globalThis.location = new URL("https://chat.test/desk");
   const { LANGUAGES } = await importPageModule("shared/words.js");
   for (const page of readdirSync(new URL("words", PAGES))) {
     const english = (await importPageModule(`words/${page}/en.js`)).default;
-    for (const language of LANGUAGES) {
+    for (const language of LANGUAGES[page]) {
       const file = `words/${page}/${language}.js`;
       const words = (await importPageModule(file)).default;
       const plurals = new Intl.PluralRules(language);

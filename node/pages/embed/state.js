@@ -1,6 +1,6 @@
 // The visitor's chat, and the messages to and from the loader on the website.
 import { computed, effect, signal } from "@preact/signals";
-import { ApiError, call, headers, retry, watch } from "../shared/api.js";
+import { ApiError, call, credentials, retry, watch } from "../shared/api.js";
 import { Conversation } from "../shared/conversation.js";
 import { playChime } from "../shared/elements.js";
 import { parseTimestamp, toDuration } from "../shared/time.js";
@@ -131,8 +131,7 @@ function follow(next = {}) {
 /** Gets a fresh identity from the website, and the chat that belongs to it. */
 async function identify() {
   context = await askSite("context");
-  if (context.visitor) headers["meridian-visitor"] = context.visitor;
-  else delete headers["meridian-visitor"];
+  credentials.getHeaders = () => ({ "meridian-visitor": context.visitor ?? "" });
   const known = chat.value.chatId;
   const found = await callPatiently("PageService/GetWidget", {});
   clockOffset = parseTimestamp(found.clusterTime) - Date.now();

@@ -8,8 +8,21 @@ export const API = `${location.pathname}/api`;
 /** The version of the pages on the node that answered last. */
 export let nodeVersion = "";
 
-/** Extra headers for every request. @type {Record<string, string>} */
-export const headers = {};
+/** The credentials of a page that needs more than its cookie. */
+export const credentials = {
+  /** @type {(chatId?: string) => Record<string, string>} */
+  getHeaders: () => ({}),
+  /** Replaces rejected credentials. Returns true if there are new ones. */
+  renew: async () => false,
+};
+
+/** Every stream starts with an event. If it takes longer than this, a proxy holds it back. */
+const FIRST_EVENT_MS = 5000;
+/** New streams poll for this long after one was held back. */
+const POLLING_MS = 600_000;
+let pollUntil = 0;
+
+const TOO_LARGE = { code: "out_of_range", details: [{ debug: { reason: "FILE_TOO_LARGE" } }] };
 
 export class ApiError extends Error {
   /** @param {{ code?: string, message?: string, details?: { debug?: object }[] }} body */
@@ -19,6 +32,8 @@ export class ApiError extends Error {
     this.code = code;
     /** @type {string} */
     this.reason = info.reason ?? "";
+    /** The field to correct. @type {string} */
+    this.field = info.fieldViolations?.[0]?.field ?? "";
     this.retryMs = parseDuration(info.retryDelay);
     /** True if the same request may succeed later. */
     this.transient = this.retryMs > 0 || /unavailable|deadline|cancel|internal|unknown/.test(code);
@@ -36,26 +51,47 @@ function backOff(attempt, error) {
   return new Promise((resolve) => setTimeout(resolve, Math.max(ms, error.retryMs)));
 }
 
-/** Fetches, or throws an `ApiError`. @param {string} url @param {RequestInit} options */
-export async function fetchChecked(url, options) {
+/** Returns a random id. Frames in an `http:` website lack `crypto.randomUUID`. */
+export function createId() {
+  const bytes = crypto.getRandomValues(new Uint8Array(16));
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
+/**
+ * Fetches with the page's credentials, or throws an `ApiError`.
+ * @param {string} url
+ * @param {RequestInit} [options]
+ * @param {string} [chatId] The chat that the request concerns.
+ * @returns {Promise<Response>}
+ */
+export async function fetchChecked(url, options = {}, chatId = url.match(/chat_id=([^&]*)/)?.[1]) {
+  const send = () =>
+    fetch(url, { ...options, headers: { ...credentials.getHeaders(chatId), ...options.headers } });
   try {
-    const response = await fetch(url, options);
+    let response = await send();
+    if (response.status === 401 && (await credentials.renew())) response = await send();
     nodeVersion = response.headers.get("meridian-pages") ?? "";
-    if (!response.ok) throw new ApiError(await response.json());
-    return response;
+    if (response.ok) return response;
+
+    // A proxy refuses a large body with a page of its own.
+    if (response.status === 413) throw new ApiError(TOO_LARGE);
+    throw new ApiError(await response.json());
   } catch (error) {
     throw ApiError.from(error);
   }
 }
 
-/** @param {string} method @param {object} request @param {AbortSignal} signal */
-function post(method, request, signal) {
-  return fetchChecked(`${API}/livechat.v1.${method}`, {
-    method: "POST",
-    headers: { ...headers, "content-type": "application/json" },
-    body: JSON.stringify(request),
-    signal,
-  });
+/**
+ * @param {string} method
+ * @param {object} request
+ * @param {AbortSignal} signal
+ * @param {Record<string, string>} [extraHeaders]
+ */
+function post(method, request, signal, extraHeaders) {
+  const headers = { ...extraHeaders, "content-type": "application/json" };
+  const options = { method: "POST", headers, body: JSON.stringify(request), signal };
+  const { chatId } = /** @type {{ chatId?: string }} */ (request);
+  return fetchChecked(`${API}/livechat.v1.${method}`, options, chatId);
 }
 
 /**
@@ -107,7 +143,7 @@ async function* readEvents(response) {
 }
 
 /**
- * Follows a stream, and reconnects if it breaks or stays silent.
+ * Follows a stream, and reconnects if it breaks or stays silent. Polls if a proxy buffers it.
  * @template {keyof Api.Streams} M
  * @param {M} method
  * @param {() => Api.Streams[M]["request"]} buildRequest
@@ -126,12 +162,22 @@ export function watch(method, buildRequest, onMessage, { onEnd, silenceMs = 20_0
   }
 
   async function follow() {
-    for (let attempt = 0; !isEnded(); attempt++) {
-      connection = new AbortController();
-      let watchdog = setTimeout(reconnect, silenceMs);
+    for (let attempt = 0, ticket = ""; !isEnded(); attempt++) {
+      const poll = ticket || (performance.now() < pollUntil ? "1" : "");
       let error = new ApiError({});
+      let isBuffered = false;
+      let watchdog = setTimeout(
+        () => {
+          isBuffered = !poll;
+          connection.abort();
+        },
+        poll ? silenceMs : Math.min(silenceMs, FIRST_EVENT_MS),
+      );
+      connection = new AbortController();
+      ticket = "";
       try {
-        const response = await post(method, buildRequest(), connection.signal);
+        const headers = poll ? { "meridian-poll": poll } : undefined;
+        const response = await post(method, buildRequest(), connection.signal, headers);
         for await (const { type, data } of readEvents(response)) {
           if (type === "end" || isEnded()) return;
           if (type === "error") throw new ApiError(data);
@@ -142,12 +188,16 @@ export function watch(method, buildRequest, onMessage, { onEnd, silenceMs = 20_0
           // A bug in the handler must not look like a network error.
           if (!type) queueMicrotask(() => onMessage(data));
         }
+        ticket = response.headers.get("meridian-poll") ?? "";
       } catch (cause) {
         error = ApiError.from(cause);
       } finally {
         clearTimeout(watchdog);
       }
       if (!error.transient || isEnded()) return error;
+
+      if (isBuffered) pollUntil = performance.now() + POLLING_MS;
+      if (isBuffered || ticket) continue;
       state.value = "broken";
       await backOff(attempt, error);
     }

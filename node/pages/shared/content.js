@@ -2,7 +2,7 @@
 import { signal, useSignal } from "@preact/signals";
 import { h } from "preact";
 import { useEffect, useRef } from "preact/hooks";
-import { fetchChecked, headers } from "./api.js";
+import { fetchChecked } from "./api.js";
 import { tags } from "./elements.js";
 import { locale } from "./words.js";
 
@@ -101,7 +101,7 @@ function Text({ text, t }) {
 
 /** Returns a local address of a file. A plain link would lack the page's headers. */
 async function fetchFile(/** @type {string} */ url) {
-  const response = await fetchChecked(url, { headers });
+  const response = await fetchChecked(url);
   return URL.createObjectURL(await response.blob());
 }
 

@@ -1,17 +1,21 @@
 // The state of one conversation, for visitors and staff. The page feeds it from its stream.
 import { batch, signal } from "@preact/signals";
-import { API, ApiError, call, fetchChecked, retry } from "./api.js";
+import { API, ApiError, call, createId, fetchChecked, retry } from "./api.js";
 
 /**
  * A message that the stream has not shown yet.
  * @typedef {object} Unsent
  * @property {Api.OutgoingMessage} message
  * @property {boolean} internal
+ * @property {File} [file] It is uploaded when the message has its turn.
  * @property {"sending" | "delayed" | "stored" | "failed"} state
  * @property {ApiError} [error]
  * @property {string} [senderId]
  * @property {number} [sequence]
  */
+
+/** An upload fails after this many attempts that broke although the node was reachable. */
+const UPLOAD_ATTEMPTS = 3;
 
 /** The newest entries of a list, without gaps. */
 class EntryList {
@@ -83,19 +87,29 @@ export class Conversation {
     });
   }
 
-  /** Queues a message or a note. One call is in flight. @param {Api.OutgoingMessage} message */
-  send(message, internal = false) {
-    /** @type {Unsent} */
-    const unsent = { message, internal, state: "sending" };
-    this.unsent.value = [...this.unsent.value, unsent];
+  /**
+   * Queues a message or a note. One call is in flight.
+   * @param {Api.OutgoingMessage} message
+   * @param {boolean} [internal]
+   * @param {File} [file]
+   */
+  send(message, internal = false, file) {
     this.#typedAt = -Infinity;
-    this.resend(unsent);
+    this.enqueue({ message, internal, file, state: "sending" });
   }
 
-  /** @param {Unsent} unsent */
-  resend(unsent) {
-    this.#mark(unsent, "sending");
+  /** Puts a message at the end of the queue, with its sequence if it has one. @param {Unsent} unsent */
+  enqueue(unsent) {
+    Object.assign(unsent, { state: "sending", error: undefined });
+    this.unsent.value = [...this.unsent.value.filter((other) => other !== unsent), unsent];
     this.#queue = this.#queue.then(() => this.#deliver(unsent));
+  }
+
+  /** Sends a failed message again, and in order all that failed alike. @param {Unsent} unsent */
+  resend({ error }) {
+    for (const other of this.unsent.value) {
+      if (other.state === "failed" && other.error?.reason === error?.reason) this.enqueue(other);
+    }
   }
 
   /** Waits until every message is stored or has failed. */
@@ -106,6 +120,12 @@ export class Conversation {
   /** @param {Unsent} unsent */
   discard(unsent) {
     this.unsent.value = this.unsent.value.filter((other) => other !== unsent);
+  }
+
+  /** Loads the newest public entries of a chat that has no stream. */
+  async loadNewest() {
+    const { entries } = await retry(() => call("ConversationService/ListMessages", this.#caller()));
+    this.apply({ messages: { entries }, activity: this.activity.value });
   }
 
   /** Prepends the page before the first entry. */
@@ -145,7 +165,7 @@ export class Conversation {
     const number = this.messages.last;
     if (number <= this.#readNumber) return;
     this.#readNumber = number;
-    retry(() => call("ConversationService/MarkRead", { ...this.#caller(), number })).then(
+    return retry(() => call("ConversationService/MarkRead", { ...this.#caller(), number })).then(
       this.#expect,
       () => (this.#readNumber = 0),
     );
@@ -163,16 +183,20 @@ export class Conversation {
 
   /** @param {Unsent} unsent @returns {Promise<void>} */
   async #deliver(unsent) {
-    if (!unsent.senderId) {
-      this.#sender.senderId ||= crypto.randomUUID();
-      this.#sender.sequence++;
-      Object.assign(unsent, this.#sender);
-    }
-    const { senderId, sequence, message, internal } = unsent;
-    const request = { senderId, firstSequence: sequence, messages: [message], internal };
+    const { message, internal, file } = unsent;
     const markDelayed = () => this.#mark(unsent, "delayed");
-    const timer = setTimeout(markDelayed, 2000);
+    let timer;
     try {
+      if (file) message.attachmentReceipt ??= await this.#uploadPatiently(unsent, file);
+      if (!unsent.senderId) {
+        this.#sender.senderId ||= createId();
+        this.#sender.sequence++;
+        Object.assign(unsent, this.#sender);
+      }
+
+      timer = setTimeout(markDelayed, 2000);
+      const { senderId, sequence } = unsent;
+      const request = { senderId, firstSequence: sequence, messages: [message], internal };
       const send = () =>
         call("ConversationService/SendMessages", { ...this.#caller(), ...request });
       const response = await retry(send, markDelayed);
@@ -188,6 +212,22 @@ export class Conversation {
       return this.#deliver(unsent);
     } finally {
       clearTimeout(timer);
+    }
+  }
+
+  /** Uploads a file, and waits for the network if need be. @param {Unsent} unsent @param {File} file */
+  async #uploadPatiently(unsent, file) {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await this.upload(file, unsent.internal);
+      } catch (cause) {
+        const { transient, reason } = ApiError.from(cause);
+        if ((!transient && reason !== "SESSION_FENCED") || attempt === UPLOAD_ATTEMPTS) throw cause;
+      }
+
+      this.#mark(unsent, "delayed");
+      await retry(() => call("FileService/GetFileOptions", {}));
+      this.#mark(unsent, "sending");
     }
   }
 

@@ -3,11 +3,27 @@ import { h } from "preact";
 
 /** @import { ComponentChildren, JSX, VNode } from "preact" */
 
+/** Translators of browsers wrap texts in this element. */
+const fonts = document.getElementsByTagName("font");
+
+/**
+ * Creates an element. A translator replaces the text nodes that Preact would update. In a
+ * translated page, an element is therefore replaced whenever its text changes.
+ * @param {string} tag
+ * @param {{ key?: unknown }} [props]
+ * @param {unknown[]} children
+ */
+function createElement(tag, props, ...children) {
+  const texts = fonts.length ? children.flat(9).filter((child) => /^[sn]/.test(typeof child)) : [];
+  const keyed = texts.length ? { ...props, key: `${props?.key} ${texts}` } : props;
+  return h(tag, keyed ?? null, .../** @type {ComponentChildren[]} */ (children));
+}
+
 export const tags =
   /**
    * @type {{ [Tag in keyof JSX.IntrinsicElements]:
    *   (props?: JSX.IntrinsicElements[Tag], ...children: ComponentChildren[]) => VNode }}
-   */ (new Proxy({}, { get: (_, tag) => h.bind(null, String(tag)) }));
+   */ (new Proxy({}, { get: (_, tag) => createElement.bind(null, String(tag)) }));
 
 /** Draws a decorative icon from a path on a grid of 24. @param {string} d */
 export function icon(d) {

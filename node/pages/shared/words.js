@@ -1,14 +1,40 @@
 // Translations and formats in the reader's language.
 
-export const LANGUAGES = ["en", "de", "es", "ja", "ar", "nb", "pl"];
+const STAFF_LANGUAGES = ["en", "de", "es", "ja", "ar", "nb", "pl"];
 
-/** @param {string} tag */
-const findLanguage = (tag) => tag.split("-")[0].replace(/^n[no]$/, "nb");
+/** The translations of each page. @type {Record<string, string[]>} */
+export const LANGUAGES = {
+  desk: STAFF_LANGUAGES,
+  wall: STAFF_LANGUAGES,
+  embed: STAFF_LANGUAGES,
+};
 
-/** The browser's best locale that has a translation. */
+/** Returns the language of a tag, without script and region. */
+export const findLanguage = (tag = "") =>
+  tag
+    .toLowerCase()
+    .split("-")[0]
+    .replace(/^n[no]$/, "nb");
+
+/** Returns a tag in its standard form, or nothing if it is malformed. @param {string} tag */
+function parseTag(tag) {
+  try {
+    return Intl.getCanonicalLocales(tag.replaceAll("_", "-"));
+  } catch {
+    return [];
+  }
+}
+
+/** The reader's languages, best first: `?language=` in the address, then the browser's. */
+export const readerLanguages = [
+  ...new URLSearchParams(location.search).getAll("language"),
+  ...(navigator.languages ?? []),
+].flatMap(parseTag);
+
+/** The reader's best locale that has a translation. */
 export const locale =
-  navigator.languages?.find(
-    (tag) => /^[\w-]+$/.test(tag) && LANGUAGES.includes(findLanguage(tag)),
+  readerLanguages.find((tag) =>
+    LANGUAGES[location.pathname.split("/")[1]].includes(findLanguage(tag)),
   ) ?? "en";
 
 /**
@@ -17,19 +43,25 @@ export const locale =
  * @typedef {(key: keyof Words, values?: Record<string, string | number>) => string} Translate
  */
 
-/** @param {string} page @returns {Promise<Translate<any>>} */
-export async function loadWords(page) {
+/**
+ * @param {string} page
+ * @param {(key: string) => string | undefined} [findReplacement] Returns a configured text.
+ * @returns {Promise<Translate<any>>}
+ */
+export async function loadWords(page, findReplacement) {
   const language = findLanguage(locale);
   const words = (await import(`../words/${page}/${language}.js`)).default;
   const plurals = new Intl.PluralRules(language);
   document.documentElement.lang = language;
   document.dir = language === "ar" ? "rtl" : "ltr";
   return (key, values = {}) => {
-    const forms = words[key];
+    const forms = findReplacement?.(String(key)) ?? words[key];
     /** @type {string} */
     const text = forms[plurals.select(Number(values.count))] ?? forms.other ?? forms;
-    return text.replace(/\{(\w+)\}/g, (_, name) => {
-      const value = values[name].toLocaleString(locale);
+    return text.replace(/\{(\w+)\}/g, (placeholder, name) => {
+      const written = values[name]?.toLocaleString(locale) ?? placeholder;
+      // A direction mark in a value must not reorder the text after it.
+      const value = written.replace(/[\u202a-\u202e\u2066-\u2069]/g, "");
       // Isolates a value like <bdi> if directions may mix.
       return /[\u0590-\u08ff]/.test(text + value) ? `\u2068${value}\u2069` : value;
     });
