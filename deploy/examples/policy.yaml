@@ -13,7 +13,11 @@ workspace:
   widgets:
     - id: shop
       title: Acme help
-      origins: ["https://shop.example"]
+      color: "#7a1f5c"
+      logo: https://shop.example/logo.svg
+      greetings: [{text: Welcome to Acme!}, {language: de, text: Willkommen bei Acme!}]
+      texts: [{language: en, key: chat, text: Ask us}]
+      origins: ["https://shop.example", "https://*.shop.example"]
       queues: [support]
       public_keys:
         - |
@@ -90,6 +94,7 @@ queues:
 agents:
   - id: ana
     name: Ana
+    picture: https://shop.example/team/ana.jpg
     region: eu
     schedule: rota
     languages: [{language: en, level: native}]

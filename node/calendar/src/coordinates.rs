@@ -34,6 +34,18 @@ pub fn zone_coordinates(zone: &str) -> Option<(f64, f64)> {
     Some((parse_degrees(north, 2)?, parse_degrees(east, 3)?))
 }
 
+/// Returns the angle in degrees between the cities of two zones, seen from the Earth's centre.
+pub fn zone_distance(one: &str, other: &str) -> Option<f64> {
+    let (north, east) = zone_coordinates(one)?;
+    let (other_north, other_east) = zone_coordinates(other)?;
+
+    let (sine, cosine) = north.to_radians().sin_cos();
+    let (other_sine, other_cosine) = other_north.to_radians().sin_cos();
+    let nearness =
+        sine * other_sine + cosine * other_cosine * (east - other_east).to_radians().cos();
+    Some(nearness.clamp(-1.0, 1.0).acos().to_degrees())
+}
+
 /// Parses an ISO 6709 angle such as `+5130` or `-0000731`: `whole` digits of degrees, minutes,
 /// optional seconds.
 fn parse_degrees(text: &str, whole: usize) -> Option<f64> {

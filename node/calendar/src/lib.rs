@@ -23,7 +23,7 @@ pub mod lint;
 pub mod osm;
 pub mod preview;
 
-pub use coordinates::zone_coordinates;
+pub use coordinates::{zone_coordinates, zone_distance};
 pub use hours::{CLOSURES_MAX, ClosedPeriod, REASON_BYTES_MAX, WorkingHours};
 pub use lint::LintFinding;
 

@@ -26,6 +26,9 @@ pub(crate) fn is_file_path(path: &str) -> bool {
 /// response may be that stale.
 pub(crate) const STALE_HEADER: &str = "meridian-stale-ms";
 
+/// Request and response header of a stream that is read by polling.
+pub(crate) const POLL_HEADER: &str = "meridian-poll";
+
 /// Returns true if the content type is JSON.
 pub(crate) fn is_json(headers: &HeaderMap) -> bool {
     let kind = headers.get(header::CONTENT_TYPE).map(HeaderValue::as_bytes);

@@ -46,6 +46,12 @@ pub(crate) enum StatusReason {
     StreamEnded,
     /// The call timed out, but the operation continues.
     InProgress,
+    /// A file exceeds the size limit.
+    FileTooLarge,
+    /// A file's extension is not allowed.
+    FileTypeNotAllowed,
+    /// The scanner blocked a file.
+    FileBlocked,
     /// The attachment store or the scanner failed.
     FilesUnavailable,
     /// A fault of the node.
@@ -76,6 +82,9 @@ impl StatusReason {
             Self::ReplicaLags => "REPLICA_LAGGING",
             Self::StreamEnded => "STREAM_ENDED",
             Self::InProgress => "IN_PROGRESS",
+            Self::FileTooLarge => "FILE_TOO_LARGE",
+            Self::FileTypeNotAllowed => "FILE_TYPE_NOT_ALLOWED",
+            Self::FileBlocked => "FILE_BLOCKED",
             Self::FilesUnavailable => "FILES_UNAVAILABLE",
             Self::Internal => "INTERNAL",
             Self::Unauthenticated => "UNAUTHENTICATED",
@@ -85,12 +94,16 @@ impl StatusReason {
 
     fn code(self) -> Code {
         match self {
-            Self::InvalidField => Code::InvalidArgument,
+            Self::InvalidField | Self::FileTooLarge | Self::FileTypeNotAllowed => {
+                Code::InvalidArgument
+            }
             Self::Unknown => Code::NotFound,
             Self::SessionFenced => Code::Aborted,
-            Self::Conflict | Self::Message(_) | Self::Lagging | Self::NotRetained => {
-                Code::FailedPrecondition
-            }
+            Self::Conflict
+            | Self::Message(_)
+            | Self::Lagging
+            | Self::NotRetained
+            | Self::FileBlocked => Code::FailedPrecondition,
             Self::Limit | Self::Overloaded => Code::ResourceExhausted,
             Self::NoLeader
             | Self::Starting
@@ -152,6 +165,44 @@ pub(crate) fn replay_status(error: &ReplayError) -> Status {
 pub(crate) fn invalid(field: &str, problem: &str) -> Status {
     let message = format!("{field}: {problem}");
     status_with_details(StatusReason::InvalidField, message, |d| {
+        d.add_bad_request_violation(field, problem);
+    })
+}
+
+/// Returns the error for a file of `size` bytes that exceeds `limit`.
+pub(crate) fn file_too_large(size: u64, limit: u32) -> Status {
+    let problem = format!("has {size} bytes; send 1 to {limit}");
+    let rule = ("limit", limit.to_string());
+
+    reject_file(StatusReason::FileTooLarge, "file", &problem, rule)
+}
+
+/// Returns the error for a file name that ends with none of the `extensions`.
+pub(crate) fn file_type_not_allowed(extensions: &[String]) -> Status {
+    let types = extensions.join(" ");
+    let problem = format!("this type of file is not allowed; send one of {types}");
+
+    reject_file(
+        StatusReason::FileTypeNotAllowed,
+        "name",
+        &problem,
+        ("types", types),
+    )
+}
+
+/// Builds a status whose metadata holds the broken rule, so that pages can translate it.
+fn reject_file(
+    reason: StatusReason,
+    field: &str,
+    problem: &str,
+    (name, value): (&str, String),
+) -> Status {
+    status_with_details(reason, format!("{field}: {problem}"), |d| {
+        d.set_error_info(
+            reason.name(),
+            DOMAIN,
+            HashMap::from([(name.to_owned(), value)]),
+        );
         d.add_bad_request_violation(field, problem);
     })
 }
@@ -311,6 +362,9 @@ mod tests {
             StatusReason::ReplicaLags,
             StatusReason::StreamEnded,
             StatusReason::InProgress,
+            StatusReason::FileTooLarge,
+            StatusReason::FileTypeNotAllowed,
+            StatusReason::FileBlocked,
             StatusReason::Internal,
             StatusReason::Unauthenticated,
             StatusReason::PermissionDenied,

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use meridian_runtime::blocking::spawn_blocking;
 use meridian_runtime::log_throttle::LogThrottle;
 use meridian_tls::config::{
-    add_public_certificate, check_node_certificate, client_config, server_config,
+    add_public_certificate, check_node_certificate, client_config, server_config, web_server_config,
 };
 use meridian_tls::dial::{Dialler, HandshakeError, describe_handshake_error};
 use meridian_tls::files::Pem;
@@ -306,10 +306,7 @@ impl TlsConfigs {
         let (ca, (cert, key)) = (&files.ca, &files.own);
         let (roots, own) = (ca.root_store()?, cert.with_key(key)?);
         check_node_certificate(cert, &own, &roots, owner)?;
-        let listens = |require_cert, protocols: &[&str]| {
-            server_config(own.clone(), roots.clone(), require_cert, protocols)
-        };
-        let mut clients = listens(require_client_certs, &["h2", "http/1.1"])?;
+        let mut clients = web_server_config(own.clone(), roots.clone(), require_client_certs)?;
         let mut public = None;
         if let Some((cert, key)) = &files.public {
             let shown = cert.with_key(key)?;
@@ -317,9 +314,9 @@ impl TlsConfigs {
             public = Some(Validity::new(&cert.certificate_infos()?, &[]));
         }
         Ok(Some(Self {
-            peers: listens(true, &["h2"])?,
+            peers: server_config(own.clone(), roots.clone(), true, &["h2"])?,
             clients,
-            metrics: listens(false, &["http/1.1"])?,
+            metrics: server_config(own.clone(), roots.clone(), false, &["http/1.1"])?,
             outgoing: client_config(Some(own.clone()), roots.clone())?,
             own: Validity::new(&cert.certificate_infos()?, &ca.certificate_infos()?),
             public,

@@ -20,6 +20,7 @@ pub mod time_fields;
 mod timeline;
 pub mod typing;
 pub mod view;
+pub mod working_days;
 
 /// An error decoding a stored or replicated message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -6,6 +6,7 @@ pub mod convert;
 pub mod driver;
 pub mod grants;
 pub mod history;
+pub mod images;
 pub mod language;
 pub mod leadership;
 pub mod local_replica;

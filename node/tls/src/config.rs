@@ -7,8 +7,8 @@ use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::pki_types::UnixTime;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::version::TLS13;
-use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use rustls::version::{TLS12, TLS13};
+use rustls::{ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion};
 
 use crate::crypto::provider;
 use crate::error::{TlsError, describe_certificate_error};
@@ -31,17 +31,44 @@ pub fn server_config(
     required: bool,
     protocols: &[&str],
 ) -> Result<Arc<ServerConfig>, TlsError> {
+    build_server_config(own, roots, required, protocols, &[&TLS13])
+}
+
+/// Builds the server configuration of the client port, which browsers and proxies also use.
+///
+/// It adds HTTP/1.1 and TLS 1.2, because nginx before 1.23.4 offers nothing newer by default.
+/// rustls limits TLS 1.2 to forward secrecy and authenticated encryption.
+///
+/// # Errors
+/// [`TlsError::Library`].
+pub fn web_server_config(
+    own: Arc<CertifiedKey>,
+    roots: Arc<RootCertStore>,
+    required: bool,
+) -> Result<Arc<ServerConfig>, TlsError> {
+    build_server_config(own, roots, required, &["h2", "http/1.1"], &[&TLS13, &TLS12])
+}
+
+fn build_server_config(
+    own: Arc<CertifiedKey>,
+    roots: Arc<RootCertStore>,
+    required: bool,
+    protocols: &[&str],
+    versions: &[&'static SupportedProtocolVersion],
+) -> Result<Arc<ServerConfig>, TlsError> {
     let mut clients = WebPkiClientVerifier::builder_with_provider(roots, provider());
     if !required {
         clients = clients.allow_unauthenticated();
     }
     let mut config = ServerConfig::builder_with_provider(provider())
-        .with_protocol_versions(&[&TLS13])
+        .with_protocol_versions(versions)
         .map_err(library_error)?
         .with_client_cert_verifier(clients.build().map_err(library_error)?)
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(own)));
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
+    // The extended master secret binds a TLS 1.2 session to its handshake (RFC 7627).
+    config.require_ems = true;
     config.alpn_protocols = protocols.iter().map(|name| (*name).into()).collect();
     Ok(Arc::new(config))
 }

@@ -6,8 +6,8 @@
 //! - [`address`] validates addresses, and [`dial`] connects.
 //! - [`ca`] issues certificates.
 //!
-//! Only TLS 1.3 is supported, through rustls with aws-lc-rs. Session resumption is off, so every
-//! connection is verified against the current certificates.
+//! Connections use TLS 1.3, through rustls with aws-lc-rs. Only the client port also accepts 1.2.
+//! Session resumption is off, so every connection is verified against the current certificates.
 
 pub mod address;
 pub mod ca;

@@ -349,6 +349,7 @@ pub fn gen_agent(source: &mut FuzzInput<'_>) -> Agent {
             .collect(),
         capacity,
         interrupt_capacity: gen_number(source, &[0, 1, 1_000]),
+        picture: String::new(),
         ramp_up: source.vec_of(2, |s| Ramp {
             ends_at: 3_600_000 * (1 + s.below(10) as i64),
             capacity: gen_number(s, &[1, 2]),

@@ -2,7 +2,7 @@
 
 use meridian_node::api::web::cookies::WebPage;
 use meridian_node::base::credentials::visitor_jwt::{parse_public_key, verify_visitor};
-use meridian_node::base::settings::web::normalize_origin;
+use meridian_node::base::origins::normalize_pattern;
 use meridian_routing::model::Widget;
 use tonic::codegen::http::{HeaderMap, HeaderValue, header};
 
@@ -18,8 +18,8 @@ pub fn pages(data: &[u8]) {
         assert!(is_safe(widget), "{widget}");
         assert_eq!(format!("/embed/{widget}{rest}"), text);
     }
-    if let Ok(origin) = normalize_origin(&text) {
-        assert!(is_safe(&origin), "{origin}");
+    if let Ok(origin) = normalize_pattern(&text) {
+        assert!(is_safe(&origin.replacen("://*.", "://", 1)), "{origin}");
     }
     if let Ok(line) = HeaderValue::from_bytes(data) {
         let mut request = HeaderMap::from_iter([(header::COOKIE, line)]);

@@ -221,6 +221,7 @@ mod tests {
                 role: AuthorRole::Agent.into(),
                 id: "a0".to_owned(),
                 name: "Ana".to_owned(),
+                ..Default::default()
             }),
             text: text.to_owned(),
             ..Default::default()

@@ -339,6 +339,7 @@ pub fn parse_agent(args: &Args<'_>) -> Command {
             .collect(),
         capacity: args.number("cap", 1) as u32,
         interrupt_capacity: args.number("interrupt_capacity", 0) as u32,
+        picture: String::new(),
         ramp_up: args.list("ramp").iter().map(ramp).collect(),
         share: args.number("share", 100) as u32,
         bot: args.words.contains(&"bot"),

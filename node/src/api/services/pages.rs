@@ -18,9 +18,12 @@ use crate::admission::access::chats::ChatCaller;
 use crate::admission::access::widget::WidgetVisit;
 use crate::base::credentials::AccessRole;
 use crate::base::status::{conflict, not_found};
+use crate::engine::convert::api::widget_to_api;
 use crate::engine::convert::view;
+use crate::engine::convert::working_days::list_working_days;
 use crate::engine::driver::Driver;
 use crate::engine::history::HistoryReader;
+use crate::engine::images::format_image_url;
 
 const COLLEAGUES_MAX: usize = 100;
 const EARLIER_CHATS_MAX: usize = 10;
@@ -188,6 +191,10 @@ impl PageService for PageHandler {
             let agent = agent.ok_or_else(|| not_found("agent_id", "agent", &request.agent_id))?;
             schedule = agent.config.schedule.as_ref();
         }
+        let days = schedule
+            .and_then(|id| state.schedules().get(id))
+            .map(|schedule| list_working_days(schedule, now_ms))
+            .unwrap_or_default();
         let queues = state.queues().iter().map(|(id, queue)| DeskQueue {
             queue_id: id.to_string(),
             open: state.queue_open(queue),
@@ -199,7 +206,8 @@ impl PageService for PageHandler {
             queues: queues.collect(),
             colleagues: list_colleagues(&state, &request, now_ms),
             region_ids: state.regions().keys().map(ToString::to_string).collect(),
-            shifts: view::spans_to_api(&state, schedule, now_ms, -1..1),
+            shifts: days.shifts,
+            breaks: days.breaks,
             saved_replies: crate::engine::convert::api::workspace_to_api(state.workspace())
                 .saved_replies,
             cluster_time: to_timestamp(now_ms),
@@ -282,7 +290,12 @@ impl PageService for PageHandler {
             always_open: queue.schedule.is_none(),
             hours: view::spans_to_api(&state, queue.schedule.as_ref(), now_ms, 0..7),
         });
+        let branding = widget_to_api(&visit.widget);
         Ok(Response::new(GetWidgetResponse {
+            color: branding.color,
+            logo: format_image_url(&branding.id, &branding.logo),
+            greetings: branding.greetings,
+            texts: branding.texts,
             title: match visit.widget.title.as_str() {
                 "" => state.workspace().name.clone(),
                 title => title.to_owned(),

@@ -6,13 +6,13 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_calendar::zone_coordinates;
+use meridian_calendar::{zone_coordinates, zone_distance};
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::{ToMillis as _, to_duration, to_nonzero_duration, to_timestamp};
 use meridian_routing::ids::{Millis, RegionId};
 use meridian_routing::model::service_level::MinuteStats;
-use meridian_routing::model::{CloseTarget, Phase, Presence};
-use meridian_routing::state::{AgentState, State};
+use meridian_routing::model::{CloseTarget, Phase, Presence, Region};
+use meridian_routing::state::{AgentState, Chat, State};
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
@@ -93,8 +93,34 @@ impl WallboardFeed {
 struct RegionalCounts {
     /// Waiting chats by the visitor's region.
     waiting: BTreeMap<RegionId, u32>,
+    /// Waiting chats without a region, by the visitor's zone.
+    waiting_by_zone: BTreeMap<String, u32>,
     /// Recently answered chats by the visitor's zone and the agent's region.
     answered: BTreeMap<(String, RegionId), u32>,
+}
+
+impl RegionalCounts {
+    fn add_waiting(&mut self, chat: &Chat) {
+        let zone = &chat.visit.time_zone;
+
+        match &chat.region {
+            Some(region) => *self.waiting.entry(region.clone()).or_default() += 1,
+            None => *self.waiting_by_zone.entry(zone.clone()).or_default() += 1,
+        }
+    }
+
+    /// Counts the chats without a region in the nearest one. Routing does not use this guess.
+    fn place_zones(&mut self, regions: &[Region]) {
+        for (zone, chats) in std::mem::take(&mut self.waiting_by_zone) {
+            let distances = regions
+                .iter()
+                .filter_map(|region| Some((zone_distance(&zone, &region.time_zone)?, &region.id)));
+
+            if let Some((_, nearest)) = distances.min_by(|a, b| a.0.total_cmp(&b.0)) {
+                *self.waiting.entry(nearest.clone()).or_default() += chats;
+            }
+        }
+    }
 }
 
 async fn count_chats(driver: &Driver, now: Millis) -> RegionalCounts {
@@ -108,8 +134,8 @@ async fn count_chats(driver: &Driver, now: Millis) -> RegionalCounts {
             .take(SCAN_BATCH)
             .filter(|(_, chat)| chat.assist.is_none())
         {
-            if let (Phase::Waiting, Some(region)) = (&chat.phase, &chat.region) {
-                *counts.waiting.entry(region.clone()).or_default() += 1;
+            if chat.phase == Phase::Waiting {
+                counts.add_waiting(chat);
             }
             if chat.answered > now - FLOW_WINDOW_MS
                 && let Some(agent) = chat
@@ -123,6 +149,9 @@ async fn count_chats(driver: &Driver, now: Millis) -> RegionalCounts {
         }
         next = chats.next().map(|(id, _)| Bound::Included(id.clone()));
     }
+
+    let regions = Vec::from_iter(driver.state().regions().values().cloned());
+    counts.place_zones(&regions);
     counts
 }
 
@@ -303,6 +332,40 @@ mod tests {
             Vec::from_iter(listed),
             ["12", "1", "2", "3", "4", "5", "6", "7"]
         );
+    }
+
+    #[test]
+    fn chats_without_a_region_count_in_the_nearest_one() {
+        let zones = [
+            ("eu", "Europe/Lisbon"),
+            ("us", "America/Denver"),
+            ("ap", "Asia/Tokyo"),
+            ("cloud", "Etc/UTC"),
+        ];
+        let regions = zones.map(|(id, zone)| Region {
+            id: id.into(),
+            time_zone: zone.into(),
+            ..Default::default()
+        });
+        let visitors = [
+            ("Europe/Berlin", 1),
+            ("America/Toronto", 2),
+            ("Pacific/Auckland", 4),
+            ("Pacific/Tongatapu", 8),
+            ("", 16),
+        ];
+        let mut counts = RegionalCounts {
+            waiting: [("eu".into(), 32)].into(),
+            waiting_by_zone: visitors
+                .map(|(zone, chats)| (zone.to_owned(), chats))
+                .into(),
+            ..Default::default()
+        };
+
+        counts.place_zones(&regions);
+
+        let expected = [("ap".into(), 12), ("eu".into(), 33), ("us".into(), 2)];
+        assert_eq!(counts.waiting, BTreeMap::from(expected));
     }
 
     #[test]

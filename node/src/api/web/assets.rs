@@ -31,9 +31,19 @@ const CONTENT_TYPES: [(&str, &str); 8] = [
 ];
 
 /// The part of the content security policy that all pages share.
-const POLICY: &str = "default-src 'none'; img-src 'self' blob: data:; font-src 'self'; \
+const POLICY: &str = "default-src 'none'; media-src blob:; font-src 'self'; \
     connect-src 'self'; base-uri 'none'; form-action 'none'; \
     require-trusted-types-for 'script'; trusted-types 'none'";
+
+/// The settings that shape a page's HTML and its security headers.
+#[derive(Default)]
+pub(super) struct DocumentOptions {
+    /// The websites that may frame the page.
+    pub(super) origins: Vec<String>,
+    pub(super) has_oidc: bool,
+    /// True if the page shows images from other servers.
+    pub(super) has_remote_images: bool,
+}
 
 struct Asset {
     plain: Bytes,
@@ -145,30 +155,35 @@ impl Assets {
         )
     }
 
-    /// Serves a page's HTML. Only `origins` may frame it.
+    /// Serves a page's HTML.
     pub(super) fn serve_document(
         &self,
         folder: &str,
-        origins: &[String],
-        has_oidc: bool,
+        options: &DocumentOptions,
         request: &HeaderMap,
     ) -> Option<Response> {
-        let origins = origins.join(" ");
+        let origins = options.origins.join(" ");
         let html = self.documents.get(folder)?.replace("{{origins}}", &origins);
-        let html = html.replace("{{oidc}}", &has_oidc.to_string());
+        let html = html.replace("{{oidc}}", &options.has_oidc.to_string());
         let (scripts, styles) = (hash_inline(&html, "script"), hash_inline(&html, "style"));
         let ancestors = if origins.is_empty() {
             "'none'"
         } else {
             &origins
         };
+        // Few image servers opt in to `require-corp`. `credentialless` asks them without cookies.
+        let (images, embedder) = if options.has_remote_images {
+            (" https:", "credentialless")
+        } else {
+            ("", "require-corp")
+        };
         let policy = format!(
-            "{POLICY}; script-src 'self'{scripts}; style-src 'self'{styles}; \
-             frame-ancestors {ancestors}"
+            "{POLICY}; img-src 'self' blob: data:{images}; script-src 'self'{scripts}; \
+             style-src 'self'{styles}; frame-ancestors {ancestors}"
         );
         let headers = [
             ("content-security-policy", policy.as_str()),
-            ("cross-origin-embedder-policy", "require-corp"),
+            ("cross-origin-embedder-policy", embedder),
             ("cross-origin-opener-policy", "same-origin"),
             ("referrer-policy", "same-origin"),
         ];
@@ -290,7 +305,7 @@ mod tests {
         let html = "<script src=x></script><script type=module>{{include a.js}}</script>";
         let assets = Assets::new(build_files(&[("desk/index.html", html), ("a.js", "abc")]));
         let page = assets
-            .serve_document("desk", &[], false, &HeaderMap::new())
+            .serve_document("desk", &DocumentOptions::default(), &HeaderMap::new())
             .unwrap();
         let policy = page.headers()["content-security-policy"].to_str().unwrap();
         let scripts = "script-src 'self' 'sha256-ungWv48Bz+pBQUDeXa4iI7ADYaOWF3qctBD/YfIAFa0=';";

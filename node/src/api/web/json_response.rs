@@ -4,7 +4,8 @@ use std::convert::Infallible;
 
 use axum::response::IntoResponse as _;
 use axum::response::sse::{Event, KeepAlive, Sse};
-use futures::{Stream, stream};
+use futures::stream::BoxStream;
+use futures::{Stream, StreamExt as _, stream};
 use meridian_proto::json::JsonMessage;
 use prost_reflect::{DynamicMessage, MessageDescriptor, MethodDescriptor};
 use tonic::body::Body;
@@ -18,14 +19,20 @@ use crate::base::protocol::{ADMIN_BYTES_MAX, STALE_HEADER};
 /// Stops nginx from buffering events. Other proxies need no header.
 const UNBUFFERED: HeaderName = HeaderName::from_static("x-accel-buffering");
 
-/// Converts a gRPC response to JSON.
-pub(super) async fn transcode_response(
+/// The events of a streaming call. The last is `end` or `error`.
+pub(super) type EventStream = BoxStream<'static, Event>;
+
+/// Converts a gRPC response to JSON. `respond` turns the events of a stream into the response.
+pub(super) async fn transcode_response<F: Future<Output = Response<Body>>>(
     response: Response<Body>,
     method: &MethodDescriptor,
+    respond: impl FnOnce(EventStream) -> F,
 ) -> Response<Body> {
     let stale = response.headers().get(STALE_HEADER).cloned();
     let converted = match decode_messages(response, method.output()) {
-        Ok(messages) if method.is_server_streaming() => Ok(sse_response(messages)),
+        Ok(messages) if method.is_server_streaming() => {
+            Ok(respond(event_stream(messages).fuse().boxed()).await)
+        }
         Ok(messages) => unary_response(messages).await,
         Err(status) => Err(status),
     };
@@ -62,11 +69,16 @@ async fn unary_response(mut messages: Streaming<DynamicMessage>) -> Result<Respo
     Ok(response)
 }
 
-/// Sends one event per message, `alive` after 15 idle seconds, and finally `end` or `error`.
-fn sse_response(messages: Streaming<DynamicMessage>) -> Response<Body> {
-    // Pages cannot see SSE comments, so they need an event to detect a hung node.
-    let alive = Event::default().event("alive").data("{}");
-    let events = Sse::new(event_stream(messages)).keep_alive(KeepAlive::new().event(alive));
+/// Returns the event of an idle stream. Pages cannot see SSE comments, so they need it to detect a
+/// hung node.
+pub(super) fn alive_event() -> Event {
+    Event::default().event("alive").data("{}")
+}
+
+/// Sends the events, and `alive` after 15 idle seconds.
+pub(super) fn sse_response(events: EventStream) -> Response<Body> {
+    let events =
+        Sse::new(events.map(Ok::<_, Infallible>)).keep_alive(KeepAlive::new().event(alive_event()));
     let mut response = events.into_response().map(Body::new);
     let headers = response.headers_mut();
     // The URL may contain a token.
@@ -75,9 +87,7 @@ fn sse_response(messages: Streaming<DynamicMessage>) -> Response<Body> {
     response
 }
 
-fn event_stream(
-    messages: Streaming<DynamicMessage>,
-) -> impl Stream<Item = Result<Event, Infallible>> {
+fn event_stream(messages: Streaming<DynamicMessage>) -> impl Stream<Item = Event> {
     stream::unfold(Some(messages), |messages| async move {
         let mut messages = messages?;
         let next = messages.message().await;
@@ -92,7 +102,7 @@ fn event_stream(
                 None,
             ),
         };
-        Some((Ok(event), more))
+        Some((event, more))
     })
 }
 

@@ -5,6 +5,7 @@
 
 mod api;
 mod assets;
+mod branding;
 pub mod cookies;
 mod errors;
 mod json_request;
@@ -12,6 +13,7 @@ mod json_response;
 mod openapi;
 mod origins;
 pub mod pages;
+mod polling;
 #[cfg(test)]
 mod reference;
 mod sign_in;
@@ -30,7 +32,9 @@ use tower::{Layer, Service, ServiceExt as _, service_fn};
 use tower_http::cors::CorsLayer;
 
 use self::errors::JSON;
+use self::json_response::{EventStream, sse_response, transcode_response};
 use self::origins::OriginPolicy;
+use self::polling::{ParkedStreams, StreamPoll};
 use crate::base::env::Network;
 use crate::base::protocol::{TRANSCRIPT_PATH, is_file_path, is_json};
 use crate::base::settings::web::WebSettings;
@@ -47,6 +51,7 @@ pub struct WebLayer(Arc<WebPolicy>);
 struct WebPolicy {
     origins: OriginPolicy,
     cors: CorsLayer,
+    parked: ParkedStreams,
 }
 
 impl WebLayer {
@@ -55,7 +60,11 @@ impl WebLayer {
     pub fn new(settings: &WebSettings, private_network: Option<Arc<dyn Network>>) -> Self {
         let origins = OriginPolicy::new(settings.web_origins.clone(), private_network);
         let cors = origins.cors_layer();
-        Self(Arc::new(WebPolicy { origins, cors }))
+        Self(Arc::new(WebPolicy {
+            origins,
+            cors,
+            parked: ParkedStreams::default(),
+        }))
     }
 }
 
@@ -157,8 +166,17 @@ where
         Err(status) => return Ok(errors::error_response(&status)),
     };
     let respond = async {
-        let response = grpc.oneshot(request).await?;
-        Ok(json_response::transcode_response(response, &call.method).await)
+        let poll = StreamPoll::from_request(&web.0.parked, &request);
+        let parked = poll.as_ref().and_then(StreamPoll::take_parked);
+
+        match (poll, parked) {
+            (Some(poll), Some(events)) => Ok(poll.send_batch(events)),
+            (poll, _) => {
+                let response = grpc.oneshot(request).await?;
+                let send = |events| send_new_stream(poll, events);
+                Ok(transcode_response(response, &call.method, send).await)
+            }
+        }
     };
     match call.timeout {
         Some(within) => timeout(within, respond).await.unwrap_or_else(|_| {
@@ -166,6 +184,13 @@ where
             Ok(errors::error_response(&late))
         }),
         None => respond.await,
+    }
+}
+
+async fn send_new_stream(poll: Option<StreamPoll>, events: EventStream) -> Response<Body> {
+    match poll {
+        Some(poll) => poll.start_stream(events).await,
+        None => sse_response(events),
     }
 }
 

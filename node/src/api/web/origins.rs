@@ -9,37 +9,37 @@ use std::time::Duration;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::uri::Authority;
-use tonic::codegen::http::{HeaderName, HeaderValue, Method, Request, header};
+use tonic::codegen::http::{HeaderName, Method, Request, header};
 use tower_http::cors::{AllowHeaders, AllowOrigin, CorsLayer};
 
 use crate::base::env::Network;
 use crate::base::metrics;
+use crate::base::origins::covers_origin;
+use crate::base::protocol::{POLL_HEADER, STALE_HEADER};
 use crate::base::settings::web::ANY;
 use crate::base::status::permission_denied;
 
-/// Response headers that pages may read: the gRPC-web status, the retry delay and the staleness.
-const EXPOSED_HEADERS: [HeaderName; 5] = [
+/// Response headers that pages on other origins may read.
+const EXPOSED_HEADERS: [HeaderName; 6] = [
     Status::GRPC_STATUS,
     Status::GRPC_MESSAGE,
     Status::GRPC_STATUS_DETAILS,
     header::RETRY_AFTER,
-    HeaderName::from_static(crate::base::protocol::STALE_HEADER),
+    HeaderName::from_static(STALE_HEADER),
+    HeaderName::from_static(POLL_HEADER),
 ];
 /// Time for which browsers may cache a preflight response.
 const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(2 * 60 * 60);
 
 /// The origins that may call this node.
 pub(super) struct OriginPolicy {
-    allowed: Vec<HeaderValue>,
+    allowed: Vec<String>,
     /// Set if authentication is off. Requests must then address a private host of this network.
     private_network: Option<Arc<dyn Network>>,
 }
 
 impl OriginPolicy {
-    pub(super) fn new(
-        allowed: Vec<HeaderValue>,
-        private_network: Option<Arc<dyn Network>>,
-    ) -> Self {
+    pub(super) fn new(allowed: Vec<String>, private_network: Option<Arc<dyn Network>>) -> Self {
         Self {
             allowed,
             private_network,
@@ -53,10 +53,17 @@ impl OriginPolicy {
     /// Returns the CORS layer. It allows no cookies or certificates, so cross-origin pages must
     /// send a token.
     pub(super) fn cors_layer(&self) -> CorsLayer {
-        let allowed = match self.allows_any() {
-            true => AllowOrigin::any(),
-            false => AllowOrigin::list(self.allowed.iter().cloned()),
+        let listed = self.allowed.clone();
+        let allowed = if self.allows_any() {
+            AllowOrigin::any()
+        } else {
+            AllowOrigin::predicate(move |origin, _| {
+                origin
+                    .to_str()
+                    .is_ok_and(|origin| is_listed(&listed, origin))
+            })
         };
+
         CorsLayer::new()
             .allow_origin(allowed)
             .allow_methods([Method::GET, Method::POST])
@@ -87,7 +94,9 @@ impl OriginPolicy {
                 let own = origin
                     .split_once("://")
                     .is_some_and(|(_, own)| own == called);
-                !own && !self.allowed.iter().any(|allowed| allowed == origin)
+                // A proxy may replace `Host`, as nginx does by default. The browser still knows.
+                let own = own || text(SITE) == Some("same-origin");
+                !own && !is_listed(&self.allowed, origin)
             }
             // Images and links send no `Origin`, but browsers add `Sec-Fetch-Site`.
             None => matches!(text(SITE), Some("cross-site" | "same-site")),
@@ -99,6 +108,11 @@ impl OriginPolicy {
         }
         Ok(())
     }
+}
+
+/// Returns true if one of the origins and patterns in `allowed` covers `origin`.
+pub(super) fn is_listed(allowed: &[String], origin: &str) -> bool {
+    allowed.iter().any(|allowed| covers_origin(allowed, origin))
 }
 
 /// See Fetch Metadata, section 2.3.
@@ -126,7 +140,7 @@ mod tests {
     #[test]
     fn allows_only_listed_origins_and_its_own() {
         let (host, page) = (("host", "chat.example.com"), "https://www.example.com");
-        let named = OriginPolicy::new(vec![HeaderValue::from_static(page)], None);
+        let named = OriginPolicy::new(vec![page.to_owned()], None);
         assert!(admits(&named, &[host]), "no browser");
         assert!(admits(&named, &[host, ("origin", page)]));
         assert!(admits(
@@ -140,9 +154,33 @@ mod tests {
             ("sec-fetch-site", "cross-site"),
         ] {
             assert!(!admits(&named, &[host, foreign]), "{foreign:?}");
-            let any = OriginPolicy::new(vec![HeaderValue::from_static(ANY)], None);
+            let any = OriginPolicy::new(vec![ANY.to_owned()], None);
             assert!(admits(&any, &[host, foreign]), "{foreign:?}");
         }
+    }
+
+    #[test]
+    fn allows_subdomains_by_pattern_and_its_own_pages_behind_a_proxy() {
+        let policy = OriginPolicy::new(vec!["https://*.shop.example".to_owned()], None);
+        let host = ("host", "10.0.0.1:7001");
+        let page = ("origin", "https://chat.example.com");
+
+        assert!(admits(
+            &policy,
+            &[host, ("origin", "https://pay.shop.example")]
+        ));
+        assert!(!admits(
+            &policy,
+            &[host, ("origin", "https://evilshop.example")]
+        ));
+        assert!(admits(
+            &policy,
+            &[host, page, ("sec-fetch-site", "same-origin")]
+        ));
+        assert!(!admits(
+            &policy,
+            &[host, page, ("sec-fetch-site", "same-site")]
+        ));
     }
 
     #[test]

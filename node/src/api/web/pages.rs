@@ -15,7 +15,8 @@ use meridian_runtime::blocking::block_in_place;
 use parking_lot::RwLock;
 use tonic::Status;
 
-use super::assets::{Assets, read_page_files};
+use super::assets::{Assets, DocumentOptions, read_page_files};
+use super::branding::{has_remote_pictures, serve_image, serve_launcher};
 use super::cookies::{WebPage, is_same_origin};
 use super::errors::error_response;
 use super::sign_in::SignIn;
@@ -26,6 +27,7 @@ use crate::admission::access::widget::{WidgetVisit, find_widget};
 use crate::base::settings::web::WebSettings;
 use crate::base::status::{invalid, not_found, permission_denied};
 use crate::engine::driver::Driver;
+use crate::engine::images::{IMAGES_PATH, is_remote};
 
 /// Request header with the website's signed token for a known visitor.
 const VISITOR_HEADER: &str = "meridian-visitor";
@@ -98,6 +100,7 @@ impl PageServer {
                     .read()
                     .serve_versioned(file, headers)
                     .ok_or_else(missing),
+                _ if path.starts_with(IMAGES_PATH) => serve_image(&self.driver, path),
                 _ => Err(missing()),
             };
         };
@@ -116,6 +119,9 @@ impl PageServer {
             (_, "", true) => self.serve_page(page, headers)?.ok_or_else(missing),
             (_, "/", true) => Ok(Redirect::to(path.trim_end_matches('/')).into_response()),
             (_, "/sign-out", false) => Ok((page.store_token("", 0), NoContent).into_response()),
+            (WebPage::Embed(widget), "/launcher", true) => {
+                Ok(serve_launcher(&self.driver, widget, headers))
+            }
             (WebPage::Embed(_), ..) => Err(missing()),
             (_, "/session", true) => self.sign_in.describe_session(page, request),
             (_, "/sign-in", true) => Ok(self.sign_in.start_oidc(page).await),
@@ -129,14 +135,19 @@ impl PageServer {
         page: WebPage<'_>,
         request: &HeaderMap,
     ) -> Result<Option<Response>, Status> {
-        let origins = match page {
-            WebPage::Embed(widget) => find_widget(&self.driver, widget)?.origins,
-            _ => Vec::new(),
+        let mut options = DocumentOptions {
+            origins: Vec::new(),
+            has_oidc: self.sign_in.code_flow.is_some(),
+            has_remote_images: page != WebPage::Wall && has_remote_pictures(&self.driver),
         };
-        let has_oidc = self.sign_in.code_flow.is_some();
-        Ok(self
-            .reload_assets()?
-            .serve_document(page.folder(), &origins, has_oidc, request))
+        if let WebPage::Embed(widget) = page {
+            let widget = find_widget(&self.driver, widget)?;
+            options.has_remote_images |= is_remote(&widget.logo);
+            options.origins = widget.origins;
+        }
+
+        let assets = self.reload_assets()?;
+        Ok(assets.serve_document(page.folder(), &options, request))
     }
 
     /// Passes an API call to the inner layers, with the page's credential.
@@ -187,7 +198,8 @@ fn replace_path(uri: &Uri, path: &str) -> Option<Uri> {
 fn is_page_request(request: &Request) -> bool {
     let path = request.uri().path();
     let is_shared = matches!(path, "/" | "/favicon.ico" | "/widget.js" | CALLBACK_PATH)
-        || path.starts_with("/assets/");
+        || path.starts_with("/assets/")
+        || path.starts_with(IMAGES_PATH);
     is_shared && request.method().is_safe() || WebPage::split_path(path).is_some()
 }
 

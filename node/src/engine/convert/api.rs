@@ -1,6 +1,7 @@
 //! Validates configuration from the public API and converts it to and from the core's types.
 
 mod schedule;
+mod widget;
 
 use meridian_calendar as calendar;
 use meridian_proto::livechat::v1 as api;
@@ -13,10 +14,9 @@ use meridian_routing::model::*;
 pub use schedule::resolve_schedule;
 pub(crate) use schedule::schedule_to_api;
 
+use self::widget::{check_image_setting, normalize_widget};
 use super::config::{ConfigValue as _, read_from_api};
 use super::time_fields::{TimeFieldError, read_duration};
-use crate::base::credentials::visitor_jwt::parse_public_key;
-use crate::base::settings::web::normalize_origin;
 use meridian_language::LanguageError;
 use meridian_routing::model::language::UNDETERMINED;
 
@@ -138,6 +138,9 @@ pub fn changes_from_api(
     let queues: Vec<Queue> = read_from_api(&config.queues, "queues")?;
     out.extend(queues.into_iter().map(ConfigChange::PutQueue));
     let agents: Vec<Agent> = read_from_api(&config.agents, "agents")?;
+    for (i, agent) in agents.iter().enumerate() {
+        check_image_setting(&format!("agents[{i}].picture"), &agent.picture)?;
+    }
     out.extend(agents.into_iter().map(ConfigChange::PutAgent));
     Ok(out)
 }
@@ -194,38 +197,21 @@ pub fn configuration_to_api(state: &meridian_routing::state::State) -> api::Conf
     }
 }
 
-/// Converts a workspace. Normalizes the widgets' origins and checks their keys.
+/// Converts a workspace. Checks and normalizes its widgets.
 fn workspace_from_api(proto: &api::Workspace) -> Result<Workspace, Reject> {
     let mut workspace: Workspace = read_from_api(proto, "workspace")?;
     for (i, widget) in workspace.widgets.iter_mut().enumerate() {
-        for (j, origin) in widget.origins.iter_mut().enumerate() {
-            *origin = normalize_origin(origin).map_err(|_| {
-                let fix = "give a URL without a path or wildcard, such as https://shop.example";
-                invalid(
-                    &format!("workspace.widgets[{i}].origins[{j}]"),
-                    "is not an origin",
-                    fix,
-                )
-            })?;
-        }
-        if let Some(j) = widget
-            .public_keys
-            .iter()
-            .position(|pem| parse_public_key(pem).is_none())
-        {
-            let field = format!("workspace.widgets[{i}].public_keys[{j}]");
-            return Err(invalid(
-                &field,
-                "is not a P-256 public key",
-                "give the output of `openssl pkey -pubout`",
-            ));
-        }
+        normalize_widget(&format!("workspace.widgets[{i}]"), widget)?;
     }
     Ok(workspace)
 }
 
 pub(crate) fn workspace_to_api(workspace: &Workspace) -> api::Workspace {
     workspace.to_proto()
+}
+
+pub(crate) fn widget_to_api(widget: &Widget) -> api::Widget {
+    widget.to_proto()
 }
 
 pub(crate) fn region_to_api(region: &Region) -> api::Region {

@@ -2,7 +2,11 @@
 
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::to_timestamp;
+use meridian_routing::model::Agent;
 use meridian_routing::model::conversation::{Attachment, Author, ConversationEntry, Person};
+use meridian_routing::state::State;
+
+use crate::engine::images::format_image_url;
 
 /// Converts an entry. A visitor gets no ids of the staff or of their senders.
 pub fn entry_to_api(entry: ConversationEntry, reader: &Person) -> api::ConversationEntry {
@@ -44,7 +48,42 @@ pub fn author_to_api(author: Author, reader: &Person) -> api::Author {
         role: role.into(),
         id: id.to_owned(),
         name: author.name,
+        picture_url: String::new(),
     }
+}
+
+/// Converts an entry for a live conversation, which shows the authors' current pictures.
+pub fn pictured_entry_to_api(
+    state: &State,
+    entry: ConversationEntry,
+    reader: &Person,
+) -> api::ConversationEntry {
+    let author = entry.author.clone();
+
+    api::ConversationEntry {
+        author: author.map(|author| pictured_author_to_api(state, author, reader)),
+        ..entry_to_api(entry, reader)
+    }
+}
+
+/// Converts an author, and adds an agent's current picture.
+pub fn pictured_author_to_api(state: &State, author: Author, reader: &Person) -> api::Author {
+    let agent = match &author.person {
+        Person::Agent(id) => state.agents().get(id),
+        _ => None,
+    };
+
+    api::Author {
+        picture_url: agent
+            .map(|agent| format_picture_url(&agent.config))
+            .unwrap_or_default(),
+        ..author_to_api(author, reader)
+    }
+}
+
+/// Returns the address of an agent's picture; empty = none.
+pub fn format_picture_url(agent: &Agent) -> String {
+    format_image_url(agent.id.as_str(), &agent.picture)
 }
 
 /// Converts the description of an attached file.

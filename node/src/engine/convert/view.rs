@@ -18,6 +18,9 @@ use meridian_routing::model::timeline::{EventKind, TimelineEvent};
 use meridian_routing::model::*;
 use meridian_routing::state::{AgentState, Chat, State};
 
+use super::entry_view::format_picture_url;
+use super::working_days::find_shift_change;
+
 /// Converts a presence to the API enum.
 pub fn presence_to_api(presence: Presence) -> api::Presence {
     match presence {
@@ -176,6 +179,9 @@ pub fn visitor_chat_to_api(state: &State, c: &Chat) -> api::VisitorChat {
             .and_then(|q| state.next_opening(q))
             .and_then(to_timestamp),
         agent_name: agent.map(|a| a.config.name.clone()).unwrap_or_default(),
+        agent_picture_url: agent
+            .map(|a| format_picture_url(&a.config))
+            .unwrap_or_default(),
         agent_is_bot: agent.is_some_and(|a| a.config.bot),
         answered_at: to_timestamp(c.answered),
         joined_names: joined.map(|a| a.config.name.clone()).collect(),
@@ -296,7 +302,7 @@ pub fn agent_state_to_api(state: &State, a: &AgentState) -> api::AgentState {
         epoch: a.epoch,
         node_id: a.node,
         shift_changes_at: schedule
-            .and_then(|s| s.next_edge(state.meta().now))
+            .and_then(|s| find_shift_change(s, state.meta().now))
             .and_then(to_timestamp),
         log_index: state.meta().index,
         overtime: a.overtime,

@@ -9,15 +9,18 @@ mod error;
 
 use std::sync::Arc;
 
+use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
 use meridian_raft::state_machine::StateReader;
 use meridian_routing::command::version::ConfigVersion;
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::audit::AuditEntry;
+use meridian_routing::model::conversation::{ConversationEntry, Person};
 use meridian_routing::state::{Chat, State};
 use meridian_runtime::blocking::spawn_blocking;
 
 pub use self::error::HistoryError;
+use crate::engine::convert::entry_view::pictured_entry_to_api;
 use crate::engine::convert::history;
 use crate::engine::local_replica::LocalReplica;
 
@@ -31,6 +34,20 @@ impl HistoryReader {
     /// Creates a reader. It fails until the replica has its group.
     pub fn new(replica: Arc<LocalReplica>) -> Self {
         Self { replica }
+    }
+
+    /// Converts entries for `reader`, with the authors' current pictures.
+    pub fn show_entries(
+        &self,
+        entries: Vec<ConversationEntry>,
+        reader: &Person,
+    ) -> Vec<api::ConversationEntry> {
+        let state = self.replica.lock_state();
+
+        entries
+            .into_iter()
+            .map(|entry| pictured_entry_to_api(&state, entry, reader))
+            .collect()
     }
 
     /// Returns a chat from the state, or else from the history.

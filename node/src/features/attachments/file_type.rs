@@ -3,22 +3,33 @@
 use meridian_routing::limits::FILE_NAME_BYTES_MAX;
 use tonic::Status;
 
-use crate::base::status::invalid;
+use crate::base::media_types::has_signature;
+use crate::base::status::{file_type_not_allowed, invalid};
 
-/// The extensions that get a media type, each with the offset and bytes of its signature.
-const SIGNATURES: [(&str, &str, usize, &[u8]); 6] = [
-    (".png", "image/png", 0, b"\x89PNG\r\n\x1a\n"),
-    (".jpg", "image/jpeg", 0, b"\xff\xd8\xff"),
-    (".jpeg", "image/jpeg", 0, b"\xff\xd8\xff"),
-    (".gif", "image/gif", 0, b"GIF8"),
-    (".webp", "image/webp", 8, b"WEBP"),
-    (".pdf", "application/pdf", 0, b"%PDF-"),
+/// The extensions that get a media type. Pages preview files by it, so SVG and HTML have none.
+const MEDIA_TYPES: [(&str, &str); 16] = [
+    (".png", "image/png"),
+    (".jpg", "image/jpeg"),
+    (".jpeg", "image/jpeg"),
+    (".gif", "image/gif"),
+    (".webp", "image/webp"),
+    (".avif", "image/avif"),
+    (".heic", "image/heic"),
+    (".heif", "image/heif"),
+    (".mp4", "video/mp4"),
+    (".mov", "video/quicktime"),
+    (".webm", "video/webm"),
+    (".m4a", "audio/mp4"),
+    (".mp3", "audio/mpeg"),
+    (".ogg", "audio/ogg"),
+    (".opus", "audio/ogg"),
+    (".pdf", "application/pdf"),
 ];
 
 /// Checks that a file name is harmless and ends with one of the lower-case `extensions`.
 ///
 /// # Errors
-/// INVALID_FIELD.
+/// INVALID_FIELD or FILE_TYPE_NOT_ALLOWED.
 pub fn check_file_name(name: &str, extensions: &[String]) -> Result<(), Status> {
     // Bidirectional overrides can disguise the extension.
     let is_unsafe = |c: char| {
@@ -34,10 +45,7 @@ pub fn check_file_name(name: &str, extensions: &[String]) -> Result<(), Status> 
         .iter()
         .any(|extension| lower.ends_with(extension))
     {
-        format!(
-            "this type of file is not allowed; send one of {}",
-            extensions.join(" ")
-        )
+        return Err(file_type_not_allowed(extensions));
     } else {
         return Ok(());
     };
@@ -47,12 +55,11 @@ pub fn check_file_name(name: &str, extensions: &[String]) -> Result<(), Status> 
 /// Returns the media type on which name and content agree. Other files are opaque to browsers.
 pub fn detect_media_type(name: &str, content: &[u8]) -> &'static str {
     let name = name.to_ascii_lowercase();
-    let known = SIGNATURES
-        .into_iter()
-        .find(|(extension, _, at, signature)| {
-            name.ends_with(extension) && content.get(*at..at + signature.len()) == Some(signature)
-        });
-    known.map_or("application/octet-stream", |(_, media_type, ..)| media_type)
+    let known = MEDIA_TYPES.into_iter().find(|(extension, media_type)| {
+        name.ends_with(extension) && has_signature(media_type, content)
+    });
+
+    known.map_or("application/octet-stream", |(_, media_type)| media_type)
 }
 
 /// Returns a `Content-Disposition` that makes browsers save the file (RFC 6266).
@@ -93,7 +100,13 @@ mod tests {
     #[test]
     fn a_media_type_needs_both_extension_and_signature() {
         assert_eq!(detect_media_type("a.GIF", b"GIF89a"), "image/gif");
-        for (name, content) in [("a.gif", "<script>"), ("a.txt", "GIF89a"), ("a.webp", "")] {
+        for (name, content) in [
+            ("a.gif", "<script>"),
+            ("a.txt", "GIF89a"),
+            ("a.webp", ""),
+            ("a.svg", "<svg/>"),
+            ("a.avif", "<svg/>"),
+        ] {
             assert_eq!(
                 detect_media_type(name, content.as_bytes()),
                 "application/octet-stream"

@@ -30,7 +30,9 @@ use self::file_type::{check_file_name, detect_media_type};
 use crate::base::metrics::files::count_attachment;
 use crate::base::settings::NodeSettings;
 use crate::base::settings::files::AttachmentSettings;
-use crate::base::status::{StatusReason, invalid, reject_status, status_with_reason};
+use crate::base::status::{
+    StatusReason, file_too_large, invalid, reject_status, status_with_reason,
+};
 use crate::engine::driver::Driver;
 use crate::engine::grants::UploadScope;
 use crate::engine::history::HistoryReader;
@@ -90,12 +92,13 @@ impl AttachmentStore {
     ) -> Result<Attachment, Status> {
         check_file_name(&name, &self.settings.attachment_types)?;
         let max = self.settings.attachment_bytes_max;
-        if !(1..=u64::from(max)).contains(&length) {
-            return Err(invalid(
-                "file",
-                &format!("has {length} bytes; send 1 to {max}"),
-            ));
+        if length > u64::from(max) {
+            return Err(file_too_large(length, max));
         }
+        if length == 0 {
+            return Err(invalid("file", &format!("is empty; send 1 to {max} bytes")));
+        }
+
         let mut file = self.spool_body(length, body).await?;
         let _permit = self.storing.acquire().await;
         let id = self.allocate_id(scope).await?;

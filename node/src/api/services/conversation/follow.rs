@@ -16,7 +16,7 @@ use super::list::{PAGE_SIZE, PAGE_SIZE_MAX, PageStart, read_page};
 use crate::admission::access::chats::{ChatCaller, foreign_chat};
 use crate::api::services::chat_stream::POSITION_POLL_INTERVAL;
 use crate::base::status::not_found;
-use crate::engine::convert::entry_view::author_to_api;
+use crate::engine::convert::entry_view::pictured_author_to_api;
 use crate::engine::convert::view;
 use crate::engine::driver::Driver;
 use crate::engine::history::HistoryReader;
@@ -177,7 +177,8 @@ impl ChatFollower {
                 EntryList::Internal => continue,
             };
             if notice.by.person != *reader && notice.is_pending(state, chat) {
-                authors.push(author_to_api(state.author_of(&notice.by.person), reader));
+                let author = state.author_of(&notice.by.person);
+                authors.push(pictured_author_to_api(state, author, reader));
                 self.due = self.due.min(until);
             }
         }

@@ -11,7 +11,6 @@ use tonic::Status;
 
 use crate::admission::access::chats::ChatCaller;
 use crate::base::status::{invalid, not_found};
-use crate::engine::convert::entry_view::entry_to_api;
 use crate::engine::driver::Driver;
 use crate::engine::history::HistoryReader;
 
@@ -128,9 +127,9 @@ pub(super) async fn read_page(
             entries.reverse();
         }
         page.extend(
-            entries
+            history
+                .show_entries(entries, reader)
                 .into_iter()
-                .map(|entry| entry_to_api(entry, reader))
                 .take_while(|entry| {
                     let fits = bytes < PAGE_BYTES_MAX;
                     bytes += entry.text.len();

@@ -26,7 +26,9 @@ use crate::admission::ingress::serve::hold_until_sent;
 use crate::admission::ingress::{PerAddressLimit, Permit};
 use crate::base::metrics;
 use crate::base::protocol::{ATTACHMENTS_PATH, TRANSCRIPT_PATH};
-use crate::base::status::{conflict, invalid, not_found, overloaded, unauthenticated};
+use crate::base::status::{
+    StatusReason, conflict, invalid, not_found, overloaded, status_with_reason, unauthenticated,
+};
 use crate::engine::convert::entry_view::attachment_to_api;
 use crate::engine::driver::{CallSource, WriteError};
 use crate::engine::grants::{TranscriptLink, UploadScope};
@@ -103,7 +105,8 @@ impl FileHandler {
             .and_then(|entry| entry.content?.attachment)
             .ok_or_else(missing)?;
         if file.verdict == ScanVerdict::Blocked {
-            return Err(conflict(
+            return Err(status_with_reason(
+                StatusReason::FileBlocked,
                 "the scanner blocked this file; ask the sender for another",
             ));
         }
