@@ -1,30 +1,40 @@
-// Draws the chat button on a website, and loads the chat in a frame on the first click.
+// Draws the chat button on a website, and loads the chat in a frame when it is needed.
 (() => {
-  const script = /** @type {HTMLScriptElement} */ (document.currentScript);
+  let script = /** @type {HTMLScriptElement} */ (document.currentScript);
   const globals = /** @type {Record<string, any>} */ (window);
-  if (globals.meridianChat) return;
+  // Some sites run the tag again on every page.
+  if (globals.meridianChat) return globals.meridianChat.refresh();
 
-  const settings = script.dataset;
   const { origin } = new URL(script.src);
-  const flag = `meridian-chat-${settings.widget}`;
-  const translated = { ar: "محادثة", ja: "チャット", pl: "Czat" }[navigator.language.slice(0, 2)];
+  /** Reads an option. Tag managers drop attributes, so the address may hold it. */
+  const read = (/** @type {string} */ name) =>
+    script.getAttribute(`data-${name}`) ?? new URL(script.src).searchParams.get(name) ?? undefined;
+  const complain = (/** @type {string} */ text) => console.error(`Meridian chat: ${text}`);
+  const widget = read("widget");
+  if (!widget) return complain('the script tag needs data-widget="ID", or ?widget=ID in its src');
 
+  const language = read("language");
+  const address = `${origin}/embed/${widget}`;
+  const flag = `meridian-chat-${widget}`;
   const styles = new CSSStyleSheet();
   styles.replaceSync(`
     :host { all: initial !important; }
     :host::before, :host::after, [hidden] { display: none !important; }
     button, iframe {
       position: fixed; z-index: var(--meridian-z-index, 1000);
-      ${settings.side === "left" ? "left" : "right"}: 20px; bottom: var(--meridian-bottom, 20px);
+      ${read("side") === "left" ? "left" : "right"}: 20px; bottom: var(--meridian-bottom, 20px);
       box-sizing: border-box; border: 1px solid #8886; box-shadow: 0 4px 24px #0003;
     }
     button {
       padding: 14px 24px; border-radius: 26px 26px 6px; cursor: pointer;
-      background: var(--meridian-color, #0a6174); color: #fff; font: 600 16px/24px system-ui;
+      background: #0a6174; color: #fff; font: 600 16px/24px system-ui;
     }
     button:focus-visible { outline: 2px solid #000; outline-offset: 2px; box-shadow: 0 0 0 6px #fff; }
     [aria-busy=true] { cursor: progress; }
-    b:not(:empty) { padding: 2px 8px; border-radius: 12px; background: #fff; color: #000; }
+    b:not(:empty) {
+      margin-inline-start: 4px; padding: 2px 8px; border-radius: 12px;
+      background: #b3261e; color: #fff; box-shadow: 0 0 0 2px #fff;
+    }
     iframe {
       width: 380px; height: min(640px, 100% - 20px - var(--meridian-bottom, 20px));
       border-radius: 16px;
@@ -42,27 +52,93 @@
   const button = document.createElement("button");
   const badge = document.createElement("b");
   const frame = document.createElement("iframe");
+  const observer = new MutationObserver(() => host.isConnected || place(document.documentElement));
   let ready = false;
   let wanted = false;
+  let loadTimer = 0;
+  let titlePrefix = "";
   let unlock = () => {};
+  /** Settles the promises of `reset`. The sign-out is owed while there is one. @type {(() => void)[]} */
+  const signOuts = [];
+  /** The token of `identify`. It counts until the tag's token changes. @type {string | undefined} */
+  let token;
+  /** @type {string | undefined} */
+  let tagToken;
+  const seenTokens = new Set();
+  /** The tokens before the last `reset`. A tag that returns from a cache must not revive them. */
+  const retiredTokens = new Set();
 
   /** @param {object} message */
   const post = (message) => frame.contentWindow?.postMessage(message, origin);
 
+  /** Returns "chat", "sign-out" or nothing. */
+  function readFlag() {
+    const pair = document.cookie.split("; ").find((pair) => pair.startsWith(`${flag}=`));
+    return pair?.split("=")[1];
+  }
+
+  /** Stores the flag for the widest domain that takes it, so that subdomains share it. */
+  function writeFlag(value = "") {
+    const labels = location.hostname.split(".");
+    const cookie = `${flag}=${value}; path=/; samesite=lax; max-age=${value ? 30 * 86_400 : 0}`;
+    for (let count = 1; count <= labels.length; count++) {
+      document.cookie = `${cookie}; domain=${labels.slice(-count).join(".")}`;
+      if (value && readFlag() === value) return;
+    }
+  }
+
   /** The button stays until the frame works, so an error page never covers the site. */
-  function draw() {
+  function draw(focus = false) {
     const open = wanted && ready;
     frame.hidden = !open;
     button.hidden = open;
     button.ariaBusy = String(wanted && !ready);
-    if (open) frame.focus();
-    if (ready) post({ type: "shown", open });
+    if (open && focus) frame.focus();
+    if (ready) post({ type: "shown", open, focus });
+  }
+
+  /** Shows the unread count on the button and in the tab's title. */
+  function drawUnread(count = "") {
+    badge.textContent = count;
+    // A framework may still compare the title with its own.
+    if (document.readyState !== "complete" || !(count || titlePrefix)) return;
+    const title = document.title.slice(
+      document.title.startsWith(titlePrefix) ? titlePrefix.length : 0,
+    );
+    titlePrefix = count && `(${count}) `;
+    document.title = titlePrefix + title;
+  }
+
+  function load() {
+    if (frame.parentNode) return;
+    root.append(frame);
+    clearTimeout(loadTimer);
+    loadTimer = setTimeout(giveUp, 30_000);
+  }
+
+  /** Lets the next click try again. */
+  function giveUp() {
+    complain(`${address} does not load; check the network, and frame-src in the security policy`);
+    wanted = false;
+    frame.remove();
+    draw();
+  }
+
+  /** Discards the frame with all that it shows, and loads a new one. */
+  function reload() {
+    ready = false;
+    frame.remove();
+    unlock();
+    drawUnread();
+    draw();
+    load();
   }
 
   function open() {
     wanted = true;
-    if (!ready) root.append(frame);
-    draw();
+    load();
+    refresh();
+    draw(true);
   }
 
   function close() {
@@ -71,39 +147,59 @@
     button.focus();
   }
 
+  /** Signs the visitor out. The next page completes it if this one ends too early. */
   function reset() {
-    wanted = ready = false;
-    badge.textContent = "";
-    frame.remove();
-    unlock();
-    draw();
+    const done = new Promise((resolve) => signOuts.push(() => resolve(undefined)));
+    token = undefined;
+    for (const seen of seenTokens) retiredTokens.add(seen);
+    writeFlag("sign-out");
+    wanted = false;
+    reload();
+    return done;
   }
 
-  /** Keeps the field above a phone's keyboard. */
-  function fitViewport() {
-    frame.style.setProperty("--top", `${visualViewport?.offsetTop}px`);
-    frame.style.setProperty("--height", `${visualViewport?.height}px`);
+  /** @param {string} [next] */
+  function identify(next) {
+    readTag();
+    token = next || undefined;
+    seenTokens.add(token);
+    if (ready) sendContext();
   }
 
-  /** @param {(storage: Storage) => unknown} action */
-  function tryStorage(action) {
-    try {
-      return action(localStorage);
-    } catch {
-      // Storage is blocked. The chat then resumes with a click.
-    }
+  /** Takes the options and the token from the current page's tag. */
+  function readTag() {
+    script =
+      [...document.scripts].findLast(({ src }) => src.startsWith(`${origin}/widget.js`)) ?? script;
+    const found = script.dataset.visitor;
+    if (found === tagToken) return;
+    tagToken = found;
+    token = retiredTokens.has(found) ? undefined : found;
+    seenTokens.add(found);
+  }
+
+  function refresh() {
+    readTag();
+    drawUnread(badge.textContent);
+    if (ready) sendContext();
   }
 
   async function sendContext() {
-    const { visitorFunction, queue } = settings;
-    const pageUrl = (location.origin + location.pathname).slice(0, 1024);
+    readTag();
+    const source = read("visitor-function");
+    const asker = frame.contentWindow;
     // The chat reports a failing function as a rejected token.
     /** @type {string | undefined} */
     let visitor = "unavailable";
     try {
-      visitor = visitorFunction ? await globals[visitorFunction]() : settings.visitor;
+      visitor = token ?? (source && (await globals[source]()));
     } finally {
-      post({ type: "context", visitor, queue, pageUrl });
+      const pageUrl = (location.origin + location.pathname).slice(0, 1024);
+      const signOut = signOuts.length > 0 || readFlag() === "sign-out";
+      // A frame that was loaded meanwhile may serve another visitor.
+      asker?.postMessage(
+        { type: "context", visitor, queue: read("queue"), pageUrl, signOut },
+        origin,
+      );
     }
   }
 
@@ -121,39 +217,100 @@
     }
   }
 
+  /** Keeps the field above a phone's keyboard. */
+  function fitViewport() {
+    frame.style.setProperty("--top", `${visualViewport?.offsetTop}px`);
+    frame.style.setProperty("--height", `${visualViewport?.height}px`);
+  }
+
+  /** Adds the widget to the page, and again if the site removes it. @param {Element} parent */
+  function place(parent) {
+    ready = false;
+    draw();
+    parent.append(host);
+    for (const node of [document, document.documentElement, parent])
+      observer.observe(node, { childList: true });
+  }
+
+  /** @param {{ color?: string, texts?: { language?: string, key?: string, text?: string }[], message?: string }} launcher */
+  function start({ color, texts = [], message }) {
+    if (message) return complain(message);
+
+    const tags = [language ?? [], navigator.languages].flat();
+    const spoken =
+      tags
+        .map((tag) => tag.toLowerCase().split(/[-_]/)[0])
+        .find((tag) => /^(en|de|es|fr|pt|pl|n[bno]|sv|ar|ja|zh)$/.test(tag)) ?? "en";
+    const findLabel = (tag = "") =>
+      texts.find((text) => text.key === "chat" && (text.language ?? "").split("-")[0] === tag)
+        ?.text;
+    const translated = {
+      ar: "محادثة",
+      fr: "Discuter",
+      ja: "チャット",
+      pl: "Czat",
+      pt: "Conversar",
+      sv: "Chatta",
+      zh: "在线客服",
+    }[spoken];
+    frame.title = read("label") ?? findLabel(spoken) ?? findLabel() ?? translated ?? "Chat";
+    button.append(frame.title, " ", badge);
+    if (color) {
+      const [red, green, blue] = [1, 3, 5].map(
+        (at) => ((parseInt(color.slice(at, at + 2), 16) / 255 + 0.055) / 1.055) ** 2.4,
+      );
+      button.style.background = color;
+      button.style.color = 0.2126 * red + 0.7152 * green + 0.0722 * blue > 0.179 ? "#000" : "#fff";
+    }
+
+    // React tolerates a foreign element only at the end of <body>, which may hide or distort it.
+    const { display, transform } = getComputedStyle(document.body);
+    place(display === "none" || transform !== "none" ? document.documentElement : document.body);
+    // A visitor who has written loads the chat hidden, to stay connected and count unread messages.
+    if (readFlag()) load();
+  }
+
   addEventListener("message", ({ data, source, origin: sender }) => {
     if (source !== frame.contentWindow || sender !== origin) return;
     if (data.type === "context") sendContext();
     if (data.type === "lock") lock();
     if (data.type === "unlock") unlock();
     if (data.type === "close") close();
+    if (data.type === "reload") reload();
+    if (data.type === "complaint") complain(data.text);
+    if (data.type === "signedOut") {
+      writeFlag();
+      for (const settle of signOuts.splice(0)) settle();
+    }
     if (data.type === "ready") {
+      const focus = wanted;
+      clearTimeout(loadTimer);
       ready = true;
-      draw();
+      wanted ||= !!data.open;
+      draw(focus);
     }
     if (data.type === "status") {
-      badge.textContent = data.unread || "";
-      tryStorage((storage) =>
-        data.running ? storage.setItem(flag, "1") : storage.removeItem(flag),
-      );
+      drawUnread(String(data.unread || ""));
+      if (data.used && readFlag() !== "sign-out") writeFlag("chat");
     }
   });
+  addEventListener("load", () => drawUnread(badge.textContent));
   visualViewport?.addEventListener("resize", fitViewport);
   visualViewport?.addEventListener("scroll", fitViewport);
 
-  frame.src = `${origin}/embed/${settings.widget}`;
-  frame.title = settings.label ?? translated ?? "Chat";
+  frame.src = address + (language ? `?language=${encodeURIComponent(language)}` : "");
   frame.allow = "autoplay";
   badge.ariaLive = "polite";
-  button.append(frame.title, " ", badge);
   button.onclick = open;
   root.adoptedStyleSheets = [styles];
   root.append(button);
-  // A running chat loads hidden, to keep its place and count unread messages.
-  if (tryStorage((storage) => storage.getItem(flag))) root.append(frame);
+  readTag();
   fitViewport();
-  draw();
-  // Some sites replace <body> when they navigate.
-  document.documentElement.append(host);
-  globals.meridianChat = { open, close, reset };
+  globals.meridianChat = { open, close, identify, refresh, reset };
+
+  const parsed = new Promise((resolve) => {
+    if (document.readyState === "loading") addEventListener("DOMContentLoaded", resolve);
+    else resolve(null);
+  });
+  parsed.then(() => start({}));
 })();

@@ -81,7 +81,13 @@ describe("the widget", () => {
     async function press(...keys) {
       for (const key of keys) await page.keyboard.press(key);
     }
-    const visitor = await Visitor.openWidget(page, () => press("Tab", "Enter"));
+    const visitor = await Visitor.openWidget(page, () =>
+      page
+        .getByRole("button")
+        .waitFor()
+        .then(() => press("Tab", "Enter")),
+    );
+    await visitor.frame.waitForSelector("footer textarea:focus");
     await press("a", "Shift+Enter", "b", "Enter");
     await visitor.waitForThread(["a\nb"]);
     await agent.act({ endChat: { chatId: (await agent.accept()).chatId } });

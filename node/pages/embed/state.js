@@ -1,10 +1,13 @@
 // The visitor's chat, and the messages to and from the loader on the website.
 import { computed, effect, signal } from "@preact/signals";
-import { ApiError, call, credentials, retry, watch } from "../shared/api.js";
+import { ApiError, call, retry, watch } from "../shared/api.js";
 import { Conversation } from "../shared/conversation.js";
 import { playChime } from "../shared/elements.js";
 import { parseTimestamp, toDuration } from "../shared/time.js";
 import { formatDuration, loadWords } from "../shared/words.js";
+import { askSite, context, forgetVisitor, open, postToSite, visitorToken } from "./site.js";
+
+export { open, postToSite };
 
 /** @type {import("../shared/words.js").Translate<typeof import("../words/embed/en.js").default>} */
 export const t = await loadWords("embed");
@@ -22,7 +25,6 @@ export const view = signal(
 export const firstTexts = signal(/** @type {string[]} */ ([]));
 export const draft = signal("");
 export const notice = signal("");
-export const open = signal(false);
 export const sound = signal(true);
 const stream = signal(/** @type {ReturnType<typeof watch> | null} */ (null));
 const retrying = signal(false);
@@ -31,8 +33,6 @@ const visible = signal(!document.hidden);
 export const ended = computed(() => /WRAP_UP|CLOSED/.test(chat.value.phase ?? ""));
 export const offline = computed(() => retrying.value || stream.value?.state.value === "broken");
 
-/** @type {{ visitor?: string, queue?: string, pageUrl?: string }} */
-let context = {};
 let clockOffset = 0;
 
 export const readClock = () => Date.now() + clockOffset;
@@ -40,20 +40,6 @@ export const readClock = () => Date.now() + clockOffset;
 export const isMine = ({ author }) => author?.role === "AUTHOR_ROLE_VISITOR";
 /** @param {Api.VisitorChat} [chat] */
 export const isRunning = (chat) => !!chat?.phase && chat.phase !== "CHAT_PHASE_CLOSED";
-/** Only the widget's origins may frame this page. @param {object} message */
-export const postToSite = (message) => parent.postMessage(message, "*");
-
-/** Returns the loader's answer. @param {"context" | "lock"} type */
-function askSite(type) {
-  postToSite({ type });
-  return new Promise((resolve) => {
-    addEventListener("message", function receive({ source, data }) {
-      if (source !== parent || data?.type !== type) return;
-      removeEventListener("message", receive);
-      resolve(data);
-    });
-  });
-}
 
 export function findQueue() {
   const queues = panel.value?.queues ?? [];
@@ -130,8 +116,7 @@ function follow(next = {}) {
 
 /** Gets a fresh identity from the website, and the chat that belongs to it. */
 async function identify() {
-  context = await askSite("context");
-  credentials.getHeaders = () => ({ "meridian-visitor": context.visitor ?? "" });
+  await askSite("context");
   const known = chat.value.chatId;
   const found = await callPatiently("PageService/GetWidget", {});
   clockOffset = parseTimestamp(found.clusterTime) - Date.now();
@@ -191,14 +176,9 @@ export async function changeChat(method, fields) {
   if (ended.value) chat.value = { ...chat.value, rating: response.chat?.rating };
 }
 
-export async function forgetChat() {
-  await fetch(`${location.pathname}/sign-out`, { method: "POST" });
-  await refresh();
-}
+export const forgetChat = forgetVisitor;
 
-addEventListener("message", ({ source, data }) => {
-  if (source === parent && data?.type === "shown") open.value = data.open;
-});
+visitorToken.subscribe(() => panel.peek() && refresh().catch(report));
 addEventListener("visibilitychange", () => (visible.value = !document.hidden));
 addEventListener("online", () => stream.value?.reconnect());
 setInterval(
@@ -213,5 +193,5 @@ effect(() => {
     (entry) => Number(entry.number) > read && (entry.text || entry.attachment) && !isMine(entry),
   ).length;
   if (unread && open.value && visible.value && view.value === "chat") store?.markRead();
-  if (panel.value) postToSite({ type: "status", unread, running: isRunning(chat.value) });
+  if (panel.value) postToSite({ type: "status", unread, used: !!chat.value.chatId });
 });

@@ -8,11 +8,22 @@ import { startWebsite } from "./website.js";
 
 /** A visitor's open widget. */
 export class Visitor {
-  static async openWidget(page, activate = (button) => button.click()) {
+  /** Opens the panel, unless it has followed from the previous page. */
+  static async openWidget(page, activate = (button) => button.click({ timeout: 2000 })) {
+    await eventually(async () => {
+      if (await page.locator("meridian-chat iframe").isVisible()) return;
+      await activate(page.locator("meridian-chat button"));
+    });
+    return Visitor.findWidget(page);
+  }
+
+  /** Waits for an open panel, or for the chat as a page of its own. */
+  static async findWidget(page) {
     const launcher = page.locator("meridian-chat button");
-    await activate(launcher);
-    const frame = await (await page.waitForSelector("meridian-chat iframe")).contentFrame();
-    await frame.waitForSelector("footer textarea:focus");
+    const frame = page.url().includes("/embed/")
+      ? page.mainFrame()
+      : await (await page.waitForSelector("meridian-chat iframe")).contentFrame();
+    await frame.waitForSelector("footer textarea");
     return Object.assign(new Visitor(), {
       page,
       frame,

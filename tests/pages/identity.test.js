@@ -1,0 +1,88 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { Shop, Visitor } from "./harness/shop.js";
+import { SIGNING_WIDGET as widget, signVisitor } from "./harness/tokens.js";
+import { eventually } from "./harness/wait.js";
+
+/** Replaces the body and runs its tag again, as Turbo does. Calls `reset` before the tag runs. */
+function swapPage(page, { token, reset = false }) {
+  return page.evaluate(
+    async ([token, reset]) => {
+      const tag = document.createElement("script");
+      tag.src = document.querySelector("script[data-widget]").src;
+      Object.assign(tag.dataset, { widget: "shop" }, token && { visitor: token });
+      const ran = new Promise((resolve) => (tag.onload = resolve));
+      document.body = document.createElement("body");
+      document.body.append(tag);
+      await Promise.all([reset && meridianChat.reset(), ran]);
+    },
+    [token, reset],
+  );
+}
+
+async function expectEmptyWidget(page) {
+  const visitor = await Visitor.openWidget(page);
+  await visitor.waitForText("How can we help?");
+  await visitor.waitForThread([]);
+  assert.equal(await visitor.field.inputValue(), "");
+  return visitor;
+}
+
+describe("the visitor's identity", () => {
+  const shop = new Shop();
+
+  /** Returns a visitor with a message and a draft. */
+  async function writeAs(test, token, options) {
+    await shop.openQueue({ widget });
+    const site = { data: token && { visitor: token } };
+    const visitor = await shop.visit(test, { site, ...options });
+    await visitor.say("Private words");
+    await visitor.waitForThread(["Private words"]);
+    await visitor.field.fill("A private draft");
+    return visitor;
+  }
+
+  it("shows the next user of a single-page shop nothing after reset()", async (test) => {
+    const { page } = await writeAs(test, signVisitor("alice-1"));
+    await swapPage(page, { token: signVisitor("bob-1"), reset: true });
+    const cookies = await page.context().cookies();
+    assert.deepEqual(cookies, []);
+
+    const bob = await expectEmptyWidget(page);
+    const request = page.waitForRequest(/StartChat/);
+    await bob.say("I am Bob");
+    const claims = (await request).headers()["meridian-visitor"].split(".")[1];
+    assert.equal(JSON.parse(Buffer.from(claims, "base64url")).sub, "bob-1");
+    await bob.waitForThread(["I am Bob"]);
+    assert.equal((await shop.listChats()).length, 2);
+  });
+
+  it("empties the widget if the page has another token, even without reset()", async (test) => {
+    const { page, frame } = await writeAs(test, signVisitor("alice-2"));
+    await page.evaluate((token) => meridianChat.identify(token), signVisitor("bob-2"));
+    await eventually(() => assert.ok(frame.isDetached()));
+    await expectEmptyWidget(page);
+  });
+
+  it("does not sign in again from a tag that outlives the sign-out", async (test) => {
+    const token = signVisitor("alice-3");
+    const { page } = await writeAs(test, token);
+    await page.evaluate(() => meridianChat.reset());
+    await expectEmptyWidget(page);
+
+    await swapPage(page, {});
+    await swapPage(page, { token });
+    await expectEmptyWidget(page);
+  });
+
+  it("completes a sign-out on the next page if the site leaves at once", async (test) => {
+    const { page } = await writeAs(test, undefined, { expectedErrors: /net::ERR_/ });
+    shop.cluster.network.refuse();
+    await page.evaluate(() => void meridianChat.reset());
+    await page.goto("about:blank");
+    shop.cluster.network.restore();
+    await page.goto(shop.website.publish());
+    await expectEmptyWidget(page);
+    assert.deepEqual(await page.context().cookies(), []);
+  });
+});
