@@ -4,7 +4,7 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::commands::Context;
 use crate::commands::chats_and_agents::{agents, chats, emergency_close, queues, top};
-use crate::commands::cluster::{self, backup, wait};
+use crate::commands::cluster::{self, backup, deliveries, email, wait};
 use crate::commands::command_line::{completion, context, man};
 use crate::commands::configuration::{apply, config, coverage, schedules};
 use crate::commands::security::{audit, certs, keys, visitors};
@@ -54,6 +54,12 @@ pub enum CliCommand {
     /// Create, list and restore backups
     #[command(subcommand)]
     Backup(backup::BackupCommand),
+    /// Test the cluster's email
+    #[command(subcommand)]
+    Email(email::EmailCommand),
+    /// Pause or resume outgoing email
+    #[command(subcommand)]
+    Deliveries(deliveries::DeliveriesCommand),
     /// Check the cluster for problems and risks, and suggest fixes
     ///
     /// Pass every node with --endpoint. Exits with 1 if there is a warning or a critical finding.
@@ -170,6 +176,8 @@ pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
         CliCommand::Wait(command) => wait::run(&context, command).await,
         CliCommand::SupportBundle(command) => support::run(&context, &global, command).await,
         CliCommand::Backup(command) => backup::run(&context, command).await,
+        CliCommand::Email(command) => email::run(&context, command).await,
+        CliCommand::Deliveries(command) => deliveries::run(&context, command).await,
         CliCommand::Agents(command) => agents::run(&context, command).await,
         CliCommand::Queues(command) => queues::run(&context, command).await,
         CliCommand::Chats(command) => chats::run(&context, command).await,

@@ -27,7 +27,10 @@ const GROUPS: [(&str, &[&str]); 7] = [
         "Configuration",
         &["apply", "config", "schedules", "coverage"],
     ),
-    ("Cluster", &["cluster", "backup", "wait"]),
+    (
+        "Cluster",
+        &["cluster", "backup", "email", "deliveries", "wait"],
+    ),
     ("Troubleshooting", &["doctor", "support-bundle"]),
     ("Security", &["certs", "keys", "audit", "visitors"]),
     ("Testing", &["try", "demo", "load", "drill"]),

@@ -15,10 +15,12 @@ settings:
   MERIDIAN_ATTACHMENTS: s3://example-chat/attachments
   MERIDIAN_EMAIL_FROM: help@example.com
   MERIDIAN_SMTP: smtp://mail.example.com
-  MERIDIAN_SMTP_CREDENTIALS: /smtp/credentials
+  MERIDIAN_SMTP_USER: meridian
+  # Each key of the Kubernetes secret is one file, such as smtp-password.
+  MERIDIAN_SECRETS: /secrets
 extraEnvFrom: [{secretRef: {name: meridian-s3}}]
-extraVolumes: [{name: smtp, secret: {secretName: meridian-smtp}}]
-extraVolumeMounts: [{name: smtp, mountPath: /smtp, readOnly: true}]
+extraVolumes: [{name: secrets, secret: {secretName: meridian-secrets}}]
+extraVolumeMounts: [{name: secrets, mountPath: /secrets, readOnly: true}]
 network:
   clients: [{namespaceSelector: {matchLabels: {meridian/clients: "yes"}}}]
   metrics: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]

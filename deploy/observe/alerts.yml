@@ -225,6 +225,15 @@ groups:
           summary: "{{ $value }} emails wait, and none is delivered"
           runbook_url: docs/operate/runbooks/email-stuck.md
 
+      - alert: MeridianEmailLost
+        expr: >
+          sum by (meridian_cluster) (increase(meridian_emails_total{result=~"expired|limited"}[1h])) > 0
+          or max by (meridian_cluster) (meridian_outbox_emails) > 45000
+        labels: {severity: warning}
+        annotations:
+          summary: Emails were given up, or the outbox is nearly full
+          runbook_url: docs/operate/runbooks/email-lost.md
+
       - alert: MeridianAttachmentsFailing
         expr: >
           sum by (meridian_cluster, meridian_node, result)

@@ -365,6 +365,25 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'meridian_emails_total{meridian_cluster="c", meridian_node="1", result="expired"}', values: '0x10 1x5'}
+      - {series: 'meridian_emails_total{meridian_cluster="typos", meridian_node="1", result="rejected"}', values: '0+1x15'}
+      - {series: 'meridian_outbox_emails{meridian_cluster="full", meridian_node="1"}', values: '45000x10 45001x5'}
+    alert_rule_test:
+      - {alertname: MeridianEmailLost, eval_time: 9m}
+      - alertname: MeridianEmailLost
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {severity: warning, meridian_cluster: c}
+            exp_annotations:
+              summary: Emails were given up, or the outbox is nearly full
+              runbook_url: docs/operate/runbooks/email-lost.md
+          - exp_labels: {severity: warning, meridian_cluster: full}
+            exp_annotations:
+              summary: Emails were given up, or the outbox is nearly full
+              runbook_url: docs/operate/runbooks/email-lost.md
+
+  - interval: 1m
+    input_series:
       - {series: 'meridian_attachments_total{meridian_cluster="c", meridian_node="1", result="store_failed"}', values: '0x15 1+1x5'}
       - {series: 'meridian_attachments_total{meridian_cluster="c", meridian_node="1", result="blocked"}', values: '0+5x21'}
     alert_rule_test:

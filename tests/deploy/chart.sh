@@ -16,7 +16,7 @@ valid() { # validates the rendered manifests
 helm lint --strict --quiet helm/meridian
 helm template meridian helm/meridian --namespace meridian --values helm/five-regions.yaml >"$made"
 valid
-for line in 'name: meridian-s3' 'secretName: meridian-smtp' 'mountPath: /smtp'; do
+for line in 'name: meridian-s3' 'secretName: meridian-secrets' 'mountPath: /secrets'; do
   grep -q "$line" "$made" || { echo "chart: five-regions.yaml renders no '$line'" >&2; exit 1; }
 done
 helm template meridian helm/meridian --namespace meridian --set platformAssignsUser=true >"$made"

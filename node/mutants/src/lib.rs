@@ -77,6 +77,8 @@ pub enum Mutant {
     EntryNumberSkipped,
     /// A retried message is stored again.
     MessagesRepeat,
+    /// An answer is not mailed if an earlier one waits in the outbox.
+    LaterAnswerUnmailed,
     /// Notes go into the public list.
     NotesPublic,
     /// An agent can still write after a hand-over.
@@ -84,7 +86,7 @@ pub enum Mutant {
 }
 
 /// All mutants.
-pub const ALL: [Mutant; 37] = [
+pub const ALL: [Mutant; 38] = [
     Mutant::AcceptsOldOffers,
     Mutant::AcceptsWithoutOffer,
     Mutant::SessionsUnfenced,
@@ -120,6 +122,7 @@ pub const ALL: [Mutant; 37] = [
     Mutant::DeferredLeavesLine,
     Mutant::EntryNumberSkipped,
     Mutant::MessagesRepeat,
+    Mutant::LaterAnswerUnmailed,
     Mutant::NotesPublic,
     Mutant::FormerOwnerWrites,
 ];

@@ -176,10 +176,13 @@ impl State {
             Command::SendMessages(batch) => self.send_messages(batch),
             Command::RemoveMessage { by, row } => self.remove_message(by, row),
             Command::EmailTranscript { chat, address } => self.email_transcript(chat, address),
-            Command::FinishEmails(ids) => {
-                self.finish_emails(ids);
+            Command::ClaimDeliveries(ids) => self.claim_deliveries(ids),
+            Command::ReportAttempts(reports) => self.report_attempts(reports),
+            Command::PauseDeliveries { paused } => {
+                self.meta.outbox.paused = *paused;
                 Ok(Answer::Done)
             }
+            Command::SetEmailNode { node, sends } => self.set_email_node(*node, *sends),
             Command::MarkRead(marks) => self.mark_read(marks),
             Command::ArchiveChats { before } => self.plan_archive_run(*before),
             Command::EraseChats { chats, visitors } => self.erase_chats(chats, visitors),

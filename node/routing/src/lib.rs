@@ -10,7 +10,7 @@
 //! 2. Behaviour, as `impl State` blocks that may call each other:
 //!    - [`explain`]: reasons for decisions, estimates and previews
 //!    - [`admin`]: configuration and other commands of operators
-//!    - `messages`: conversations and emails
+//!    - `messages`: conversations and the outbox
 //!    - `agents`: sessions, presence, breaks and load
 //!    - `chats`: a chat from its start to its close
 //!    - [`matching`]: eligibility, the choice of an agent, offers

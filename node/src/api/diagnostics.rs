@@ -17,10 +17,12 @@ use crate::engine::language;
 use crate::ops::background::timers::days_left;
 use crate::ops::replay::ReplayCheck;
 
+mod deliveries;
 mod files;
 mod nodes;
 mod time;
 
+pub use deliveries::DeliveryFacts;
 pub use files::FileFacts;
 pub use time::TimeFacts;
 
@@ -69,8 +71,10 @@ pub struct NodeFacts {
     pub replay_check: Option<Result<ReplayCheck, String>>,
     /// The cluster's time and the clocks.
     pub times: TimeFacts,
-    /// The attachment store and email.
+    /// The attachment store.
     pub files: FileFacts,
+    /// The mail server and the secrets.
+    pub deliveries: DeliveryFacts,
 }
 
 impl NodeFacts {
@@ -81,6 +85,7 @@ impl NodeFacts {
         replay_check: Option<Result<ReplayCheck, String>>,
         times: TimeFacts,
         files: FileFacts,
+        deliveries: DeliveryFacts,
     ) -> Self {
         let status = group.status();
         let members = status.members.into_iter();
@@ -104,6 +109,7 @@ impl NodeFacts {
             replay_check,
             times,
             files,
+            deliveries,
         }
     }
 
@@ -130,7 +136,8 @@ pub fn diagnose(state: &State, facts: &NodeFacts) -> Vec<Finding> {
     check_certificates(facts, &mut found);
     check_disk(facts, &mut found);
     check_archive_run(state, facts, &mut found);
-    files::check_files(state, facts.node_id, &facts.files, &mut found);
+    files::check_files(facts.node_id, &facts.files, &mut found);
+    deliveries::check_deliveries(state, facts, &mut found);
     check_long_waits(state, &mut found);
     check_emergency_closes(state, &mut found);
     check_api_keys(state, &mut found);

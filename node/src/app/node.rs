@@ -11,6 +11,7 @@ use futures::future::BoxFuture;
 use meridian_raft::{GroupConfig, NodeId, RaftGroup, RaftRole, StartError, Timing, TimingError};
 use meridian_routing::command::Command;
 use meridian_tls::TlsError;
+use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use self::clients::serve_clients;
@@ -20,6 +21,7 @@ use crate::admission::access::oidc::code_flow::CodeFlow;
 use crate::admission::ingress::calls::CallLimitLayer;
 use crate::admission::ingress::proxies::TrustedProxies;
 use crate::admission::ingress::{PerAddressLimit, connection_limiter};
+use crate::api::services::deliveries::DeliveryHandler;
 use crate::api::services::files::FileHandler;
 use crate::api::services::{admin, conversation, visitor};
 use crate::api::web::WebLayer;
@@ -27,7 +29,7 @@ use crate::api::web::pages::PageServer;
 use crate::app::exporter::{self, METRICS_CONNECTIONS_MAX};
 use crate::base::apply_observer::{ApplyTraceWriter, InvariantObserver};
 use crate::base::dial::PeerDialer;
-use crate::base::env::{ApplyObserver, Environment};
+use crate::base::env::{ApplyObserver, Environment, MailServer};
 use crate::base::metrics;
 use crate::base::otlp;
 use crate::base::settings::{LeadershipMode, NodeSettings};
@@ -42,8 +44,10 @@ use crate::engine::replica::RoutingStateMachine;
 use crate::engine::subscriptions::Subscriptions;
 use crate::features::attachments::AttachmentStore;
 use crate::features::email::Mailer;
+use crate::features::email::smtp::{SmtpRelay, SmtpSettingsError};
 use crate::features::visitor_presence::VisitorPresence;
 use crate::ops::background::join_request::JoinClient;
+use crate::ops::background::outbox::email::{EmailSender, announce_email_node};
 use crate::ops::background::{archive, isolation, orphans, outbox, placement, promotion, timers};
 
 /// Responses allowed in flight beyond the call limit, for rejections and pages.
@@ -96,8 +100,8 @@ pub enum NodeError {
     #[error("--attachments: {0}")]
     Attachments(meridian_blob_store::BackupStoreError),
     /// The email settings are invalid.
-    #[error("{0}")]
-    Email(String),
+    #[error(transparent)]
+    Email(#[from] SmtpSettingsError),
     /// The OIDC settings are invalid.
     #[error("{0}")]
     Oidc(String),
@@ -120,6 +124,8 @@ pub struct Node {
     /// The bound metrics address, if any.
     pub metrics_listen: Option<SocketAddr>,
     tasks: Tasks,
+    /// Closes once the outbox has no call in flight after the stop.
+    deliveries: mpsc::Receiver<()>,
     metrics_task: JoinHandle<()>,
 }
 
@@ -201,6 +207,9 @@ impl Node {
             observer,
         );
         let leadership = LeadershipTracker::new(settings.leadership == LeadershipMode::Follow);
+        let relay = SmtpRelay::open(settings, &*network).await?.map(Arc::new);
+        let smtp_server = relay.clone().map(|relay| relay as Arc<dyn MailServer>);
+        let mail_server = env.mail_server.clone().or(smtp_server);
         let clock = env.clock.clone();
         let replica = LocalReplica::new(shared);
         let history = HistoryReader::new(replica.clone());
@@ -215,9 +224,7 @@ impl Node {
         );
         let attachments = AttachmentStore::open(&driver, history.clone(), settings)
             .map_err(NodeError::Attachments)?;
-        let mailer = Mailer::open(history.clone(), settings, &*network)
-            .await
-            .map_err(NodeError::Email)?;
+        let mailer = Mailer::new(history.clone(), settings);
         let files = Arc::new(FileHandler::new(
             driver.clone(),
             history.clone(),
@@ -299,6 +306,7 @@ impl Node {
                     settings.cluster.clone(),
                     dial,
                     files.clone(),
+                    Arc::new(DeliveryHandler::new(driver.clone(), relay, settings)),
                 ),
                 visitor::VisitorHandler::new(driver.clone(), history.clone(), presence, places_max),
                 conversations,
@@ -320,7 +328,10 @@ impl Node {
         tasks.spawn(timers::run_schedule_refresh(driver.clone()));
         tasks.spawn(timers::raise_feature_level(driver.clone()));
         tasks.spawn(placement::run_placement(driver.clone()));
-        tasks.spawn(outbox::run_outbox(driver.clone(), mailer));
+        let (delivering, deliveries) = mpsc::channel(1);
+        tasks.spawn(announce_email_node(driver.clone(), mailer.is_some()));
+        let email_sender = EmailSender::new(mailer, mail_server);
+        tasks.spawn(outbox::run_outbox(driver.clone(), email_sender, delivering));
         if let Some(store) = attachments {
             tasks.spawn(store.run_sweeps());
         }
@@ -358,6 +369,7 @@ impl Node {
             peer_listen: peer_address,
             metrics_listen,
             tasks,
+            deliveries,
             metrics_task,
         })
     }
@@ -387,13 +399,13 @@ impl Node {
     ///
     /// 1. Stops accepting agents and transfers leadership.
     /// 2. Sends agents to other nodes and marks their sessions lost.
-    /// 3. Finishes the writes in flight.
+    /// 3. Finishes the deliveries and writes in flight.
     /// 4. Stops Raft and the servers, and flushes metrics.
     pub fn stop(self) -> BoxFuture<'static, ()> {
         self.shutdown().boxed()
     }
 
-    async fn shutdown(self) {
+    async fn shutdown(mut self) {
         self.driver.lifecycle().set_not_ready();
         if self.group.status().role == RaftRole::Leader {
             let drains = self.driver.state().meta().drains.clone();
@@ -407,6 +419,7 @@ impl Node {
         let ended = async {
             // Its sender lives as long as the driver.
             let _ = sessions.wait_for(|n| *n == 0).await;
+            self.deliveries.recv().await;
             self.driver.wait_idle().await;
         };
         if tokio::time::timeout(STOP_TIMEOUT, ended).await.is_err() {

@@ -1,4 +1,4 @@
-//! The injected dependencies of a node: clock, randomness, network and storage.
+//! The injected dependencies of a node: clock, randomness, network, storage and mail server.
 //!
 //! The simulator replaces them, so code below `main` must not use global equivalents. Storage
 //! covers only the database. Snapshots and other small files go directly into the data directory.
@@ -18,6 +18,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tonic::transport::server::{Connected, TcpIncoming};
 use tonic::transport::{Channel, Endpoint};
+
+use crate::base::delivery::DeliveryError;
 
 /// A source of random numbers, either unpredictable or seeded.
 pub trait Random: Send + Sync + 'static {
@@ -43,6 +45,16 @@ pub trait Network: Send + Sync + 'static {
         let address: Option<IpAddr> = bare.parse().ok();
         address.map_or(bare == "localhost", |a| a.to_canonical().is_loopback())
     }
+}
+
+/// Takes email for delivery.
+#[tonic::async_trait]
+pub trait MailServer: Send + Sync + 'static {
+    /// Hands over one email. The caller drops the future at its timeout.
+    ///
+    /// # Errors
+    /// The email was not accepted, or the acceptance got lost.
+    async fn send_email(&self, message: &lettre::Message) -> Result<(), DeliveryError>;
 }
 
 /// A stream of incoming connections.
@@ -171,6 +183,8 @@ pub struct Environment {
     pub network: Arc<dyn Network>,
     /// The storage engine.
     pub storage: Arc<dyn Storage>,
+    /// Replaces the SMTP server that `--smtp` names. `None` in production.
+    pub mail_server: Option<Arc<dyn MailServer>>,
     /// Observes every applied command. `None` in production because of its cost.
     pub apply_observer: Option<Arc<dyn ApplyObserver>>,
 }
@@ -189,6 +203,7 @@ impl Environment {
             random: Arc::new(ThreadRandom),
             network: Arc::new(Tcp),
             storage,
+            mail_server: None,
             apply_observer: None,
         }
     }
@@ -331,6 +346,7 @@ mod tests {
                 random: Arc::new(SeededRandom::new(seed)),
                 network: Arc::new(Tcp),
                 storage: Arc::new(meridian_storage::RocksStorage),
+                mail_server: None,
                 apply_observer: None,
             }
             .new_id()

@@ -2,6 +2,7 @@
 
 pub mod apply_observer;
 pub mod credentials;
+pub mod delivery;
 pub mod dial;
 pub mod env;
 pub mod logging;
@@ -10,6 +11,7 @@ pub mod metrics;
 pub mod origins;
 pub mod otlp;
 pub(crate) mod protocol;
+pub mod secrets;
 pub mod settings;
 pub(crate) mod status;
 pub(crate) mod tasks;

@@ -86,6 +86,10 @@ pub struct NodeSettings {
     /// Reject clients without a certificate signed by --ca.
     #[arg(long, env = "MERIDIAN_REQUIRE_CLIENT_CERTS")]
     pub require_client_certs: bool,
+    /// Directory with one file per secret, such as smtp-password. Give every node the same files.
+    /// A file is read on each use.
+    #[arg(long, env = "MERIDIAN_SECRETS", value_name = "DIR")]
+    pub secrets: Option<PathBuf>,
     /// Authentication and rate limits.
     #[command(flatten)]
     pub access: AccessSettings,

@@ -14,7 +14,7 @@ pub mod entry_view;
 pub mod history;
 mod model;
 mod nodes;
-mod outbox;
+pub mod outbox;
 mod reply;
 pub mod time_fields;
 mod timeline;

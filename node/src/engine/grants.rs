@@ -7,7 +7,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use meridian_proto::log::v1 as log;
 use meridian_routing::ids::{ChatId, Millis};
 use meridian_routing::model::conversation::{Attachment, EntryList, Person};
-use meridian_routing::model::outbox::EmailId;
+use meridian_routing::model::outbox::DeliveryId;
 use meridian_routing::state::State;
 use prost::Message as _;
 
@@ -88,8 +88,14 @@ impl TranscriptLink {
     }
 }
 
+/// Returns a digest of a secret that only nodes of this cluster can compute.
+pub(crate) fn digest_secret(state: &State, name: &str, secret: &str) -> Option<String> {
+    let token = sign_value("msecret.", &(name, secret), state, 0)?;
+    token.rsplit('.').next().map(str::to_owned)
+}
+
 /// Returns a stable name for an email that hides its log index, and thus the cluster's traffic.
-pub(crate) fn disguise_email_id(state: &State, id: &EmailId) -> Option<String> {
+pub(crate) fn disguise_email_id(state: &State, id: &DeliveryId) -> Option<String> {
     let token = sign_value("mmail.", &(id.chat.as_str(), id.index), state, 0)?;
     token.rsplit('.').next().map(str::to_owned)
 }

@@ -293,6 +293,14 @@ impl StateMachine for RoutingStateMachine {
         {
             self.subscriptions.notify_credentials();
         }
+        if matches!(stamped.command, Command::PauseDeliveries { .. })
+            || outcome
+                .dirty
+                .iter()
+                .any(|key| matches!(key, EntityKey::Delivery(_)))
+        {
+            self.subscriptions.notify_outbox();
+        }
 
         let history = history::encode_outcome(&outcome);
         let history = history.map(|(k, v)| (k, Some(v))).collect();

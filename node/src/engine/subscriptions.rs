@@ -24,6 +24,7 @@ pub struct Subscriptions {
     /// The deadline for streams to end, while this node is drained.
     drained: watch::Sender<Option<Millis>>,
     credentials: watch::Sender<()>,
+    outbox: watch::Sender<()>,
     traces: ChatTraces,
     typing: TypingTable,
 }
@@ -107,6 +108,16 @@ impl Subscriptions {
         self.credentials.send_replace(());
     }
 
+    /// Watches the deliveries and their pause.
+    pub fn subscribe_outbox(&self) -> watch::Receiver<()> {
+        self.outbox.subscribe()
+    }
+
+    /// Wakes the senders of the outbox.
+    pub fn notify_outbox(&self) {
+        self.outbox.send_replace(());
+    }
+
     /// Watches the drain deadline, in cluster time. `None` if the node is not drained.
     pub fn drain_deadline(&self) -> watch::Receiver<Option<Millis>> {
         self.drained.subscribe()
@@ -179,6 +190,7 @@ impl Subscriptions {
     /// Wakes all subscribers after the whole state was replaced.
     pub fn notify_all(&self) {
         self.notify_credentials();
+        self.notify_outbox();
         notify_every_key(&self.chats.lock());
         notify_every_key(&self.agents.lock());
         self.changes.send_modify(|n| *n += 1);

@@ -2,6 +2,7 @@
 //! majority.
 
 mod erasure;
+mod pause;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -237,6 +238,7 @@ impl VerifiedBackup {
 
     /// Creates the data directory of a new cluster's first node, and records the restore in its
     /// history. Leaves out the chats in `erased`, and those that the backup marks as erased.
+    /// Pauses deliveries.
     ///
     /// # Errors
     /// [`RestoreError`]. No node starts on a partly restored directory.
@@ -264,7 +266,7 @@ impl VerifiedBackup {
             erasure::erase_from_state(&self.file, &erased, &self.tombstones, &audit.actor)?;
         changes.history.push(record);
         let edits = RestoreEdits {
-            state: changes.state,
+            state: Some(pause::pause_deliveries(&self.file, changes.state)?),
             history: changes.history,
             keep_row: &|key| archive::chat_of_key(key).is_none_or(|id| !erased.contains(&id)),
             keep_bundle: &|key| !erased.contains(&archive::parse_chat_id(&key.id)),

@@ -198,6 +198,7 @@ impl SimNode {
             )),
             network: Arc::new(self.environment.net.attach_host(self.id, self.region)),
             storage: Arc::new(self.disk.clone()),
+            mail_server: None,
             apply_observer: self
                 .environment
                 .checker

@@ -1,6 +1,8 @@
 //! `meridian cluster`, and the other commands under "Cluster" in the help.
 
 pub mod backup;
+pub mod deliveries;
+pub mod email;
 pub(super) mod nodes;
 mod ready;
 mod restore;

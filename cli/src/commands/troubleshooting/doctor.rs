@@ -18,6 +18,7 @@ use crate::error::CliError;
 use crate::output::{DisplayClock, TableCell, Tabular, pluralize};
 use crate::time::{format_millis, now_ms};
 
+mod secrets;
 #[cfg(test)]
 mod tests;
 
@@ -142,6 +143,7 @@ pub(super) async fn diagnose_cluster(context: &Context) -> Result<DoctorReport, 
     check_agreement(&nodes, &mut found);
     check_membership(&nodes, &mut found);
     check_clocks(&nodes, &mut found);
+    secrets::check_secrets(&nodes, &mut found);
     add_node_findings(&nodes, &mut found);
     let reachable: BTreeSet<_> = nodes.iter().map(|n| n.endpoint.clone()).collect();
     let statuses = async || fetch_statuses(context, &reachable).await;

@@ -89,7 +89,9 @@ impl State {
             .requests
             .evict_matching(|request| concerns_any(request, &chats));
         self.work.mark_requests_dirty(evicted);
-        chats.iter().for_each(|chat| self.discard_emails(chat));
+        for chat in &chats {
+            self.discard_deliveries(chat, |_| true);
+        }
         self.meta.archive.erased_chats += chats.len() as u64;
         self.work.erased = chats
             .into_iter()

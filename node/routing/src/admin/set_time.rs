@@ -60,6 +60,7 @@ impl Chat {
             &mut self.closed,
             &mut self.conversation.unanswered_since,
             &mut self.conversation.idle_due,
+            &mut self.conversation.mailed.finished_at,
         ];
         let exclusions = self.exclusions.iter_mut().chain(&mut self.transferred_by);
         let exclusions = exclusions.map(|(_, until)| until);
@@ -88,9 +89,7 @@ impl State {
         for last in self.visitors.values_mut() {
             last.until = shift_time(last.until, by);
         }
-        for email in self.outbox.values_mut() {
-            email.due = shift_time(email.due, by);
-        }
+        self.outbox.move_times(by);
         self.requests.move_times(by);
         self.keyring.move_times(by);
         self.statistics.move_times(by);

@@ -69,6 +69,8 @@ pub(crate) fn describe_command(
         Command::DeleteJoinToken { node, why } => {
             format!("deleted the join token of node {node}: {why}")
         }
+        Command::PauseDeliveries { paused: true } => "paused deliveries".to_owned(),
+        Command::PauseDeliveries { paused: false } => "resumed deliveries".to_owned(),
         Command::SetTime { to } => format!("set the cluster's time to {to}"),
         Command::Record { what } => what.clone(),
         _ => return None,

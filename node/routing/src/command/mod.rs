@@ -10,7 +10,7 @@ use crate::model::access::{ApiKey, Digest, Secret};
 use crate::model::conversation::{EntryRow, MessageBatch, Participant, ReadMark, VisitContext};
 use crate::model::language::ResolvedLanguage;
 use crate::model::nodes::JoinToken;
-use crate::model::outbox::EmailId;
+use crate::model::outbox::{AttemptReport, DeliveryId};
 use crate::model::*;
 
 /// A committed command with its log index, the leader's timestamp and request metadata.
@@ -259,8 +259,22 @@ pub enum Command {
         /// The recipient.
         address: String,
     },
-    /// Deletes delivered or abandoned emails from the outbox.
-    FinishEmails(Vec<EmailId>),
+    /// Reserves deliveries for one attempt each. The command's log index identifies the claim.
+    ClaimDeliveries(Vec<DeliveryId>),
+    /// Finishes or postpones claimed deliveries.
+    ReportAttempts(Vec<AttemptReport>),
+    /// Pauses or resumes all deliveries. The outbox keeps filling during a pause.
+    PauseDeliveries {
+        /// False to resume.
+        paused: bool,
+    },
+    /// Records whether a node has an SMTP server. The core cannot see a node's flags.
+    SetEmailNode {
+        /// The node.
+        node: NodeId,
+        /// True if it has one.
+        sends: bool,
+    },
     /// Advances 1..=`limits::READ_MARKS_MAX` read marks.
     MarkRead(Vec<ReadMark>),
     /// Starts an archive run; see [`crate::model::retention`].
@@ -366,7 +380,10 @@ impl Command {
             Self::SendMessages(_) => "send_messages",
             Self::RemoveMessage { .. } => "remove_message",
             Self::EmailTranscript { .. } => "email_transcript",
-            Self::FinishEmails(_) => "finish_emails",
+            Self::ClaimDeliveries(_) => "claim_deliveries",
+            Self::ReportAttempts(_) => "report_attempts",
+            Self::PauseDeliveries { .. } => "pause_deliveries",
+            Self::SetEmailNode { .. } => "set_email_node",
             Self::MarkRead(_) => "mark_read",
             Self::ArchiveChats { .. } => "archive_chats",
             Self::EraseChats { .. } => "erase_chats",

@@ -4,7 +4,7 @@ use crate::command::{Command, NewChat, TransferTo, count_requested_changes};
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::effect::Reject;
-use crate::model::outbox::FINISHED_EMAILS_MAX;
+use crate::model::outbox::DELIVERY_BATCH_MAX;
 use crate::model::retention::ERASED_CHATS_MAX;
 use crate::model::validate::{
     check_id, check_length, check_range, check_resolved, check_skills, check_unique,
@@ -177,10 +177,20 @@ impl Command {
                 chat_id(chat)?;
                 check_length("address", address, 1, CONTACT_BYTES_MAX)
             }
-            Self::FinishEmails(ids) => {
-                check_range("ids", ids.len() as u64, 1, FINISHED_EMAILS_MAX as u64)?;
+            Self::ClaimDeliveries(ids) => {
+                check_range("ids", ids.len() as u64, 1, DELIVERY_BATCH_MAX as u64)?;
                 ids.iter().try_for_each(|id| chat_id(&id.chat))
             }
+            Self::ReportAttempts(reports) => {
+                check_range(
+                    "reports",
+                    reports.len() as u64,
+                    1,
+                    DELIVERY_BATCH_MAX as u64,
+                )?;
+                reports.iter().try_for_each(|r| chat_id(&r.id.chat))
+            }
+            Self::PauseDeliveries { .. } | Self::SetEmailNode { .. } => Ok(()),
             Self::MarkRead(marks) => {
                 check_range("marks", marks.len() as u64, 1, READ_MARKS_MAX as u64)?;
                 marks

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use crate::ids::Millis;
-use crate::limits::CLOSED_KEPT_MS;
 use crate::model::Phase;
 use crate::state::State;
 use crate::state::index::Deadline;
@@ -20,7 +19,10 @@ pub(super) fn check_deadlines(state: &State) -> Result<(), String> {
             Phase::Offered { until, .. } | Phase::WrapUp { until, .. } => *until,
             Phase::Deferred { due, .. } | Phase::Escalated { due, .. } => *due,
             Phase::Waiting => chat.since + state.max_wait(chat),
-            Phase::Closed(_) => chat.closed + CLOSED_KEPT_MS,
+            Phase::Closed(_) => match state.eviction_time(chat) {
+                Some(at) => at,
+                None => continue,
+            },
             Phase::Active { .. } => continue,
         };
         let mut then = due.get(&next).into_iter().flatten();

@@ -3,6 +3,7 @@
 //! Tests and the simulation check them after each step, and a running node on demand. The checks
 //! scan the whole state.
 
+mod answers;
 mod arrival;
 mod counters;
 mod deadlines;
@@ -59,6 +60,7 @@ pub fn check_within(state: &State, pairs_max: usize) -> Result<(usize, usize), S
 fn check_entities(state: &State, pairs_max: usize) -> Result<(usize, usize), String> {
     load::check_loads(state)?;
     owner::check_assists(state)?;
+    answers::check_answers(state)?;
     fencing::check_offline_agents(state)?;
     deadlines::check_deadlines(state)?;
     let examined = matched::check_no_missed_match(state, pairs_max)?;

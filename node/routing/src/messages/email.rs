@@ -1,16 +1,95 @@
-//! Adds emails to the outbox and deletes them.
+//! Queues emails to visitors, and keeps track of the answers that they carry.
 
-use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
-use crate::ids::{ChatId, Millis};
+use meridian_mutants::{self as mutants, Mutant};
+
+use crate::ids::{ChatId, Millis, NodeId};
+use crate::limits::CLOSED_KEPT_MS;
 use crate::model::effect::{Answer, Reject};
 use crate::model::outbox::*;
-use crate::state::{EntityKey, State};
+use crate::state::{Chat, State};
+
+/// Further answers postpone an email to at most this many times the workspace's delay.
+const DELAYS_MAX: Millis = 5;
+
+impl Chat {
+    /// Returns the address for unread answers; empty = none.
+    pub(crate) fn email_address(&self) -> &str {
+        if self.contact.contains('@') {
+            self.contact.trim()
+        } else {
+            ""
+        }
+    }
+}
 
 impl State {
-    /// Returns the pending emails.
-    pub fn outbox(&self) -> &BTreeMap<EmailId, PendingEmail> {
-        &self.outbox
+    /// Returns true if a node has an SMTP server.
+    pub fn sends_email(&self) -> bool {
+        !self.meta.outbox.email_nodes.is_empty()
+    }
+
+    /// Returns the fate of the staff's last answer, if there is one.
+    pub fn answer_delivery(&self, chat: &Chat) -> Option<AnswerDelivery> {
+        let conversation = &chat.conversation;
+        let number = conversation.last_staff_number;
+        if number == 0 {
+            return None;
+        }
+
+        let present = !chat.is_closed() && !chat.page_gone();
+        let finished = conversation.mailed.last_number >= number;
+        Some(match conversation.mailed.sent {
+            _ if conversation.visitor_read >= number => AnswerDelivery::Read,
+            Some(true) if finished => AnswerDelivery::Mailed,
+            Some(false) if finished => AnswerDelivery::Failed,
+            _ if present || finished => AnswerDelivery::Unread,
+            _ if self.last_queued_answer(&chat.id) >= number => AnswerDelivery::MailQueued,
+            _ => AnswerDelivery::NoAddress,
+        })
+    }
+
+    /// Returns the last number that the chat's queued emails with answers cover; 0 = none.
+    pub(crate) fn last_queued_answer(&self, id: &ChatId) -> u32 {
+        let deliveries = self.outbox.deliveries_of(id).map(|(_, delivery)| delivery);
+        let answers = deliveries.filter(|delivery| delivery.carries_answers());
+        answers.map(|d| d.last_number).max().unwrap_or(0)
+    }
+
+    /// Returns the time at which a closed chat leaves the state. It stays while its answers wait
+    /// in the outbox, so that it learns the result.
+    pub(crate) fn eviction_time(&self, chat: &Chat) -> Option<Millis> {
+        let settled = chat.closed.max(chat.conversation.mailed.finished_at);
+        (self.last_queued_answer(&chat.id) == 0).then_some(settled + CLOSED_KEPT_MS)
+    }
+
+    /// Records whether a node has an SMTP server. The first such node turns email on.
+    pub(crate) fn set_email_node(&mut self, node: NodeId, sends: bool) -> Result<Answer, Reject> {
+        let was_on = self.sends_email();
+        if sends {
+            self.meta.outbox.email_nodes.insert(node);
+        } else {
+            self.meta.outbox.email_nodes.remove(&node);
+        }
+
+        if sends && !was_on {
+            for id in self.chats.keys().cloned().collect::<Vec<_>>() {
+                self.mail_unread_answers(&id);
+            }
+        }
+        Ok(Answer::Done)
+    }
+
+    /// Queues an email that is due at once. Rejects it if the outbox is full.
+    pub(crate) fn queue_email(
+        &mut self,
+        id: &ChatId,
+        email: Email,
+        numbers: RangeInclusive<u32>,
+    ) -> Result<(), Reject> {
+        let delivery = Delivery::new(Destination::Email(email), numbers, self.meta.now, 0);
+        self.queue_delivery(id, delivery)
     }
 
     /// Queues the public entries so far as a transcript.
@@ -26,89 +105,147 @@ impl State {
             let problem = format!("chat '{id}' has no reply yet; ask again after the first reply");
             return Err(Reject::Conflict(problem));
         }
-        let full = |field: &str, limit, retry_ms| Reject::Full {
-            field: field.into(),
-            limit,
-            retry_ms,
-        };
         if conversation.transcript_emails >= TRANSCRIPT_EMAILS_MAX {
-            return Err(full("transcript_emails", TRANSCRIPT_EMAILS_MAX.into(), 0));
+            return Err(Reject::Full {
+                field: "transcript_emails".into(),
+                limit: TRANSCRIPT_EMAILS_MAX.into(),
+                retry_ms: 0,
+            });
         }
-        if self.outbox.len() >= OUTBOX_MAX {
-            return Err(full("outbox", OUTBOX_MAX as u64, 60_000));
-        }
-        let email = PendingEmail {
+
+        let email = Email {
             kind: EmailKind::Transcript,
             address: address.to_owned(),
-            first_number: 1,
-            last_number: conversation.public_count,
-            due: self.meta.now,
         };
-        self.put_email(id, self.meta.index, email);
+        self.queue_email(id, email, 1..=conversation.public_count)?;
         self.edit_conversation(id, |c| c.transcript_emails += 1);
-        if self.chats[id].is_closed() {
-            self.work.history.insert(id.clone(), self.chats[id].clone());
-        }
+        self.store_if_closed(id);
         Ok(Answer::Done)
     }
 
-    /// Adds a message of the staff to the chat's next email, if the visitor left an address.
-    pub(super) fn collect_for_email(&mut self, id: &ChatId, number: u32) {
-        let delay = Millis::from(self.workspace.email_unread_after_ms);
-        if delay == 0 || !self.chats[id].contact.contains('@') {
+    /// Queues the unread answers that no email covers yet, if the chat has an address.
+    pub(super) fn mail_unread_answers(&mut self, id: &ChatId) {
+        let chat = &self.chats[id];
+        if !self.sends_email() || chat.email_address().is_empty() {
             return;
         }
-        let (now, address) = (self.meta.now, self.chats[id].contact.trim());
+
+        let read = chat.conversation.visitor_read;
+        let mailed = chat.conversation.mailed;
+        let queued = self.last_queued_answer(id);
+        let last = chat.conversation.last_staff_number;
+        if last <= read.max(queued).max(mailed.last_number) {
+            return;
+        }
+        if queued > 0 && mutants::is(Mutant::LaterAnswerUnmailed) {
+            return;
+        }
+        if self.extend_email(id, last) {
+            return;
+        }
+
+        // The answers of a failed email get another chance.
+        let covered = match mailed.sent {
+            Some(false) => queued,
+            _ => queued.max(mailed.last_number),
+        };
+        let email = Email {
+            kind: EmailKind::Unread,
+            address: self.chats[id].email_address().to_owned(),
+        };
+        let delivery = Delivery::new(
+            Destination::Email(email),
+            read.max(covered) + 1..=last,
+            self.meta.now,
+            self.workspace.email_unread_after_ms.into(),
+        );
+        match self.queue_delivery(id, delivery) {
+            Ok(()) => self.edit_mailed_answers(id, |_| {}),
+            Err(_) => self.record_mailed_answers(id, last, AttemptResult::Failed),
+        }
+    }
+
+    /// Adds answers to an email that was never attempted, and restarts its delay. Returns false if
+    /// there is none.
+    fn extend_email(&mut self, chat: &ChatId, last_number: u32) -> bool {
         let collecting = self
-            .emails_of(id)
-            .find(|(_, e)| e.due > now && e.address == address);
-        if let Some((known, email)) = collecting {
-            let longer = PendingEmail {
-                last_number: number,
-                ..email.clone()
-            };
-            self.put_email(id, known.index, longer);
-        } else if self.outbox.len() < OUTBOX_MAX {
-            let email = PendingEmail {
-                kind: EmailKind::Unread,
-                address: address.to_owned(),
-                first_number: number,
-                last_number: number,
-                due: now + delay,
-            };
-            self.put_email(id, self.meta.index, email);
-        }
+            .outbox
+            .deliveries_of(chat)
+            .find(|(_, delivery)| delivery.carries_answers() && delivery.attempts == 0);
+        let Some((id, delivery)) = collecting else {
+            return false;
+        };
+
+        let delay = Millis::from(self.workspace.email_unread_after_ms);
+        let due = (self.meta.now + delay).min(delivery.queued_at + DELAYS_MAX * delay);
+        let longer = Delivery {
+            last_number,
+            due,
+            ready_at: due,
+            ..delivery.clone()
+        };
+        self.put_delivery(id.clone(), longer);
+        true
     }
 
-    /// Deletes emails from the outbox. Ignores unknown ids, because two leaders may deliver one.
-    pub(crate) fn finish_emails(&mut self, ids: &[EmailId]) {
-        for id in ids {
-            if self.outbox.remove(id).is_some() {
-                self.work.dirty.push(EntityKey::Email(id.clone()));
+    /// Deletes the emails whose answers the visitor has read.
+    pub(super) fn discard_read_answers(&mut self, id: &ChatId) {
+        let read = self.chats[id].conversation.visitor_read;
+        self.discard_deliveries(id, |d| d.carries_answers() && d.last_number <= read);
+    }
+
+    /// Deletes the emails to a chat's former address, and mails the unread answers to its new one.
+    pub(crate) fn redirect_email(&mut self, id: &ChatId, old_address: &str) {
+        if self.chats[id].email_address() == old_address {
+            return;
+        }
+
+        self.discard_deliveries(id, |d| d.email().is_some_and(|e| e.address == old_address));
+        self.edit_mailed_answers(id, |mailed| {
+            mailed.last_number = 0;
+            mailed.sent = None;
+        });
+        self.mail_unread_answers(id);
+    }
+
+    /// Records the end of an email with the answers up to `last_number`.
+    pub(super) fn record_mailed_answers(
+        &mut self,
+        id: &ChatId,
+        last_number: u32,
+        result: AttemptResult,
+    ) {
+        let now = self.meta.now;
+        self.edit_mailed_answers(id, |mailed| {
+            mailed.finished_at = now;
+            // A retried email may end after a newer one.
+            if last_number < mailed.last_number {
+                return;
             }
+
+            mailed.last_number = last_number;
+            if result != AttemptResult::Skipped {
+                mailed.sent = Some(result == AttemptResult::Sent);
+            }
+        });
+    }
+
+    /// Changes a chat's record of mailed answers, and moves the eviction of a closed chat.
+    fn edit_mailed_answers(&mut self, id: &ChatId, change: impl FnOnce(&mut MailedAnswers)) {
+        self.edit_conversation(id, |c| change(&mut c.mailed));
+
+        if self.store_if_closed(id) {
+            self.unindex_chat(id);
+            self.index_chat(id);
         }
     }
 
-    /// Deletes the pending emails of an erased chat.
-    pub(crate) fn discard_emails(&mut self, chat: &ChatId) {
-        let ids: Vec<_> = self.emails_of(chat).map(|(id, _)| id.clone()).collect();
-        self.finish_emails(&ids);
-    }
-
-    fn emails_of(&self, chat: &ChatId) -> impl Iterator<Item = (&EmailId, &PendingEmail)> {
-        let bound = |index| EmailId {
-            chat: chat.clone(),
-            index,
+    /// Writes a closed chat to the history again. Returns false for any other chat.
+    fn store_if_closed(&mut self, id: &ChatId) -> bool {
+        let Some(chat) = self.chats.get(id).filter(|chat| chat.is_closed()) else {
+            return false;
         };
-        self.outbox.range(bound(0)..=bound(u64::MAX))
-    }
-
-    fn put_email(&mut self, chat: &ChatId, index: u64, email: PendingEmail) {
-        let id = EmailId {
-            chat: chat.clone(),
-            index,
-        };
-        self.outbox.insert(id.clone(), email);
-        self.work.dirty.push(EntityKey::Email(id));
+        self.work.history.insert(id.clone(), chat.clone());
+        true
     }
 }

@@ -3,6 +3,7 @@
 mod email;
 mod entries;
 mod idle;
+mod outbox;
 mod permission;
 
 use meridian_mutants::{self as mutants, Mutant};
@@ -108,7 +109,7 @@ impl State {
                 let response = self.edit_conversation(id, |c| c.count_staff_message(now, arrived));
                 self.work.response = self.work.response.or(response);
                 self.restart_idle_time(id);
-                self.collect_for_email(id, number);
+                self.mail_unread_answers(id);
             }
         }
         number
@@ -193,6 +194,7 @@ impl State {
             match &mark.by.person {
                 Person::Visitor if number > known.visitor_read => {
                     self.edit_conversation(&mark.chat, |c| c.visitor_read = number);
+                    self.discard_read_answers(&mark.chat);
                 }
                 Person::Agent(agent)
                     if number > known.agent_read

@@ -5,6 +5,7 @@
 
 use crate::ids::*;
 use crate::model::access::Digest;
+use crate::model::outbox::MailedAnswers;
 
 /// One of the two lists of a chat. Each is numbered from 1 without gaps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -264,6 +265,8 @@ pub struct Conversation {
     pub senders: Vec<SenderPosition>,
     /// Number of transcripts queued for email.
     pub transcript_emails: u32,
+    /// The finished emails with unread answers.
+    pub mailed: MailedAnswers,
     /// Rolling checksum of all entries. It makes the state hash cover the stored text.
     pub checksum: u32,
 }

@@ -10,7 +10,7 @@ use crate::model::audit::AuditChain;
 use crate::model::conversation::{Conversation, VisitContext};
 use crate::model::language::ResolvedLanguage;
 use crate::model::nodes::{Drains, JoinTokens, LeadershipPin};
-use crate::model::outbox::{EmailId, PendingEmail};
+use crate::model::outbox::{Delivery, DeliveryId, OutboxControl};
 use crate::model::retention::ArchivePlan;
 use crate::model::service_level::QueueStats;
 use crate::model::timeline::TimelineEvent;
@@ -46,6 +46,8 @@ pub struct Meta {
     pub totals: Totals,
     /// The cut-offs for packing and deleting old data.
     pub archive: ArchivePlan,
+    /// The switches of the outbox.
+    pub outbox: OutboxControl,
 }
 
 impl Default for Meta {
@@ -64,6 +66,7 @@ impl Default for Meta {
             join_tokens: JoinTokens::default(),
             totals: Totals::default(),
             archive: ArchivePlan::default(),
+            outbox: OutboxControl::default(),
         }
     }
 }
@@ -308,8 +311,8 @@ pub enum EntityKey {
     Stats(QueueId),
     /// [`EmergencyClose`] of a queue or region.
     EmergencyClose(CloseTarget),
-    /// [`PendingEmail`].
-    Email(EmailId),
+    /// [`Delivery`].
+    Delivery(DeliveryId),
     /// [`ApiKey`] by name.
     ApiKey(String),
     /// The signing key for visitor tokens.
@@ -343,8 +346,8 @@ pub enum Entity {
     Stats(QueueId, QueueStats),
     /// See [`EntityKey::EmergencyClose`].
     EmergencyClose(CloseTarget, EmergencyClose),
-    /// See [`EntityKey::Email`].
-    Email(EmailId, PendingEmail),
+    /// See [`EntityKey::Delivery`].
+    Delivery(DeliveryId, Delivery),
     /// See [`EntityKey::ApiKey`].
     ApiKey(ApiKey),
     /// See [`EntityKey::TokenSecret`].

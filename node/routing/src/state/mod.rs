@@ -14,7 +14,7 @@ use crate::model::audit::AuditEntry;
 use crate::model::conversation::{EntryRow, StaffResponse};
 use crate::model::effect::Effect;
 use crate::model::language::ResolvedLanguage;
-use crate::model::outbox::{EmailId, PendingEmail};
+use crate::model::outbox::Outbox;
 use crate::model::service_level::Statistics;
 use crate::model::*;
 use crate::state::index::{AgentGroupId, ChatGroupId, Index};
@@ -40,7 +40,7 @@ pub struct State {
     pub(crate) requests: RequestCache,
     pub(crate) statistics: Statistics,
     pub(crate) emergency_closes: BTreeMap<CloseTarget, EmergencyClose>,
-    pub(crate) outbox: BTreeMap<EmailId, PendingEmail>,
+    pub(crate) outbox: Outbox,
     pub(crate) keyring: Keyring,
     pub(crate) index: Index,
     pub(crate) work: PendingWork,
@@ -110,7 +110,7 @@ impl State {
                 Entity::Language(l) => drop(state.languages.insert(l.language.clone(), l)),
                 Entity::EmergencyClose(what, c) => drop(state.emergency_closes.insert(what, c)),
                 Entity::Stats(queue, stats) => state.statistics.insert(queue, stats),
-                Entity::Email(id, email) => drop(state.outbox.insert(id, email)),
+                Entity::Delivery(id, delivery) => state.outbox.insert(id, delivery),
                 Entity::ApiKey(key) => state.keyring.insert_api_key(key),
                 Entity::TokenSecret(secret) => {
                     state.keyring.set_token_secret(secret, true);
@@ -142,7 +142,9 @@ impl State {
             EntityKey::Stats(id) => {
                 Entity::Stats(id.clone(), self.statistics.by_queue().get(id)?.clone())
             }
-            EntityKey::Email(id) => Entity::Email(id.clone(), self.outbox.get(id)?.clone()),
+            EntityKey::Delivery(id) => {
+                Entity::Delivery(id.clone(), self.outbox.deliveries().get(id)?.clone())
+            }
             EntityKey::ApiKey(id) => Entity::ApiKey(self.keyring.api_keys().get(id)?.clone()),
             EntityKey::TokenSecret => Entity::TokenSecret(self.keyring.token_secret()?),
         })
@@ -178,7 +180,8 @@ impl State {
                 .cloned()
                 .map(EntityKey::EmergencyClose),
         );
-        keys.extend(self.outbox.keys().cloned().map(EntityKey::Email));
+        let deliveries = self.outbox.deliveries().keys().cloned();
+        keys.extend(deliveries.map(EntityKey::Delivery));
         keys.extend(
             self.keyring
                 .api_keys()
@@ -219,7 +222,7 @@ impl State {
         &self.languages
     }
     /// Chats by id: all that are not closed, and those closed within
-    /// [`crate::limits::CLOSED_KEPT_MS`].
+    /// [`crate::limits::CLOSED_KEPT_MS`]. A closed chat also stays while its answers are mailed.
     pub fn chats(&self) -> &BTreeMap<ChatId, Arc<Chat>> {
         &self.chats
     }

@@ -73,13 +73,6 @@ impl Play {
         }])
     }
 
-    pub(super) fn format_outbox(&self) -> Vec<String> {
-        let emails = self.state.outbox().iter();
-        emails
-            .map(|(id, email)| format!("  {}.{} {email:?}", id.chat, id.index))
-            .collect()
-    }
-
     pub(super) fn format_transcript(&self, id: &ChatId) -> Vec<String> {
         let rows = self.rows.iter().filter(|((chat, ..), _)| chat == id);
         let mut lines: Vec<_> = rows

@@ -2,6 +2,7 @@
 
 mod messages;
 mod objects;
+mod outbox;
 
 use std::collections::BTreeMap;
 
@@ -214,9 +215,8 @@ impl Play {
                 chat: args.word(1).into(),
                 address: args.word(2).into(),
             },
-            "delivered" => {
-                Command::FinishEmails(self.state.outbox().keys().take(1).cloned().collect())
-            }
+            "smtp" | "deliveries" | "claim" | "report" => self.parse_outbox_command(&args),
+            "delivery" => return self.format_answer_delivery(&args.word(1).into()),
             "outbox" => return self.format_outbox(),
             "unsay" => self.parse_removal(&args),
             "read" => self.parse_read_mark(&args),

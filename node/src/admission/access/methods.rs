@@ -119,6 +119,13 @@ const SERVICES: &[(&str, Methods)] = &[
         ],
     ),
     (
+        "livechat.v1.DeliveryService",
+        &[
+            ("SetDeliveriesPaused", OPERATORS_ONLY),
+            ("SendTestEmail", OPERATORS_ONLY),
+        ],
+    ),
+    (
         "livechat.v1.PrivacyService",
         &[
             ("ExportVisitor", OPERATORS_ONLY),

@@ -1,27 +1,19 @@
-//! Checks the attachment store and the outbox.
+//! Checks the attachment store.
 
 use meridian_proto::livechat::v1::{Finding, Severity};
 use meridian_routing::ids::NodeId;
-use meridian_routing::state::State;
 
-use super::{HOUR_MS, add_findings};
+use super::add_findings;
 use crate::features::attachments::SharingProblem;
 
-/// The facts about a node's attachment store and email.
+/// The facts about a node's attachment store.
 #[derive(Clone, Debug, Default)]
 pub struct FileFacts {
     /// The problems of the attachment store.
     pub sharing: Vec<SharingProblem>,
-    /// True if the node has an SMTP server.
-    pub sends_email: bool,
 }
 
-pub(super) fn check_files(
-    state: &State,
-    node: NodeId,
-    facts: &FileFacts,
-    found: &mut Vec<Finding>,
-) {
+pub(super) fn check_files(node: NodeId, facts: &FileFacts, found: &mut Vec<Finding>) {
     let mut warn = |node: NodeId, what: &str, fix: &str| {
         add_findings(
             found,
@@ -51,29 +43,5 @@ pub(super) fn check_files(
                 ),
             ),
         }
-    }
-    let needs_email = state.workspace().email_unread_after_ms > 0 || !state.outbox().is_empty();
-    if needs_email && !facts.sends_email {
-        let what = "it has no SMTP server, so email waits while it leads";
-        warn(
-            node,
-            what,
-            "give all nodes --smtp, or remove the workspace's email_unread_after",
-        );
-    }
-    if state
-        .outbox()
-        .values()
-        .any(|email| email.due < state.meta().now - HOUR_MS)
-    {
-        let what = "email has waited for more than an hour";
-        let fix = "check --smtp and the leader's log; email is dropped after three days";
-        add_findings(
-            found,
-            (Severity::Warning, "state"),
-            vec![String::new()],
-            what,
-            fix,
-        );
     }
 }

@@ -39,6 +39,7 @@ impl DiagnosticsFixture {
                 replay_check: replay_result(Some(true), None),
                 times: TimeFacts::default(),
                 files: FileFacts::default(),
+                deliveries: DeliveryFacts::default(),
             },
         };
         world.configure([
@@ -91,6 +92,21 @@ impl DiagnosticsFixture {
         assert!(one.problem.contains(text), "{one:?}");
         one.clone()
     }
+}
+
+#[test]
+fn reports_voters_without_smtp_and_paused_deliveries() {
+    let mut world = DiagnosticsFixture::new();
+    let announce = |node| Command::SetEmailNode { node, sends: true };
+    world.apply(announce(1));
+    world.apply(announce(2));
+    world.assert_one_finding(Severity::Warning, "node 3", "no SMTP server");
+    world.apply(announce(3));
+
+    world.apply(Command::PauseDeliveries { paused: true });
+    world.assert_one_finding(Severity::Warning, "outbox ", "paused");
+    world.apply(Command::PauseDeliveries { paused: false });
+    assert_eq!(world.findings(), []);
 }
 
 /// Builds the result of a replay check.

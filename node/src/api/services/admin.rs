@@ -20,6 +20,7 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
+use super::deliveries::DeliveryHandler;
 use super::files::FileHandler;
 use super::pagination::{self, Paginator};
 use super::plan::ApplyPlan;
@@ -60,6 +61,7 @@ pub struct AdminHandler {
     cluster_id: String,
     dial: Arc<PeerDialer>,
     files: Arc<FileHandler>,
+    deliveries: Arc<DeliveryHandler>,
     /// The most recently requested past configuration.
     cached_configuration: Mutex<Option<Arc<State>>>,
     /// Allows one diagnostics run at a time, because each copies the whole state.
@@ -76,6 +78,7 @@ impl AdminHandler {
         cluster_id: String,
         dial: Arc<PeerDialer>,
         files: Arc<FileHandler>,
+        deliveries: Arc<DeliveryHandler>,
     ) -> Self {
         Self {
             driver,
@@ -83,10 +86,16 @@ impl AdminHandler {
             cluster_id,
             dial,
             files,
+            deliveries,
             cached_configuration: Mutex::new(None),
             backup_lock: Arc::default(),
             diagnostics_lock: Arc::default(),
         }
+    }
+
+    /// Returns the service whose facts the diagnostics use.
+    pub fn delivery_handler(&self) -> Arc<DeliveryHandler> {
+        self.deliveries.clone()
     }
 
     /// Returns the configuration at `version`. Caches the last result, because clients read it in
@@ -641,6 +650,8 @@ impl AdminService for AdminHandler {
         let (now_ms, began) = (self.driver.wall_clock(), Instant::now());
         let guard = self.diagnostics_lock.clone().lock_owned().await;
         let files = self.files.collect_facts().await;
+        let deliveries = self.deliveries.collect_facts().await;
+        let secret_digests = deliveries.secret_digests.clone();
         let copy = Arc::new(self.driver.state().clone());
         let log_index = copy.meta().index;
         let replayed = check_replay(&self.driver, copy.clone()).await;
@@ -654,7 +665,7 @@ impl AdminService for AdminHandler {
             agreed: group.agreed_time(),
             clocks: group.voter_clocks(),
         };
-        let facts = NodeFacts::collect(group, certificates, replayed, times, files);
+        let facts = NodeFacts::collect(group, certificates, replayed, times, files, deliveries);
         // Hold the lock until the work ends, even if the caller has disconnected.
         let findings = spawn_blocking(move || {
             let _guard = guard;
@@ -664,6 +675,7 @@ impl AdminService for AdminHandler {
         Ok(Response::new(DiagnoseResponse {
             log_index,
             started_at: to_timestamp(now_ms),
+            secret_digests,
             findings: findings
                 .map_err(|e| status_with_reason(StatusReason::Internal, e.to_string()))?,
             duration: to_duration(began.elapsed().as_millis() as u64),

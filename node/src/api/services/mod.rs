@@ -7,6 +7,7 @@ pub mod agent;
 mod backup;
 mod chat_stream;
 pub mod conversation;
+pub mod deliveries;
 mod diff;
 pub mod files;
 mod leadership;

@@ -19,6 +19,7 @@ use crate::admission::access::widget::WidgetVisit;
 use crate::base::credentials::AccessRole;
 use crate::base::status::{conflict, not_found};
 use crate::engine::convert::api::widget_to_api;
+use crate::engine::convert::outbox::answer_delivery_to_api;
 use crate::engine::convert::view;
 use crate::engine::convert::working_days::list_working_days;
 use crate::engine::driver::Driver;
@@ -143,6 +144,7 @@ fn earlier_chat_to_api(state: &State, chat: &Chat) -> EarlierChat {
             .map(|agent| agent.config.name.clone())
             .unwrap_or_default(),
         answered_by: agent.into(),
+        answer_delivery: answer_delivery_to_api(state, chat).into(),
         topic: chat.topic.clone(),
     }
 }

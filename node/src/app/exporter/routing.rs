@@ -338,8 +338,12 @@ fn register_totals(meter: &Meter, driver: &Arc<Driver>) {
     );
     register_gauge(meter, driver, about, |d, emit| {
         let (now, state) = (d.now(), d.state());
-        let due = state.outbox().values().filter(|email| email.due <= now);
-        emit(due.count() as f64, &[]);
+        let due = state
+            .outbox()
+            .deliveries()
+            .values()
+            .filter(|d| d.due <= now);
+        emit(due.filter_map(|d| d.email()).count() as f64, &[]);
     });
     let totals: [MetricReader<Totals, u64>; 6] = [
         (

@@ -9,6 +9,7 @@ use meridian_proto::livechat::v1::access_service_server::{self, AccessServiceSer
 use meridian_proto::livechat::v1::admin_service_server::{self, AdminServiceServer};
 use meridian_proto::livechat::v1::agent_service_server::{self, AgentServiceServer};
 use meridian_proto::livechat::v1::conversation_service_server::{self, ConversationServiceServer};
+use meridian_proto::livechat::v1::delivery_service_server::{self, DeliveryServiceServer};
 use meridian_proto::livechat::v1::file_service_server::{self, FileServiceServer};
 use meridian_proto::livechat::v1::page_service_server::{self, PageServiceServer};
 use meridian_proto::livechat::v1::privacy_service_server::{self, PrivacyServiceServer};
@@ -53,6 +54,7 @@ async fn report_health(driver: Arc<Driver>, health: HealthReporter) {
     let early = [admin_service_server::SERVICE_NAME];
     let late = [
         access_service_server::SERVICE_NAME,
+        delivery_service_server::SERVICE_NAME,
         privacy_service_server::SERVICE_NAME,
         // The node as a whole.
         "",
@@ -168,6 +170,10 @@ pub(super) async fn serve_clients(
                 files.clone(),
             ))
             .max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
+        .add_service(
+            DeliveryServiceServer::from_arc(admins.delivery_handler())
+                .max_decoding_message_size(MESSAGE_BYTES_MAX),
         )
         .add_service(
             AdminServiceServer::new(admins)

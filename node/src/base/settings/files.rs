@@ -40,19 +40,21 @@ pub struct AttachmentSettings {
 /// Email to visitors.
 #[derive(Clone, Debug, Args)]
 pub struct EmailSettings {
-    /// Send email through smtps://HOST (TLS, port 465) or smtp://HOST (STARTTLS, port 587). A port
-    /// may follow. Only a server on this machine may lack TLS. Off by default.
+    /// Send email through smtps://HOST (TLS, port 465), smtp://HOST (STARTTLS, port 587) or
+    /// smtp+insecure://HOST (no TLS, port 25). A port may follow. Off by default.
     #[arg(long, env = "MERIDIAN_SMTP", value_name = "URL", requires_all = ["email_from", "public_url"])]
     pub smtp: Option<String>,
-    /// File with the SMTP user name on its first line and the password on its second. It is read
-    /// for every email.
+    /// User name for the SMTP server. The password is a file in --secrets.
+    #[arg(long, env = "MERIDIAN_SMTP_USER", value_name = "NAME", requires_all = ["smtp", "secrets"])]
+    pub smtp_user: Option<String>,
+    /// Name of the file in --secrets that holds the SMTP password.
     #[arg(
         long,
-        env = "MERIDIAN_SMTP_CREDENTIALS",
-        value_name = "FILE",
-        requires = "smtp"
+        env = "MERIDIAN_SMTP_PASSWORD_SECRET",
+        value_name = "NAME",
+        default_value = "smtp-password"
     )]
-    pub smtp_credentials: Option<PathBuf>,
+    pub smtp_password_secret: String,
     /// CA certificates to trust for the SMTP server, in addition to those of the system.
     #[arg(long, env = "MERIDIAN_SMTP_CA", value_name = "FILE", requires = "smtp")]
     pub smtp_ca: Option<PathBuf>,
@@ -61,9 +63,18 @@ pub struct EmailSettings {
         long,
         env = "MERIDIAN_EMAIL_FROM",
         value_name = "MAILBOX",
+        value_parser = parse_sender,
         requires = "smtp"
     )]
     pub email_from: Option<Mailbox>,
+}
+
+/// Parses a mailbox, and writes an international domain as punycode.
+fn parse_sender(text: &str) -> anyhow::Result<Mailbox> {
+    let mailbox: Mailbox = text.parse()?;
+    let domain = idna::domain_to_ascii(mailbox.email.domain())?;
+    let address = lettre::Address::new(mailbox.email.user(), domain)?;
+    Ok(Mailbox::new(mailbox.name, address))
 }
 
 /// Normalizes an extension to lower case with a leading dot.

@@ -360,8 +360,18 @@ fn write_command(command: &Command) -> Wire {
             chat: chat.to_string(),
             address: address.clone(),
         }),
-        Command::FinishEmails(ids) => Wire::FinishEmails(log::FinishEmails {
-            ids: ids.iter().map(outbox::write_email_id).collect(),
+        Command::ClaimDeliveries(ids) => Wire::ClaimDeliveries(log::ClaimDeliveries {
+            ids: ids.iter().map(outbox::write_delivery_id).collect(),
+        }),
+        Command::ReportAttempts(reports) => Wire::ReportAttempts(log::ReportAttempts {
+            reports: reports.iter().map(outbox::write_report).collect(),
+        }),
+        Command::PauseDeliveries { paused } => {
+            Wire::PauseDeliveries(log::PauseDeliveries { paused: *paused })
+        }
+        Command::SetEmailNode { node, sends } => Wire::SetEmailNode(log::SetEmailNode {
+            node: *node,
+            sends: *sends,
         }),
         Command::MarkRead(marks) => Wire::MarkRead(conversation::write_marks(marks)),
         Command::ArchiveChats { before } => {

@@ -4,6 +4,7 @@ use meridian_proto::log::v1 as log;
 use meridian_routing::command::Command;
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::conversation::*;
+use meridian_routing::model::outbox::MailedAnswers;
 use prost::Message as _;
 
 use super::CodecError;
@@ -237,6 +238,9 @@ pub(super) fn write_conversation(c: &Conversation) -> log::Conversation {
         idle_ends: c.idle_ends,
         transcript_emails: c.transcript_emails,
         checksum: c.checksum,
+        mailed_number: c.mailed.last_number,
+        mail_sent: c.mailed.sent,
+        mail_finished_at: c.mailed.finished_at,
         first_response_ms: c.times.first_ms,
         staff_responses: c.times.staff_count,
         staff_response_ms: c.times.staff_ms,
@@ -267,6 +271,11 @@ pub(super) fn read_conversation(c: log::Conversation) -> Conversation {
         idle_ends: c.idle_ends,
         transcript_emails: c.transcript_emails,
         checksum: c.checksum,
+        mailed: MailedAnswers {
+            last_number: c.mailed_number,
+            sent: c.mail_sent,
+            finished_at: c.mail_finished_at,
+        },
         times: ResponseTimes {
             first_ms: c.first_response_ms,
             staff_count: c.staff_responses,

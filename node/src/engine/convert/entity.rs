@@ -32,7 +32,7 @@ pub fn encode_key(key: &EntityKey) -> Vec<u8> {
         EntityKey::Stats(id) => (b't', id.as_str().as_bytes()),
         EntityKey::EmergencyClose(CloseTarget::Queue(id)) => (b'x', id.as_str().as_bytes()),
         EntityKey::EmergencyClose(CloseTarget::Region(id)) => (b'y', id.as_str().as_bytes()),
-        EntityKey::Email(id) => {
+        EntityKey::Delivery(id) => {
             return [
                 &b"o"[..],
                 &id.index.to_be_bytes(),
@@ -82,6 +82,7 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
             deferrals: m.totals.deferrals,
             offers: m.totals.offers,
             archive: archive::write_plan(&m.archive),
+            outbox: outbox::write_control(&m.outbox),
         }),
         Entity::Workspace(w) => Out::Workspace(w.to_proto()),
         Entity::Region(r) => Out::Region(r.to_proto()),
@@ -94,7 +95,7 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
             Out::EmergencyClose(chat::write_emergency_close(what, c))
         }
         Entity::Language(r) => Out::Language(model::write_resolved_language(r)),
-        Entity::Email(id, email) => Out::Email(outbox::write_email(id, email)),
+        Entity::Delivery(id, delivery) => Out::Delivery(outbox::write_delivery(id, delivery)),
         Entity::ApiKey(key) => Out::ApiKey(access::write_api_key(key)),
         Entity::TokenSecret(secret) => Out::TokenSecret(secret.0.to_vec()),
         Entity::Visitor(visitor, last) => Out::Visitor(log::LastAgent {
@@ -163,6 +164,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
                     .collect::<Result<_, CodecError>>()?,
                 totals,
                 archive: archive::read_plan(m.archive.unwrap_or_default()),
+                outbox: outbox::read_control(m.outbox.unwrap_or_default()),
             })
         }
         In::Workspace(w) => Entity::Workspace(read_stored(&w, "workspace")?),
@@ -180,7 +182,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
             Entity::EmergencyClose(what, closure)
         }
         In::Language(r) => Entity::Language(model::read_resolved_language(r)),
-        In::Email(email) => outbox::read_email(email)?,
+        In::Delivery(delivery) => outbox::read_delivery(delivery)?,
         In::ApiKey(key) => Entity::ApiKey(access::read_api_key(key)?),
         In::TokenSecret(secret) => {
             Entity::TokenSecret(Secret(access::read_exact_digest(&secret, "token_secret")?))

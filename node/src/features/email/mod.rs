@@ -1,6 +1,6 @@
 //! Composes the emails of the outbox and sends them by SMTP.
 
-mod smtp;
+pub(crate) mod smtp;
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -8,10 +8,10 @@ use lettre::message::Mailbox;
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
 use lettre::{Address, Message};
 use meridian_routing::ids::Millis;
-use meridian_routing::model::outbox::{EmailId, EmailKind, PendingEmail};
+use meridian_routing::model::outbox::{Delivery, DeliveryId, Email, EmailKind};
 
-use self::smtp::SmtpRelay;
-use crate::base::env::Network;
+use self::smtp::to_ascii_domain;
+use crate::base::delivery::DeliveryError;
 use crate::base::settings::NodeSettings;
 use crate::engine::driver::{Driver, WriteError};
 use crate::engine::grants::{LINK_LIFETIME_MS, TranscriptLink, disguise_email_id};
@@ -22,17 +22,6 @@ use crate::features::transcript::{TranscriptReader, is_by_visitor};
 const BODY_BYTES: usize = 256 << 10;
 /// The longest address that SMTP carries.
 const ADDRESS_BYTES_MAX: usize = 254;
-
-/// The reason an email was not sent. It never contains the recipient.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum DeliveryError {
-    /// A retry may succeed.
-    #[error("{0}")]
-    Transient(String),
-    /// The recipient or the content is not accepted.
-    #[error("{0}")]
-    Permanent(String),
-}
 
 impl From<WriteError> for DeliveryError {
     fn from(error: WriteError) -> Self {
@@ -63,45 +52,37 @@ pub fn parse_recipient(text: &str) -> Option<Address> {
 /// Composes and sends email.
 pub(crate) struct Mailer {
     history: HistoryReader,
-    pub(crate) relay: SmtpRelay,
     from: Mailbox,
     public_url: String,
 }
 
 impl Mailer {
-    /// Creates the mailer if an SMTP server is configured. The error names the wrong flag.
-    pub(crate) async fn open(
-        history: HistoryReader,
-        settings: &NodeSettings,
-        network: &dyn Network,
-    ) -> Result<Option<Self>, String> {
-        let (Some(url), Some(from)) = (&settings.email.smtp, &settings.email.email_from) else {
-            return Ok(None);
-        };
-        Ok(Some(Self {
+    /// Creates the mailer if email is configured.
+    pub(crate) fn new(history: HistoryReader, settings: &NodeSettings) -> Option<Self> {
+        Some(Self {
             history,
-            relay: SmtpRelay::open(url, &settings.email, network).await?,
-            from: from.clone(),
+            from: settings.email.email_from.clone()?,
             public_url: settings.web.public_url.clone().unwrap_or_default(),
-        }))
+        })
     }
 
     /// Composes an email. Returns `None` if its messages are read, removed or erased.
     pub(crate) async fn compose_email(
         &self,
         driver: &Driver,
-        id: &EmailId,
-        email: &PendingEmail,
+        id: &DeliveryId,
+        delivery: &Delivery,
+        email: &Email,
     ) -> Result<Option<Message>, DeliveryError> {
         let to = parse_recipient(&email.address);
         let to = to.ok_or_else(|| DeliveryError::Permanent("the address is invalid".into()))?;
-        let Some(text) = read_text(&self.history, id, email).await? else {
+        let Some(text) = read_text(&self.history, id, delivery, email).await? else {
             return Ok(None);
         };
         let until = driver.now() + Millis::from(LINK_LIFETIME_MS);
         let link = TranscriptLink {
             chat: id.chat.clone(),
-            last_number: email.last_number,
+            last_number: delivery.last_number,
         };
         let (signed, organisation) = {
             let state = driver.state();
@@ -113,7 +94,9 @@ impl Mailer {
         };
         let (link, name) = signed.ok_or(WriteError::Starting)?;
         let subject = match email.kind {
-            EmailKind::Transcript => format!("Your chat with {organisation}"),
+            EmailKind::Transcript | EmailKind::Verification => {
+                format!("Your chat with {organisation}")
+            }
             EmailKind::Unread => format!("New messages from {organisation}"),
         };
         let message_id = format!("<{name}@{}>", self.from.email.domain());
@@ -121,10 +104,10 @@ impl Mailer {
         let automatic = HeaderName::new_from_ascii_str("Auto-Submitted");
         let message = Message::builder()
             .from(self.from.clone())
-            .to(to.into())
+            .to(to_ascii_domain(to).into())
             .subject(subject)
             .message_id(Some(message_id))
-            .date(UNIX_EPOCH + Duration::from_millis(email.due.unsigned_abs()))
+            .date(UNIX_EPOCH + Duration::from_millis(delivery.due.unsigned_abs()))
             .raw_header(HeaderValue::new(automatic, "auto-generated".into()))
             .header(ContentType::TEXT_PLAIN)
             .body(format!(
@@ -139,21 +122,25 @@ impl Mailer {
 /// Formats the entries of an email. Returns `None` if there is nothing to send.
 async fn read_text(
     history: &HistoryReader,
-    id: &EmailId,
-    email: &PendingEmail,
+    id: &DeliveryId,
+    delivery: &Delivery,
+    email: &Email,
 ) -> Result<Option<String>, HistoryError> {
     let Some(chat) = history.find_chat(&id.chat).await? else {
         return Ok(None);
     };
     let (first, replies_only) = match email.kind {
         EmailKind::Unread => (
-            email.first_number.max(chat.conversation.visitor_read + 1),
+            delivery
+                .first_number
+                .max(chat.conversation.visitor_read + 1),
             true,
         ),
+        EmailKind::Verification => return Ok(None),
         // An anonymous visitor must not be able to send their own text to a stranger.
-        EmailKind::Transcript => (email.first_number, chat.visitor.is_empty()),
+        EmailKind::Transcript => (delivery.first_number, chat.visitor.is_empty()),
     };
-    let mut reader = TranscriptReader::for_visitor(chat, first..=email.last_number);
+    let mut reader = TranscriptReader::for_visitor(chat, first..=delivery.last_number);
     let mut text = String::new();
     while !reader.is_finished() && text.len() < BODY_BYTES {
         let mut page = reader.read_page(history).await?;

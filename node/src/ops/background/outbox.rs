@@ -1,224 +1,290 @@
-//! Delivers the outbox while this node leads.
+//! Makes the deliveries of the outbox while this node leads.
 //!
-//! A command deletes an email after the SMTP server has accepted it. If the leader fails in
-//! between, the next one sends it again with the same `Message-ID`.
+//! A replicated claim precedes each call and outlasts its timeout, so the next leader does not
+//! repeat a call in flight. Only a failure between the call and its report causes a duplicate.
 
-use std::collections::BTreeMap;
-use std::num::NonZeroU32;
+pub(crate) mod email;
+
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
-use governor::clock::MonotonicClock;
-use governor::state::keyed::HashMapStateStore;
-use governor::{Quota, RateLimiter};
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use meridian_raft::RaftRole;
 use meridian_routing::command::Command;
 use meridian_routing::ids::Millis;
-use meridian_routing::limits::DAY_MS;
-use meridian_routing::model::outbox::{EmailId, FINISHED_EMAILS_MAX, PendingEmail};
-use tokio::time::{Instant, sleep};
+use meridian_routing::model::outbox::{
+    AttemptReport, AttemptResult, Delivery, DeliveryId, DeliveryPolicy, DestinationKind,
+};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::base::metrics::files::count_email;
+use crate::base::delivery::DeliveryError;
 use crate::engine::driver::{Driver, WriteError};
-use crate::features::email::{DeliveryError, Mailer};
 
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Time after which an undelivered email is dropped.
-const DELIVERY_MS_MAX: Millis = 3 * DAY_MS as Millis;
-/// Number of concurrent SMTP connections.
-const BATCH_MAX: usize = 8;
-/// The retry delay doubles from [`POLL_INTERVAL`] up to this.
-const BACKOFF_MAX: Duration = Duration::from_secs(15 * 60);
-/// Limits the emails to one mailbox, so that many chats cannot flood a stranger.
-const RECIPIENT_QUOTA: Quota =
-    Quota::per_hour(NonZeroU32::MIN).allow_burst(NonZeroU32::new(20).unwrap());
+/// Maximum sleep before rechecking a due time. Cluster time may step.
+const SLEEP_MAX: Duration = Duration::from_secs(10);
+/// Delay after a write of the outbox has failed.
+const WRITE_RETRY: Duration = Duration::from_millis(200);
+/// Maximum delay before an unavailable destination is tried again.
+const UNAVAILABLE_MS_MAX: Millis = 30_000;
 
-/// Delivers due emails, and drops expired ones even without a mailer. Runs until aborted.
-pub(crate) async fn run_outbox(driver: Arc<Driver>, mailer: Option<Mailer>) {
-    let mut delivery = OutboxDelivery {
-        driver,
-        mailer,
-        schedule: RetrySchedule::default(),
-        recipients: RecipientLimit::new(),
-    };
-    loop {
-        match delivery.deliver_batch().await {
-            Ok(true) => continue,
-            Ok(false) => {}
-            Err(error) => tracing::debug!(%error, "the outbox was not updated"),
-        }
-        delivery.recipients.0.retain_recent();
-        sleep(POLL_INTERVAL).await;
-    }
-}
+/// Calls one kind of destination.
+pub(crate) trait DeliverySender: Send + Sync + 'static {
+    /// The kind of the deliveries that it gets.
+    const KIND: DestinationKind;
 
-struct OutboxDelivery {
-    driver: Arc<Driver>,
-    mailer: Option<Mailer>,
-    schedule: RetrySchedule,
-    recipients: RecipientLimit,
-}
-
-impl OutboxDelivery {
-    /// Handles some emails. Returns true if any left the outbox.
-    async fn deliver_batch(&mut self) -> Result<bool, WriteError> {
-        if self.driver.state().outbox().is_empty() || !self.driver.is_leader() {
-            self.schedule.0.clear();
-            return Ok(false);
-        }
-        let now = self.driver.now();
-        let (mut finished, due) = self
-            .schedule
-            .select_emails(self.driver.state().outbox(), now);
-        finished.iter().for_each(|_| count_email("expired"));
-        if let Some(mailer) = &self.mailer
-            && !due.is_empty()
-        {
-            // The tick confirms leadership, applies all read marks, and ends the collection of
-            // messages for these emails.
-            self.driver.propose_as_leader(Command::Tick).await?;
-            let results = join_all(due.iter().map(|id| self.deliver_email(mailer, id))).await;
-            for (id, result) in due.into_iter().zip(results) {
-                if let Err(error) = &result {
-                    tracing::warn!(chat = %id.chat, %error, "an email was not sent");
-                }
-                if let Err(DeliveryError::Transient(_)) = result {
-                    count_email("retried");
-                    self.schedule.back_off(id);
-                } else {
-                    count_email(result.unwrap_or("rejected"));
-                    finished.push(id);
-                }
-            }
-        }
-        if finished.is_empty() {
-            return Ok(false);
-        }
-        // This write also reaches a new leader.
-        self.driver
-            .write_as_node(Command::FinishEmails(finished))
-            .await?;
-        Ok(true)
-    }
-
-    /// Attempts one delivery and returns its metric label.
-    async fn deliver_email(
+    /// Reads the content and makes one call. Returns false if nothing was left to send.
+    fn send(
         &self,
-        mailer: &Mailer,
-        id: &EmailId,
-    ) -> Result<&'static str, DeliveryError> {
-        let Some(email) = self.driver.state().outbox().get(id).cloned() else {
-            return Ok("skipped");
-        };
-        let Some(message) = mailer.compose_email(&self.driver, id, &email).await? else {
-            return Ok("skipped");
-        };
-        let is_retry = self.schedule.0.contains_key(id);
-        if !is_retry && !self.recipients.admit_email(&email.address) {
-            return Ok("limited");
-        }
-        mailer.relay.send_email(message).await?;
-        Ok("sent")
-    }
+        driver: &Driver,
+        id: &DeliveryId,
+        delivery: &Delivery,
+    ) -> impl Future<Output = Result<bool, DeliveryError>> + Send;
+
+    /// Counts the result of an attempt.
+    fn count_attempt(result: &'static str);
 }
 
-/// The time of each failed email's next attempt, and the delay before it.
-#[derive(Default)]
-struct RetrySchedule(BTreeMap<EmailId, (Instant, Duration)>);
+/// Delivers to one kind of destination until the node stops. Drops `running` once the calls in
+/// flight have ended.
+pub(crate) async fn run_outbox<S: DeliverySender>(
+    driver: Arc<Driver>,
+    sender: S,
+    running: mpsc::Sender<()>,
+) {
+    let policy = S::KIND.policy();
+    let mut changes = driver.subscriptions().subscribe_outbox();
+    let mut calls = FuturesUnordered::new();
+    let mut claims = FuturesUnordered::new();
+    let mut backoff = DestinationBackoff::default();
 
-impl RetrySchedule {
-    /// Returns expired emails and the next ones to attempt. First attempts precede retries.
-    fn select_emails(
-        &mut self,
-        outbox: &BTreeMap<EmailId, PendingEmail>,
-        now: Millis,
-    ) -> (Vec<EmailId>, Vec<EmailId>) {
-        self.0.retain(|id, _| outbox.contains_key(id));
-        let (mut expired, mut due, instant) = (Vec::new(), Vec::new(), Instant::now());
-        for (id, email) in outbox.iter().filter(|(_, email)| email.due <= now) {
-            let retry_at = self.0.get(id).map(|(at, _)| *at);
-            if email.due <= now - DELIVERY_MS_MAX {
-                expired.push(id);
-            } else if retry_at.is_none_or(|at| at <= instant) {
-                due.push((retry_at, email.due, id));
+    loop {
+        changes.borrow_and_update();
+        let leads = driver.is_leader();
+        let free = policy.concurrency - calls.len();
+        let may_claim = leads && free > 0 && claims.is_empty();
+        let wait = find_ready_time(&driver, S::KIND)
+            .filter(|_| may_claim)
+            .map(|at| to_duration(at - driver.now()).max(backoff.time_left()));
+
+        tokio::select! {
+            biased;
+            () = driver.lifecycle().stopped() => break,
+            Some(available) = calls.next() => backoff.record_call(available, &policy),
+            Some(claimed) = claims.next() => {
+                for claim in claimed {
+                    calls.push(attempt_delivery(&driver, &sender, claim));
+                }
             }
+            () = sleep_unless_zero(wait.unwrap_or_default().min(SLEEP_MAX)), if wait.is_some() => {
+                if wait <= Some(SLEEP_MAX) {
+                    claims.push(claim_ready(&driver, S::KIND, free));
+                }
+            }
+            _ = changes.changed() => {}
+            () = wait_leadership(&driver), if !leads => {}
         }
-        if due.len() > BATCH_MAX {
-            due.select_nth_unstable(BATCH_MAX);
-        }
-        let expired = expired.into_iter().take(FINISHED_EMAILS_MAX - BATCH_MAX);
-        let due = due.into_iter().take(BATCH_MAX).map(|(.., id)| id);
-        (expired.cloned().collect(), due.cloned().collect())
     }
 
-    fn back_off(&mut self, id: EmailId) {
-        let last = self.0.get(&id);
-        let delay = last.map_or(POLL_INTERVAL, |(_, delay)| BACKOFF_MAX.min(*delay * 2));
-        self.0.insert(id, (Instant::now() + delay, delay));
+    // An abandoned call would be repeated by the next leader.
+    while calls.next().await.is_some() {}
+    drop(running);
+}
+
+/// A delivery that this node may attempt until `deadline`.
+struct DeliveryClaim {
+    id: DeliveryId,
+    delivery: Delivery,
+    deadline: Instant,
+}
+
+/// Returns the time of the next attempt, unless deliveries are paused.
+fn find_ready_time(driver: &Driver, kind: DestinationKind) -> Option<Millis> {
+    let state = driver.state();
+    let (at, _) = state.outbox().schedule(kind).next()?;
+    (!state.meta().outbox.paused).then_some(*at)
+}
+
+/// Claims up to `max` deliveries that are ready.
+async fn claim_ready(driver: &Driver, kind: DestinationKind, max: usize) -> Vec<DeliveryClaim> {
+    let now = driver.now();
+    let ids: Vec<_> = {
+        let state = driver.state();
+        let ready = state
+            .outbox()
+            .schedule(kind)
+            .take_while(|(at, _)| *at <= now);
+        ready.take(max).map(|(_, id)| id.clone()).collect()
+    };
+    if ids.is_empty() {
+        return Vec::new();
+    }
+
+    // The claim starts later than this, so the call ends first however slow the commit is.
+    let deadline = Instant::now() + to_duration(kind.policy().timeout_ms);
+    let command = Command::ClaimDeliveries(ids.clone());
+    let index = match driver.propose_as_leader(command).await {
+        Ok(outcome) => outcome.index,
+        Err(error) => {
+            tracing::debug!(%error, "deliveries were not claimed");
+            sleep(WRITE_RETRY).await;
+            return Vec::new();
+        }
+    };
+
+    let state = driver.state();
+    let claims = ids.into_iter().filter_map(|id| {
+        let delivery = state.outbox().deliveries().get(&id)?.clone();
+        (delivery.claim == index).then_some(DeliveryClaim {
+            id,
+            delivery,
+            deadline,
+        })
+    });
+    claims.collect()
+}
+
+/// Makes one call and reports its result. Returns false if the destination was unavailable.
+async fn attempt_delivery<S: DeliverySender>(
+    driver: &Driver,
+    sender: &S,
+    claim: DeliveryClaim,
+) -> bool {
+    let DeliveryClaim {
+        id,
+        delivery,
+        deadline,
+    } = claim;
+    let sent = timeout_at(deadline, sender.send(driver, &id, &delivery)).await;
+    let sent = sent.unwrap_or_else(|_| Err(DeliveryError::Transient("timed out".into())));
+
+    let overdue = driver.now() - delivery.due >= S::KIND.policy().retry_for_ms;
+    let (result, label) = classify_attempt(&sent, overdue);
+    S::count_attempt(label);
+    if let Err(error) = &sent {
+        let kind = S::KIND;
+        tracing::warn!(chat = %id.chat, ?kind, result = label, %error, "a delivery failed");
+    }
+
+    let report = AttemptReport {
+        id,
+        claim: delivery.claim,
+        result,
+    };
+    report_attempt(driver, report).await;
+    !matches!(sent, Err(DeliveryError::Unavailable(_)))
+}
+
+/// Returns the result to report, and its metric label. An `overdue` delivery is not retried.
+fn classify_attempt(
+    sent: &Result<bool, DeliveryError>,
+    overdue: bool,
+) -> (AttemptResult, &'static str) {
+    match sent {
+        Ok(true) => (AttemptResult::Sent, "sent"),
+        Ok(false) => (AttemptResult::Skipped, "skipped"),
+        Err(DeliveryError::Permanent(_)) => (AttemptResult::Failed, "rejected"),
+        Err(DeliveryError::Limited) => (AttemptResult::Failed, "limited"),
+        Err(_) if overdue => (AttemptResult::Failed, "expired"),
+        Err(_) => (AttemptResult::Retry, "retried"),
     }
 }
 
-struct RecipientLimit(RateLimiter<String, HashMapStateStore<String>, MonotonicClock>);
+/// Writes a report through any leader. Retries, because a lost success causes a duplicate.
+async fn report_attempt(driver: &Driver, report: AttemptReport) {
+    loop {
+        let command = Command::ReportAttempts(vec![report.clone()]);
+        match driver.write_as_node(command).await {
+            Ok(_) | Err(WriteError::Stopping) => return,
+            Err(error) => tracing::debug!(%error, "an attempt was not reported"),
+        }
+        sleep(WRITE_RETRY).await;
+    }
+}
 
-impl RecipientLimit {
-    fn new() -> Self {
-        Self(RateLimiter::hashmap_with_clock(
-            RECIPIENT_QUOTA,
-            MonotonicClock,
-        ))
+/// Waits until this node leads.
+async fn wait_leadership(driver: &Driver) {
+    let Ok(group) = driver.group() else {
+        return sleep(WRITE_RETRY).await;
+    };
+
+    let mut status = group.watch_status();
+    let stopped = status
+        .wait_for(|s| s.role == RaftRole::Leader)
+        .await
+        .is_err();
+    if stopped {
+        std::future::pending().await
+    }
+}
+
+/// Sleeps. Even a timer of zero would lose against a steady flow of changes.
+async fn sleep_unless_zero(time: Duration) {
+    if !time.is_zero() {
+        sleep(time).await;
+    }
+}
+
+fn to_duration(ms: Millis) -> Duration {
+    Duration::from_millis(ms.max(0).unsigned_abs())
+}
+
+/// Spaces out the calls to an unavailable destination, however many deliveries wait.
+#[derive(Default)]
+struct DestinationBackoff {
+    failures: u32,
+    until: Option<Instant>,
+}
+
+impl DestinationBackoff {
+    fn time_left(&self) -> Duration {
+        let now = Instant::now();
+        self.until.unwrap_or(now).saturating_duration_since(now)
     }
 
-    /// Counts an email. Ignores case, dots and `+tags`, as large providers do.
-    fn admit_email(&self, address: &str) -> bool {
-        let (user, domain) = address.rsplit_once('@').unwrap_or_default();
-        let user = user.split('+').next().unwrap_or_default().replace('.', "");
-        self.0
-            .check_key(&format!("{user}@{domain}").to_lowercase())
-            .is_ok()
+    fn record_call(&mut self, available: bool, policy: &DeliveryPolicy) {
+        if available {
+            *self = Self::default();
+            return;
+        }
+        // Concurrent calls that fail together count once.
+        if !self.time_left().is_zero() {
+            return;
+        }
+
+        self.failures = self.failures.saturating_add(1);
+        let delay = policy.backoff_ms(self.failures).min(UNAVAILABLE_MS_MAX);
+        self.until = Some(Instant::now() + to_duration(delay));
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use meridian_routing::model::outbox::EmailKind;
-
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn an_email_waits_backs_off_and_expires_after_three_days() {
-        let id = EmailId {
-            chat: "c1".into(),
-            index: 7,
-        };
-        let email = PendingEmail {
-            kind: EmailKind::Unread,
-            address: String::new(),
-            first_number: 1,
-            last_number: 1,
-            due: 100,
-        };
-        let (outbox, mut schedule) = ([(id.clone(), email)].into(), RetrySchedule::default());
-        let (waits, is_due) = ((vec![], vec![]), (vec![], vec![id.clone()]));
-        assert_eq!(schedule.select_emails(&outbox, 99), waits);
-        assert_eq!(schedule.select_emails(&outbox, 100), is_due);
-        for seconds in [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 900, 900] {
-            schedule.back_off(id.clone());
-            sleep(Duration::from_secs(seconds - 1)).await;
-            assert_eq!(schedule.select_emails(&outbox, 100), waits);
-            sleep(Duration::from_secs(1)).await;
-            assert_eq!(schedule.select_emails(&outbox, 259_200_099), is_due);
+    async fn an_unavailable_destination_backs_off_until_a_call_succeeds() {
+        let policy = DestinationKind::Email.policy();
+        let mut backoff = DestinationBackoff::default();
+
+        for seconds in [1, 2, 4, 8, 16, 30, 30] {
+            backoff.record_call(false, &policy);
+            backoff.record_call(false, &policy);
+            assert_eq!(backoff.time_left(), Duration::from_secs(seconds));
+            sleep(backoff.time_left()).await;
         }
-        assert_eq!(
-            schedule.select_emails(&outbox, 259_200_100),
-            (vec![id], vec![])
-        );
+
+        backoff.record_call(false, &policy);
+        backoff.record_call(true, &policy);
+        assert_eq!(backoff.time_left(), Duration::ZERO);
     }
 
     #[test]
-    fn spellings_of_one_mailbox_share_its_limit() {
-        let limit = RecipientLimit::new();
-        assert!((0..20).all(|n| limit.admit_email(&format!("an.na+{n}@example.com"))));
-        assert!(!limit.admit_email("Anna@Example.com"));
-        assert!(limit.admit_email("bruno@example.com"));
+    fn only_a_failed_attempt_expires_a_delivery() {
+        let down = Err(DeliveryError::Unavailable(String::new()));
+        assert_eq!(classify_attempt(&down, false).0, AttemptResult::Retry);
+        assert_eq!(classify_attempt(&down, true).0, AttemptResult::Failed);
+        assert_eq!(classify_attempt(&Ok(true), true).0, AttemptResult::Sent);
     }
 }

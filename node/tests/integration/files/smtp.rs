@@ -36,14 +36,17 @@ impl SmtpServer {
 
     /// Sets the password that the nodes present.
     pub fn write_password(&self, password: &str) {
-        std::fs::write(self.dir.join("login"), format!("meridian\n{password}\n")).unwrap();
+        let dir = self.dir.join("secrets");
+        std::fs::create_dir_all(&dir).unwrap();
+        std::fs::write(dir.join("smtp-password"), format!("{password}\n")).unwrap();
     }
 
     pub fn node_flags(&self, scheme: &str) -> Vec<String> {
         vec![
             format!("--smtp={scheme}://127.0.0.1:{}", self.port),
             format!("--smtp-ca={}/smtp-ca.pem", self.dir.display()),
-            format!("--smtp-credentials={}/login", self.dir.display()),
+            "--smtp-user=meridian".into(),
+            format!("--secrets={}/secrets", self.dir.display()),
             "--email-from=Help <help@example.com>".into(),
             "--public-url=https://chat.example.com".into(),
         ]

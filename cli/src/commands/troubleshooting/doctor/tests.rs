@@ -35,6 +35,7 @@ fn run_checks(nodes: &[NodeDiagnosis]) -> Vec<DoctorFinding> {
     check_agreement(nodes, &mut found);
     check_membership(nodes, &mut found);
     check_clocks(nodes, &mut found);
+    secrets::check_secrets(nodes, &mut found);
     add_node_findings(nodes, &mut found);
     found
 }
@@ -177,6 +178,19 @@ fn passes_node_findings_through() {
             });
         });
     }
+}
+
+#[test]
+fn reports_secrets_that_differ() {
+    let expected = "missing on node 3; one value on node 1; one value on node 2";
+    assert_single_finding(Severity::Warning, "secret odd", expected, |nodes| {
+        for node in nodes {
+            let id = node.status.node_id;
+            let digests = &mut node.diagnostics.secret_digests;
+            digests.insert("same".to_owned(), "x".to_owned());
+            digests.extend((id < 3).then(|| ("odd".to_owned(), id.to_string())));
+        }
+    });
 }
 
 #[test]

@@ -161,8 +161,8 @@ impl State {
             Phase::Deferred { due, .. } => deadlines.push((*due, Deadline::Due(id.clone()))),
             Phase::Escalated { due, .. } => deadlines.push((*due, Deadline::Escalated(id.clone()))),
             Phase::Closed(_) => {
-                let until = chat.closed + crate::limits::CLOSED_KEPT_MS;
-                deadlines.push((until, Deadline::Evict(id.clone())));
+                let until = self.eviction_time(&chat);
+                deadlines.extend(until.map(|until| (until, Deadline::Evict(id.clone()))));
             }
         }
         // The visitor need not stay connected while the chat is deferred.

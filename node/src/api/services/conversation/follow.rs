@@ -17,6 +17,7 @@ use crate::admission::access::chats::{ChatCaller, foreign_chat};
 use crate::api::services::chat_stream::POSITION_POLL_INTERVAL;
 use crate::base::status::not_found;
 use crate::engine::convert::entry_view::pictured_author_to_api;
+use crate::engine::convert::outbox::answer_delivery_to_api;
 use crate::engine::convert::view;
 use crate::engine::driver::Driver;
 use crate::engine::history::HistoryReader;
@@ -182,6 +183,7 @@ impl ChatFollower {
                 self.due = self.due.min(until);
             }
         }
+        let answer_delivery = (!is_visitor).then(|| answer_delivery_to_api(state, chat));
         Ok(ReaderView {
             newest_message: conversation.public_count,
             newest_note: reads_notes.then_some(conversation.internal_count),
@@ -189,6 +191,7 @@ impl ChatFollower {
                 visitor_read_number: conversation.visitor_read,
                 agent_read_number: conversation.agent_read,
                 typing,
+                answer_delivery: answer_delivery.unwrap_or_default().into(),
             },
             typing_notes,
             chat: is_visitor.then(|| view::visitor_chat_to_api(state, chat)),

@@ -71,10 +71,7 @@ impl FileHandler {
             Some(store) => store.check_sharing().await,
             None => Vec::new(),
         };
-        FileFacts {
-            sharing,
-            sends_email: self.sends_email,
-        }
+        FileFacts { sharing }
     }
 
     /// Deletes the attachments of erased chats without waiting for the next sweep.

@@ -165,8 +165,17 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             chat: c.chat.into(),
             address: c.address,
         },
-        Wire::FinishEmails(c) => {
-            Command::FinishEmails(c.ids.into_iter().map(outbox::read_email_id).collect())
+        Wire::PauseDeliveries(c) => Command::PauseDeliveries { paused: c.paused },
+        Wire::SetEmailNode(c) => Command::SetEmailNode {
+            node: c.node,
+            sends: c.sends,
+        },
+        Wire::ClaimDeliveries(c) => {
+            Command::ClaimDeliveries(c.ids.into_iter().map(outbox::read_delivery_id).collect())
+        }
+        Wire::ReportAttempts(c) => {
+            let reports = c.reports.into_iter().map(outbox::read_report);
+            Command::ReportAttempts(reports.collect::<Result<_, _>>()?)
         }
         Wire::MarkRead(marks) => Command::MarkRead(conversation::read_marks(marks)?),
         Wire::ArchiveChats(a) => Command::ArchiveChats { before: a.before },

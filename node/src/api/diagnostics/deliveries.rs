@@ -1,0 +1,99 @@
+//! Checks the outbox, the mail server and the secrets.
+
+use std::collections::BTreeMap;
+
+use meridian_proto::livechat::v1::{Finding, Severity};
+use meridian_routing::ids::Millis;
+use meridian_routing::model::outbox::{Delivery, DestinationKind};
+use meridian_routing::state::State;
+
+use super::{NodeFacts, add_findings};
+use crate::features::email::smtp::SmtpFailure;
+
+/// A delivery that has been due for longer is late.
+const LATE_MS: Millis = 15 * 60_000;
+/// A delivery with this many attempts is failing.
+const FAILING_ATTEMPTS: u32 = 3;
+
+/// The facts about a node's mail server and secrets.
+#[derive(Clone, Debug, Default)]
+pub struct DeliveryFacts {
+    /// The failure of a session with the SMTP server, if any.
+    pub(crate) smtp_failure: Option<SmtpFailure>,
+    /// The reasons that secrets cannot be read.
+    pub(crate) secret_problems: Vec<String>,
+    /// A keyed digest of each secret, by name.
+    pub(crate) secret_digests: BTreeMap<String, String>,
+}
+
+pub(super) fn check_deliveries(state: &State, facts: &NodeFacts, found: &mut Vec<Finding>) {
+    check_outbox(state, found);
+
+    let node = vec![facts.node_id.to_string()];
+    if let Some(failure) = &facts.deliveries.smtp_failure {
+        let what = format!(
+            "it cannot send email: {}: {}",
+            failure.step,
+            failure.describe()
+        );
+        add_findings(
+            found,
+            (Severity::Warning, "node"),
+            node.clone(),
+            &what,
+            failure.fix(),
+        );
+    }
+    for problem in &facts.deliveries.secret_problems {
+        let what = format!("it cannot read a secret: {problem}");
+        let fix = "give every node the same readable files in --secrets";
+        add_findings(found, (Severity::Warning, "node"), node.clone(), &what, fix);
+    }
+
+    if state.sends_email() || !state.outbox().deliveries().is_empty() {
+        let senders = &state.meta().outbox.email_nodes;
+        let voters = facts.members.keys().filter(|id| facts.is_voter(id));
+        let lacking = voters.filter(|id| !senders.contains(id));
+        add_findings(
+            found,
+            (Severity::Warning, "node"),
+            lacking.map(ToString::to_string).collect(),
+            "it has no SMTP server, so email waits while it leads",
+            "give all nodes --smtp",
+        );
+    }
+}
+
+/// Reports a paused, full or failing outbox.
+fn check_outbox(state: &State, found: &mut Vec<Finding>) {
+    let mut report = |severity, what: &str, fix: &str| {
+        add_findings(found, (severity, "outbox"), vec![String::new()], what, fix);
+    };
+    let now = state.meta().now;
+    let mut deliveries = state.outbox().deliveries().values();
+
+    if state.meta().outbox.paused {
+        report(
+            Severity::Warning,
+            "deliveries are paused, by an operator or a restore: no email is sent",
+            "run `meridian deliveries resume`, unless this cluster is a copy of one that still runs",
+        );
+    } else if deliveries.any(|delivery| is_failing(delivery, now)) {
+        report(
+            Severity::Warning,
+            "email fails or is late; it is given up after three days",
+            "run `meridian email test ADDRESS`, and search the leader's log for \"delivery failed\"",
+        );
+    }
+    if state.outbox().is_full(DestinationKind::Email) {
+        report(
+            Severity::Critical,
+            "it is full: new answers are marked as failed and not mailed",
+            "see docs/operate/runbooks/email-stuck.md",
+        );
+    }
+}
+
+fn is_failing(delivery: &Delivery, now: Millis) -> bool {
+    delivery.attempts >= FAILING_ATTEMPTS || now - delivery.due > LATE_MS
+}

@@ -1,0 +1,130 @@
+//! Reads secrets from the files in `--secrets`.
+//!
+//! Flags and the configuration only name a file, so no secret enters the log or a backup. Each use
+//! reads the file again, so a change needs no restart. No error contains a secret.
+
+use std::io;
+use std::path::PathBuf;
+
+/// Maximum size of a secret's file.
+const SECRET_BYTES_MAX: u64 = 64 << 10;
+
+/// The reason a secret cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub enum SecretError {
+    /// The node has no directory of secrets.
+    #[error("the secret '{0}' is needed; put it in a file of that name, and set --secrets DIR")]
+    NoDirectory(String),
+    /// The name would lead to another directory. It is not shown, because it may be a secret.
+    #[error("a secret's name must be the name of a file in --secrets, without a directory")]
+    InvalidName,
+    /// The file or the directory cannot be read.
+    #[error("{}: {why}; check --secrets and the permissions", path.display())]
+    Unreadable {
+        /// The file or the directory.
+        path: PathBuf,
+        /// The cause.
+        why: io::Error,
+    },
+    /// The file is empty or too large.
+    #[error("{}: a secret must have 1 to {SECRET_BYTES_MAX} bytes", .0.display())]
+    InvalidSize(PathBuf),
+}
+
+/// The directory of secrets, with one file for each.
+#[derive(Clone, Debug, Default)]
+pub struct SecretStore(Option<PathBuf>);
+
+impl SecretStore {
+    /// Uses the directory, if the node has one.
+    pub fn new(dir: Option<PathBuf>) -> Self {
+        Self(dir)
+    }
+
+    /// Returns a secret without its final line break.
+    ///
+    /// # Errors
+    /// [`SecretError`].
+    pub async fn read(&self, name: &str) -> Result<String, SecretError> {
+        if !is_secret_name(name) {
+            return Err(SecretError::InvalidName);
+        }
+        let Some(dir) = &self.0 else {
+            return Err(SecretError::NoDirectory(name.to_owned()));
+        };
+
+        let path = dir.join(name);
+        let read = match tokio::fs::metadata(&path).await {
+            Ok(file) if file.len() > SECRET_BYTES_MAX => {
+                return Err(SecretError::InvalidSize(path));
+            }
+            _ => tokio::fs::read_to_string(&path).await,
+        };
+        let text = match read {
+            Ok(text) => text,
+            Err(why) => return Err(SecretError::Unreadable { path, why }),
+        };
+
+        match text.trim_end_matches(['\r', '\n']) {
+            "" => Err(SecretError::InvalidSize(path)),
+            secret => Ok(secret.to_owned()),
+        }
+    }
+
+    /// Returns the names of all secrets, in order.
+    ///
+    /// # Errors
+    /// The directory cannot be read.
+    pub async fn list_names(&self) -> Result<Vec<String>, SecretError> {
+        let Some(dir) = &self.0 else {
+            return Ok(Vec::new());
+        };
+
+        let listed = async {
+            let mut names = Vec::new();
+            let mut entries = tokio::fs::read_dir(dir).await?;
+            while let Some(entry) = entries.next_entry().await? {
+                let name = entry.file_name().to_string_lossy().into_owned();
+                if is_secret_name(&name) && !entry.file_type().await?.is_dir() {
+                    names.push(name);
+                }
+            }
+            names.sort();
+            Ok(names)
+        };
+        listed.await.map_err(|why| SecretError::Unreadable {
+            path: dir.clone(),
+            why,
+        })
+    }
+}
+
+/// Rejects paths and hidden files. Kubernetes keeps its own files in hidden ones.
+fn is_secret_name(name: &str) -> bool {
+    !name.is_empty() && !name.starts_with('.') && !name.contains(['/', '\\'])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn reads_only_visible_files_of_its_directory() {
+        let root = tempfile::tempdir().unwrap();
+        let dir = root.path().join("secrets");
+        std::fs::create_dir_all(dir.join("folder")).unwrap();
+        for (name, text) in [("a", " one \r\n"), ("b", "\n"), (".c", "x"), ("../d", "x")] {
+            std::fs::write(dir.join(name), text).unwrap();
+        }
+        let store = SecretStore::new(Some(dir));
+
+        assert_eq!(store.list_names().await.unwrap(), ["a", "b"]);
+        assert_eq!(store.read("a").await.unwrap(), " one ");
+        let empty = store.read("b").await;
+        assert!(matches!(empty, Err(SecretError::InvalidSize(_))));
+        for name in [".c", "../d", "folder/../a", "/etc/passwd", ""] {
+            let read = store.read(name).await;
+            assert!(matches!(read, Err(SecretError::InvalidName)), "{name}");
+        }
+    }
+}
