@@ -10,8 +10,6 @@ import { TIMEOUT_MS } from "./wait.js";
 
 export const PICTURES = process.env.PAGES_PICTURES ?? join(TARGET, "pictures");
 
-const LOOPBACK_ONLY = "MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1";
-
 /** Chromium logs every failed request. Tests that inject faults expect these lines. */
 export const NETWORK_ERRORS = /net::ERR_|status of 50[34]/;
 
@@ -21,11 +19,8 @@ export function findProgram(name) {
   return candidates.find(existsSync) ?? assert.fail(`${name} is missing: run \`make test-pages\``);
 }
 
-/**
- * Starts Chromium with an empty profile. It trusts the keys of the cluster's nodes. `hostRules` are
- * more rules for its resolver.
- */
-export function launchBrowser(cluster, hostRules = []) {
+/** Starts Chromium with an empty profile. It trusts the keys of the cluster's nodes. */
+export function launchBrowser(cluster) {
   const keys = (cluster?.nodes ?? []).map(({ id }) => {
     const { publicKey } = new X509Certificate(cluster.readCertificateFile(`node-${id}.pem`));
     return createHash("sha256")
@@ -41,7 +36,7 @@ export function launchBrowser(cluster, hostRules = []) {
       "--disable-audio-output",
       // With frames in other processes, a click right after a layout change can hit the wrong frame.
       "--disable-site-isolation-trials",
-      `--host-resolver-rules=${[...hostRules, LOOPBACK_ONLY].join(", ")}`,
+      "--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1",
       `--ignore-certificate-errors-spki-list=${keys}`,
     ],
   });
