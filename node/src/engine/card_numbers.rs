@@ -1,5 +1,7 @@
 //! Masks payment card numbers before a command is proposed, so that no node stores them.
 
+mod identifiers;
+
 use std::ops::{Deref, Range};
 
 use meridian_routing::command::Command;
@@ -8,14 +10,20 @@ use meridian_routing::model::access::Digest;
 use meridian_routing::state::State;
 use sha2::{Digest as _, Sha256};
 
+use self::identifiers::{find_ibans, is_barcode};
+
 /// Fewest digits of a card number.
 const DIGITS_MIN: usize = 13;
 /// Most digits of a card number.
 const DIGITS_MAX: usize = 19;
 /// Digits that stay readable at the end.
 const DIGITS_KEPT: usize = 4;
-/// The zeros of ASCII, full-width, Arabic and Persian digits.
-const ZEROS: [char; 4] = ['0', '\u{ff10}', '\u{660}', '\u{6f0}'];
+/// Most digits of an international phone number.
+const PHONE_DIGITS_MAX: usize = 15;
+/// The zeros of ASCII, full-width, Arabic, Persian, Devanagari, Bengali and Thai digits.
+const ZEROS: [char; 7] = [
+    '0', '\u{ff10}', '\u{660}', '\u{6f0}', '\u{966}', '\u{9e6}', '\u{e50}',
+];
 /// Most separators between two groups of digits, as in `1234 - 5678`.
 const SEPARATORS_MAX: usize = 3;
 
@@ -115,18 +123,24 @@ fn digit_value(c: char) -> Option<u32> {
     offsets.find(|offset| *offset < 10)
 }
 
-fn is_separator(c: &char) -> bool {
-    c.is_whitespace()
-        || matches!(
-            c,
-            '-' | '.' | '\u{2010}'..='\u{2015}' | '\u{30fc}' | '\u{ff0d}'
-        )
+/// Returns true if `gap` can stand between two groups of a card number.
+fn is_separator(gap: &[char]) -> bool {
+    let is_list = matches!(gap, [',' | ';', ' ', ..]);
+    // Japanese keyboards type a dash as U+30FC, which counts as a letter.
+    let has_word = gap.iter().any(|c| c.is_alphanumeric() && *c != '\u{30fc}');
+
+    gap.len() <= SEPARATORS_MAX && !is_list && !has_word
 }
 
-/// Returns the positions of all runs of digits.
+/// Returns the positions of all runs of digits that are not part of an IBAN.
 fn find_digit_groups(text: &[char]) -> Vec<Range<usize>> {
+    let mut is_digit: Vec<bool> = text.iter().map(|c| digit_value(*c).is_some()).collect();
+    for iban in find_ibans(text) {
+        is_digit[iban].fill(false);
+    }
+
     let mut groups: Vec<Range<usize>> = Vec::new();
-    for at in (0..text.len()).filter(|at| digit_value(text[*at]).is_some()) {
+    for at in (0..text.len()).filter(|at| is_digit[*at]) {
         match groups.last_mut() {
             Some(group) if group.end == at => group.end += 1,
             _ => groups.push(at..at + 1),
@@ -137,25 +151,26 @@ fn find_digit_groups(text: &[char]) -> Vec<Range<usize>> {
 
 /// Returns how many leading groups form the longest card number; 0 = none.
 fn count_card_groups(text: &[char], groups: &[Range<usize>]) -> usize {
-    // An international phone number can have the length and prefix of a card number.
-    if text[..groups[0].start].last() == Some(&'+') {
-        return 0;
-    }
-    let (mut digits, mut found) = (Vec::new(), 0);
+    let follows_plus = text[..groups[0].start].last() == Some(&'+');
+    let mut digits = Vec::new();
+    let mut found = 0;
+
     for (i, group) in groups.iter().enumerate() {
-        // Lists of small numbers, dates and addresses have shorter groups than a card.
+        // Dates and lists of small numbers have shorter groups than a card. Order numbers often
+        // have groups of seven.
         let continues = groups[..i].last().is_none_or(|previous| {
-            let gap = &text[previous.end..group.start];
-            previous.len() >= 4
+            matches!(previous.len(), 4..=6 | 8..)
                 && group.len() <= 8
-                && gap.len() <= SEPARATORS_MAX
-                && gap.iter().all(is_separator)
+                && is_separator(&text[previous.end..group.start])
         });
         if !continues || digits.len() + group.len() > DIGITS_MAX {
             break;
         }
         digits.extend(text[group.clone()].iter().copied().filter_map(digit_value));
-        if is_card_number(&digits) {
+
+        let is_phone = follows_plus && digits.len() <= PHONE_DIGITS_MAX;
+        let is_product = i == 0 && is_barcode(&digits);
+        if is_card_number(&digits) && !is_phone && !is_product {
             found = i + 1;
         }
     }
@@ -168,8 +183,8 @@ fn is_card_number(digits: &[u32]) -> bool {
     let lengths: &[usize] = match prefix {
         // Visa.
         4000..=4999 => &[13, 16, 19],
-        // Mastercard.
-        2221..=2720 | 5100..=5599 => &[16],
+        // Mastercard and Troy.
+        2221..=2720 | 5100..=5599 | 9792 => &[16],
         // American Express.
         3400..=3499 | 3700..=3799 => &[15],
         // Diners Club.
@@ -187,57 +202,4 @@ fn is_card_number(digits: &[u32]) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn masks_all_but_the_last_four_digits() {
-        for (text, masked) in [
-            ("4111111111111111", "************1111"),
-            ("no 5555-5555-5555-4444.", "no ****-****-****-4444."),
-            ("3782 822463 10005", "**** ****** *0005"),
-            (
-                "2024 4111 1111 1111 1111 12/29",
-                "2024 **** **** **** 1111 12/29",
-            ),
-            (
-                "30569309025904 6011111111111117",
-                "**********5904 ************1117",
-            ),
-            (
-                "番号３５３０１１１３３３３０００００",
-                "番号************００００",
-            ),
-        ] {
-            assert_eq!(mask_text(text).as_deref(), Some(masked));
-        }
-    }
-
-    #[test]
-    fn keeps_other_numbers() {
-        for text in [
-            "4111111111111112",
-            "1111111111111117",
-            "41111111111111110000",
-            "+4222222222222",
-            "4111 and 1111 1111 1111",
-            "41 11 11 11 11 11 11 11",
-        ] {
-            assert_eq!(mask_text(text), None, "{text}");
-        }
-    }
-
-    #[test]
-    fn the_digest_hides_masked_digits_but_tells_requests_apart() {
-        let digest = |comment: &str| {
-            let mut command = Command::RateChat {
-                chat: "c1".into(),
-                rating: 1,
-                comment: comment.into(),
-            };
-            mask_command(&mut command, Box::<State>::default).expect("a card number")
-        };
-        assert_eq!(digest("4111111111111111"), digest("4012111111111111"));
-        assert_ne!(digest("4111111111111111"), digest("4111111111111111!"));
-    }
-}
+mod tests;

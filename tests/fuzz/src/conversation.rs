@@ -16,9 +16,10 @@ pub fn cards(data: &[u8]) {
         let mut pairs = text.chars().zip(masked.chars());
         assert!(pairs.all(|(old, new)| old == new || old.is_numeric() && new == '*'));
     }
-    let masked = mask_text(&format!("{text} 4111 1111 1111 1111 {text}")).expect("a card number");
+    // Without the semicolon, the text could make the digits part of a valid IBAN.
+    let masked = mask_text(&format!("{text};4111 1111 1111 1111 {text}")).expect("a card number");
     let card: String = masked.chars().skip(text.chars().count()).take(15).collect();
-    assert_eq!(card, " **** **** ****");
+    assert_eq!(card, ";**** **** ****");
 }
 
 /// Checks that errors name the header, and that an id restores the positions of its own chats only.
