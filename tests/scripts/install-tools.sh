@@ -82,12 +82,13 @@ install_pages() {
   ln -sfn "$tools/node_modules" "$pages/node_modules"
 }
 
-# Installs Chromium, its fonts and HAProxy, for the browser tests.
+# Installs Chromium, its fonts, HAProxy and nginx, for the browser tests.
 install_browser() {
   local packages=() fonts
   has_command chromium || packages+=(chromium chromium-sandbox)
   has_command firefox-esr || packages+=(firefox-esr)
   has_command haproxy || packages+=(haproxy)
+  has_command nginx || packages+=(nginx)
   # The tests show Arabic, Hebrew and Japanese. Other systems than Debian use their own fonts.
   for fonts in fonts-noto-core fonts-noto-cjk; do
     ! has_command dpkg || dpkg -s "$fonts" &>/dev/null || packages+=("$fonts")

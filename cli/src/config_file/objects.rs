@@ -85,6 +85,9 @@ impl ObjectReader<'_> {
         let seen = &mut DuplicateTracker::default();
         if setting.is_agent_queues() {
             self.read_agent_queues(setting, &field, message);
+        } else if setting.name == "color" && object.is_blank(&setting.name) {
+            let problem = "is empty, because # starts a comment; put the colour in quotes";
+            self.reader.report_problem(&field, problem);
         } else if setting.field.is_list() {
             let entries = self.list_entries(setting, &field);
             let values = entries

@@ -75,6 +75,13 @@ pub struct YamlObject<'a> {
 }
 
 impl<'a> YamlObject<'a> {
+    /// Returns true if the field is written without a value.
+    pub fn is_blank(&self, name: &str) -> bool {
+        let mut fields = self.fields.iter();
+
+        fields.any(|(key, node)| key == name && matches!(node.value, YamlValue::Null))
+    }
+
     /// Returns the field with this name.
     pub fn field(&self, name: &str) -> YamlField<'a> {
         let node = self.fields.iter().find(|(k, _)| k == name).map(|(_, n)| n);

@@ -265,7 +265,7 @@ fn validates_names_and_types() {
     assert_error(
         "capacity: 3",
         "capacity: 3\n    kapacity: «4",
-        "agents[0].kapacity: is not a field; the fields are id, name, region, schedule, languages, skills, queues, capacity, interrupt_capacity, ramp_up, team, share, bot",
+        "agents[0].kapacity: is not a field; the fields are id, name, region, schedule, languages, skills, queues, capacity, interrupt_capacity, ramp_up, team, share, bot, picture",
     );
     assert_error(
         "workspace:",
