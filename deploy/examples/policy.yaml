@@ -13,6 +13,8 @@ workspace:
   widgets:
     - id: shop
       title: Acme help
+      namespace: customers
+      pre_chat_form: [name, email]
       color: "#7a1f5c"
       logo: https://shop.example/logo.svg
       greetings: [{text: Welcome to Acme!}, {language: de, text: Willkommen bei Acme!}]

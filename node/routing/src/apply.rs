@@ -40,6 +40,8 @@ pub struct Outcome {
     pub record: Option<AuditEntry>,
     /// Chats to mark as erased in the history, each with the log index.
     pub erased: Vec<(ChatId, u64)>,
+    /// The encoded record of an evicted chat, to write to the history.
+    pub rewritten: Option<Vec<u8>>,
 }
 
 impl State {
@@ -186,6 +188,17 @@ impl State {
             Command::MarkRead(marks) => self.mark_read(marks),
             Command::ArchiveChats { before } => self.plan_archive_run(*before),
             Command::EraseChats { chats, visitors } => self.erase_chats(chats, visitors),
+            Command::UpdateContact {
+                chat,
+                change,
+                all_chats,
+            } => self.update_contact(chat, change, *all_chats),
+            Command::AdoptChat(adoption) => self.adopt_chat(adoption),
+            Command::RevokeBrowser { browser } => {
+                self.revoke_browser(browser);
+                Ok(Answer::Done)
+            }
+            Command::RewriteClosedChat { chat, record } => self.rewrite_closed_chat(chat, record),
             Command::Tick => Ok(Answer::Done),
             Command::SetFeatureLevel { level } => self.set_feature_level(*level),
             Command::PinLeader { region } => {
@@ -397,6 +410,7 @@ impl State {
             version: work.version,
             record: work.record,
             erased: work.erased,
+            rewritten: work.rewritten,
         }
     }
 }

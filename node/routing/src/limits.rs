@@ -17,7 +17,7 @@ pub const ID_BYTES_MAX: usize = 64;
 /// Maximum length of a name or visitor id in bytes. Fits an e-mail address or an external key.
 pub const NAME_BYTES_MAX: usize = 128;
 /// Maximum actor length in bytes: a kind prefix plus the longest name.
-pub const ACTOR_BYTES_MAX: usize = 192;
+pub const ACTOR_BYTES_MAX: usize = 272;
 /// Maximum length of a topic, note or comment in bytes. A page is enough context, and every node
 /// keeps it in memory.
 pub const TEXT_BYTES_MAX: usize = 4_096;

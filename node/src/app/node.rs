@@ -275,7 +275,13 @@ impl Node {
         }
         let access = AccessControl::new(driver.clone(), &settings.access, oidc, require_auth);
         let access = Arc::new(access);
-        let pages = PageServer::new(driver.clone(), access.clone(), code_flow, &settings.web);
+        let pages = PageServer::new(
+            driver.clone(),
+            history.clone(),
+            access.clone(),
+            code_flow,
+            &settings.web,
+        );
         let listener = (ListenerKind::Clients, tls.clone());
         let proxies = TrustedProxies::new(&settings.trusted_proxies);
         let connections = connection_limiter::accept_clients(

@@ -1,10 +1,12 @@
 //! Settings and helpers that every layer may use.
 
+pub mod address;
 pub mod apply_observer;
 pub mod credentials;
 pub mod delivery;
 pub mod dial;
 pub mod env;
+pub mod identity;
 pub mod logging;
 pub(crate) mod media_types;
 pub mod metrics;

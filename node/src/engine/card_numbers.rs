@@ -42,7 +42,24 @@ pub fn mask_command<S: Deref<Target = State>>(
 ) -> Option<Digest> {
     let name = command.name();
     let (owner, texts) = match command {
-        Command::StartChat(new) => (TextOwner::Queue(&new.queue), vec![&mut new.topic]),
+        Command::StartChat(new) => {
+            let mut texts = vec![&mut new.topic, &mut new.details.name];
+            texts.push(&mut new.details.phone);
+            texts.extend(new.profile.attributes.values_mut());
+            (TextOwner::Queue(&new.queue), texts)
+        }
+        Command::UpdateContact { chat, change, .. } => {
+            let change = &mut **change;
+            let texts = change.name.iter_mut().chain(&mut change.phone);
+            let texts = texts.chain(change.set_attributes.values_mut());
+            (TextOwner::Chat(chat), texts.collect())
+        }
+        Command::AdoptChat(adoption) => {
+            let adoption = &mut **adoption;
+            let mut texts = vec![&mut adoption.details.name, &mut adoption.details.phone];
+            texts.extend(adoption.profile.attributes.values_mut());
+            (TextOwner::Chat(&adoption.chat), texts)
+        }
         Command::SendMessages(batch) => {
             let texts = batch.messages.iter_mut().map(|message| &mut message.text);
             (TextOwner::Chat(&batch.chat), texts.collect())

@@ -8,6 +8,7 @@ pub mod archive;
 mod chat;
 pub mod command;
 mod config;
+pub mod contact;
 pub mod conversation;
 pub mod entity;
 pub mod entry_view;

@@ -8,10 +8,11 @@ use meridian_proto::log::v1 as log;
 use meridian_routing::ids::{ChatId, Millis};
 use meridian_routing::model::conversation::{Attachment, EntryList, Person};
 use meridian_routing::model::outbox::DeliveryId;
-use meridian_routing::state::State;
+use meridian_routing::state::{Chat, State};
 use prost::Message as _;
 
 use crate::base::credentials::tokens::{sign_value, verify_value};
+use crate::base::credentials::widget_tokens::LinkToken;
 use crate::base::protocol::TRANSCRIPT_PATH;
 use crate::engine::convert::conversation::{read_attachment, write_attachment, write_person};
 
@@ -51,6 +52,14 @@ impl UploadScope<'_> {
         let person = BASE64.encode(write_person(self.person).encode_to_vec());
         format!("{} {person} {}", self.list as u8, self.chat)
     }
+}
+
+/// Returns the path and fragment that open one chat on any device.
+///
+/// Mail it only to the chat's own address. It stops working when that address changes.
+pub fn issue_chat_link(chat: &Chat, state: &State, until: Millis) -> Option<String> {
+    let link = LinkToken::new(chat, state, until);
+    Some(format!("/embed/{}#link={}", link.widget, link.sign(state)?))
 }
 
 /// The permission to read a visitor's transcript.

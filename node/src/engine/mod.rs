@@ -13,6 +13,7 @@ pub mod local_replica;
 pub mod membership;
 pub mod prepare;
 pub mod replica;
+pub mod rewrite;
 pub mod sessions;
 pub mod subscriptions;
 pub mod typing;

@@ -1,6 +1,7 @@
 //! Chat features that need more than the replicated state.
 
 pub mod attachments;
+pub(crate) mod contacts;
 pub mod email;
 pub mod transcript;
 pub mod visitor_presence;

@@ -6,7 +6,7 @@
 //! | key | meaning |
 //! |---|---|
 //! | `b`, id, digest, offset | a block holds the bundle |
-//! | `o`, owner, digest, id | a file holds a bundle of the owner |
+//! | `o`, owner, digest, id | a file holds a bundle with this owner or alias |
 //! | `f`, digest | the file is durable and completely indexed |
 
 mod file;
@@ -294,9 +294,9 @@ fn index_prefix(kind: u8, name: &[u8]) -> Vec<u8> {
 
 fn index_keys(digest: &[u8], offset: u64, bundles: &[pb::BundleKey]) -> Vec<Vec<u8>> {
     let mut keys = Vec::new();
-    for pb::BundleKey { id, owner } in bundles {
+    for pb::BundleKey { id, owner, alias } in bundles {
         keys.push([&index_prefix(BUNDLE, id), digest, &offset.to_be_bytes()].concat());
-        if !owner.is_empty() {
+        for owner in [owner, alias].into_iter().filter(|name| !name.is_empty()) {
             keys.push([&index_prefix(OWNER, owner), digest, id].concat());
         }
     }

@@ -98,6 +98,7 @@ impl AuthFixture {
             id: id.to_owned(),
             role: role.as_str().to_owned(),
             subject: subject.to_owned(),
+            namespace: String::new(),
             queues: Vec::new(),
             secret: Sha256::digest("secret").into(),
             until: TIME_MAX,

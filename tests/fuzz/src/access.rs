@@ -57,6 +57,7 @@ fn token_fixture() -> (State, [(String, Credential); 4]) {
         id: "web.site".to_owned(),
         role: "visitor".to_owned(),
         subject: String::new(),
+        namespace: String::new(),
         queues: Vec::new(),
         secret,
         until: EXPIRES_AT,

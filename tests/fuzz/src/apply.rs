@@ -391,6 +391,7 @@ impl ApplyFuzzer {
                     id: source.choose(&["k1", "k2", "", "K"]).into(),
                     role: source.choose(&["visitor", "agent", ""]).into(),
                     subject: source.choose(&["", "a1"]).into(),
+                    namespace: String::new(),
                     queues: Vec::new(),
                     secret: [source.below(3) as u8; 32],
                     until: self.gen_timestamp(source),

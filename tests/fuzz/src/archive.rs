@@ -20,6 +20,7 @@ pub fn archive(data: &[u8]) {
     check_block(&path, data);
     let mut bundles = source.vec_of(6, |s| RecordBundle {
         key: pb::BundleKey {
+            alias: Vec::new(),
             id: s.bytes(8).to_vec(),
             owner: s.bytes(4).to_vec(),
         },

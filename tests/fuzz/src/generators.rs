@@ -87,6 +87,9 @@ pub fn gen_new_chat(source: &mut FuzzInput<'_>) -> NewChat {
         resolved: source.vec_of(1, gen_language),
         region: source.once_in(4).then(|| source.choose(&REGIONS).into()),
         visitor: source.choose(&["", "v1", "v2"]).to_owned(),
+        details: Box::default(),
+        profile: Box::default(),
+        last_agent: None,
         skills: match source.once_in(4) {
             true => source.vec_of(2, gen_skill),
             false => Vec::new(),

@@ -35,11 +35,12 @@ pub fn pages(data: &[u8]) {
         ..Default::default()
     };
     if let Ok(visitor) = verify_visitor(data, &widget, 0) {
-        assert_eq!(visitor, "jo");
+        assert_eq!(visitor.sub, "jo");
     }
     if parse_public_key(&text).is_some() {
         // A point that is not on the curve must not disable the other keys.
         widget.public_keys.insert(0, text.into_owned());
-        assert_eq!(verify_visitor(TOKEN, &widget, 0).as_deref(), Ok("jo"));
+        let visitor = verify_visitor(TOKEN, &widget, 0).map(|claims| claims.sub);
+        assert_eq!(visitor.as_deref(), Ok("jo"));
     }
 }

@@ -487,6 +487,13 @@ impl VisitorService for MockServices {
         not_mocked()
     }
 
+    async fn set_contact_details(
+        &self,
+        _: Request<SetContactDetailsRequest>,
+    ) -> MockResult<SetContactDetailsResponse> {
+        not_mocked()
+    }
+
     async fn issue_token(&self, _: Request<IssueTokenRequest>) -> MockResult<IssueTokenResponse> {
         not_mocked()
     }

@@ -51,6 +51,9 @@ pub struct CreateKeyArgs {
     /// Restrict a visitor or supervisor key to the chats of this queue; may be repeated
     #[arg(long = "queue", value_name = "QUEUE")]
     queues: Vec<String>,
+    /// Share a visitor key's contacts with widgets and keys of this namespace; by default key.NAME
+    #[arg(long, value_name = "NAME")]
+    namespace: Option<String>,
     /// Validity, such as 90d; by default the key never expires
     #[arg(long, value_name = "DURATION", value_parser = parse_millis)]
     expires: Option<u64>,
@@ -100,6 +103,9 @@ impl Tabular for api::ApiKey {
         };
         if !self.queue_ids.is_empty() {
             scope += &format!(" in {}", self.queue_ids.join(", "));
+        }
+        if !self.namespace.is_empty() {
+            scope += &format!(" of {}", self.namespace);
         }
         vec![
             TableCell::from(&self.api_key_id),
@@ -197,6 +203,7 @@ async fn create_key(context: &Context, create: CreateKeyArgs) -> Result<(), CliE
             role: create.role.as_str().to_owned(),
             subject: create.subject,
             queue_ids: create.queues,
+            namespace: create.namespace.unwrap_or_default(),
             expires_at: until.and_then(to_timestamp),
             ..Default::default()
         }),

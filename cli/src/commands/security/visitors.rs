@@ -19,7 +19,7 @@ use crate::time::rfc3339;
 /// Subcommands of `meridian visitors`.
 #[derive(Debug, Subcommand)]
 pub enum VisitorsCommand {
-    /// Print a visitor's chats, messages and internal notes as JSON
+    /// Print a visitor's contact, chats, messages and internal notes as JSON
     Export(VisitorSelection),
     /// Erase a visitor's chats, and print the date by which no copy is left
     Erase(EraseVisitorArgs),
@@ -28,9 +28,12 @@ pub enum VisitorsCommand {
 /// The chats to export or erase.
 #[derive(Debug, Args)]
 pub struct VisitorSelection {
-    /// Visitor id, as given when the chats started
-    #[arg(required_unless_present = "chat", conflicts_with = "chat")]
+    /// Contact id, such as widget.shop:42
+    #[arg(required_unless_present_any = ["chat", "email"], conflicts_with_all = ["chat", "email"])]
     visitor: Option<String>,
+    /// Select the chats with this address, and all chats of a contact who has verified it
+    #[arg(long, value_name = "ADDRESS", conflicts_with = "chat")]
+    email: Option<String>,
     /// Select only this chat, such as that of an anonymous visitor
     #[arg(long, value_name = "ID")]
     chat: Option<String>,
@@ -66,6 +69,7 @@ pub async fn run(context: &Context, command: VisitorsCommand) -> Result<(), CliE
 async fn export_visitor(context: &Context, selection: VisitorSelection) -> Result<(), CliError> {
     let request = api::ExportVisitorRequest {
         visitor_id: selection.visitor.unwrap_or_default(),
+        email: selection.email.unwrap_or_default(),
         chat_id: selection.chat.unwrap_or_default(),
         actor: selection.actor.name,
     };
@@ -96,6 +100,7 @@ async fn export_visitor(context: &Context, selection: VisitorSelection) -> Resul
 async fn erase_visitor(context: &Context, args: EraseVisitorArgs) -> Result<(), CliError> {
     let request = api::EraseVisitorRequest {
         visitor_id: args.selection.visitor.unwrap_or_default(),
+        email: args.selection.email.unwrap_or_default(),
         chat_id: args.selection.chat.unwrap_or_default(),
         actor: args.selection.actor.name,
     };
@@ -107,6 +112,9 @@ async fn erase_visitor(context: &Context, args: EraseVisitorArgs) -> Result<(), 
         stores.push(store);
     }
     let question = match request.chat_id.as_str() {
+        "" if !request.email.is_empty() => {
+            format!("Erase all chats of {} permanently?", request.email)
+        }
         "" => format!(
             "Erase all chats of visitor '{}' permanently?",
             request.visitor_id
@@ -142,7 +150,8 @@ async fn erase_visitor(context: &Context, args: EraseVisitorArgs) -> Result<(), 
 
 fn format_erasure(erased: &api::EraseVisitorResponse) -> String {
     if erased.chat_ids.is_empty() {
-        return "No chat was found: the id is unknown, or its chats are already erased.".to_owned();
+        return "No chat was found: the visitor is unknown, or their chats are already erased."
+            .to_owned();
     }
     format!(
         "Erased {}.\nNo running node keeps a copy after {}.\nNo copy is left after {}, when the \

@@ -31,6 +31,7 @@ async fn pack_records(
             .filter(|(key, _)| key[7] % 2 == parity);
         writer.add_bundle(RecordBundle {
             key: pb::BundleKey {
+                alias: Vec::new(),
                 id: vec![parity],
                 owner: b"owner".to_vec(),
             },

@@ -1,6 +1,7 @@
 //! The chat lifecycle: start, leave, end, wrap-up and rating.
 
 pub(crate) mod assist;
+mod contact;
 mod deferral;
 mod preference;
 mod stats;
@@ -65,6 +66,8 @@ impl State {
         };
         let (weight, interrupting) = self.load_of(channel, &new.kind, new.weight);
         self.check_weight(queue, weight, interrupting)?;
+        let continued = new.last_agent.clone();
+        let continued = continued.filter(|id| self.agents.get(id).is_some_and(|a| !a.config.bot));
 
         let now = self.meta.now;
         let chat = Chat {
@@ -74,6 +77,8 @@ impl State {
             languages: dedup_languages(&new.languages),
             region,
             visitor: new.visitor.clone(),
+            details: new.details.clone(),
+            profile: new.profile.clone(),
             skills,
             priority: new.priority,
             vip: new.vip,
@@ -82,7 +87,7 @@ impl State {
             weight,
             interrupting,
             preferred_agent,
-            last_agent: self.last_agent(queue, &new.visitor),
+            last_agent: continued.or_else(|| self.last_agent(queue, &new.visitor)),
             region_hold: None,
             people_only: false,
             assist: None,
@@ -156,6 +161,7 @@ impl State {
         self.count_event(place.as_ref().unwrap_or(&new.queue), StatsEvent::Received);
 
         self.chats.insert(new.chat.clone(), Arc::new(chat));
+        self.index_contact(&new.chat);
         self.append_visitor_text(&new.chat, &new.topic);
         self.enqueue_or_defer(&new.chat, place);
 
@@ -328,6 +334,7 @@ impl State {
     /// Removes a closed chat from the state. It remains in the history.
     pub(crate) fn evict_chat(&mut self, id: &ChatId) {
         self.unindex_chat(id);
+        self.unindex_contact(id);
         self.chats.remove(id);
         self.work.dirty.push(EntityKey::Chat(id.clone()));
     }

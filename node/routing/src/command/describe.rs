@@ -50,6 +50,9 @@ pub(crate) fn describe_command(
             if !key.subject.is_empty() {
                 action += &format!(" for '{}'", key.subject);
             }
+            if !key.namespace.is_empty() {
+                action += &format!(" with namespace '{}'", key.namespace);
+            }
             if !key.queues.is_empty() {
                 let queues: Vec<_> = key.queues.iter().map(|queue| queue.as_str()).collect();
                 action += &format!(" in {}", queues.join(", "));

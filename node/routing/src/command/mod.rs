@@ -7,6 +7,7 @@ pub mod version;
 
 use crate::ids::*;
 use crate::model::access::{ApiKey, Digest, Secret};
+use crate::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
 use crate::model::conversation::{EntryRow, MessageBatch, Participant, ReadMark, VisitContext};
 use crate::model::language::ResolvedLanguage;
 use crate::model::nodes::JoinToken;
@@ -289,6 +290,29 @@ pub enum Command {
         /// Their visitors, whose last agents are forgotten.
         visitors: Vec<String>,
     },
+    /// Changes some fields of a chat's contact.
+    UpdateContact {
+        /// The chat.
+        chat: ChatId,
+        /// The change.
+        change: Box<ContactChange>,
+        /// True to change the contact's other chats in the state too.
+        all_chats: bool,
+    },
+    /// Gives a browser's open chat to the contact who signed in.
+    AdoptChat(Box<Adoption>),
+    /// Ends a browser's access to its chats in the state.
+    RevokeBrowser {
+        /// The browser's contact id.
+        browser: String,
+    },
+    /// Replaces the record of a chat that has left the state.
+    RewriteClosedChat {
+        /// The chat.
+        chat: ChatId,
+        /// The encoded record. The proposer reads and changes it, because the core has no rows.
+        record: Vec<u8>,
+    },
     /// Time passed: every deadline at or before `at` fires. Proposed only when one is due.
     Tick,
     /// Raises the [`crate::admin::feature_level`]. Proposed only once every member supports it.
@@ -387,6 +411,10 @@ impl Command {
             Self::MarkRead(_) => "mark_read",
             Self::ArchiveChats { .. } => "archive_chats",
             Self::EraseChats { .. } => "erase_chats",
+            Self::UpdateContact { .. } => "update_contact",
+            Self::AdoptChat(_) => "adopt_chat",
+            Self::RevokeBrowser { .. } => "revoke_browser",
+            Self::RewriteClosedChat { .. } => "rewrite_closed_chat",
             Self::Tick => "tick",
             Self::SetFeatureLevel { .. } => "set_feature_level",
             Self::PinLeader { .. } => "pin_leader",
@@ -459,8 +487,14 @@ pub struct NewChat {
     pub resolved: Vec<ResolvedLanguage>,
     /// The visitor's region, when known.
     pub region: Option<RegionId>,
-    /// Opaque id that identifies a returning visitor; at most 128 bytes, may be empty.
+    /// The id of the visitor's contact; may be empty.
     pub visitor: String,
+    /// The contact's name and addresses.
+    pub details: Box<ContactDetails>,
+    /// The contact's language and attributes.
+    pub profile: Box<ContactProfile>,
+    /// The agent of the chat that this one continues; preferred like a sticky agent.
+    pub last_agent: Option<AgentId>,
     /// Skills wanted.
     pub skills: Vec<SkillLevel>,
     /// 0 (lowest) ..= 9 (urgent).

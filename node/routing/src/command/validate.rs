@@ -3,6 +3,7 @@
 use crate::command::{Command, NewChat, TransferTo, count_requested_changes};
 use crate::ids::*;
 use crate::limits::*;
+use crate::model::contact::CONTACT_ID_BYTES_MAX;
 use crate::model::effect::Reject;
 use crate::model::outbox::DELIVERY_BATCH_MAX;
 use crate::model::retention::ERASED_CHATS_MAX;
@@ -27,6 +28,12 @@ impl Command {
             Self::StartChat(new) => new.validate(),
             Self::LeaveChat { chat } => chat_id(chat),
             Self::ArchiveChats { .. } => Ok(()),
+            Self::UpdateContact { chat, change, .. } => chat_id(chat).and(change.validate()),
+            Self::AdoptChat(adoption) => adoption.validate(),
+            Self::RevokeBrowser { browser } => {
+                check_length("browser", browser, 1, CONTACT_ID_BYTES_MAX)
+            }
+            Self::RewriteClosedChat { chat, .. } => chat_id(chat),
             Self::EraseChats { chats, visitors } => {
                 check_range("chats", chats.len() as u64, 1, ERASED_CHATS_MAX as u64)?;
                 check_range(
@@ -36,7 +43,7 @@ impl Command {
                     ERASED_CHATS_MAX as u64,
                 )?;
                 for visitor in visitors {
-                    check_length("visitor_id", visitor, 0, NAME_BYTES_MAX)?;
+                    check_length("visitor_id", visitor, 0, CONTACT_ID_BYTES_MAX)?;
                 }
                 chats.iter().try_for_each(chat_id)
             }
@@ -224,6 +231,9 @@ impl Command {
                 for queue in &key.queues {
                     check_id("queue_ids", queue.as_str())?;
                 }
+                if !key.namespace.is_empty() {
+                    check_id("namespace", &key.namespace)?;
+                }
                 check_length("subject", &key.subject, 0, NAME_BYTES_MAX)
             }
             Self::RemoveApiKey { id: key } => id("id", key),
@@ -281,7 +291,12 @@ impl NewChat {
         if let Some(region) = &self.region {
             check_length("region_id", region.as_str(), 1, ID_BYTES_MAX)?;
         }
-        check_length("visitor_id", &self.visitor, 0, NAME_BYTES_MAX)?;
+        check_length("visitor_id", &self.visitor, 0, CONTACT_ID_BYTES_MAX)?;
+        self.details.validate()?;
+        self.profile.validate()?;
+        if let Some(agent) = &self.last_agent {
+            check_length("last_agent_id", agent.as_str(), 1, ID_BYTES_MAX)?;
+        }
         let count = self.skills.len() as u64;
         check_range("skills", count, 0, CHAT_SKILLS_MAX as u64)?;
         for (i, skill) in self.skills.iter().enumerate() {

@@ -72,6 +72,7 @@ impl EntryRow {
 impl VisitContext {
     pub(crate) fn validate(&self) -> Result<(), Reject> {
         check_length("time_zone", &self.time_zone, 0, ID_BYTES_MAX)?;
+        check_length("widget", &self.widget, 0, ID_BYTES_MAX)?;
         check_length("page_url", &self.page_url, 0, PAGE_URL_BYTES_MAX)?;
         check_length(
             "previous_chat_id",

@@ -19,7 +19,7 @@ impl Chat {
         if self.contact.contains('@') {
             self.contact.trim()
         } else {
-            ""
+            &self.details.email
         }
     }
 }

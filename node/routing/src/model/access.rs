@@ -35,6 +35,8 @@ pub struct ApiKey {
     pub subject: String,
     /// The only queues whose chats the key may access; empty = all.
     pub queues: Vec<QueueId>,
+    /// The namespace of the visitor ids that the key names; empty = its own.
+    pub namespace: String,
     /// Digest of the secret. The secret itself is not stored.
     pub secret: Digest,
     /// Expiry time; [`TIME_MAX`] = never.
@@ -162,6 +164,7 @@ mod tests {
             id: id.into(),
             role: "visitor".into(),
             subject: String::new(),
+            namespace: String::new(),
             queues: Vec::new(),
             secret: [secret; 32],
             until: TIME_MAX,

@@ -349,4 +349,8 @@ pub struct VisitContext {
     pub page_url: String,
     /// The closed chat that this one continues. It is unverified and grants no access.
     pub previous_chat: String,
+    /// The widget in which the chat started; empty = none.
+    pub widget: String,
+    /// True if the browser that owns the chat has signed out, and thus lost its access.
+    pub signed_out: bool,
 }

@@ -7,6 +7,7 @@ use meridian_mutants::{self as mutants, Mutant};
 use crate::ids::*;
 use crate::model::access::{ApiKey, Secret};
 use crate::model::audit::AuditChain;
+use crate::model::contact::{ContactDetails, ContactProfile};
 use crate::model::conversation::{Conversation, VisitContext};
 use crate::model::language::ResolvedLanguage;
 use crate::model::nodes::{Drains, JoinTokens, LeadershipPin};
@@ -190,8 +191,12 @@ pub struct Chat {
     pub languages: Vec<WantedLanguage>,
     /// The visitor's region, when known.
     pub region: Option<RegionId>,
-    /// The visitor's id; may be empty.
+    /// The id of the visitor's contact, as `NAMESPACE:ID`; may be empty.
     pub visitor: String,
+    /// The contact's name and addresses.
+    pub details: Box<ContactDetails>,
+    /// The contact's language and attributes.
+    pub profile: Box<ContactProfile>,
     /// Skills wanted, ordered by skill.
     pub skills: Vec<SkillLevel>,
     /// 0..=9.
@@ -208,7 +213,7 @@ pub struct Chat {
     pub interrupting: bool,
     /// The agent named as preferred when the chat started.
     pub preferred_agent: Option<AgentId>,
-    /// The visitor's previous agent, if the queue was sticky at arrival.
+    /// The visitor's previous agent, if the chat continues a thread or the queue was sticky.
     pub last_agent: Option<AgentId>,
     /// The region to try first.
     pub region_hold: Option<RegionHold>,

@@ -61,6 +61,7 @@ pub(crate) struct PendingWork {
     pub(crate) version: Option<ConfigVersion>,
     pub(crate) record: Option<AuditEntry>,
     pub(crate) erased: Vec<(ChatId, u64)>,
+    pub(crate) rewritten: Option<Vec<u8>>,
     /// Agents whose load or state changed, some more than once.
     pub(crate) touched: Vec<AgentId>,
     /// Chat groups and steps that need matching.

@@ -1,5 +1,6 @@
 //! A small command language that drives the routing core. See `testdata/*.txt`.
 
+mod contacts;
 mod messages;
 mod objects;
 mod outbox;
@@ -224,6 +225,12 @@ impl Play {
             "leave" => Command::LeaveChat {
                 chat: args.word(1).into(),
             },
+            "details" => contacts::parse_update(&args),
+            "adopt" => contacts::parse_adoption(&args),
+            "signout" => Command::RevokeBrowser {
+                browser: args.word(1).into(),
+            },
+            "contact" => return self.format_contact(args.word(1)),
             "rate" => Command::RateChat {
                 chat: args.word(1).into(),
                 rating: args.word(2).parse().expect("rating"),

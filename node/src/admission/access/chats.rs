@@ -12,9 +12,11 @@ use tonic::Status;
 
 use super::{Principal, Scope};
 use crate::base::credentials::AccessRole;
+use crate::base::identity::{join_contact_id, split_contact_id};
 use crate::base::status::{invalid, not_found, permission_denied, reject_status, unauthenticated};
 use crate::engine::driver::Driver;
 use crate::engine::history::HistoryReader;
+use crate::features::contacts::is_in_thread;
 
 /// Precedes a supervisor's name in their actor.
 const SUPERVISOR_PREFIX: &str = "supervisor:";
@@ -84,7 +86,7 @@ impl ChatCaller {
         })
     }
 
-    /// Returns true if the credential is not limited to certain chats.
+    /// Returns true if the credential may learn which chats exist.
     pub fn is_unrestricted(&self) -> bool {
         let Principal {
             role,
@@ -118,9 +120,16 @@ impl ChatCaller {
                     let name = actor.strip_prefix(SUPERVISOR_PREFIX).unwrap_or_default();
                     principal.supervises_queue(state, name, queue)
                 }
-                (Person::Agent(_), _) | (Person::Visitor, Scope::Any) => true,
+                (Person::Agent(_), _) => true,
+                (Person::Visitor, Scope::Any) => {
+                    let (namespace, _) = split_contact_id(&chat.visitor);
+                    namespace.is_empty() || namespace == principal.namespace
+                }
                 (Person::Visitor, Scope::Chat(own)) => *own == chat.id,
-                (Person::Visitor, Scope::One(visitor)) => *visitor == chat.visitor,
+                (Person::Visitor, Scope::One(visitor)) => {
+                    join_contact_id(&principal.namespace, visitor) == chat.visitor
+                }
+                (Person::Visitor, Scope::Widget(access)) => access.covers(chat),
                 (Person::Visitor, _) => false,
             }
     }
@@ -129,7 +138,7 @@ impl ChatCaller {
     ///
     /// # Errors
     /// - PERMISSION_DENIED. Only unrestricted callers get NOT_FOUND for an unknown chat.
-    /// - UNAUTHENTICATED for a chat token, once its chat has left the in-memory state.
+    /// - UNAUTHENTICATED for a visitor's token, 30 days after the chat has closed.
     pub async fn authorize_read(
         &self,
         driver: &Driver,
@@ -137,11 +146,14 @@ impl ChatCaller {
         id: &ChatId,
         list: EntryList,
     ) -> Result<Arc<Chat>, Status> {
+        let now = driver.now();
+        let expires = matches!(self.principal.scope, Scope::Chat(_) | Scope::Widget(_));
         let check = |state: &State, chat: &Chat| {
-            if matches!(self.principal.scope, Scope::Chat(_)) && !state.chats().contains_key(id) {
+            require_access(self.may_read(state, chat, list))?;
+            if expires && !is_in_thread(chat, now) {
                 return Err(expired_token());
             }
-            require_access(self.may_read(state, chat, list))
+            Ok(())
         };
         self.find_checked_chat(driver, history, id, check).await
     }
@@ -245,5 +257,5 @@ pub(crate) fn foreign_chat() -> Status {
 }
 
 fn expired_token() -> Status {
-    unauthenticated("the chat of this token was closed more than ten minutes ago")
+    unauthenticated("the chat of this token was deleted, or closed more than 30 days ago")
 }

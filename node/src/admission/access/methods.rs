@@ -30,6 +30,7 @@ const SERVICES: &[(&str, Methods)] = &[
             ("LeaveChat", VISITORS),
             ("RateChat", VISITORS),
             ("IssueToken", VISITORS),
+            ("SetContactDetails", VISITORS),
         ],
     ),
     (
@@ -62,6 +63,10 @@ const SERVICES: &[(&str, Methods)] = &[
             ("CreateTranscriptLink", PARTICIPANTS),
             ("EmailTranscript", PARTICIPANTS),
         ],
+    ),
+    (
+        "livechat.v1.ContactService",
+        &[("GetContact", AGENTS), ("UpdateContact", AGENTS)],
     ),
     (
         "livechat.v1.SupervisorService",
@@ -156,7 +161,8 @@ const REFLECTION: [&str; 2] = [
 /// Roles that may use reflection.
 const REFLECTION_ROLES: &[AccessRole] = &[Agent, Auditor, Supervisor];
 /// Methods that anonymous visitors may call, if the node allows such visitors.
-const PUBLIC: [&str; 3] = [
+const PUBLIC: [&str; 4] = [
+    "/livechat.v1.FileService/GetFileOptions",
     "/livechat.v1.PageService/GetWidget",
     "/livechat.v1.VisitorService/EstimateWait",
     "/livechat.v1.VisitorService/StartChat",

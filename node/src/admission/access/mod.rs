@@ -9,7 +9,7 @@ pub mod chats;
 pub mod methods;
 pub mod oidc;
 mod revocation;
-pub(crate) mod widget;
+pub mod widget;
 
 use std::net::IpAddr;
 use std::num::NonZeroU32;
@@ -30,9 +30,10 @@ use tonic::codegen::http::{HeaderValue, header};
 use self::methods::{AccessRule, AccessRules, is_public};
 use self::oidc::{OidcError, OidcProvider};
 use self::revocation::StreamToken;
-use self::widget::WidgetVisit;
+use self::widget::{VisitorAccess, WidgetVisit};
 use crate::base::credentials::AccessRole;
 use crate::base::credentials::tokens::{self, Credential};
+use crate::base::identity::{certificate_namespace, key_namespace};
 use crate::base::metrics;
 use crate::base::settings::access::AccessSettings;
 use crate::base::status::{overloaded, permission_denied, starting_with_message, unauthenticated};
@@ -54,6 +55,8 @@ pub enum Scope {
     One(String),
     /// Only the visitor of this chat.
     Chat(ChatId),
+    /// Only a widget's visitor with this proof.
+    Widget(Box<VisitorAccess>),
     /// An anonymous visitor.
     Anonymous,
 }
@@ -69,6 +72,8 @@ pub struct Principal {
     pub scope: Scope,
     /// The only queues whose chats the caller may access; empty = all.
     pub queues: Vec<QueueId>,
+    /// The namespace of the visitor ids that the caller names; empty = it names whole contact ids.
+    pub namespace: String,
 }
 
 impl Default for Principal {
@@ -79,6 +84,7 @@ impl Default for Principal {
             name: String::new(),
             scope: Scope::Any,
             queues: Vec::new(),
+            namespace: String::new(),
         }
     }
 }
@@ -136,6 +142,7 @@ impl Principal {
                     name: chat.to_string(),
                     scope: Scope::Chat(chat),
                     queues: Vec::new(),
+                    namespace: String::new(),
                 });
             }
             Credential::Session(session) => {
@@ -144,6 +151,7 @@ impl Principal {
                     scope: Scope::One(session.name.clone()),
                     name: session.name,
                     queues: Vec::new(),
+                    namespace: String::new(),
                 });
             }
             Credential::Node(id) => {
@@ -152,6 +160,7 @@ impl Principal {
                     role: AccessRole::Node,
                     scope: Scope::One(name.clone()),
                     queues: Vec::new(),
+                    namespace: String::new(),
                     name,
                 });
             }
@@ -164,8 +173,11 @@ impl Principal {
             (_, one) => Scope::One(one.to_owned()),
         };
 
+        let namespace = (role == AccessRole::Visitor).then(|| key_namespace(&key));
+
         Some(Self {
             role,
+            namespace: namespace.unwrap_or_default(),
             name: key.id,
             queues: key.queues,
             scope,
@@ -182,12 +194,25 @@ impl Principal {
             _ => Scope::One(name.clone()),
         };
 
+        let namespace = (role == AccessRole::Visitor).then(|| certificate_namespace(&name));
+
         Some(Self {
             role,
             name,
             scope,
             queues: Vec::new(),
+            namespace: namespace.unwrap_or_default(),
         })
+    }
+
+    fn from_widget(access: &VisitorAccess) -> Self {
+        Self {
+            role: AccessRole::Visitor,
+            name: access.disguise_name(),
+            scope: Scope::Widget(Box::new(access.clone())),
+            queues: Vec::new(),
+            namespace: String::new(),
+        }
     }
 }
 
@@ -264,7 +289,9 @@ impl AccessControl {
         let AccessRule::Roles(roles) = rule else {
             return Ok(None);
         };
-        if !self.require_auth {
+        // A widget keeps its visitors apart even if authentication is off.
+        let in_widget = request.extensions().get::<Arc<WidgetVisit>>().is_some();
+        if !self.require_auth && (!in_widget || is_public(path)) {
             return Ok(None);
         }
 
@@ -306,8 +333,15 @@ impl AccessControl {
             return self.authenticate_token(token);
         }
 
+        let visit = request.extensions().get::<Arc<WidgetVisit>>();
+        if let Some(access) = visit.and_then(|visit| visit.access.as_ref())
+            && !is_public(request.uri().path())
+        {
+            return Ok(Principal::from_widget(access));
+        }
+
         // A widget's visitor stays a visitor, even if the browser has a staff certificate.
-        let in_widget = request.extensions().get::<Arc<WidgetVisit>>().is_some();
+        let in_widget = visit.is_some();
         let identity = request
             .extensions()
             .get::<Arc<Identity>>()
@@ -320,6 +354,7 @@ impl AccessControl {
                 name: String::new(),
                 scope: Scope::Anonymous,
                 queues: Vec::new(),
+                namespace: String::new(),
             }),
             None => {
                 metrics::observe_rejection("call", "unknown");

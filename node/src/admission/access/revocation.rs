@@ -1,8 +1,11 @@
 //! Ends open streams when their key is deleted or their token is revoked.
+//!
+//! A widget's stream also ends when the website's token or the link expires.
 
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use axum::body::{Body, Bytes};
 use axum::extract::Request;
@@ -11,9 +14,12 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use http_body::Frame;
 use meridian_routing::ids::Millis;
+use meridian_routing::model::access::Secret;
+use tokio::time::sleep;
 
 use super::methods::is_stream;
 use super::parse_bearer;
+use super::widget::WidgetVisit;
 use crate::base::credentials::tokens;
 use crate::base::status::unauthenticated;
 use crate::engine::driver::Driver;
@@ -22,19 +28,45 @@ use crate::engine::driver::Driver;
 #[derive(Clone)]
 pub(super) struct StreamToken {
     driver: Arc<Driver>,
-    token: String,
-    /// The token is verified for this time, so its expiry does not end the stream.
-    opened: Millis,
+    proof: StreamProof,
+}
+
+#[derive(Clone)]
+enum StreamProof {
+    /// The token is verified for the time `opened`, so its expiry does not end the stream.
+    Bearer { token: String, opened: Millis },
+    /// A widget's visit, and the signing secret at its start.
+    Widget {
+        secret: Option<Secret>,
+        expiry: Option<Millis>,
+    },
 }
 
 impl StreamToken {
     /// Returns `None` unless the request opens a stream with a token that the cluster can revoke.
     pub(super) fn from_request(driver: &Arc<Driver>, request: &Request) -> Option<Self> {
-        let token = parse_bearer(request.headers().get(header::AUTHORIZATION)?)?;
-        (is_stream(request.uri().path()) && tokens::is_cluster_token(token)).then(|| Self {
+        if !is_stream(request.uri().path()) {
+            return None;
+        }
+
+        let proof = match request.headers().get(header::AUTHORIZATION) {
+            Some(value) => StreamProof::Bearer {
+                token: parse_bearer(value)
+                    .filter(|token| tokens::is_cluster_token(token))?
+                    .to_owned(),
+                opened: driver.now(),
+            },
+            None => StreamProof::Widget {
+                expiry: request
+                    .extensions()
+                    .get::<Arc<WidgetVisit>>()?
+                    .find_expiry(),
+                secret: driver.state().keyring().token_secret(),
+            },
+        };
+        Some(Self {
             driver: driver.clone(),
-            token: token.to_owned(),
-            opened: driver.now(),
+            proof,
         })
     }
 
@@ -45,10 +77,36 @@ impl StreamToken {
 
     async fn wait_revoked(self) {
         let mut changes = self.driver.subscriptions().subscribe_credentials();
-        while tokens::verify_token(&self.token, &self.driver.state(), self.opened).is_some() {
+        while self.is_valid() {
             // The driver owns the sender.
-            let _ = changes.changed().await;
+            tokio::select! {
+                _ = changes.changed() => {}
+                () = self.wait_expired() => return,
+            }
         }
+    }
+
+    fn is_valid(&self) -> bool {
+        let state = self.driver.state();
+        match &self.proof {
+            StreamProof::Bearer { token, opened } => {
+                tokens::verify_token(token, &state, *opened).is_some()
+            }
+            StreamProof::Widget { secret, .. } => *secret == state.keyring().token_secret(),
+        }
+    }
+
+    async fn wait_expired(&self) {
+        let StreamProof::Widget {
+            expiry: Some(expiry),
+            ..
+        } = self.proof
+        else {
+            return std::future::pending().await;
+        };
+
+        let left = u64::try_from(expiry - self.driver.now()).unwrap_or(0);
+        sleep(Duration::from_millis(left)).await;
     }
 }
 
@@ -71,7 +129,7 @@ impl http_body::Body for RevocableBody {
         }
         self.0 = None;
         let mut trailers = HeaderMap::new();
-        unauthenticated("the token was revoked: get a new one")
+        unauthenticated("the token was revoked or has expired: get a new one")
             .add_header(&mut trailers)
             .map_err(axum::Error::new)?;
         Poll::Ready(Some(Ok(Frame::trailers(trailers))))

@@ -461,6 +461,7 @@ fn reports_expiring_api_keys() {
         id: "site".into(),
         role: "visitor".into(),
         subject: String::new(),
+        namespace: String::new(),
         queues: Vec::new(),
         secret: [1; 32],
         until: NOW + days * DAY_MS,

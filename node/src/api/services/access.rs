@@ -47,11 +47,16 @@ fn new_key(request: &CreateApiKeyRequest) -> Result<access::ApiKey, Status> {
         let problem = "restricts only visitor and supervisor keys; leave it empty";
         return Err(invalid("api_key.queue_ids", problem));
     }
+    if !key.namespace.is_empty() && key.role != AccessRole::Visitor.as_str() {
+        let problem = "applies only to visitor keys; leave it empty";
+        return Err(invalid("api_key.namespace", problem));
+    }
     let secret = parse_digest("secret_sha256", &request.secret_sha256)?;
     Ok(access::ApiKey {
         id: key.api_key_id,
         role: key.role,
         subject: key.subject,
+        namespace: key.namespace,
         queues: key.queue_ids.into_iter().map(Into::into).collect(),
         secret,
         until: read_timestamp("api_key.expires_at", key.expires_at)?.unwrap_or(TIME_MAX),

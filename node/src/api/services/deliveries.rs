@@ -12,13 +12,13 @@ use tonic::{Request, Response, Status};
 
 use super::{audit_actor, origin_of, principal_of, request_key};
 use crate::api::diagnostics::DeliveryFacts;
+use crate::base::address::parse_recipient;
 use crate::base::secrets::SecretStore;
 use crate::base::settings::NodeSettings;
 use crate::base::status::{conflict, invalid};
 use crate::engine::driver::Driver;
 use crate::engine::grants::digest_secret;
 use crate::engine::prepare::prepare_command;
-use crate::features::email::parse_recipient;
 use crate::features::email::smtp::{SmtpRelay, SmtpSession, to_ascii_domain};
 
 /// Maximum time of a session that an operator waits for.

@@ -12,19 +12,22 @@ use meridian_routing::model::{Phase, Presence};
 use meridian_routing::state::{Chat, State};
 use tonic::{Request, Response, Status};
 
+use super::thread::VisitorThread;
 use super::wallboard::WallboardFeed;
-use super::{UnboxingStream, format_actor, principal_of};
+use super::{UnboxingStream, format_actor, origin_of, principal_of};
 use crate::admission::access::chats::ChatCaller;
 use crate::admission::access::widget::WidgetVisit;
 use crate::base::credentials::AccessRole;
 use crate::base::status::{conflict, not_found};
 use crate::engine::convert::api::widget_to_api;
+use crate::engine::convert::contact::contact_to_api;
 use crate::engine::convert::outbox::answer_delivery_to_api;
 use crate::engine::convert::view;
 use crate::engine::convert::working_days::list_working_days;
-use crate::engine::driver::Driver;
+use crate::engine::driver::{Driver, WriteOrigin};
 use crate::engine::history::HistoryReader;
 use crate::engine::images::format_image_url;
+use crate::features::contacts::find_record;
 
 const COLLEAGUES_MAX: usize = 100;
 const EARLIER_CHATS_MAX: usize = 10;
@@ -236,6 +239,7 @@ impl PageService for PageHandler {
             .authorize_read(&self.driver, &self.history, original, EntryList::Public)
             .await?;
         let visitor_id = original.visitor.clone();
+        let record = find_record(&self.driver, &self.history, original.clone()).await?;
         let chat = named.unwrap_or(original);
         let earlier = self
             .history
@@ -248,7 +252,7 @@ impl PageService for PageHandler {
                 .as_ref()
                 .and_then(|(agent, _)| find_common_language(&state, &chat, agent)),
             rules: offer.map(|(_, rules)| rules).unwrap_or_default(),
-            visitor_id,
+            contact: Some(contact_to_api(&record)),
             earlier_chats: earlier
                 .iter()
                 .filter(|earlier| {
@@ -280,7 +284,20 @@ impl PageService for PageHandler {
         let visit = WidgetVisit::from_request(&request);
         let visit = visit
             .ok_or_else(|| conflict("no widget is named; put /embed/WIDGET/api before the path"))?;
-        let (chat, now_ms) = (visit.find_own_chat(&self.driver).await?, self.driver.now());
+        let thread = VisitorThread {
+            driver: &self.driver,
+            history: &self.history,
+            visit: &visit,
+        };
+        let origin = WriteOrigin {
+            visitor: true,
+            ..origin_of(&request)
+        };
+        let thread = thread
+            .open(&origin, &request.get_ref().open_chat_id)
+            .await?;
+
+        let now_ms = self.driver.now();
         let state = self.driver.state();
         let queues = visit
             .widget
@@ -303,8 +320,8 @@ impl PageService for PageHandler {
                 title => title.to_owned(),
             },
             queues: queues.collect(),
-            chat: chat.map(|chat| view::visitor_chat_to_api(&state, &chat)),
             cluster_time: to_timestamp(now_ms),
+            ..thread
         }))
     }
 }

@@ -1,6 +1,6 @@
 //! The privacy service: exports and erases the chats of a visitor.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use meridian_proto::livechat::v1::privacy_service_server::PrivacyService;
@@ -16,7 +16,11 @@ use tonic::{Request, Response, Status};
 
 use super::files::FileHandler;
 use super::{UnboxingStream, audit_actor, origin_of, principal_of, unbox_stream};
+use crate::base::address::normalize_address;
+use crate::base::credentials::AccessRole;
+use crate::base::identity::{join_contact_id, key_namespace, widget_namespace};
 use crate::base::status::{invalid, not_found};
+use crate::engine::convert::contact::contact_to_api;
 use crate::engine::convert::entry_view::entry_to_api;
 use crate::engine::convert::view;
 use crate::engine::driver::{Driver, WriteOrigin};
@@ -30,6 +34,9 @@ const ERASED_PAGE_CHATS: usize = 10_000;
 const AUDITED_CHATS_MAX: usize = AUDIT_BYTES_MAX / CHAT_ID_BYTES_MAX - 1;
 
 type ExportSender = mpsc::Sender<Box<Result<ExportedChat, Status>>>;
+
+/// Selected chats, each with its contact id.
+type ChatSelection = BTreeMap<ChatId, String>;
 
 /// Implements `PrivacyService` for operators.
 #[derive(Clone)]
@@ -49,34 +56,112 @@ impl PrivacyHandler {
         }
     }
 
-    /// Returns the selected chats and their visitor. An erased chat selects nothing.
+    /// Returns the chats that one of the three fields selects. An erased chat selects nothing.
     async fn select_chats(
         &self,
-        visitor: String,
-        chat: ChatId,
-    ) -> Result<(Vec<ChatId>, String), Status> {
-        if visitor.is_empty() == chat.as_str().is_empty() {
-            return Err(invalid("visitor_id", "give either visitor_id or chat_id"));
+        visitor: &str,
+        email: &str,
+        chat: &str,
+    ) -> Result<ChatSelection, Status> {
+        let given = [visitor, email, chat].into_iter().filter(|f| !f.is_empty());
+        if given.count() != 1 {
+            let problem = "give exactly one of visitor_id, email and chat_id";
+            return Err(invalid("visitor_id", problem));
         }
+
         self.driver.wait_linearizable().await?;
+        if !email.is_empty() {
+            return self.select_by_address(email).await;
+        }
         if !visitor.is_empty() {
-            // The state comes first, because chats move from there to the history.
-            let mut ids: BTreeSet<ChatId> = {
-                let state = self.driver.state();
-                let own = state
-                    .chats()
-                    .values()
-                    .filter(|c| c.visitor == visitor && c.assist.is_none());
-                own.map(|chat| chat.id.clone()).collect()
+            let chats = self.select_by_contact(visitor).await?;
+            if chats.is_empty() {
+                self.check_namespaces(visitor).await?;
+            }
+            return Ok(chats);
+        }
+
+        let id = ChatId::from(chat);
+        match self.history.find_chat(&id).await? {
+            Some(found) => Ok([(id, found.visitor.clone())].into()),
+            None if self.history.is_erased(&id).await? => Ok(ChatSelection::new()),
+            None => Err(not_found("chat_id", "chat", chat)),
+        }
+    }
+
+    async fn select_by_contact(&self, contact: &str) -> Result<ChatSelection, Status> {
+        // The state comes first, because chats move from there to the history.
+        let mut ids: Vec<ChatId> = {
+            let state = self.driver.state();
+            let own = state.chats_of_contact(contact);
+            own.map(|chat| chat.id.clone()).collect()
+        };
+        ids.extend(self.history.list_closed_chats(contact).await?);
+
+        Ok(ids.into_iter().map(|id| (id, contact.to_owned())).collect())
+    }
+
+    /// Selects the chats with an address. Only a verified one leads to its contact's other chats,
+    /// because anybody can type any address.
+    async fn select_by_address(&self, email: &str) -> Result<ChatSelection, Status> {
+        let address = normalize_address(email);
+        if !address.contains('@') {
+            let problem = "is not valid; give one address, such as ana@example.com";
+            return Err(invalid("email", problem));
+        }
+
+        let has_address = |email: &str| !email.is_empty() && normalize_address(email) == address;
+        let mut ids: BTreeSet<ChatId> = {
+            let state = self.driver.state();
+            let chats = state.chats().values();
+            let own = chats.filter(|c| c.assist.is_none() && has_address(&c.details.email));
+            own.map(|chat| chat.id.clone()).collect()
+        };
+        ids.extend(self.history.list_chats_by_address(&address).await?);
+
+        let mut selection = ChatSelection::new();
+        let mut verified = BTreeSet::new();
+        for id in ids {
+            let chat = self.history.find_chat(&id).await?;
+            // The index also lists chats whose address was corrected later.
+            let Some(chat) = chat.filter(|chat| has_address(&chat.details.email)) else {
+                continue;
             };
-            ids.extend(self.history.list_closed_chats(&visitor).await?);
-            return Ok((ids.into_iter().collect(), visitor));
+            if chat.details.email_verified && !chat.visitor.is_empty() {
+                verified.insert(chat.visitor.clone());
+            }
+            selection.insert(id, chat.visitor.clone());
         }
-        match self.history.find_chat(&chat).await? {
-            Some(found) => Ok((vec![chat], found.visitor.clone())),
-            None if self.history.is_erased(&chat).await? => Ok((Vec::new(), visitor)),
-            None => Err(not_found("chat_id", "chat", chat.as_str())),
+        for contact in verified {
+            selection.extend(self.select_by_contact(&contact).await?);
         }
+        Ok(selection)
+    }
+
+    /// Rejects an id that lacks its namespace. It never guesses, because two websites may give one
+    /// id to two people.
+    async fn check_namespaces(&self, id: &str) -> Result<(), Status> {
+        let namespaces: BTreeSet<String> = {
+            let state = self.driver.state();
+            let keys = state.keyring().api_keys().values();
+            let keys = keys.filter(|key| key.role == AccessRole::Visitor.as_str());
+            let widgets = state.workspace().widgets.iter().map(widget_namespace);
+            widgets.chain(keys.map(key_namespace)).collect()
+        };
+
+        let mut known = Vec::new();
+        for namespace in namespaces {
+            let contact = join_contact_id(&namespace, id);
+            if !self.select_by_contact(&contact).await?.is_empty() {
+                known.push(contact);
+            }
+        }
+        if known.is_empty() {
+            return Ok(());
+        }
+
+        let problem = format!("lacks its namespace; give {}", known.join(" or "));
+        Err(invalid("visitor_id", &problem))
     }
 
     async fn write_audited(
@@ -111,7 +196,7 @@ impl PrivacyHandler {
             });
             let head = ExportedChat {
                 chat: Some(view::chat_to_api(&self.driver.state(), &chat)),
-                visitor_id: chat.visitor.clone(),
+                contact: Some(contact_to_api(&chat)),
                 rating: chat.rating,
                 comment: chat.comment.clone(),
                 events: events.collect(),
@@ -151,9 +236,10 @@ impl PrivacyService for PrivacyHandler {
         let (origin, principal) = (origin_of(&request), principal_of(&request));
         let request = request.into_inner();
         let actor = audit_actor(&principal, request.actor)?;
-        let (chats, _) = self
-            .select_chats(request.visitor_id, request.chat_id.into())
+        let selection = self
+            .select_chats(&request.visitor_id, &request.email, &request.chat_id)
             .await?;
+        let chats: Vec<ChatId> = selection.into_keys().collect();
         for some in chats.chunks(AUDITED_CHATS_MAX) {
             let ids: Vec<&str> = some.iter().map(ChatId::as_str).collect();
             let what = format!("exported chat {}", ids.join(", "));
@@ -178,13 +264,15 @@ impl PrivacyService for PrivacyHandler {
         let (origin, principal) = (origin_of(&request), principal_of(&request));
         let request = request.into_inner();
         let actor = audit_actor(&principal, request.actor)?;
-        let (chats, visitor) = self
-            .select_chats(request.visitor_id, request.chat_id.into())
+        let selection = self
+            .select_chats(&request.visitor_id, &request.email, &request.chat_id)
             .await?;
+        let chats: Vec<ChatId> = selection.keys().cloned().collect();
         for some in chats.chunks(ERASED_CHATS_MAX) {
+            let visitors: BTreeSet<_> = some.iter().map(|id| selection[id].clone()).collect();
             let command = Command::EraseChats {
                 chats: some.to_vec(),
-                visitors: vec![visitor.clone()],
+                visitors: visitors.into_iter().collect(),
             };
             self.write_audited(&actor, &origin, command).await?;
         }

@@ -228,6 +228,8 @@ fn redact_chat(principal: &Principal, state: &State, chat: Chat) -> Chat {
 fn redact_chat_as(principal: &Principal, name: &str, state: &State, mut chat: Chat) -> Chat {
     if !principal.supervises_queue(state, name, &chat.queue_id) {
         (chat.topic, chat.message, chat.note) = Default::default();
+        chat.contact_id.clear();
+        chat.contact_details = None;
     }
     chat
 }

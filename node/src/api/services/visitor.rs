@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use futures::StreamExt as _;
+use futures::stream::BoxStream;
 use meridian_calendar as calendar;
 use meridian_proto::livechat::v1::visitor_service_server::VisitorService;
 use meridian_proto::livechat::v1::*;
@@ -10,15 +12,16 @@ use meridian_proto::time::to_timestamp;
 use meridian_routing::command::{Command, NewChat};
 use meridian_routing::explain::estimated_wait;
 use meridian_routing::ids::*;
-use meridian_routing::limits::{CHAT_LANGUAGES_MAX, LEASE_MS};
-use meridian_routing::model::Phase;
+use meridian_routing::limits::{CHAT_LANGUAGES_MAX, LEASE_MS, NAME_BYTES_MAX};
 use meridian_routing::model::conversation::{EntryList, VisitContext};
 use meridian_routing::model::effect::{Answer, UnmetPreference};
 use tonic::{Request, Response, Status};
 
+use super::thread::VisitorThread;
+use super::thread::start::ChatStarter;
 use super::waiting_limit::{Reservation, WaitingLimit};
-use super::{UnboxingStream, chat_stream, format_actor, principal_of, request_key};
-use crate::admission::access::chats::ChatCaller;
+use super::{chat_stream, format_actor, principal_of, request_key};
+use crate::admission::access::chats::{ChatCaller, foreign_chat};
 use crate::admission::access::widget::WidgetVisit;
 use crate::admission::access::{Principal, Scope};
 use crate::base::credentials::{AccessRole, tokens};
@@ -31,15 +34,14 @@ use crate::engine::driver::{Driver, WriteError, WriteOrigin};
 use crate::engine::history::HistoryReader;
 use crate::engine::language;
 use crate::engine::prepare::prepare_command;
+use crate::features::contacts::input::TypedDetails;
+use crate::features::contacts::is_in_thread;
 use crate::features::visitor_presence::VisitorPresence;
 
 /// Minimum length of an unguessable request id.
 const UNGUESSABLE_LENGTH: usize = 32;
 /// Minimum number of distinct characters of an unguessable request id.
 const UNGUESSABLE_CHARACTERS: usize = 6;
-
-/// Actor kind of visitors, and the whole actor of a visitor without an id.
-const VISITOR: &str = "visitor";
 
 /// Returns the origin of a visitor's write.
 fn visitor_origin<T>(request: &Request<T>) -> WriteOrigin {
@@ -183,16 +185,11 @@ impl VisitorHandler {
     fn reserve_slot(
         &self,
         principal: &Principal,
-        (id, origin): (&RequestKey, &WriteOrigin),
+        (actor, id, origin): (&str, &RequestKey, &WriteOrigin),
         new: &NewChat,
     ) -> Result<Option<Reservation>, Status> {
         let state = self.driver.state();
-        if principal.scope != Scope::Anonymous
-            || state
-                .requests()
-                .find(&format_actor(VISITOR, &new.visitor), &id.id)
-                .is_some()
-        {
+        if principal.scope != Scope::Anonymous || state.requests().find(actor, &id.id).is_some() {
             return Ok(None);
         }
 
@@ -209,30 +206,25 @@ impl VisitorHandler {
         })
     }
 
-    /// Checks and completes a widget's request. Returns the visitor's running chat, if another tab
-    /// has started one.
-    async fn prepare_widget_chat(
+    /// Returns the thread of a widget's visitor.
+    fn thread_of<'a>(&'a self, visit: &'a WidgetVisit) -> VisitorThread<'a> {
+        VisitorThread {
+            driver: &self.driver,
+            history: &self.history,
+            visit,
+        }
+    }
+
+    /// Returns the token that `StartChat` gives for a chat. A widget also gets its cookie.
+    async fn issue_start_token(
         &self,
-        visit: &WidgetVisit,
-        request: &mut StartChatRequest,
-    ) -> Result<Option<ChatId>, Status> {
-        visit.check_queue(&request.queue_id)?;
-        request.visitor_id.clone_from(&visit.visitor);
-
-        let Some(chat) = visit.find_own_chat(&self.driver).await? else {
-            return Ok(None);
-        };
-        request.previous_chat_id = chat.id.to_string();
-
-        let has_ended = matches!(chat.phase, Phase::WrapUp { .. } | Phase::Closed(_));
-        let actor = format_actor(VISITOR, &visit.visitor);
-        let is_retry = self
-            .driver
-            .state()
-            .requests()
-            .find(&actor, &request.request_id)
-            .is_some();
-        Ok((!has_ended && !is_retry).then(|| chat.id.clone()))
+        visit: Option<&WidgetVisit>,
+        chat: &ChatId,
+    ) -> Result<String, Status> {
+        match visit {
+            Some(visit) => self.thread_of(visit).issue_tokens(chat).await,
+            None => Ok(tokens::issue_chat_token(chat, &self.driver.state()).unwrap_or_default()),
+        }
     }
 
     /// Converts a request to a new chat. Also returns the languages that were ignored.
@@ -240,6 +232,12 @@ impl VisitorHandler {
         &self,
         mut request: StartChatRequest,
     ) -> Result<(NewChat, Vec<UnmetPreference>), Status> {
+        let bytes = request.visitor_id.len();
+        if bytes > NAME_BYTES_MAX {
+            let problem = format!("has {bytes} bytes; give 0 to {NAME_BYTES_MAX}");
+            return Err(invalid("visitor_id", &problem));
+        }
+
         let ignored = remove_unusable_languages(&mut request.languages);
         if request.languages.is_empty() && request.accept_language.is_empty() {
             // No language is known, so accept any.
@@ -254,6 +252,9 @@ impl VisitorHandler {
             resolved: Vec::new(),
             region: (!request.region_id.is_empty()).then_some(RegionId::from(request.region_id)),
             visitor: request.visitor_id,
+            details: Box::default(),
+            profile: Box::default(),
+            last_agent: None,
             skills: api::skills_from_api(&request.skills),
             priority: request.priority,
             weight: request.weight,
@@ -270,6 +271,7 @@ impl VisitorHandler {
                     .map_or_else(|_| String::new(), |_| request.time_zone.clone()),
                 page_url: request.page_url,
                 previous_chat: request.previous_chat_id,
+                ..VisitContext::default()
             }),
         };
         Ok((new, ignored))
@@ -279,7 +281,7 @@ impl VisitorHandler {
     /// exists.
     async fn authorize_chat(&self, principal: &Arc<Principal>, id: &ChatId) -> Result<(), Status> {
         let caller = ChatCaller::identify(principal.clone(), None)?;
-        if !caller.is_unrestricted() {
+        if principal.role != AccessRole::Operator {
             caller
                 .authorize_read(&self.driver, &self.history, id, EntryList::Public)
                 .await?;
@@ -374,27 +376,33 @@ impl VisitorService for VisitorHandler {
         let origin = visitor_origin(&request);
         let principal = principal_of(&request);
         let visit = WidgetVisit::from_request(&request);
-        let mut request = authorize_start(&principal, request.into_inner())?;
+        let visit = visit.as_deref();
+        let request = authorize_start(&principal, request.into_inner())?;
         let id = request_key(&request.request_id, &request)?;
 
-        if let Some(visit) = &visit
-            && let Some(running) = self.prepare_widget_chat(visit, &mut request).await?
-        {
-            let chat = Some(self.load_visitor_chat(&running).await?);
+        let starter = match visit {
+            Some(visit) => self.thread_of(visit).identify_starter(&request).await?,
+            None => {
+                ChatStarter::from_api(&self.driver, &self.history, &principal, &request).await?
+            }
+        };
+        if let Some(running) = starter.find_running(&self.driver, &id.id) {
             return Ok(Response::new(StartChatResponse {
-                chat,
+                chat: Some(self.load_visitor_chat(running).await?),
+                token: self.issue_start_token(visit, running).await?,
                 resumed: true,
                 ..Default::default()
             }));
         }
 
-        if request.visitor_id.is_empty() {
+        if starter.is_unproven() {
             check_unguessable(&request.request_id)?;
         }
-        let (new, unreadable) = self.new_chat(request)?;
-        let slot = self.reserve_slot(&principal, (&id, &origin), &new)?;
+        let (mut new, unreadable) = self.new_chat(request)?;
+        starter.complete_chat(&mut new, visit);
+        let actor = starter.actor;
+        let slot = self.reserve_slot(&principal, (&actor, &id, &origin), &new)?;
 
-        let actor = format_actor(VISITOR, &new.visitor);
         let command = prepare_command(self.driver.replica(), Command::StartChat(new));
         let written = self.driver.write(id, actor, origin, command).await?;
         let Answer::Chat { chat, ignored, .. } = written.answer else {
@@ -404,16 +412,9 @@ impl VisitorService for VisitorHandler {
             slot.confirm(&chat);
         }
 
-        let visitor_chat = self.load_visitor_chat(&chat).await?;
-        let mut token = tokens::issue_chat_token(&chat, &self.driver.state());
-        if let Some(visit) = visit {
-            let token = token.take().ok_or(WriteError::Starting)?;
-            visit.new_token.get_or_init(|| token);
-        }
-
         Ok(Response::new(StartChatResponse {
-            chat: Some(visitor_chat),
-            token: token.unwrap_or_default(),
+            token: self.issue_start_token(visit, &chat).await?,
+            chat: Some(self.load_visitor_chat(&chat).await?),
             resumed: false,
             ignored: unreadable
                 .into_iter()
@@ -423,7 +424,7 @@ impl VisitorService for VisitorHandler {
         }))
     }
 
-    type WatchChatStream = UnboxingStream<Result<VisitorChat, Status>>;
+    type WatchChatStream = BoxStream<'static, Result<VisitorChat, Status>>;
 
     async fn watch_chat(
         &self,
@@ -438,11 +439,24 @@ impl VisitorService for VisitorHandler {
             &self.driver,
             &self.history,
             pages,
-            id,
+            id.clone(),
             view::visitor_chat_to_api,
         )
         .await?;
-        Ok(Response::new(stream))
+
+        // A sign-out or a new address may end the access while the stream runs.
+        let caller = ChatCaller::identify(principal, None)?;
+        let driver = self.driver.clone();
+        let checked = stream.map(move |update| {
+            let state = driver.state();
+            match state.chats().get(&id) {
+                Some(chat) if !caller.may_read(&state, chat, EntryList::Public) => {
+                    Err(foreign_chat())
+                }
+                _ => update,
+            }
+        });
+        Ok(Response::new(checked.boxed()))
     }
 
     async fn leave_chat(
@@ -493,6 +507,37 @@ impl VisitorService for VisitorHandler {
         }))
     }
 
+    async fn set_contact_details(
+        &self,
+        request: Request<SetContactDetailsRequest>,
+    ) -> Result<Response<SetContactDetailsResponse>, Status> {
+        let origin = visitor_origin(&request);
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let chat = ChatId::from(request.chat_id);
+        self.authorize_chat(&principal, &chat).await?;
+
+        let typed = TypedDetails {
+            name: request.name,
+            email: request.email,
+            phone: request.phone,
+        };
+        // The holder of a link must not redirect the mail of other chats.
+        let command = Command::UpdateContact {
+            chat: chat.clone(),
+            change: Box::new(typed.parse("")?),
+            all_chats: false,
+        };
+        let actor = format_actor("chat", chat.as_str());
+        let command = prepare_command(self.driver.replica(), command);
+        self.driver.write(id, actor, origin, command).await?;
+
+        Ok(Response::new(SetContactDetailsResponse {
+            chat: Some(self.load_visitor_chat(&chat).await?),
+        }))
+    }
+
     async fn issue_token(
         &self,
         request: Request<IssueTokenRequest>,
@@ -501,9 +546,10 @@ impl VisitorService for VisitorHandler {
         let chat = ChatId::from(request.into_inner().chat_id);
         self.authorize_chat(&principal, &chat).await?;
         self.load_visitor_chat(&chat).await?;
-        if !self.driver.state().chats().contains_key(&chat) {
+        let found = self.history.find_chat(&chat).await?;
+        if !found.is_some_and(|found| is_in_thread(&found, self.driver.now())) {
             return Err(conflict(
-                "cannot issue a token: the chat was closed more than ten minutes ago",
+                "cannot issue a token: the chat was closed more than 30 days ago",
             ));
         }
 

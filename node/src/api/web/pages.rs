@@ -1,18 +1,19 @@
 //! Routes the requests of the web pages.
 //!
 //! This layer runs before the origin check, because any website may link to a page. It turns a
-//! page's cookie into a bearer token, so the inner layers never read cookies.
+//! page's cookie into a bearer token or a visit, so the inner layers never read cookies.
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderValue, Method, Uri, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, NoContent, Redirect, Response};
-use meridian_routing::ids::Millis;
 use meridian_runtime::blocking::block_in_place;
 use parking_lot::RwLock;
+use tokio::time::timeout;
 use tonic::Status;
 
 use super::assets::{Assets, DocumentOptions, read_page_files};
@@ -20,27 +21,32 @@ use super::branding::{has_remote_pictures, serve_image, serve_launcher};
 use super::cookies::{WebPage, is_same_origin};
 use super::errors::error_response;
 use super::sign_in::SignIn;
-use crate::admission::access::AccessControl;
-use crate::admission::access::methods::is_public;
 use crate::admission::access::oidc::code_flow::{CALLBACK_PATH, CodeFlow};
-use crate::admission::access::widget::{WidgetVisit, find_widget};
+use crate::admission::access::widget::{WidgetCredentials, WidgetVisit, find_widget};
+use crate::admission::access::{AccessControl, parse_bearer};
+use crate::base::credentials::widget_tokens::{
+    BROWSER_TOKEN_PREFIX, BrowserToken, LINK_TOKEN_PREFIX,
+};
 use crate::base::settings::web::WebSettings;
 use crate::base::status::{invalid, not_found, permission_denied};
-use crate::engine::driver::Driver;
+use crate::engine::driver::{Driver, WriteError, WriteOrigin};
+use crate::engine::history::HistoryReader;
 use crate::engine::images::{IMAGES_PATH, is_remote};
+use crate::features::contacts::{THREAD_KEPT_MS, revoke_browser};
 
 /// Request header with the website's signed token for a known visitor.
 const VISITOR_HEADER: &str = "meridian-visitor";
 /// Response header with the version of this node's pages.
 const VERSION_HEADER: &str = "meridian-pages";
-/// The method that would reveal a visitor's cookie to scripts.
+/// The method whose token would outlast a visitor's sign-out.
 const ISSUE_TOKEN: &str = "/livechat.v1.VisitorService/IssueToken";
-/// Lifetime of a visitor's cookie. A deferred chat can stay open for weeks.
-const CHAT_COOKIE_MS: Millis = 30 * 86_400_000;
+/// Longest wait for a revocation. The cookie must go even while the cluster has no leader.
+const SIGN_OUT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Serves the desk, the wallboard and the widget.
 pub struct PageServer {
     driver: Arc<Driver>,
+    history: HistoryReader,
     sign_in: SignIn,
     assets: RwLock<Arc<Assets>>,
     /// Replaces the embedded files during development.
@@ -51,6 +57,7 @@ impl PageServer {
     /// Creates the server. Without `code_flow`, the staff signs in with keys only.
     pub fn new(
         driver: Arc<Driver>,
+        history: HistoryReader,
         access: Arc<AccessControl>,
         code_flow: Option<CodeFlow>,
         settings: &WebSettings,
@@ -67,6 +74,7 @@ impl PageServer {
                 code_flow,
             },
             driver,
+            history,
             assets: RwLock::new(Arc::new(Assets::new(files.unwrap_or_default()))),
             directory: settings.pages_dir.clone(),
         }
@@ -118,6 +126,9 @@ impl PageServer {
         match (page, rest, reads) {
             (_, "", true) => self.serve_page(page, headers)?.ok_or_else(missing),
             (_, "/", true) => Ok(Redirect::to(path.trim_end_matches('/')).into_response()),
+            (WebPage::Embed(widget), "/sign-out", false) => {
+                Ok(self.sign_out_visitor(widget, headers).await)
+            }
             (_, "/sign-out", false) => Ok((page.store_token("", 0), NoContent).into_response()),
             (WebPage::Embed(widget), "/launcher", true) => {
                 Ok(serve_launcher(&self.driver, widget, headers))
@@ -160,28 +171,84 @@ impl PageServer {
     ) -> Result<Response, Status> {
         let uri = replace_path(request.uri(), path);
         *request.uri_mut() = uri.ok_or_else(|| invalid("path", "is malformed"))?;
-        let mut visit = None;
-        match page {
-            WebPage::Embed(widget) if is_public(path) => {
-                let jwt = request
-                    .headers()
-                    .get(VISITOR_HEADER)
-                    .map(HeaderValue::as_bytes);
-                let token = page.read_token(request.headers());
-                let verified = Arc::new(WidgetVisit::new(&self.driver, widget, jwt, token)?);
-                request.extensions_mut().insert(verified.clone());
-                visit = Some(verified);
-            }
+        let visit = match page {
             WebPage::Embed(_) if path == ISSUE_TOKEN => {
-                return Err(permission_denied("a widget's token stays in its cookie"));
+                return Err(permission_denied("a widget cannot issue tokens"));
             }
-            _ => page.attach_token(request.headers_mut()),
-        }
+            WebPage::Embed(widget) => Some(self.attach_visit(widget, &mut request)?),
+            _ => {
+                page.attach_token(request.headers_mut());
+                None
+            }
+        };
+
         let response = next.run(request).await;
-        let token = visit.as_ref().and_then(|visit| visit.new_token.get());
-        let cookie = token.map(|token| page.store_token(token, CHAT_COOKIE_MS));
+        let token = visit.as_ref().and_then(|visit| visit.new_cookie.get());
+        let cookie = token.map(|token| match token {
+            Some(token) => page.store_token(token, THREAD_KEPT_MS),
+            None => page.store_token("", 0),
+        });
         let version = [(VERSION_HEADER, self.assets.read().version.clone())];
         Ok((cookie, version, response).into_response())
+    }
+
+    /// Verifies the credentials of a widget's call, and replaces them by its visit.
+    fn attach_visit(
+        &self,
+        widget: &str,
+        request: &mut Request,
+    ) -> Result<Arc<WidgetVisit>, Status> {
+        let credentials = read_credentials(widget, request.headers());
+        let visit = Arc::new(WidgetVisit::new(&self.driver, widget, &credentials)?);
+
+        if credentials.bearer.is_some() {
+            request.headers_mut().remove(header::AUTHORIZATION);
+        }
+        request.extensions_mut().insert(visit.clone());
+        Ok(visit)
+    }
+
+    /// Revokes the browser's identity. Deletes its cookie even if that fails.
+    async fn sign_out_visitor(&self, widget: &str, request: &HeaderMap) -> Response {
+        let credentials = read_credentials(widget, request);
+        let now = self.driver.now();
+        let tokens = credentials
+            .cookie
+            .as_deref()
+            .into_iter()
+            .chain(credentials.bearer);
+        let browsers: Vec<_> = tokens
+            .filter_map(|token| BrowserToken::verify(token, widget, &self.driver.state(), now))
+            .collect();
+
+        let driver = self.driver.clone();
+        let history = self.history.clone();
+        // A task goes on after the page has closed.
+        let revocation = tokio::spawn(async move {
+            for token in browsers {
+                revoke_browser(&driver, &history, &WriteOrigin::default(), &token.browser).await?;
+            }
+            Ok::<_, Status>(())
+        });
+
+        let cookie = WebPage::Embed(widget).store_token("", 0);
+        let status = match timeout(SIGN_OUT_TIMEOUT, revocation).await {
+            Ok(Ok(Ok(()))) => return (cookie, NoContent).into_response(),
+            Ok(Ok(Err(status))) => status,
+            Ok(Err(_)) | Err(_) => WriteError::Busy.into(),
+        };
+        (cookie, error_response(&status)).into_response()
+    }
+}
+
+fn read_credentials<'a>(widget: &str, request: &'a HeaderMap) -> WidgetCredentials<'a> {
+    let bearer = request.get(header::AUTHORIZATION).and_then(parse_bearer);
+    WidgetCredentials {
+        jwt: request.get(VISITOR_HEADER).map(HeaderValue::as_bytes),
+        bearer: bearer.filter(|token| {
+            token.starts_with(BROWSER_TOKEN_PREFIX) || token.starts_with(LINK_TOKEN_PREFIX)
+        }),
+        cookie: WebPage::Embed(widget).read_token(request),
     }
 }
 

@@ -8,6 +8,7 @@ use futures::stream::BoxStream;
 use meridian_proto::livechat::v1::access_service_server::{self, AccessServiceServer};
 use meridian_proto::livechat::v1::admin_service_server::{self, AdminServiceServer};
 use meridian_proto::livechat::v1::agent_service_server::{self, AgentServiceServer};
+use meridian_proto::livechat::v1::contact_service_server::{self, ContactServiceServer};
 use meridian_proto::livechat::v1::conversation_service_server::{self, ConversationServiceServer};
 use meridian_proto::livechat::v1::delivery_service_server::{self, DeliveryServiceServer};
 use meridian_proto::livechat::v1::file_service_server::{self, FileServiceServer};
@@ -59,6 +60,7 @@ async fn report_health(driver: Arc<Driver>, health: HealthReporter) {
         // The node as a whole.
         "",
         agent_service_server::SERVICE_NAME,
+        contact_service_server::SERVICE_NAME,
         conversation_service_server::SERVICE_NAME,
         file_service_server::SERVICE_NAME,
         page_service_server::SERVICE_NAME,
@@ -158,6 +160,13 @@ pub(super) async fn serve_clients(
         )
         .add_service(
             PageServiceServer::new(services::pages::PageHandler::new(
+                driver.clone(),
+                history.clone(),
+            ))
+            .max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
+        .add_service(
+            ContactServiceServer::new(services::contacts::ContactHandler::new(
                 driver.clone(),
                 history.clone(),
             ))

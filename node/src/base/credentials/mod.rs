@@ -2,6 +2,7 @@
 
 pub mod tokens;
 pub mod visitor_jwt;
+pub mod widget_tokens;
 
 /// The role of a principal, ordered from least to most privileged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

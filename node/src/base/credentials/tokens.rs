@@ -94,7 +94,7 @@ pub fn is_chat_token(token: &str) -> bool {
 
 /// Issues a chat token, or returns `None` if there is no signing secret yet.
 ///
-/// The token has no expiry. Services accept it while the chat is in the state, which can be weeks.
+/// The token has no expiry. Services accept it until 30 days after the chat has closed.
 pub fn issue_chat_token(chat: &ChatId, state: &State) -> Option<String> {
     let signer = signer(state.keyring().token_secret()?, chat.as_str());
     let signature = signer.finalize().into_bytes();
@@ -268,6 +268,7 @@ mod tests {
             id: "web.site".into(),
             role: "visitor".into(),
             subject: String::new(),
+            namespace: String::new(),
             queues: Vec::new(),
             secret: Sha256::digest("s3cret").into(),
             until: 5_000,

@@ -8,6 +8,7 @@ use meridian_routing::ids::Millis;
 use meridian_routing::limits::NAME_BYTES_MAX;
 use meridian_routing::model::Widget;
 use serde::Deserialize;
+use serde_json::Value;
 
 /// The start of every P-256 `SubjectPublicKeyInfo` (RFC 5480). The point follows.
 const P256_HEADER: &[u8] = b"\x30\x59\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\
@@ -18,6 +19,36 @@ const POINT_BYTES: usize = 65;
 const LIFETIME_S_MAX: f64 = 86_400.0;
 /// Allowed clock skew between the website and the cluster, in seconds.
 const CLOCK_SKEW_S: f64 = 30.0;
+
+/// The verified claims of a website's token.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+pub struct VisitorClaims {
+    /// The visitor's id on the website.
+    pub sub: String,
+    exp: f64,
+    #[serde(default)]
+    nbf: f64,
+    /// The visitor's name. This and the following claims may have any type, because a flaw in a
+    /// customer's profile must not lock them out.
+    #[serde(default)]
+    pub name: Value,
+    /// The visitor's email address.
+    #[serde(default)]
+    pub email: Value,
+    /// False if the website has not verified the address.
+    #[serde(default)]
+    pub email_verified: Value,
+    /// Facts for the staff, by name.
+    #[serde(default)]
+    pub attributes: Value,
+}
+
+impl VisitorClaims {
+    /// Returns the time from which the token is rejected.
+    pub fn expiry(&self) -> Millis {
+        ((self.exp + CLOCK_SKEW_S) * 1_000.0) as Millis
+    }
+}
 
 /// The reason for rejecting a visitor's token.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -49,7 +80,7 @@ pub fn parse_public_key(pem: &str) -> Option<DecodingKey> {
     (point.len() == POINT_BYTES).then(|| DecodingKey::from_ec_der(point))
 }
 
-/// Verifies a token and returns the visitor's id.
+/// Verifies a token and returns its claims.
 ///
 /// # Errors
 /// [`VisitorTokenError`].
@@ -57,14 +88,7 @@ pub fn verify_visitor(
     token: &[u8],
     widget: &Widget,
     now: Millis,
-) -> Result<String, VisitorTokenError> {
-    #[derive(Deserialize)]
-    struct VisitorClaims {
-        sub: String,
-        exp: f64,
-        #[serde(default)]
-        nbf: f64,
-    }
+) -> Result<VisitorClaims, VisitorTokenError> {
     let mut expected = Validation::new(Algorithm::ES256);
     expected.set_audience(&[&widget.id]);
     expected.set_required_spec_claims(&["aud"]);
@@ -96,5 +120,5 @@ pub fn verify_visitor(
     if claims.exp > now + LIFETIME_S_MAX + CLOCK_SKEW_S {
         return Err(VisitorTokenError::Lifetime);
     }
-    Ok(claims.sub)
+    Ok(claims)
 }

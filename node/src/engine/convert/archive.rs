@@ -6,8 +6,12 @@ use meridian_routing::model::retention::{ArchivePlan, QueueRetention};
 use meridian_routing::state::Chat;
 use sha2::{Digest as _, Sha256};
 
+use crate::base::address::normalize_address;
+
 /// Key prefix of tombstones, which mark erased chats.
 pub const TOMBSTONE_PREFIX: u8 = b'x';
+/// Key prefix of the rows that list unpacked chats by contact and by address.
+pub const OWNER_PREFIX: u8 = b'u';
 const VISITOR_DIGEST_BYTES: usize = 16;
 
 /// Returns the stand-in for a visitor id in keys. RocksDB keeps some deleted keys in its metadata.
@@ -15,15 +19,23 @@ pub fn digest_visitor(visitor: &str) -> Vec<u8> {
     Sha256::digest(visitor)[..VISITOR_DIGEST_BYTES].to_vec()
 }
 
-/// Returns the key prefix of the rows that list a visitor's unpacked chats.
-pub fn visitor_prefix(visitor: &str) -> Vec<u8> {
-    [&b"u"[..], &digest_visitor(visitor)].concat()
+/// Returns the stand-in for an email address in keys. It ignores letter case.
+pub fn digest_address(address: &str) -> Vec<u8> {
+    // No text contains this byte, so no contact id has the same digest.
+    let digest = Sha256::new_with_prefix([0xff]).chain_update(normalize_address(address));
+    digest.finalize()[..VISITOR_DIGEST_BYTES].to_vec()
 }
 
-/// Returns the key that lists a closed chat under its visitor, unless the visitor is anonymous.
-pub fn visitor_chat_key(chat: &Chat) -> Option<Vec<u8>> {
-    let id = chat.id.as_str().as_bytes();
-    (!chat.visitor.is_empty()).then(|| [&visitor_prefix(&chat.visitor), id].concat())
+/// Returns the key prefix of the rows that list the unpacked chats of a contact or address.
+pub fn owner_prefix(digest: &[u8]) -> Vec<u8> {
+    [&[OWNER_PREFIX], digest].concat()
+}
+
+/// Returns the keys that list a closed chat under its contact and its address.
+pub fn owner_keys(chat: &Chat) -> impl Iterator<Item = Vec<u8>> + use<> {
+    let log::BundleKey { id, owner, alias } = bundle_key(chat);
+    let digests = [owner, alias].into_iter().filter(|key| !key.is_empty());
+    digests.map(move |digest| [&owner_prefix(&digest)[..], &id].concat())
 }
 
 /// Returns the key prefix of both lists of a chat's entries.
@@ -38,6 +50,10 @@ pub fn bundle_key(chat: &Chat) -> log::BundleKey {
         owner: match chat.visitor.as_str() {
             "" => Vec::new(),
             visitor => digest_visitor(visitor),
+        },
+        alias: match chat.details.email.as_str() {
+            "" => Vec::new(),
+            address => digest_address(address),
         },
     }
 }
@@ -57,7 +73,7 @@ pub fn chat_of_key(key: &[u8]) -> Option<ChatId> {
     let id = match key.split_first()? {
         (b'c', id) => id,
         (b'm', rest) => rest.split(|byte| *byte == 0).next()?,
-        (b'u', rest) => rest.get(VISITOR_DIGEST_BYTES..)?,
+        (&OWNER_PREFIX, rest) => rest.get(VISITOR_DIGEST_BYTES..)?,
         _ => return None,
     };
     Some(parse_chat_id(id))

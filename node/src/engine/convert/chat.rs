@@ -8,6 +8,7 @@ use meridian_routing::model::*;
 use meridian_routing::state::Chat;
 
 use super::CodecError;
+use super::contact::{read_details, read_profile, write_details, write_profile};
 use super::conversation::{read_conversation, read_visit, write_conversation, write_visit};
 use super::model::{
     CodecResult, read_skills, read_wanted_languages, require_field, write_skills,
@@ -127,6 +128,8 @@ pub(super) fn write_chat(c: &Chat) -> log::Chat {
         language_weights,
         region: c.region.as_ref().map(|r| r.to_string()),
         visitor: c.visitor.clone(),
+        details: write_details(&c.details),
+        profile: write_profile(&c.profile),
         skills: write_skills(&c.skills),
         priority: c.priority,
         weight: c.weight,
@@ -186,6 +189,8 @@ pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
         languages: read_wanted_languages(c.languages, &c.language_weights),
         region: c.region.map(RegionId::from),
         visitor: c.visitor,
+        details: Box::new(read_details(c.details)),
+        profile: Box::new(read_profile(c.profile)),
         skills: read_skills(c.skills),
         priority: c.priority,
         weight: c.weight,

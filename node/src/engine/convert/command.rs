@@ -14,7 +14,7 @@ use sha2::{Digest as _, Sha256};
 use self::read::read_command;
 use super::config::{ConfigValue as _, read_stored};
 pub use super::reply::{decode_reply, encode_reply};
-use super::{CodecError, access, chat, conversation, model, nodes, outbox};
+use super::{CodecError, access, chat, contact, conversation, model, nodes, outbox};
 
 /// Newest command format this program writes and reads.
 pub const VERSION: u32 = 1;
@@ -178,6 +178,9 @@ fn write_command(command: &Command) -> Wire {
                 languages,
                 region: new.region.as_ref().map(|r| r.to_string()),
                 visitor: new.visitor.clone(),
+                details: contact::write_details(&new.details),
+                profile: contact::write_profile(&new.profile),
+                last_agent: new.last_agent.as_ref().map(|a| a.to_string()),
                 skills: model::write_skills(&new.skills),
                 priority: new.priority,
                 weight: new.weight,
@@ -381,6 +384,21 @@ fn write_command(command: &Command) -> Wire {
             chats: chats.iter().map(ChatId::to_string).collect(),
             visitors: visitors.clone(),
         }),
+        Command::UpdateContact {
+            chat,
+            change,
+            all_chats,
+        } => Wire::UpdateContact(contact::write_update(chat, change, *all_chats)),
+        Command::AdoptChat(adoption) => Wire::AdoptChat(contact::write_adoption(adoption)),
+        Command::RevokeBrowser { browser } => Wire::RevokeBrowser(log::RevokeBrowser {
+            browser: browser.clone(),
+        }),
+        Command::RewriteClosedChat { chat, record } => {
+            Wire::RewriteClosedChat(log::RewriteClosedChat {
+                chat: chat.to_string(),
+                record: record.clone(),
+            })
+        }
         Command::Tick => Wire::Tick(log::Tick {}),
         Command::SetFeatureLevel { level } => {
             Wire::SetFeatureLevel(log::SetFeatureLevel { level: *level })

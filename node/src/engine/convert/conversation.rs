@@ -292,6 +292,8 @@ pub(super) fn write_visit(visit: &VisitContext) -> log::VisitContext {
         time_zone: visit.time_zone.clone(),
         page_url: visit.page_url.clone(),
         previous_chat: visit.previous_chat.clone(),
+        widget: visit.widget.clone(),
+        signed_out: visit.signed_out,
     }
 }
 
@@ -301,5 +303,7 @@ pub(super) fn read_visit(visit: Option<log::VisitContext>) -> Box<VisitContext> 
         time_zone: visit.time_zone,
         page_url: visit.page_url,
         previous_chat: visit.previous_chat,
+        widget: visit.widget,
+        signed_out: visit.signed_out,
     })
 }

@@ -26,19 +26,27 @@ pub fn encode_outcome(outcome: &Outcome) -> impl Iterator<Item = (Vec<u8>, Vec<u
         version,
         record,
         erased,
+        rewritten,
     } = outcome;
-    let chats = history.iter().map(|chat| encode_chat(chat));
-    let by_visitor = history
-        .iter()
-        .filter_map(|chat| Some((archive::visitor_chat_key(chat)?, Vec::new())));
+    // A row that does not decode would stop every archive run.
+    let rewritten = rewritten.iter().filter_map(|bytes| decode_chat(bytes).ok());
+    let rewritten = rewritten.filter(Chat::is_closed);
+    let chats = history.iter().flat_map(|chat| encode_closed_chat(chat));
+    let chats = chats.chain(rewritten.flat_map(|chat| encode_closed_chat(&chat)));
     let tombstones = erased
         .iter()
         .map(|(chat, index)| (archive::tombstone_key(chat), index.to_be_bytes().to_vec()));
-    let chats = chats.chain(by_visitor).chain(tombstones);
+    let chats = chats.chain(tombstones);
     let version = version.iter().flat_map(encode_version);
     let record = record.iter().map(encode_record);
     let entries = entries.iter().map(conversation::encode_row);
     entries.chain(chats).chain(version).chain(record)
+}
+
+/// Encodes a closed chat's record, and the rows that list it under its contact and address.
+fn encode_closed_chat(chat: &Chat) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let listings = archive::owner_keys(chat).map(|key| (key, Vec::new()));
+    std::iter::once(encode_chat(chat)).chain(listings).collect()
 }
 
 /// Returns the storage key of a closed chat.

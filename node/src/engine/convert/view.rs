@@ -18,6 +18,7 @@ use meridian_routing::model::timeline::{EventKind, TimelineEvent};
 use meridian_routing::model::*;
 use meridian_routing::state::{AgentState, Chat, State};
 
+use super::contact::details_to_api;
 use super::entry_view::format_picture_url;
 use super::working_days::find_shift_change;
 
@@ -93,6 +94,8 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         weight: c.weight,
         region_id: c.region.as_ref().map(|r| r.to_string()).unwrap_or_default(),
         vip: c.vip,
+        contact_id: c.visitor.clone(),
+        contact_details: details_to_api(&c.details),
         channel: c.channel.clone(),
         kind: c.kind.clone(),
         interrupting: c.interrupting,
@@ -175,6 +178,9 @@ pub fn visitor_chat_to_api(state: &State, c: &Chat) -> api::VisitorChat {
             .filter(|_| position > 0)
             .map(wait_to_api),
         due_at: state.expected_return(c).and_then(to_timestamp),
+        closed_at: to_timestamp(c.closed),
+        unread: 0,
+        contact_details: details_to_api(&c.details),
         queue_closed: closed_queue.is_some(),
         opens_at: closed_queue
             .and_then(|q| state.next_opening(q))
@@ -385,6 +391,7 @@ pub fn key_to_api(key: &ApiKey) -> api::ApiKey {
         api_key_id: key.id.clone(),
         role: key.role.clone(),
         subject: key.subject.clone(),
+        namespace: key.namespace.clone(),
         queue_ids: key.queues.iter().map(ToString::to_string).collect(),
         expires_at: end_to_api(key.until),
         created_by: key.by.clone(),
@@ -585,6 +592,10 @@ mod tests {
 
     /// Every field sent to visitors. Add a field only if anonymous visitors may see it.
     const VISITOR_FIELDS: &[&str] = &[
+        "ContactDetails.email",
+        "ContactDetails.email_verified",
+        "ContactDetails.name",
+        "ContactDetails.phone",
         "Duration.nanos",
         "Duration.seconds",
         "EstimateWaitResponse.availability",
@@ -603,6 +614,7 @@ mod tests {
         "LeaveChatResponse.chat",
         "LeaveMessageResponse.chat",
         "RateChatResponse.chat",
+        "SetContactDetailsResponse.chat",
         "StartChatResponse.chat",
         "StartChatResponse.ignored",
         "StartChatResponse.resumed",
@@ -616,7 +628,9 @@ mod tests {
         "VisitorChat.call_back_at",
         "VisitorChat.chat_id",
         "VisitorChat.close_reason",
+        "VisitorChat.closed_at",
         "VisitorChat.contact",
+        "VisitorChat.contact_details",
         "VisitorChat.due_at",
         "VisitorChat.escalation_channel",
         "VisitorChat.expected_wait",
@@ -628,6 +642,7 @@ mod tests {
         "VisitorChat.queue_closed",
         "VisitorChat.rating",
         "VisitorChat.topic",
+        "VisitorChat.unread",
     ];
 
     fn collect_fields(message: &MessageDescriptor, fields: &mut BTreeSet<String>) {

@@ -11,7 +11,8 @@ use meridian_storage::archive::HistoryView;
 
 use super::{HistoryError, HistoryReader};
 use crate::engine::convert::archive::{
-    TOMBSTONE_PREFIX, chat_of_key, digest_visitor, parse_chat_id, tombstone_key, visitor_prefix,
+    TOMBSTONE_PREFIX, chat_of_key, digest_address, digest_visitor, owner_prefix, parse_chat_id,
+    tombstone_key,
 };
 use crate::engine::convert::history;
 
@@ -61,9 +62,19 @@ impl HistoryReader {
         &self,
         visitor: &str,
     ) -> Result<BTreeSet<ChatId>, HistoryError> {
-        let prefix = visitor_prefix(visitor);
-        let owner = digest_visitor(visitor);
+        self.list_owned_chats(digest_visitor(visitor)).await
+    }
 
+    /// Returns the ids of the closed chats that have or had an email address.
+    pub(crate) async fn list_chats_by_address(
+        &self,
+        address: &str,
+    ) -> Result<BTreeSet<ChatId>, HistoryError> {
+        self.list_owned_chats(digest_address(address)).await
+    }
+
+    async fn list_owned_chats(&self, owner: Vec<u8>) -> Result<BTreeSet<ChatId>, HistoryError> {
+        let prefix = owner_prefix(&owner);
         let listed = self.with_history_view(move |view| {
             let rows = view.read_rows(&prefix, &[], usize::MAX)?;
             let packed = view.list_owned(&owner)?;

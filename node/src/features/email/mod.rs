@@ -4,14 +4,16 @@ pub(crate) mod smtp;
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use lettre::Message;
 use lettre::message::Mailbox;
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
-use lettre::{Address, Message};
 use meridian_routing::ids::Millis;
 use meridian_routing::model::outbox::{Delivery, DeliveryId, Email, EmailKind};
 
 use self::smtp::to_ascii_domain;
+use crate::base::address::parse_recipient;
 use crate::base::delivery::DeliveryError;
+use crate::base::identity::is_browser;
 use crate::base::settings::NodeSettings;
 use crate::engine::driver::{Driver, WriteError};
 use crate::engine::grants::{LINK_LIFETIME_MS, TranscriptLink, disguise_email_id};
@@ -20,8 +22,6 @@ use crate::features::transcript::{TranscriptReader, is_by_visitor};
 
 /// An email ends with the page that reaches this size. Its link leads to the rest.
 const BODY_BYTES: usize = 256 << 10;
-/// The longest address that SMTP carries.
-const ADDRESS_BYTES_MAX: usize = 254;
 
 impl From<WriteError> for DeliveryError {
     fn from(error: WriteError) -> Self {
@@ -33,20 +33,6 @@ impl From<HistoryError> for DeliveryError {
     fn from(error: HistoryError) -> Self {
         Self::Transient(error.to_string())
     }
-}
-
-/// Parses one ordinary address. Rejects quoting, source routes, IP addresses and local host names,
-/// which could direct the SMTP server elsewhere.
-pub fn parse_recipient(text: &str) -> Option<Address> {
-    let is_plain = |c: char| c.is_alphanumeric() || "@.-_+'=&".contains(c);
-    if text.len() > ADDRESS_BYTES_MAX || !text.chars().all(is_plain) {
-        return None;
-    }
-    let address: Address = text.parse().ok()?;
-    let (_, top_level) = address.domain().rsplit_once('.')?;
-    top_level
-        .starts_with(char::is_alphabetic)
-        .then_some(address)
 }
 
 /// Composes and sends email.
@@ -138,7 +124,10 @@ async fn read_text(
         ),
         EmailKind::Verification => return Ok(None),
         // An anonymous visitor must not be able to send their own text to a stranger.
-        EmailKind::Transcript => (delivery.first_number, chat.visitor.is_empty()),
+        EmailKind::Transcript => (
+            delivery.first_number,
+            chat.visitor.is_empty() || is_browser(&chat.visitor),
+        ),
     };
     let mut reader = TranscriptReader::for_visitor(chat, first..=delivery.last_number);
     let mut text = String::new();
@@ -154,26 +143,4 @@ async fn read_text(
     }
     let wanted = email.kind == EmailKind::Transcript || !text.is_empty();
     Ok(wanted.then(|| reader.format_heading() + &text))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn accepts_only_one_ordinary_address() {
-        for address in ["o'neil+shop@example.co.uk", "kari@blåbær.no"] {
-            assert!(parse_recipient(address).is_some(), "{address}");
-        }
-        for address in [
-            "a@example.com,b@example.com",
-            "a@example.com\r\nBcc: b@example.com",
-            "Buy now <a@example.com>",
-            "a%inner.example@example.com",
-            "root@localhost",
-            "root@10.0.0.1",
-        ] {
-            assert_eq!(parse_recipient(address), None, "{address}");
-        }
-    }
 }

@@ -90,6 +90,7 @@ async fn execute_run(driver: &Driver) -> anyhow::Result<()> {
         let plan = plan.clone();
         cursor = edit_archive(group, move |editor| pack::pack_rows(editor, &plan, after)).await?;
     }
+    edit_archive(group, pack::delete_stale_listings).await?;
     let replaced = timeout(
         SNAPSHOT_TIMEOUT,
         replace_snapshot(driver, plan.log_expired_through()),

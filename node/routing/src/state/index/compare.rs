@@ -113,6 +113,7 @@ impl Index {
         differ("held chats", held(self) == held(other))?;
         differ("pages by node", self.pages == other.pages)?;
         differ("assists", self.assists == other.assists)?;
+        differ("contacts", self.contacts == other.contacts)?;
         differ("transferred chats", self.transferred == other.transferred)?;
         differ("agents at work", self.at_work == other.at_work)?;
         differ("service", self.slides == other.slides)

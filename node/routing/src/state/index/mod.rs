@@ -90,6 +90,8 @@ pub(crate) struct Index {
     pub transferred: BTreeSet<ChatId>,
     /// Assists by parent chat, in request order.
     pub assists: BTreeMap<ChatId, BTreeSet<(u32, ChatId)>>,
+    /// Chats by contact id. Changes only when a chat starts, is adopted or is evicted.
+    pub contacts: BTreeSet<(String, ChatId)>,
     /// Number of chat groups held for each agent.
     pub held_group_counts: BTreeMap<AgentId, usize>,
     /// Chat groups whose overflow conditions depend on a queue, and the queue lengths that trigger

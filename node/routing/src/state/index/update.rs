@@ -44,6 +44,7 @@ impl State {
         }
         for id in self.chats.keys().cloned().collect::<Vec<_>>() {
             self.index_chat(&id);
+            self.index_contact(&id);
         }
         let holders: Vec<AgentId> = self.index.holdings.keys().cloned().collect();
         for id in &holders {

@@ -171,6 +171,7 @@ impl OidcProvider {
                 role,
                 scope: Scope::One(name.clone()),
                 queues: Vec::new(),
+                namespace: String::new(),
                 name,
             }),
             None => Err(self.no_role_error(&claims, name)),

@@ -138,6 +138,7 @@ fn maps_claims_to_a_principal() {
             name: "anna".to_owned(),
             scope: Scope::One("anna".to_owned()),
             queues: Vec::new(),
+            namespace: String::new(),
         };
         assert_eq!(who, Ok(anna), "{claims}");
     }

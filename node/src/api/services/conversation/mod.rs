@@ -23,6 +23,7 @@ use crate::admission::access::chats::ChatCaller;
 use crate::base::tasks::Tasks;
 use crate::engine::driver::{Driver, WriteOrigin};
 use crate::engine::history::HistoryReader;
+use crate::engine::rewrite::rewrite_closed_chat;
 use crate::features::attachments::AttachmentStore;
 use crate::features::visitor_presence::VisitorPresence;
 
@@ -169,9 +170,20 @@ impl ConversationService for ConversationHandler {
                 EntryList::Public,
             )
             .await?;
+        let by_visitor = caller.participant.person == Person::Visitor;
         self.activity
             .store_read_mark(&chat, caller.participant, request.number)
             .await?;
+
+        let number = request.number.min(chat.conversation.public_count);
+        if by_visitor && chat.is_closed() && number > chat.conversation.visitor_read {
+            // The core skips the mark of a chat that has left the state.
+            rewrite_closed_chat(&self.driver, &self.history, &chat.id, |stored| {
+                stored.conversation.visitor_read = number.max(stored.conversation.visitor_read);
+            })
+            .await?;
+        }
+
         let newest_number = list::read_newest_number(&self.driver, &chat, EntryList::Public);
         Ok(Response::new(MarkReadResponse { newest_number }))
     }

@@ -18,6 +18,7 @@ use super::{format_actor, origin_of, principal_of, request_key};
 use crate::admission::access::chats::ChatCaller;
 use crate::admission::ingress::PerAddressLimit;
 use crate::api::diagnostics::FileFacts;
+use crate::base::address::parse_recipient;
 use crate::base::settings::NodeSettings;
 use crate::base::status::{conflict, invalid};
 use crate::engine::convert::entry_view::entry_to_api;
@@ -27,7 +28,6 @@ use crate::engine::grants::{LINK_LIFETIME_MS, TranscriptLink};
 use crate::engine::history::HistoryReader;
 use crate::engine::prepare::prepare_command;
 use crate::features::attachments::AttachmentStore;
-use crate::features::email::parse_recipient;
 use crate::features::transcript::{TranscriptCursor, TranscriptReader};
 
 /// Maximum concurrent uploads. Each may need its full size on the data disk.

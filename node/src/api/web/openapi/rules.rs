@@ -48,12 +48,13 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
                 among("role", &["visitor", "supervisor"]),
                 unset("queue_ids")
             ]);
+            rule["allOf"] = json!([{"anyOf": [among("role", &["visitor"]), unset("namespace")]}]);
             rule
         }
         "ApplyRequest" => json!({"anyOf": [set("put"), unset("prune")]}),
         "EmailTranscriptRequest" => fields.restrict_value("address", json!({"format": "email"})),
         "EraseVisitorRequest" | "ExportVisitorRequest" => {
-            json!({"oneOf": [set("visitor_id"), set("chat_id")]})
+            json!({"oneOf": [set("visitor_id"), set("email"), set("chat_id")]})
         }
         "InviteNodeRequest" => {
             json!({"anyOf": [set("undo"), {"allOf": [set("secret_sha256"), set("expires_at")]}]})

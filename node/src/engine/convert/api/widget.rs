@@ -26,6 +26,12 @@ pub(super) fn normalize_widget(at: &str, widget: &mut Widget) -> Result<(), Reje
         ));
     }
 
+    let is_unknown = |field: &String| !["name", "email", "phone"].contains(&field.as_str());
+    if let Some(i) = widget.pre_chat_form.iter().position(is_unknown) {
+        let field = format!("{at}.pre_chat_form[{i}]");
+        return Err(invalid(&field, "is unknown", "give name, email or phone"));
+    }
+
     normalize_branding(at, widget)
 }
 

@@ -22,6 +22,9 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
                 .collect(),
             region: n.region.map(RegionId::from),
             visitor: n.visitor,
+            details: Box::new(contact::read_details(n.details)),
+            profile: Box::new(contact::read_profile(n.profile)),
+            last_agent: n.last_agent.map(agent),
             skills: model::read_skills(n.skills),
             priority: n.priority,
             weight: n.weight,
@@ -182,6 +185,13 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
         Wire::EraseChats(e) => Command::EraseChats {
             chats: e.chats.into_iter().map(ChatId::from).collect(),
             visitors: e.visitors,
+        },
+        Wire::UpdateContact(update) => contact::read_update(update),
+        Wire::AdoptChat(adoption) => contact::read_adoption(adoption),
+        Wire::RevokeBrowser(r) => Command::RevokeBrowser { browser: r.browser },
+        Wire::RewriteClosedChat(r) => Command::RewriteClosedChat {
+            chat: id(r.chat),
+            record: r.record,
         },
         Wire::Tick(_) => Command::Tick,
         Wire::SetFeatureLevel(s) => Command::SetFeatureLevel { level: s.level },

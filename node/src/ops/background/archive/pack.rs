@@ -11,7 +11,8 @@ use meridian_storage::StorageError;
 use meridian_storage::archive::{HistoryView, RecordBundle};
 
 use crate::engine::convert::archive::{
-    TOMBSTONE_PREFIX, bundle_key, entries_prefix, tombstone_key, visitor_chat_key,
+    OWNER_PREFIX, TOMBSTONE_PREFIX, bundle_key, chat_of_key, entries_prefix, owner_keys,
+    tombstone_key,
 };
 use crate::engine::convert::history;
 
@@ -97,6 +98,23 @@ pub(super) fn pack_rows(
     Ok(cursor)
 }
 
+/// Deletes the listings of chats that have no row. An address that changed after the close leaves
+/// one behind.
+pub(super) fn delete_stale_listings(editor: &ArchiveEditor) -> Result<(), StorageError> {
+    let view = editor.view_flushed()?;
+    let mut cursor = Some(Vec::new());
+    while let Some(after) = cursor.take() {
+        for (key, value) in view.read_rows(&[OWNER_PREFIX], &after, PAGE_CHATS)? {
+            cursor = Some(key.clone());
+            let chat = chat_of_key(&key).unwrap_or_default();
+            if view.read_row(&history::chat_key(&chat))?.is_none() {
+                editor.delete_rows(&[log::KeyValue { key, value }])?;
+            }
+        }
+    }
+    Ok(())
+}
+
 fn decode_chat_row(key: &[u8], value: &[u8]) -> Result<Chat, StorageError> {
     history::decode_chat(value).map_err(|error| StorageError::Corrupt {
         place: format!("history record {}", String::from_utf8_lossy(key)),
@@ -112,7 +130,7 @@ fn read_bundle(
 ) -> Result<RecordBundle, StorageError> {
     let mut rows = view.read_rows(&entries_prefix(&chat.id), &[], usize::MAX)?;
     rows.insert(history::chat_key(&chat.id), record);
-    rows.extend(visitor_chat_key(chat).map(|key| (key, Vec::new())));
+    rows.extend(owner_keys(chat).map(|key| (key, Vec::new())));
     Ok(RecordBundle {
         key: bundle_key(chat),
         records: rows

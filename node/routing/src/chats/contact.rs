@@ -1,0 +1,129 @@
+//! Changes the contact records that chats carry, and the contact that owns a chat.
+
+use std::sync::Arc;
+
+use crate::ids::ChatId;
+use crate::model::contact::{Adoption, ContactChange, ContactDetails};
+use crate::model::effect::{Answer, Reject};
+use crate::state::{Chat, State};
+
+impl State {
+    /// Returns a contact's open and recently closed chats, oldest first.
+    pub fn chats_of_contact(&self, visitor: &str) -> impl Iterator<Item = &Arc<Chat>> {
+        let first = (visitor.to_owned(), ChatId::default());
+        let rows = self.index.contacts.range(first..);
+        rows.take_while(move |(owner, _)| owner == visitor)
+            .filter_map(|(_, id)| self.chats.get(id))
+    }
+
+    /// Lists a chat under its contact, if it has one.
+    pub(crate) fn index_contact(&mut self, id: &ChatId) {
+        if let Some(chat) = self.chats.get(id).filter(|chat| !chat.visitor.is_empty()) {
+            let row = (chat.visitor.clone(), id.clone());
+            self.index.contacts.insert(row);
+        }
+    }
+
+    /// Removes a chat from its contact's list.
+    pub(crate) fn unindex_contact(&mut self, id: &ChatId) {
+        if let Some(chat) = self.chats.get(id) {
+            let row = (chat.visitor.clone(), id.clone());
+            self.index.contacts.remove(&row);
+        }
+    }
+
+    /// Replaces a chat's details. No other function changes them.
+    pub(crate) fn set_contact_details(&mut self, id: &ChatId, details: ContactDetails) {
+        if *self.chats[id].details == details {
+            return;
+        }
+
+        let old_address = self.chats[id].email_address().to_owned();
+        self.edit_record(id, |chat| *chat.details = details);
+        self.redirect_email(id, &old_address);
+    }
+
+    /// Changes the contact in one chat, or in all its chats in the state.
+    pub(crate) fn update_contact(
+        &mut self,
+        id: &ChatId,
+        change: &ContactChange,
+        all_chats: bool,
+    ) -> Result<Answer, Reject> {
+        self.check_visitor_chat(id)?;
+        let named = &self.chats[id];
+        let others = self
+            .chats_of_contact(&named.visitor)
+            .filter(|other| all_chats && other.id != *id);
+
+        let mut records = Vec::new();
+        for chat in others.chain([named]) {
+            let mut details = ContactDetails::clone(&chat.details);
+            let mut profile = chat.profile.clone();
+            change.apply_to(&mut details, &mut profile);
+            profile.validate()?;
+            records.push((chat.id.clone(), details, profile));
+        }
+
+        for (id, details, profile) in records {
+            self.set_contact_details(&id, details);
+            if self.chats[&id].profile != profile {
+                self.edit_record(&id, |chat| chat.profile = profile);
+            }
+        }
+        Ok(Answer::Done)
+    }
+
+    /// Gives a browser's open chat to the contact who signed in.
+    pub(crate) fn adopt_chat(&mut self, adoption: &Adoption) -> Result<Answer, Reject> {
+        let id = &adoption.chat;
+        self.check_visitor_chat(id)?;
+        let chat = &self.chats[id];
+        if chat.visitor != adoption.browser || chat.visit.signed_out || chat.is_closed() {
+            let problem = format!("chat '{id}' is not an open chat of this browser");
+            return Err(Reject::Conflict(problem));
+        }
+
+        self.unindex_contact(id);
+        self.edit_chat(id, |chat| {
+            chat.visitor.clone_from(&adoption.visitor);
+            chat.visit.previous_chat.clone_from(&adoption.previous_chat);
+            *chat.profile = adoption.profile.clone();
+        });
+        self.index_contact(id);
+        self.set_contact_details(id, adoption.details.clone());
+        Ok(Answer::Done)
+    }
+
+    /// Ends a browser's access to its chats in the state. The chats go on.
+    pub(crate) fn revoke_browser(&mut self, browser: &str) {
+        let chats = self.chats_of_contact(browser);
+        let ids: Vec<_> = chats.map(|chat| chat.id.clone()).collect();
+        for id in ids {
+            self.edit_record(&id, |chat| chat.visit.signed_out = true);
+        }
+    }
+
+    /// Passes the new record of an evicted chat on to the history.
+    pub(crate) fn rewrite_closed_chat(
+        &mut self,
+        id: &ChatId,
+        record: &[u8],
+    ) -> Result<Answer, Reject> {
+        if self.chats.contains_key(id) {
+            let problem = format!("chat '{id}' is not in the history alone; change it directly");
+            return Err(Reject::Conflict(problem));
+        }
+
+        self.work.rewritten = Some(record.to_vec());
+        Ok(Answer::Done)
+    }
+
+    /// Changes a chat, and its history row if it is closed.
+    fn edit_record(&mut self, id: &ChatId, change: impl FnOnce(&mut Chat)) {
+        self.edit_chat(id, change);
+        if self.chats[id].is_closed() {
+            self.work.history.insert(id.clone(), self.chats[id].clone());
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! Contacts: the people behind chats.
+//!
+//! A contact has no entity. Each chat carries a copy of its record, and the newest chat's copy
+//! counts. Contacts thus leave memory, expire and are erased with their chats.
+
+use std::collections::BTreeMap;
+
+use crate::ids::ChatId;
+use crate::limits::{CHAT_ID_BYTES_MAX, LANGUAGE_BYTES_MAX, NAME_BYTES_MAX};
+use crate::model::effect::Reject;
+use crate::model::validate::{CheckResult, check_length, check_range};
+
+/// Longest contact id: a namespace, a colon and an id.
+pub const CONTACT_ID_BYTES_MAX: usize = 256;
+/// The longest address that SMTP carries.
+pub const EMAIL_BYTES_MAX: usize = 254;
+/// Longest phone number, in bytes.
+pub const PHONE_BYTES_MAX: usize = 64;
+/// Maximum attributes of a contact.
+pub const ATTRIBUTES_MAX: usize = 32;
+/// Longest name of an attribute, in bytes.
+pub const ATTRIBUTE_NAME_BYTES_MAX: usize = 64;
+/// Longest value of an attribute, in bytes.
+pub const ATTRIBUTE_VALUE_BYTES_MAX: usize = 256;
+
+/// The name and addresses of a visitor. An empty field is unknown.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ContactDetails {
+    /// Name.
+    pub name: String,
+    /// Email address.
+    pub email: String,
+    /// True if the website vouched for the address, or its code was entered in the chat.
+    pub email_verified: bool,
+    /// Phone number.
+    pub phone: String,
+}
+
+/// The part of a contact that only the staff sees.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ContactProfile {
+    /// The language that the staff noted; empty = none.
+    pub language: String,
+    /// Facts from the website or the staff.
+    pub attributes: BTreeMap<String, String>,
+    /// Digest of the website's claims that were applied last. Equal claims do not undo an edit.
+    pub claims_digest: u64,
+}
+
+/// A change of some fields of a contact. `None` keeps a field, so concurrent edits combine.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ContactChange {
+    /// The new name.
+    pub name: Option<String>,
+    /// The new email address.
+    pub email: Option<String>,
+    /// True if the website vouches for the new address.
+    pub email_verified: bool,
+    /// The new phone number.
+    pub phone: Option<String>,
+    /// The new language.
+    pub language: Option<String>,
+    /// Attributes to add or replace.
+    pub set_attributes: BTreeMap<String, String>,
+    /// Names of attributes to delete.
+    pub remove_attributes: Vec<String>,
+    /// Digest of the website's claims, if the change comes from them.
+    pub claims_digest: Option<u64>,
+}
+
+/// The transfer of a browser's open chat to the contact who signed in.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Adoption {
+    /// The chat.
+    pub chat: ChatId,
+    /// The contact id of the browser, which must still own the chat.
+    pub browser: String,
+    /// The id of the contact who signed in.
+    pub visitor: String,
+    /// The chat's new details.
+    pub details: ContactDetails,
+    /// The chat's new profile.
+    pub profile: ContactProfile,
+    /// The signed contact's previous chat; empty = none.
+    pub previous_chat: String,
+}
+
+impl ContactDetails {
+    pub(crate) fn validate(&self) -> CheckResult {
+        check_length("name", &self.name, 0, NAME_BYTES_MAX)?;
+        check_length("email", &self.email, 0, EMAIL_BYTES_MAX)?;
+        check_length("phone", &self.phone, 0, PHONE_BYTES_MAX)
+    }
+}
+
+impl ContactProfile {
+    /// Checks the limits of the language and the attributes.
+    ///
+    /// # Errors
+    /// [`Reject::Invalid`].
+    pub fn validate(&self) -> Result<(), Reject> {
+        let count = self.attributes.len() as u64;
+        check_range("set_attributes", count, 0, ATTRIBUTES_MAX as u64)?;
+        for (name, value) in &self.attributes {
+            check_length("set_attributes.key", name, 1, ATTRIBUTE_NAME_BYTES_MAX)?;
+            check_length("set_attributes.value", value, 0, ATTRIBUTE_VALUE_BYTES_MAX)?;
+        }
+
+        check_length("language", &self.language, 0, LANGUAGE_BYTES_MAX)
+    }
+}
+
+impl ContactChange {
+    /// Applies the change. An address stays verified only while it stays the same.
+    pub fn apply_to(&self, details: &mut ContactDetails, profile: &mut ContactProfile) {
+        if let Some(name) = &self.name {
+            details.name.clone_from(name);
+        }
+        if let Some(phone) = &self.phone {
+            details.phone.clone_from(phone);
+        }
+        if let Some(email) = &self.email {
+            let was_verified = details.email_verified && details.email.eq_ignore_ascii_case(email);
+            details.email_verified = !email.is_empty() && (self.email_verified || was_verified);
+            details.email.clone_from(email);
+        }
+
+        if let Some(language) = &self.language {
+            profile.language.clone_from(language);
+        }
+        for name in &self.remove_attributes {
+            profile.attributes.remove(name);
+        }
+        profile.attributes.extend(self.set_attributes.clone());
+        profile.claims_digest = self.claims_digest.unwrap_or(profile.claims_digest);
+    }
+
+    pub(crate) fn validate(&self) -> CheckResult {
+        let removed = self.remove_attributes.len() as u64;
+        check_range("remove_attributes", removed, 0, ATTRIBUTES_MAX as u64)?;
+        for name in &self.remove_attributes {
+            check_length("remove_attributes", name, 0, ATTRIBUTE_NAME_BYTES_MAX)?;
+        }
+
+        let mut details = ContactDetails::default();
+        let mut profile = ContactProfile::default();
+        self.apply_to(&mut details, &mut profile);
+        details.validate()?;
+        profile.validate()
+    }
+}
+
+impl Adoption {
+    pub(crate) fn validate(&self) -> CheckResult {
+        check_length("chat_id", self.chat.as_str(), 1, CHAT_ID_BYTES_MAX)?;
+        check_length("browser", &self.browser, 1, CONTACT_ID_BYTES_MAX)?;
+        check_length("visitor_id", &self.visitor, 1, CONTACT_ID_BYTES_MAX)?;
+        check_length(
+            "previous_chat_id",
+            &self.previous_chat,
+            0,
+            CHAT_ID_BYTES_MAX,
+        )?;
+        self.details.validate()?;
+        self.profile.validate()
+    }
+}

@@ -1,0 +1,133 @@
+//! Finds a contact's chats and record, and revokes browsers.
+//!
+//! Each chat carries a copy of its contact's record, and the newest chat's copy counts.
+
+pub(crate) mod input;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use meridian_routing::command::Command;
+use meridian_routing::ids::{ChatId, Millis};
+use meridian_routing::state::Chat;
+use tonic::Status;
+
+use crate::engine::convert::command::RequestKey;
+use crate::engine::driver::{Driver, WriteError, WriteOrigin};
+use crate::engine::history::{HistoryError, HistoryReader};
+use crate::engine::prepare::prepare_command;
+use crate::engine::rewrite::rewrite_closed_chat;
+
+/// Time for which a visitor can read a closed chat, and for which a cookie lasts: 30 days.
+pub(crate) const THREAD_KEPT_MS: Millis = 30 * 86_400_000;
+/// Maximum closed chats in a visitor's thread.
+pub(crate) const THREAD_CHATS_MAX: usize = 20;
+
+/// Returns true if a chat is open, or closed so recently that its visitor may read it.
+pub(crate) fn is_in_thread(chat: &Chat, now: Millis) -> bool {
+    !chat.is_closed() || now < chat.closed + THREAD_KEPT_MS
+}
+
+/// Returns a contact's open chats and up to `closed_max` closed ones, newest first.
+pub(crate) async fn list_chats(
+    driver: &Driver,
+    history: &HistoryReader,
+    contact: &str,
+    closed_max: usize,
+) -> Result<Vec<Arc<Chat>>, HistoryError> {
+    if contact.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    // The state comes first, because chats move from there to the history.
+    let mut known: BTreeMap<ChatId, Option<Arc<Chat>>> = driver
+        .state()
+        .chats_of_contact(contact)
+        .map(|chat| (chat.id.clone(), Some(chat.clone())))
+        .collect();
+    for id in history.list_closed_chats(contact).await? {
+        known.entry(id).or_default();
+    }
+
+    let mut chats = Vec::new();
+    let mut closed = 0;
+    // Chat ids sort by the time of their creation.
+    for (id, chat) in known.into_iter().rev() {
+        let chat = match chat {
+            Some(chat) if !chat.is_closed() => Some(chat),
+            _ if closed == closed_max => None,
+            Some(chat) => Some(chat),
+            None => history.read_closed_chat(&id).await?.map(Arc::new),
+        };
+        closed += usize::from(chat.as_ref().is_some_and(|chat| chat.is_closed()));
+        chats.extend(chat);
+    }
+    Ok(chats)
+}
+
+/// Returns the chat that holds a contact's current record.
+pub(crate) async fn find_newest_chat(
+    driver: &Driver,
+    history: &HistoryReader,
+    contact: &str,
+) -> Result<Option<Arc<Chat>>, HistoryError> {
+    let chats = list_chats(driver, history, contact, 1).await?;
+    Ok(chats.into_iter().next())
+}
+
+/// Returns the chat whose record the staff sees beside `chat`. An open chat shows its own, because
+/// its answers go to that address.
+pub(crate) async fn find_record(
+    driver: &Driver,
+    history: &HistoryReader,
+    chat: Arc<Chat>,
+) -> Result<Arc<Chat>, HistoryError> {
+    if !chat.is_closed() {
+        return Ok(chat);
+    }
+
+    let newest = find_newest_chat(driver, history, &chat.visitor).await?;
+    Ok(newest.unwrap_or(chat))
+}
+
+/// Proposes a command that is safe to repeat, and so needs no request id.
+pub(crate) async fn write_idempotent(
+    driver: &Driver,
+    origin: &WriteOrigin,
+    command: Command,
+) -> Result<(), WriteError> {
+    let command = prepare_command(driver.replica(), command);
+    let written = driver.write(
+        RequestKey::default(),
+        String::new(),
+        origin.clone(),
+        command,
+    );
+    written.await.map(drop)
+}
+
+/// Ends a browser's access to all its chats. The chats record this, so no list grows.
+pub(crate) async fn revoke_browser(
+    driver: &Driver,
+    history: &HistoryReader,
+    origin: &WriteOrigin,
+    browser: &str,
+) -> Result<(), Status> {
+    driver.wait_linearizable().await?;
+    let is_valid = |chat: &Arc<Chat>| !chat.visit.signed_out;
+    let has_recent = driver.state().chats_of_contact(browser).any(is_valid);
+    if has_recent {
+        let browser = browser.to_owned();
+        write_idempotent(driver, origin, Command::RevokeBrowser { browser }).await?;
+    }
+
+    let chats = list_chats(driver, history, browser, usize::MAX).await?;
+    let now = driver.now();
+    for (position, chat) in chats.iter().enumerate() {
+        // The newest chat would pass its details on, however old it is.
+        if is_valid(chat) && (position == 0 || is_in_thread(chat, now)) {
+            rewrite_closed_chat(driver, history, &chat.id, |c| c.visit.signed_out = true).await?;
+        }
+    }
+    Ok(())
+}
