@@ -13,6 +13,7 @@ mod offer;
 mod priority;
 mod relaxation;
 mod rules;
+pub(crate) mod staffing;
 pub(crate) mod sun;
 
 use std::collections::BTreeSet;

@@ -1,0 +1,145 @@
+//! Computes the staffed hours of queues: the times at which they are open and an agent is
+//! scheduled.
+
+use std::collections::BTreeSet;
+
+use crate::ids::*;
+use crate::model::*;
+use crate::state::State;
+use crate::state::index::AgentGroupRows;
+
+/// A schedule and a region that agents share. `None` = no schedule.
+pub(crate) type Shift<'a> = (Option<&'a ScheduleId>, &'a RegionId);
+
+impl State {
+    /// Returns the times within `window` at which a person is scheduled to take the queue's chats.
+    ///
+    /// Overflow queues count. An agent without a schedule counts whenever the queue is open.
+    pub fn staffed_spans(&self, queue: &Queue, window: Span) -> Vec<Span> {
+        let mut spans = Vec::new();
+        for id in self.reachable_queue_ids(queue) {
+            let people = self.agent_groups_of(&id).filter(|group| !group.key.bot);
+            let shifts = people.flat_map(AgentGroupRows::shifts).collect();
+            spans.extend(self.spans_of_shifts(&id, &shifts, window));
+        }
+
+        merge_spans(spans)
+    }
+
+    /// Returns true if `at` is within the queue's [`Self::staffed_spans`].
+    pub fn is_staffed_at(&self, queue: &Queue, at: Millis) -> bool {
+        let instant = Span {
+            start: at,
+            end: at.saturating_add(1),
+        };
+        !self.staffed_spans(queue, instant).is_empty()
+    }
+
+    /// Returns the agent groups that serve a queue and have members, by group key.
+    pub(crate) fn agent_groups_of(
+        &self,
+        queue: &QueueId,
+    ) -> impl Iterator<Item = &AgentGroupRows> + use<'_> {
+        let groups = self.index.queue_agent_groups.get(queue).into_iter();
+        groups
+            .flatten()
+            .map(|(_, id)| &self.index.agent_groups[*id])
+            .filter(|group| !group.members.is_empty())
+    }
+
+    /// Returns the times within `window` at which the queue is open and a shift takes chats.
+    pub(crate) fn spans_of_shifts(
+        &self,
+        queue: &QueueId,
+        shifts: &BTreeSet<Shift<'_>>,
+        window: Span,
+    ) -> Vec<Span> {
+        let Some(queue) = self.queues.get(queue) else {
+            return Vec::new();
+        };
+
+        let mut working = Vec::new();
+        for &(schedule, region) in shifts {
+            let window = self.skip_emergency_close(&CloseTarget::Region(region.clone()), window);
+            working.extend(self.spans_within(schedule, window, true));
+        }
+
+        let target = CloseTarget::Queue(queue.id.clone());
+        let mut staffed = Vec::new();
+        for span in merge_spans(working) {
+            let span = self.skip_emergency_close(&target, span);
+            staffed.extend(self.spans_within(queue.schedule.as_ref(), span, false));
+        }
+        merge_spans(staffed)
+    }
+
+    /// Returns the part of `window` after the target's emergency close. It may be empty.
+    fn skip_emergency_close(&self, target: &CloseTarget, window: Span) -> Span {
+        let close = self.emergency_closes.get(target);
+        Span {
+            start: close.map_or(window.start, |close| close.until.max(window.start)),
+            end: window.end,
+        }
+    }
+
+    /// Returns a schedule's spans, clipped to `window`. No schedule means the whole window.
+    ///
+    /// With `until_cutoff`, each working day ends at the schedule's offer cutoff.
+    fn spans_within(
+        &self,
+        schedule: Option<&ScheduleId>,
+        window: Span,
+        until_cutoff: bool,
+    ) -> Vec<Span> {
+        if window.start >= window.end {
+            return Vec::new();
+        }
+        let Some(id) = schedule else {
+            return vec![window];
+        };
+        let Some(schedule) = self.schedules.get(id) else {
+            return Vec::new();
+        };
+
+        let cutoff = if until_cutoff {
+            Millis::from(schedule.offer_cutoff_ms)
+        } else {
+            0
+        };
+        let first = schedule.spans.partition_point(|s| s.end <= window.start);
+        schedule.spans[first..]
+            .iter()
+            .take_while(|span| span.start < window.end)
+            .map(|span| {
+                let last_offer = schedule.day_end(*span).saturating_sub(cutoff);
+                Span {
+                    start: span.start.max(window.start),
+                    end: span.end.min(last_offer).min(window.end),
+                }
+            })
+            .filter(|span| span.start < span.end)
+            .collect()
+    }
+}
+
+impl AgentGroupRows {
+    /// Returns the shifts of the group's members.
+    pub(crate) fn shifts(&self) -> impl Iterator<Item = Shift<'_>> {
+        let schedules = self.schedules.keys();
+        schedules.map(|schedule| (schedule.as_ref(), &self.key.region))
+    }
+}
+
+/// Sorts spans, and joins those that overlap or touch.
+fn merge_spans(mut spans: Vec<Span>) -> Vec<Span> {
+    spans.sort_unstable();
+
+    let mut merged: Vec<Span> = Vec::new();
+    for span in spans {
+        match merged.last_mut() {
+            Some(last) if span.start <= last.end => last.end = last.end.max(span.end),
+            _ => merged.push(span),
+        }
+    }
+    merged
+}
