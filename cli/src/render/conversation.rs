@@ -46,6 +46,7 @@ pub fn format_entry(line: &api::TranscriptLine, clock: &DisplayClock, paint: Pai
         EntryKind::Joined => format!("{author} joined"),
         EntryKind::Left => format!("{author} left"),
         EntryKind::HandedOver => format!("{author} handed the chat over"),
+        EntryKind::ShiftEnded => format!("the shift of {author} ended; nobody can take over"),
         EntryKind::IdleWarning => "the chat ends soon unless the visitor writes".to_owned(),
         EntryKind::Ended => "the conversation ended".to_owned(),
         EntryKind::Closed => "the chat closed".to_owned(),

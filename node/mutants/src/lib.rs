@@ -73,6 +73,8 @@ pub enum Mutant {
     OwnClockTrusted,
     /// A chat that waited for the longest time leaves the line.
     DeferredLeavesLine,
+    /// A visitor whose languages no agent speaks is not served in the default language.
+    DefaultLanguageIgnored,
     /// A hand-over skips an entry number.
     EntryNumberSkipped,
     /// A retried message is stored again.
@@ -120,6 +122,7 @@ pub const ALL: [Mutant; 38] = [
     Mutant::RepeatsUncompared,
     Mutant::OwnClockTrusted,
     Mutant::DeferredLeavesLine,
+    Mutant::DefaultLanguageIgnored,
     Mutant::EntryNumberSkipped,
     Mutant::MessagesRepeat,
     Mutant::LaterAnswerUnmailed,

@@ -95,6 +95,11 @@ impl State {
                 rating,
                 comment,
             } => self.rate_chat(chat, *rating, comment),
+            Command::ChooseLanguage {
+                chat,
+                language,
+                resolved,
+            } => self.choose_language(chat, language, resolved.as_ref()),
             Command::OpenSession {
                 agent,
                 node,
@@ -251,6 +256,7 @@ impl State {
     /// This terminates: each deadline removes itself, and sets only later deadlines or advances a
     /// step.
     pub(crate) fn fire_due_deadlines(&mut self) {
+        let mut changed_schedules = Vec::new();
         while let Some((at, deadline)) = self.index.deadlines.first().cloned() {
             if at > self.meta.now {
                 break;
@@ -261,7 +267,7 @@ impl State {
             match &deadline {
                 Deadline::Shift(schedule) => {
                     self.reschedule(schedule, Some(at));
-                    self.start_shift_handovers(schedule, at);
+                    changed_schedules.push((schedule.clone(), at));
                 }
                 Deadline::Grace(agent) if overdue => self.renew_grace(agent),
                 Deadline::Grace(agent) => {
@@ -276,6 +282,7 @@ impl State {
                     self.unindex_chat(chat);
                     self.index_chat(chat);
                 }
+                Deadline::Language(chat) => self.end_language_wait(chat),
                 Deadline::MaxWait(chat) => self.on_max_wait(chat),
                 Deadline::Evict(chat) => self.evict_chat(chat),
                 Deadline::Visitor(visitor) => self.set_last_agent(visitor.clone(), None),
@@ -296,6 +303,10 @@ impl State {
             );
         }
 
+        // Handovers come last, because colleagues' shifts may start or end at the same time.
+        for (schedule, at) in changed_schedules {
+            self.start_shift_handovers(&schedule, at);
+        }
         self.match_waiting_chats();
     }
 

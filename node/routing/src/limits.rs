@@ -47,6 +47,15 @@ pub const LANGUAGE_WEIGHT_MAX: u32 = 1_000;
 /// Maximum language tag length in bytes: the length that BCP 47 requires implementations to
 /// support.
 pub const LANGUAGE_BYTES_MAX: usize = 35;
+/// A chat waits for a language only if a speaker's shift starts within a week. The answer then
+/// comes before the chat expires.
+pub const LANGUAGE_HORIZON_MS: Millis = 604_800_000;
+/// Time for which a chat still waits for a language after a speaker's shift has started: a day, in
+/// case the speakers are ill.
+pub const LANGUAGE_OVERDUE_MS: Millis = 86_400_000;
+/// Time for which a chat waits for a language whose speakers are on shift or have no schedule: a
+/// long weekend.
+pub const LANGUAGE_WAIT_MS: Millis = 345_600_000;
 
 /// Maximum API keys. Guards against accidental creation, since the list is not paginated.
 pub const API_KEYS_MAX: usize = 1_000;

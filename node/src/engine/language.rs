@@ -71,6 +71,9 @@ pub fn attach_resolved_tags(state: &State, mut command: Command) -> Command {
             let tags = new.languages.iter().map(|w| &w.language);
             new.resolved = tags.filter(unknown).filter_map(resolve_tag).collect();
         }
+        Command::ChooseLanguage {
+            language, resolved, ..
+        } => *resolved = Some(&*language).filter(unknown).and_then(resolve_tag),
         Command::Configure(changes) => {
             let mut tags = BTreeSet::new();
             for change in changes.iter() {
@@ -79,6 +82,7 @@ pub fn attach_resolved_tags(state: &State, mut command: Command) -> Command {
                         tags.extend(a.languages.iter().map(|l| &l.language));
                     }
                     ConfigChange::PutWorkspace(w) => {
+                        tags.extend(&w.default_language);
                         for fallback in &w.fallbacks {
                             tags.extend(fallback.accept.iter().chain([&fallback.language]));
                         }

@@ -90,7 +90,8 @@ fn is_reference(setting: &Setting) -> bool {
 
 /// Returns true if the core holds the setting in an `Option`.
 fn is_optional(setting: &Setting) -> bool {
-    let may_be_absent = setting.keeps_zero() || is_reference(setting);
+    let may_be_absent =
+        setting.keeps_zero() || is_reference(setting) || setting.format == ValueFormat::Language;
     may_be_absent && !setting.required && !setting.field.is_list() && setting.default == 0
 }
 
@@ -123,9 +124,6 @@ fn render_default(setting: &Setting) -> String {
     match render_field_type(setting).as_str() {
         "u32" if setting.required => min.to_string(),
         "u32" => setting.default.to_string(),
-        _ if setting.field.is_list() && setting.default > 0 => {
-            format!("vec![Default::default(); {}]", setting.default)
-        }
         other => format!("<{other}>::default()"),
     }
 }
@@ -307,9 +305,6 @@ fn render_field_conversion(setting: &Setting) -> (String, String) {
         )
     } else if default == 0 {
         (read(&value), write)
-    } else if setting.field.is_list() {
-        let (list, default) = (read(&value), render_default(setting));
-        (format!("source.fill_default({list}, {default})"), write)
     } else if setting.keeps_zero() {
         (
             read(&format!("{value}.unwrap_or({default})")),

@@ -92,7 +92,7 @@ pub struct Setting {
     pub format: ValueFormat,
     /// True if the field must be set.
     pub required: bool,
-    /// The default number, enum value or number of entries.
+    /// The default number or enum value.
     pub default: u32,
     /// Inclusive bounds of a number, a duration in milliseconds, or a text's length in bytes.
     pub range: Option<(u32, u32)>,
@@ -267,7 +267,7 @@ impl Setting {
         if let Some((_, problem, _)) = self.find_excluded() {
             text += &format!(" It {problem}.");
         }
-        if self.default != 0 && !self.field.is_list() {
+        if self.default != 0 {
             let default = match self.field.kind() {
                 Kind::Enum(choices) => choice_name(&choices, self.default.cast_signed()),
                 _ => number(self.default),

@@ -427,6 +427,11 @@ impl ApplyFuzzer {
                     what: gen_text(source),
                 },
             },
+            48 if source.once_in(2) => Command::ChooseLanguage {
+                chat,
+                language: source.choose(&LANGUAGES).into(),
+                resolved: source.once_in(2).then(|| gen_language(source)),
+            },
             48 => Command::RateChat {
                 chat,
                 rating: source.choose(&SMALL),

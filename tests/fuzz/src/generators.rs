@@ -85,6 +85,7 @@ pub fn gen_new_chat(source: &mut FuzzInput<'_>) -> NewChat {
             })
             .collect(),
         resolved: source.vec_of(1, gen_language),
+        language_chosen: source.once_in(4),
         region: source.once_in(4).then(|| source.choose(&REGIONS).into()),
         visitor: source.choose(&["", "v1", "v2"]).to_owned(),
         details: Box::default(),
@@ -192,6 +193,7 @@ pub fn gen_workspace(source: &mut FuzzInput<'_>) -> Workspace {
             let language = s.choose(&LANGUAGES).into();
             LanguageFallback { language, accept }
         }),
+        default_language: source.once_in(2).then(|| source.choose(&LANGUAGES).into()),
         order: source.choose(&[ServingOrder::Arrival, ServingOrder::Deadline]),
         capacity_costs: source.vec_of(3, |s| CapacityCost {
             channel: s.choose(&["chat", "sms"]).to_owned(),
@@ -258,6 +260,7 @@ pub fn gen_step(source: &mut FuzzInput<'_>) -> RelaxationStep {
         ][gen_number(source, &[0, 1, 2, 3]) as usize % 4],
         language_weight: gen_number(source, &[0, 1, 10]),
         fallback_languages: source.once_in(2),
+        default_language: source.once_in(2),
         lower_skills_by: source.choose(&SMALL),
         drop_skills: source.vec_of(1, |s| s.choose(&SKILLS).into()),
         regions: source.vec_of(1, |s| s.choose(&REGIONS).into()),
@@ -276,6 +279,9 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
             after_ms: gen_number(source, &[1_000 * (n + 1), 20_000 * (n + 1)]),
             ..gen_step(source)
         });
+    }
+    if source.once_in(4) {
+        steps.clear();
     }
     Queue {
         id: source.choose(&QUEUES[..3]).into(),

@@ -479,6 +479,13 @@ impl VisitorService for MockServices {
         not_mocked()
     }
 
+    async fn choose_language(
+        &self,
+        _: Request<ChooseLanguageRequest>,
+    ) -> MockResult<ChooseLanguageResponse> {
+        not_mocked()
+    }
+
     async fn leave_chat(&self, _: Request<LeaveChatRequest>) -> MockResult<LeaveChatResponse> {
         not_mocked()
     }

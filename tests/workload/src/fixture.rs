@@ -10,6 +10,8 @@ use tokio::time::Instant;
 
 /// Languages spoken.
 pub const LANGUAGES: [&str; 3] = ["en", "pt-BR", "de"];
+/// Languages of visitors. No agent speaks the last one, so it needs the default language.
+pub const VISITOR_LANGUAGES: [&str; 4] = ["en", "pt-BR", "de", "fr-FR"];
 /// Queue ids. The second queue has opening hours.
 pub const QUEUES: [&str; 2] = ["q", "desk"];
 /// The number of agents for a short run.

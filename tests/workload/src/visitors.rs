@@ -15,7 +15,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
 use crate::chat_model::ChatOp;
-use crate::fixture::{LANGUAGES, QUEUES};
+use crate::fixture::{LANGUAGES, QUEUES, VISITOR_LANGUAGES};
 use crate::harness::{ClientHost, RunPhase, WorkloadHarness, await_response, random_delay};
 use crate::observers::watch_until_closed;
 use crate::operator::failover_bound;
@@ -61,7 +61,7 @@ async fn run_visitor(harness: WorkloadHarness, number: u64, seed: u64) {
     let ask = StartChatRequest {
         request_id: request.clone(),
         queue_id: QUEUES[usize::from(random.random_bool(0.2))].to_owned(),
-        languages: vec![LANGUAGES[random.random_range(0..3)].to_owned()],
+        languages: vec![VISITOR_LANGUAGES[random.random_range(0..4)].to_owned()],
         visitor_id: visitor.clone(),
         priority: if random.random_bool(0.1) { 5 } else { 0 },
         vip: random.random_bool(0.1),

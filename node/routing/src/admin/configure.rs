@@ -70,6 +70,10 @@ impl State {
                 | ConfigChange::IfVersion(_) => {}
             }
         }
+        let agents_changed = changes
+            .iter()
+            .any(|c| matches!(c, ConfigChange::PutAgent(_) | ConfigChange::RemoveAgent(_)));
+        demands = demands || (agents_changed && self.default_languages_changed());
         if self.most_agent_groups_empty() || self.required_orderings() != self.index.orders {
             self.reindex();
         } else if demands {

@@ -50,6 +50,9 @@ impl AgentState {
 impl Chat {
     fn move_times(&mut self, by: Millis) {
         self.phase.move_times(by);
+        if let Some(awaited) = &mut self.language.awaited {
+            awaited.until = shift_time(awaited.until, by);
+        }
         if let PageState::Disconnected(until) = &mut self.page {
             *until = shift_time(*until, by);
         }

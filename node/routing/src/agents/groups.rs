@@ -150,7 +150,7 @@ impl State {
     pub(crate) fn ramp_up(&mut self, id: &AgentId) {
         self.assign_group(id);
         self.work.touched.push(id.clone());
-        if self.index.held_group_counts.contains_key(id) {
+        if self.index.held_group_counts.contains_key(id) || self.default_languages_changed() {
             self.rebuild_chat_groups();
         }
     }

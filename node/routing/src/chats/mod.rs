@@ -3,7 +3,9 @@
 pub(crate) mod assist;
 mod contact;
 mod deferral;
+mod language_choice;
 mod preference;
+mod shift_end;
 mod stats;
 mod transfer;
 mod visitor_lease;
@@ -18,6 +20,7 @@ use crate::ids::*;
 use crate::limits::*;
 use crate::model::conversation::{Conversation, EntryKind};
 use crate::model::effect::{Answer, Reject, UnmetPreference};
+use crate::model::language::ChatLanguage;
 use crate::model::service_level::StatsEvent;
 use crate::model::timeline::EventKind;
 use crate::model::validate::unknown_object;
@@ -70,11 +73,12 @@ impl State {
         let continued = continued.filter(|id| self.agents.get(id).is_some_and(|a| !a.config.bot));
 
         let now = self.meta.now;
-        let chat = Chat {
+        let mut chat = Chat {
             id: new.chat.clone(),
             queue: new.queue.clone(),
             phase: Phase::Waiting,
             languages: dedup_languages(&new.languages),
+            language: ChatLanguage::default(),
             region,
             visitor: new.visitor.clone(),
             details: new.details.clone(),
@@ -122,6 +126,9 @@ impl State {
             events: Vec::new(),
             index: self.meta.index,
         };
+        if let Some(first) = new.languages.first().filter(|_| new.language_chosen) {
+            chat.language.awaited = self.plan_language_wait(&chat, &new.resolved, &first.language);
+        }
 
         Ok(Admission {
             chat,

@@ -27,6 +27,8 @@ impl TransferTo {
     /// Updates the chat's routing requirements for this target.
     pub(crate) fn apply_to(&self, chat: &mut Chat) {
         chat.region_hold = None;
+        // The staff may pass a chat to agents with other languages.
+        chat.language.awaited = None;
         match self {
             Self::Queue(queue) => chat.queue = queue.clone(),
             Self::Agent(_) => {}

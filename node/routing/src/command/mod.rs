@@ -56,6 +56,15 @@ pub enum Command {
         /// The visitor's comment; may be empty.
         comment: String,
     },
+    /// The visitor chooses the chat's language.
+    ChooseLanguage {
+        /// The chat.
+        chat: ChatId,
+        /// The language.
+        language: Language,
+        /// Locale data for the tag, if the proposer did not find it in the state.
+        resolved: Option<ResolvedLanguage>,
+    },
     /// Opens an agent session on a node. Its new epoch fences all older ones.
     ///
     /// The agent keeps chats and presence if `resume` is the current epoch and the grace has not
@@ -382,6 +391,7 @@ impl Command {
             Self::StartChat(_) => "start_chat",
             Self::LeaveChat { .. } => "leave_chat",
             Self::RateChat { .. } => "rate_chat",
+            Self::ChooseLanguage { .. } => "choose_language",
             Self::OpenSession { .. } => "open_session",
             Self::LoseSession { .. } => "lose_session",
             Self::CloseSession { .. } => "close_session",
@@ -483,6 +493,8 @@ pub struct NewChat {
     pub queue: QueueId,
     /// The visitor's languages, best first, 1..=8.
     pub languages: Vec<WantedLanguage>,
+    /// True if the visitor chose to wait for the first language.
+    pub language_chosen: bool,
     /// Locale data for the tags that the proposer did not find in the state.
     pub resolved: Vec<ResolvedLanguage>,
     /// The visitor's region, when known.

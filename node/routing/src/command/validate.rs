@@ -56,6 +56,17 @@ impl Command {
                 check_range("rating", (*rating).into(), 1, 5)?;
                 check_length("comment", comment, 0, TEXT_BYTES_MAX)
             }
+            Self::ChooseLanguage {
+                chat,
+                language,
+                resolved,
+            } => {
+                chat_id(chat)?;
+                check_length("language", language.as_str(), 2, LANGUAGE_BYTES_MAX)?;
+                resolved
+                    .iter()
+                    .try_for_each(|r| check_resolved(r, "resolved"))
+            }
             Self::OpenSession {
                 agent,
                 node,

@@ -9,7 +9,7 @@ use crate::ids::*;
 use crate::limits::CANDIDATES_MAX;
 use crate::matching::sun::SunOrder;
 use crate::matching::{AgentRank, MatchContext};
-use crate::model::eligibility::{HoldScope, Ineligibility};
+use crate::model::eligibility::{HoldScope, Ineligibility, RELATED};
 use crate::model::reason::{Candidate, DecisionReason};
 use crate::model::*;
 use crate::state::index::{AgentGroupId, EligibleGroup};
@@ -88,12 +88,17 @@ impl State {
             misfits.filter_map(|(b, a)| self.evaluate_agent(context, b, &[], a, sun).err()),
         );
         let mut candidates = self.rank_candidates(context, eligible, all_seen);
-        // Present agents are more informative than absent ones.
-        rejected.sort_by(|a, b| a.rejection_order().cmp(&b.rejection_order()));
+        rejected.sort_by_cached_key(|c| (self.place_rejection(context, c), c.agent.clone()));
         rejected.dedup_by(|a, b| a.agent == b.agent);
-        let absent = |c: &Candidate| matches!(c.reason, DecisionReason::Presence(_));
-        let there = rejected.partition_point(|c| !absent(c));
-        rejected.truncate((there + ABSENT_SAMPLE).min(CANDIDATES_MAX - 1 - candidates.len()));
+        let absent = rejected
+            .iter()
+            .filter(|c| matches!(c.reason, DecisionReason::Presence(_)));
+        let surplus: Vec<AgentId> = absent
+            .skip(ABSENT_SAMPLE)
+            .map(|c| c.agent.clone())
+            .collect();
+        rejected.retain(|c| !surplus.contains(&c.agent));
+        rejected.truncate(CANDIDATES_MAX - 1 - candidates.len());
         let theirs = context.chat.first_choice_agent();
         let theirs = theirs.filter(|agent| chosen.is_none_or(|c| c.agent != **agent));
         if let Some(rejection) = theirs.and_then(|agent| self.rejection_of(context, agent, sun)) {
@@ -107,11 +112,31 @@ impl State {
         candidates
     }
 
+    /// Returns the sort key of a rejected agent in a sample; smaller is more informative.
+    ///
+    /// Agents who neither fit nor are at work come last. Absent agents are ordered by their fit.
+    fn place_rejection(&self, context: &MatchContext, rejected: &Candidate) -> (bool, u32, u32) {
+        let order = rejected.rejection_order();
+        if self.index.at_work(&rejected.agent) {
+            return (false, order, 0);
+        }
+
+        let group = self.index.agent_group_of(&rejected.agent);
+        let route = group.and_then(|group| context.routes_of(group).next());
+        let language = route.map_or(u32::MAX, |route| route.entry.fit.language);
+        let lacks_language = language >= RELATED;
+        (
+            lacks_language || matches!(rejected.reason, DecisionReason::Ineligible(_)),
+            if lacks_language { u32::MAX } else { order },
+            language,
+        )
+    }
+
     /// Returns the best-fitting agent groups with their routes, and whether more exist. Skips empty
     /// groups, which not every replica has.
     fn best_agent_groups<'a>(&self, context: &MatchContext<'a>) -> (Vec<GroupRoutes<'a>>, bool) {
         let at = &context.rows.steps[context.step];
-        let several = at.tiers.len() > 1 || at.reach.len() > 1;
+        let several = at.tiers[0].only != HoldScope::Anyone || at.reach.len() > 1;
         let mut nearest: Vec<GroupRoutes> = Vec::new();
         let fits = &context.rows.fits[context.step];
         let some =
@@ -172,7 +197,8 @@ impl State {
     ) -> Vec<Candidate> {
         let mut eligible: Vec<AgentRank> = chosen.cloned().into_iter().collect();
         let mut rejected = Vec::new();
-        // The first remaining step at which each agent group is eligible.
+        // The first remaining step at which each agent group is eligible, and the queue's step that
+        // admits it then.
         let mut eligible_at = BTreeMap::new();
         for (step, fits) in context
             .rows
@@ -182,7 +208,11 @@ impl State {
             .skip(context.step)
             .rev()
         {
-            eligible_at.extend(fits.iter().map(|row| (row.agent_group, step)));
+            let tiers = &context.rows.steps[step].tiers;
+            for row in fits.iter().rev() {
+                let admitted_by = tiers[usize::from(row.entry.fit.tier)].step;
+                eligible_at.insert(row.agent_group, (step, admitted_by));
+            }
         }
         let mut routes: BTreeMap<AgentGroupId, Vec<EligibleGroup>> = BTreeMap::new();
         for row in context.fits() {
@@ -193,7 +223,8 @@ impl State {
             .collect::<BTreeSet<_>>()
         {
             let routes = routes.get(&agent_group).map_or(&[][..], Vec::as_slice);
-            let eligible_at = eligible_at.get(&agent_group).copied().unwrap_or(usize::MAX);
+            let eligible_at = eligible_at.get(&agent_group).copied();
+            let eligible_at = eligible_at.unwrap_or((usize::MAX, 0));
             for agent in &self.index.agent_groups[agent_group].members {
                 if chosen.is_some_and(|c| c.agent == *agent) {
                     continue;
@@ -283,6 +314,9 @@ impl State {
                 Err(reason) => first = first.or(Some(reason)),
             }
         }
+        if first.is_none() && self.lacks_language_now(context, agent_group) {
+            return no(DecisionReason::Ineligible(Ineligibility::Language));
+        }
         if let Some(reason) = self.unavailable_reason(agent) {
             return no(reason);
         }
@@ -294,6 +328,21 @@ impl State {
                 only => DecisionReason::HeldFor(only.clone()),
             }
         }))
+    }
+
+    /// Returns true if an agent group speaks no language that the last enabled tier accepts.
+    fn lacks_language_now(&self, context: &MatchContext, agent_group: AgentGroupId) -> bool {
+        let key = &context.rows.key;
+        let resolved = &context.rows.steps[context.step];
+        let tier = &resolved.tiers[usize::from(context.conditions.tier)];
+        let queue = self.queues.get(&key.queue);
+        let Some(step) = queue.and_then(|q| q.effective_steps().get(tier.step)) else {
+            return false;
+        };
+
+        let spoken = &self.index.agent_groups[agent_group].key.languages;
+        let default = resolved.default_language.as_ref();
+        self.rank_spoken(key, step, default, spoken).is_none()
     }
 
     /// Returns the reason an agent is not taking any chats now.

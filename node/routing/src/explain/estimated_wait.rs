@@ -24,7 +24,7 @@ use crate::ids::*;
 use crate::limits::ESTIMATE_GROUPS_MAX;
 use crate::matching::MatchResult;
 use crate::model::effect::Reject;
-use crate::model::eligibility::ChatGroup;
+use crate::model::eligibility::{ChatGroup, DEFAULT_LANGUAGE};
 use crate::state::index::{AgentGroupId, ChatGroupRows};
 use crate::state::{Chat, ReturnTime, State};
 
@@ -226,7 +226,8 @@ impl State {
         Some(sum)
     }
 
-    /// Returns true if any agent, at work or not, is eligible for the chat at the first step.
+    /// Returns true if any agent, at work or not, is eligible for the chat at the first step. The
+    /// default language does not count.
     ///
     /// # Errors
     /// The queue is unknown, or the chat exceeds every agent's capacity.
@@ -236,7 +237,10 @@ impl State {
             extra_languages: new.resolved.clone(),
             ..self.chat_group_key(&chat)
         });
-        let mut first = rows.fits.first().into_iter().flatten();
+        let mut first = rows.fits.first().into_iter().flatten().filter(|row| {
+            let fit = row.entry.fit;
+            rows.steps[0].tiers[usize::from(fit.tier)].step == 0 && fit.language < DEFAULT_LANGUAGE
+        });
         Ok(first.any(|row| !self.index.agent_groups[row.agent_group].members.is_empty()))
     }
 

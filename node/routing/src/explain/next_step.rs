@@ -32,7 +32,10 @@ impl State {
         let (now, next) = (&rows.steps[step], rows.steps.get(step + 1)?);
         // A chat held for one agent is not open to the rest of their group.
         let eligible_at = |step: usize| -> BTreeSet<AgentGroupId> {
-            let rows_of = rows.fits[step].iter();
+            let tier = self.evaluate_conditions(rows, step).tier;
+            let rows_of = rows.fits[step]
+                .iter()
+                .filter(|row| row.entry.fit.tier <= tier);
             let open = rows_of.filter(|row| rows.held_for(step, row).is_none());
             open.map(|row| row.agent_group).collect()
         };
@@ -66,7 +69,7 @@ impl State {
         }
         let configured = |resolved: &ResolvedStep| {
             let step = resolved.tiers.first().map_or(0, |tier| tier.step);
-            self.queues.get(queue)?.steps.get(step)
+            self.queues.get(queue)?.effective_steps().get(step)
         };
         if let Some((now, next)) = configured(now).zip(configured(next)) {
             changes.extend(describe_differences(now, next));
@@ -103,6 +106,10 @@ fn describe_differences(now: &RelaxationStep, next: &RelaxationStep) -> Vec<Stri
     add(
         next.fallback_languages && !now.fallback_languages,
         "fallback languages".to_owned(),
+    );
+    add(
+        next.default_language && !now.default_language,
+        "the default language".to_owned(),
     );
     add(
         now.lower_skills_by != next.lower_skills_by,

@@ -10,6 +10,7 @@ mod deadlines;
 mod entries;
 mod fencing;
 mod history;
+mod language;
 mod load;
 mod matched;
 mod monotonic;
@@ -65,5 +66,6 @@ fn check_entities(state: &State, pairs_max: usize) -> Result<(usize, usize), Str
     deadlines::check_deadlines(state)?;
     let examined = matched::check_no_missed_match(state, pairs_max)?;
     order::check_serving_order(state)?;
+    language::check_no_dead_end(state)?;
     Ok(examined)
 }

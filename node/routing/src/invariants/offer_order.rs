@@ -4,6 +4,7 @@ use super::matched::may_take;
 use crate::ids::{AgentId, ChatId, Millis};
 use crate::model::reason::DecisionReason;
 use crate::model::timeline::EventKind;
+use crate::state::index::ChatGroupId;
 use crate::state::{Chat, State};
 
 /// A chat's position in line. If it is unchanged, the chat has waited continuously.
@@ -26,8 +27,8 @@ impl WaitPosition {
 
 /// Checks that no recipient of a new offer could have taken an earlier chat of the same queue.
 ///
-/// Compares only chats that `waited` continuously, take the same capacity and have no dynamic
-/// conditions.
+/// Compares only chats that `waited` continuously, take the same capacity and depend on no dynamic
+/// condition.
 pub(super) fn check_not_overtaken<'a>(
     state: &State,
     chat: &Chat,
@@ -74,7 +75,7 @@ fn could_have_taken(state: &State, chat: &Chat, agent: &AgentId, at: Millis) -> 
     let declined = |(who, until): &(AgentId, Millis)| who == agent && *until > at;
     let bounded = |a: &crate::state::AgentState| a.config.queues.iter().any(|q| q.chats_max > 0);
     then.unwrap_or(0) == step
-        && steps[step].is_unconditional()
+        && is_always_allowed(state, (chat_group, step), agent)
         && !chat
             .exclusions
             .iter()
@@ -82,4 +83,16 @@ fn could_have_taken(state: &State, chat: &Chat, agent: &AgentId, at: Millis) -> 
             .any(declined)
         && !state.agents.get(agent).is_none_or(|a| bounded(a))
         && may_take(state, chat, (chat_group, step), agent, chat.weight)
+}
+
+/// Returns true if no dynamic condition can keep the agent from a chat group at a step.
+fn is_always_allowed(state: &State, (group, step): (ChatGroupId, usize), agent: &AgentId) -> bool {
+    let rows = &state.index.chat_groups[group];
+    let own = state.index.agent_group_of(agent);
+    let in_first_tier = rows.fits[step].iter().any(|row| {
+        let is_theirs = rows.held_for(step, row).is_none_or(|only| only == agent);
+        row.entry.fit.tier == 0 && Some(row.agent_group) == own && is_theirs
+    });
+
+    in_first_tier && rows.steps[step].conditions().next().is_none()
 }

@@ -3,10 +3,26 @@
 use std::collections::BTreeSet;
 
 use crate::ids::*;
-use crate::limits::LANGUAGES_MAX;
-use crate::model::Agent;
+use crate::limits::{CHAT_LANGUAGES_MAX, LANGUAGE_FORM_MAX, LANGUAGE_WEIGHT_MAX, LANGUAGES_MAX};
 use crate::model::language::{ResolvedLanguage, UNDETERMINED};
-use crate::state::{EntityKey, State};
+use crate::model::{Agent, Purpose};
+use crate::state::{Chat, EntityKey, State};
+
+impl Chat {
+    /// Returns the only language in which the chat may be offered, if there is one.
+    pub(crate) fn fixed_language(&self) -> Option<&Language> {
+        if matches!(self.assist, Some((_, Purpose::ShiftHandover))) {
+            return self.language.served.as_ref();
+        }
+        self.language.awaited.as_ref().map(|a| &a.language)
+    }
+
+    /// Returns the visitor's languages with their weights.
+    pub(crate) fn weighted_languages(&self) -> Vec<(Language, u32)> {
+        let wanted = self.languages.iter();
+        wanted.map(|w| (w.language.clone(), w.weight)).collect()
+    }
+}
 
 impl State {
     /// Returns the distance from `wanted` to `spoken`.
@@ -27,6 +43,44 @@ impl State {
             Some((wanted, spoken)) => wanted.distance(spoken),
             None => prefix_distance(wanted, spoken),
         }
+    }
+
+    /// Returns the [`Self::language_distance`] if both tags are forms of one language.
+    pub(crate) fn form_distance(
+        &self,
+        extra: &[ResolvedLanguage],
+        wanted: &Language,
+        spoken: &Language,
+    ) -> Option<u32> {
+        let distance = self.language_distance(extra, wanted, spoken);
+        distance.filter(|distance| *distance <= LANGUAGE_FORM_MAX)
+    }
+
+    /// Returns the languages by which a chat is matched, best first, with their weights.
+    ///
+    /// A chat that returns to its agent starts with the language that they spoke. A speaker of a
+    /// better language would otherwise keep it from that agent.
+    pub(crate) fn languages_to_match(&self, chat: &Chat) -> Vec<(Language, u32)> {
+        if let Some(fixed) = chat.fixed_language() {
+            return vec![(fixed.clone(), LANGUAGE_WEIGHT_MAX)];
+        }
+
+        let mut languages = chat.weighted_languages();
+        if let Some(served) = &chat.language.served
+            && chat.first_choice_agent() == chat.answered_by.as_ref()
+            && chat.assist.is_none()
+            && !self.is_first_language(chat, served)
+        {
+            languages.truncate(CHAT_LANGUAGES_MAX - 1);
+            languages.insert(0, (served.clone(), LANGUAGE_WEIGHT_MAX));
+        }
+        languages
+    }
+
+    /// Returns true if a tag is a form of the visitor's first language.
+    pub(crate) fn is_first_language(&self, chat: &Chat, tag: &Language) -> bool {
+        let first = chat.languages.first();
+        first.is_some_and(|first| self.form_distance(&[], &first.language, tag).is_some())
     }
 
     /// Returns the smallest [`ResolvedLanguage::distance`] to any of the agent's languages; `None`
@@ -54,12 +108,13 @@ impl State {
         known.is_some_and(|k| k.data.as_str() >= data)
     }
 
-    /// Returns the tags used by agents and fallback rules.
+    /// Returns the tags used by agents, fallback rules and the default language.
     pub fn languages_spoken(&self) -> BTreeSet<&Language> {
         let agents = self.agents.values().flat_map(|a| &a.config.languages);
         let fallbacks = self.workspace.fallbacks.iter();
         let fallbacks = fallbacks.flat_map(|f| std::iter::once(&f.language).chain(&f.accept));
-        agents.map(|l| &l.language).chain(fallbacks).collect()
+        let workspace = fallbacks.chain(&self.workspace.default_language);
+        agents.map(|l| &l.language).chain(workspace).collect()
     }
 
     /// Stores a tag's locale data. Returns true if this may change the eligibility of existing
@@ -81,6 +136,7 @@ impl State {
             chat_group.languages.iter().any(|(l, _)| l == tag)
         };
         self.index.chat_group_ids.keys().any(wanted)
+            || self.workspace.default_language.as_ref() == Some(tag)
             || self
                 .index
                 .agent_groups

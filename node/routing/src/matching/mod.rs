@@ -7,11 +7,13 @@
 //! [`crate::limits::EXCLUSIONS_MAX`] exclusions, and an agent can decline only what was offered.
 
 pub mod chat_groups;
+mod default_language;
 mod exclusion;
+pub mod language_options;
 mod languages;
 mod offer;
 mod priority;
-mod relaxation;
+pub(crate) mod relaxation;
 mod rules;
 pub(crate) mod staffing;
 pub(crate) mod sun;
@@ -23,7 +25,7 @@ use meridian_mutants::{self as mutants, Mutant};
 use crate::ids::*;
 use crate::matching::relaxation::Conditions;
 use crate::matching::sun::SunOrder;
-use crate::model::eligibility::{Fit, HoldScope, ResolvedStep};
+use crate::model::eligibility::{Fit, HoldScope, POSITION_WEIGHT, ResolvedStep};
 use crate::model::reason::DecisionReason;
 use crate::model::*;
 use crate::state::index::available_agents::GroupMatch;
@@ -247,7 +249,8 @@ impl State {
         let mut best: Option<AgentRank> = None;
         let mut excluded = false;
         for row in context.fits() {
-            if best.as_ref().is_some_and(|b| b.fit < row.entry.fit) {
+            let is_outranked = best.as_ref().is_some_and(|b| b.fit < row.entry.fit);
+            if is_outranked || row.entry.fit.tier > conditions.tier {
                 break;
             }
             if !conditions.allows(&row.entry) {
@@ -401,7 +404,7 @@ impl State {
     }
 
     /// Describes the step, hold and overflow that led to an offer. Empty if the queue's
-    /// requirements never change.
+    /// requirements never change, or its default steps found the visitor's first language.
     fn offer_detail(&self, context: &MatchContext, chosen: &AgentRank) -> String {
         let rows = context.rows;
         let step = &rows.steps[context.step];
@@ -409,12 +412,15 @@ impl State {
         let via = &chosen.via;
         let mut parts = Vec::new();
 
-        if rows.steps.len() > 1 || step.tiers.len() > 1 || step.reach.len() > 1 {
+        let queue = self.queues.get(&rows.key.queue);
+        let is_plain = if queue.is_some_and(|q| q.steps.is_empty()) {
+            chosen.fit.language < POSITION_WEIGHT && step.reach.len() == 1
+        } else {
+            rows.steps.len() == 1 && step.tiers.len() == 1 && step.reach.len() == 1
+        };
+        if !is_plain {
             let number = tier.step + 1;
-            let count = self
-                .queues
-                .get(&rows.key.queue)
-                .map_or(1, |q| q.steps.len());
+            let count = queue.map_or(1, |q| q.effective_steps().len());
             let reach = describe_reach(step);
             parts.push(format!("step {number} of {count}, in reach of {reach}"));
         }

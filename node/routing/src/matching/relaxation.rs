@@ -1,6 +1,8 @@
 //! Resolves a queue's relaxation steps, holds and overflow rules into one sequence of steps. Also
 //! evaluates their dynamic conditions.
 
+use std::sync::LazyLock;
+
 use crate::ids::*;
 use crate::limits::{OVERFLOW_HOPS_MAX, REACH_MAX};
 use crate::model::eligibility::{
@@ -10,6 +12,57 @@ use crate::model::eligibility::{
 use crate::model::*;
 use crate::state::State;
 use crate::state::index::ChatGroupRows;
+
+/// The steps of a queue that has none: the visitor's first language, their other languages, related
+/// languages, then the default language.
+static DEFAULT_STEPS: LazyLock<[RelaxationStep; 4]> = LazyLock::new(|| {
+    let first = RelaxationStep {
+        language_level: Level::Fluent,
+        skip_if_unstaffed: true,
+        ..RelaxationStep::default()
+    };
+    let others = RelaxationStep {
+        after_ms: 30_000,
+        language_level: Level::Working,
+        language_weight: 1,
+        ..first.clone()
+    };
+    let related = RelaxationStep {
+        after_ms: 60_000,
+        language_match: LanguageMatch::Far,
+        fallback_languages: true,
+        ..others.clone()
+    };
+    let last = RelaxationStep {
+        after_ms: 120_000,
+        language_level: Level::Translated,
+        language_match: LanguageMatch::Script,
+        default_language: true,
+        skip_if_unstaffed: false,
+        ..related.clone()
+    };
+    [first, others, related, last]
+});
+
+/// Returns the last default step, which accepts every language that a visitor may be served in.
+pub(crate) fn widest_step() -> &'static RelaxationStep {
+    &DEFAULT_STEPS[DEFAULT_STEPS.len() - 1]
+}
+
+impl Queue {
+    /// Returns the queue's own steps, or else the default ones. Never empty.
+    pub fn effective_steps(&self) -> &[RelaxationStep] {
+        if self.steps.is_empty() {
+            return DEFAULT_STEPS.as_slice();
+        }
+        &self.steps
+    }
+
+    /// Returns the step that never ends.
+    pub(crate) fn last_step(&self) -> &RelaxationStep {
+        self.steps.last().unwrap_or_else(|| widest_step())
+    }
+}
 
 impl State {
     /// Returns the resolved steps of a chat group, ordered by waiting time.
@@ -26,8 +79,9 @@ impl State {
                 vec![(only, Millis::from(to.hold_ms))]
             }
         };
+        let default_language = self.default_language_in_use(chat_group);
         let mut times: Vec<Millis> = queue
-            .steps
+            .effective_steps()
             .iter()
             .map(|s| Millis::from(s.after_ms))
             .collect();
@@ -37,7 +91,8 @@ impl State {
         times.dedup();
         let step = |after| ResolvedStep {
             after,
-            tiers: tiers_at(queue, &holds, after),
+            tiers: tiers_at(queue.effective_steps(), &holds, after),
+            default_language: default_language.clone(),
             reach: reach.iter().filter(|r| r.after <= after).cloned().collect(),
         };
         times.into_iter().map(step).collect()
@@ -127,7 +182,11 @@ impl State {
 
     /// Returns true if any agent of the tier is at work, free or not.
     fn is_tier_staffed(&self, rows: &ChatGroupRows, step: usize, tier: u16, blocked: u64) -> bool {
-        let of_way = rows.fits[step].iter().filter(|r| r.entry.fit.tier == tier);
+        let fits = &rows.fits[step];
+        let first = fits.partition_point(|r| r.entry.fit.tier < tier);
+        let of_way = fits[first..]
+            .iter()
+            .take_while(|r| r.entry.fit.tier == tier);
         let mut open = of_way.filter(|r| blocked & (1 << r.entry.reach) == 0);
         match &rows.steps[step].tiers[usize::from(tier)].only {
             HoldScope::Agent(agent) => open.next().is_some() && self.index.at_work(agent),
@@ -206,9 +265,8 @@ impl OverflowCondition {
 }
 
 /// Returns the tiers that apply after a waiting time, in fallback order.
-fn tiers_at(queue: &Queue, holds: &[(HoldScope, Millis)], after: Millis) -> Vec<Tier> {
-    let step = queue
-        .steps
+fn tiers_at(steps: &[RelaxationStep], holds: &[(HoldScope, Millis)], after: Millis) -> Vec<Tier> {
+    let step = steps
         .iter()
         .rposition(|s| Millis::from(s.after_ms) <= after)
         .unwrap_or(0);
@@ -223,9 +281,9 @@ fn tiers_at(queue: &Queue, holds: &[(HoldScope, Millis)], after: Millis) -> Vec<
         step,
         only: HoldScope::Anyone,
     });
-    let skips = |step: &usize| queue.steps[*step].skip_if_unstaffed && step + 1 < queue.steps.len();
+    let skips = |step: &usize| steps[*step].skip_if_unstaffed && step + 1 < steps.len();
     let mut at = step;
-    while queue.steps.get(at).is_some() && skips(&at) {
+    while steps.get(at).is_some() && skips(&at) {
         at += 1;
         tiers.push(Tier {
             step: at,

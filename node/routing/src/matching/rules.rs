@@ -3,11 +3,13 @@
 //! The result does not depend on current availability. It is computed once per pair of groups and
 //! cached.
 
+use meridian_mutants::{self as mutants, Mutant};
+
 use crate::ids::*;
 use crate::limits::{LANGUAGE_FORM_MAX, SKILL_LEVEL_MAX};
 use crate::model::eligibility::{
-    AgentGroup, ChatGroup, Eligibility, FALLBACK, Fit, HoldScope, HoldTarget, Ineligibility,
-    POSITION_WEIGHT, RELATED, ReachableQueue, ResolvedStep,
+    AgentGroup, ChatGroup, DEFAULT_LANGUAGE, Eligibility, FALLBACK, Fit, HoldScope, HoldTarget,
+    Ineligibility, POSITION_WEIGHT, RELATED, ReachableQueue, ResolvedStep,
 };
 use crate::model::language::ResolvedLanguage;
 use crate::model::*;
@@ -30,11 +32,8 @@ impl State {
             weight: chat.weight,
             interrupting: chat.interrupting,
             region: chat.region.clone().filter(|_| by_region),
-            languages: chat
-                .languages
-                .iter()
-                .map(|w| (w.language.clone(), w.weight))
-                .collect(),
+            languages: self.languages_to_match(chat),
+            language_fixed: chat.fixed_language().is_some(),
             extra_languages: Vec::new(),
             skills: chat
                 .skills
@@ -48,6 +47,9 @@ impl State {
 
     /// Returns every route by which an agent group is eligible at a step, best first. Returns the
     /// reason if there is none.
+    ///
+    /// Omits a later tier's route if an earlier, unrestricted tier has it. The later tier applies
+    /// only while no member of the group is at work.
     pub(crate) fn eligibilities(
         &self,
         chat_group: &ChatGroup,
@@ -57,7 +59,7 @@ impl State {
         if agent_group.bot && chat_group.people_only {
             return Err(Ineligibility::Bot);
         }
-        let mut entries = Vec::new();
+        let mut entries: Vec<Eligibility> = Vec::new();
         let mut misfit = Ineligibility::Held;
         for (tier, rule) in resolved.tiers.iter().enumerate() {
             match &rule.only {
@@ -76,10 +78,20 @@ impl State {
             let step = self
                 .queues
                 .get(&chat_group.queue)
-                .and_then(|q| q.steps.get(rule.step));
+                .and_then(|q| q.effective_steps().get(rule.step));
             let Some(step) = step else { continue };
+            let default = resolved.default_language.as_ref();
+            let language = self.rank_spoken(chat_group, step, default, &agent_group.languages);
             for (reach, queue) in resolved.reach.iter().enumerate() {
-                match self.score_fit(chat_group, step, queue, agent_group) {
+                let has_route = entries.iter().any(|e| {
+                    let earlier = &resolved.tiers[usize::from(e.fit.tier)];
+                    usize::from(e.reach) == reach && earlier.only == HoldScope::Anyone
+                });
+                if has_route {
+                    continue;
+                }
+
+                match self.score_fit(chat_group, step, queue, agent_group, language) {
                     Ok(fit) => entries.push(Eligibility {
                         fit: Fit {
                             tier: tier as u16,
@@ -100,13 +112,14 @@ impl State {
     }
 
     /// Scores an agent group for one step and reachable queue. Checks run in the order of
-    /// [`Ineligibility`].
-    fn score_fit(
+    /// [`Ineligibility`]. `language` is the group's [`Self::rank_spoken`].
+    pub(crate) fn score_fit(
         &self,
         chat_group: &ChatGroup,
         step: &RelaxationStep,
         reach: &ReachableQueue,
         agent_group: &AgentGroup,
+        language: Option<u32>,
     ) -> Result<Fit, Ineligibility> {
         let served = agent_group
             .queue_assignment(&reach.queue)
@@ -117,13 +130,7 @@ impl State {
         if !self.allows_region(step, chat_group, &agent_group.region) {
             return Err(Ineligibility::Region);
         }
-        let language = self
-            .language_rank(
-                step,
-                (&chat_group.languages, &chat_group.extra_languages),
-                &agent_group.languages,
-            )
-            .ok_or(Ineligibility::Language)?;
+        let language = language.ok_or(Ineligibility::Language)?;
         let level = |skill: &SkillId| {
             let has = agent_group.skills.iter().find(|(has, _)| has == skill);
             has.map_or(0, |(_, level)| *level)
@@ -187,6 +194,36 @@ impl State {
 }
 
 impl State {
+    /// Ranks the spoken languages for a chat group at a step; `None` if none is accepted. The
+    /// default language comes after all of [`Self::language_rank`].
+    pub(crate) fn rank_spoken(
+        &self,
+        chat_group: &ChatGroup,
+        step: &RelaxationStep,
+        default: Option<&Language>,
+        spoken: &[(Language, Level)],
+    ) -> Option<u32> {
+        let extra = &chat_group.extra_languages;
+        let able = spoken
+            .iter()
+            .filter(|(_, level)| *level >= step.language_level);
+        if chat_group.language_fixed {
+            let (fixed, _) = chat_group.languages.first()?;
+            return able
+                .filter_map(|(has, _)| self.form_distance(extra, fixed, has))
+                .min();
+        }
+
+        let rank = self.language_rank(step, (&chat_group.languages, extra), spoken);
+        if rank.is_some() || !step.default_language || mutants::is(Mutant::DefaultLanguageIgnored) {
+            return rank;
+        }
+
+        let default = default?;
+        let distances = able.filter_map(|(has, _)| self.form_distance(extra, default, has));
+        Some(DEFAULT_LANGUAGE + distances.min()?)
+    }
+
     /// Ranks the spoken languages by the wanted ones; `None` if none is near enough. The result is
     /// a place times [`POSITION_WEIGHT`], plus the distance.
     ///

@@ -71,6 +71,8 @@ pub enum EntryKind {
     Left = 4,
     /// The author no longer owns the chat.
     HandedOver = 5,
+    /// The author's shift ended, and no agent could take the chat over in its language.
+    ShiftEnded = 90,
     /// The chat will end soon unless the visitor writes.
     IdleWarning = 6,
     /// Wrap-up began.
@@ -81,12 +83,13 @@ pub enum EntryKind {
 
 impl EntryKind {
     /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Message,
         Self::Removal,
         Self::Joined,
         Self::Left,
         Self::HandedOver,
+        Self::ShiftEnded,
         Self::IdleWarning,
         Self::Ended,
         Self::Closed,

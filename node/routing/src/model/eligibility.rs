@@ -31,6 +31,8 @@ pub(crate) struct ChatGroup {
     pub region: Option<RegionId>,
     /// Languages with the visitor's weights.
     pub languages: Vec<(Language, u32)>,
+    /// True if only forms of the first language match, at every step.
+    pub language_fixed: bool,
     /// Locale data for tags that the state lacks. Set only by read-only queries.
     pub extra_languages: Vec<ResolvedLanguage>,
     pub skills: Vec<(SkillId, u32)>,
@@ -59,6 +61,8 @@ pub(crate) struct ResolvedStep {
     pub tiers: Vec<Tier>,
     /// The queue itself, then those it overflows into, nearest first.
     pub reach: Vec<ReachableQueue>,
+    /// The chat group's default language; `None` if no step allows it or no agent fits.
+    pub default_language: Option<Language>,
 }
 
 /// One tier of eligible agents within a resolved step.
@@ -249,3 +253,6 @@ pub(crate) const RELATED: u32 = CHAT_LANGUAGES_MAX as u32 * POSITION_WEIGHT;
 
 /// The first rank of the workspace's fallbacks.
 pub(crate) const FALLBACK: u32 = 2 * RELATED;
+
+/// The first rank of the default language. Each wanted language has at most 8 fallbacks.
+pub(crate) const DEFAULT_LANGUAGE: u32 = FALLBACK + 8 * RELATED;

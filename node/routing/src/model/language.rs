@@ -45,5 +45,36 @@ impl ResolvedLanguage {
     }
 }
 
+/// The language of a chat's conversation, and the visitor's wait for one.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ChatLanguage {
+    /// The language of the current or most recent agent, as that agent's tag.
+    pub served: Option<Language>,
+    /// The only language in which the chat is offered, until an agent accepts it.
+    pub awaited: Option<AwaitedLanguage>,
+    /// True if the owner's shift ended and no agent could take the chat over.
+    pub shift_ended: bool,
+}
+
+/// A language that a chat waits for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AwaitedLanguage {
+    /// The language.
+    pub language: Language,
+    /// Time at which the queue's steps apply again.
+    pub until: Millis,
+}
+
+/// A language that agents of a queue speak.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LanguageOption {
+    /// The agents' tag.
+    pub language: Language,
+    /// True if the queue is open and a speaker is at work.
+    pub available_now: bool,
+    /// Start of a speaker's next shift; `None` = available now, or unknown.
+    pub available_at: Option<Millis>,
+}
+
 /// The tag of a visitor who names no language. Its distance to every language is 0.
 pub const UNDETERMINED: &str = "und";

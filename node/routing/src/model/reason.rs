@@ -6,7 +6,9 @@
 use std::fmt;
 
 use crate::ids::*;
-use crate::model::eligibility::{FALLBACK, HoldScope, Ineligibility, POSITION_WEIGHT, RELATED};
+use crate::model::eligibility::{
+    DEFAULT_LANGUAGE, FALLBACK, HoldScope, Ineligibility, POSITION_WEIGHT, RELATED,
+};
 use crate::model::*;
 
 /// An agent considered for a chat. `Display` explains the verdict.
@@ -251,17 +253,16 @@ impl Candidate {
         }
     }
 
-    /// Returns the sort key for rejected candidates: temporarily blocked first, then ineligible,
+    /// Returns the place among rejected candidates: temporarily blocked first, then ineligible,
     /// then absent.
-    pub(crate) fn rejection_order(&self) -> (u32, &AgentId) {
-        let place = match self.rule() {
+    pub(crate) fn rejection_order(&self) -> u32 {
+        match self.rule() {
             DecisionRule::Declined => 0,
             DecisionRule::Capacity => 1,
             DecisionRule::Shift => 2,
             DecisionRule::Presence => 100,
             other => 3 + other as u32,
-        };
-        (place, &self.agent)
+        }
     }
 }
 
@@ -277,7 +278,7 @@ impl Candidate {
             DecisionReason::Presence(Presence::Disconnected) => 4,
             DecisionReason::Presence(_) => 5,
             DecisionReason::RegionClosed => 6,
-            _ => self.rejection_order().0,
+            _ => self.rejection_order(),
         }
     }
 }
@@ -408,6 +409,7 @@ fn describe_language_rank(rank: u32) -> String {
     };
     match (rank, apart) {
         (0, _) => "speaks the first language exactly".to_owned(),
+        (DEFAULT_LANGUAGE.., _) => "speaks the default language".to_owned(),
         (FALLBACK.., _) => "speaks a fallback language".to_owned(),
         (RELATED.., _) => format!("speaks a language related to {wanted}, {apart} apart"),
         (_, 0) => format!("speaks {wanted}"),

@@ -73,6 +73,8 @@ pub enum EventKind {
     Moved = 23,
     /// Its agent's working day is over.
     ShiftOver = 24,
+    /// The visitor chose a language, or the wait for it ended.
+    LanguageChanged = 90,
     /// The visitor's page was away too long.
     VisitorGone = 25,
     /// The visitor left a message or asked for a call.
@@ -87,7 +89,7 @@ pub enum EventKind {
 
 impl EventKind {
     /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 29] = [
+    pub const ALL: [Self; 30] = [
         Self::Arrived,
         Self::Offered,
         Self::Accepted,
@@ -112,6 +114,7 @@ impl EventKind {
         Self::Supervised,
         Self::Moved,
         Self::ShiftOver,
+        Self::LanguageChanged,
         Self::VisitorGone,
         Self::MessageLeft,
         Self::Escalated,

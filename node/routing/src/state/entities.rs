@@ -9,7 +9,7 @@ use crate::model::access::{ApiKey, Secret};
 use crate::model::audit::AuditChain;
 use crate::model::contact::{ContactDetails, ContactProfile};
 use crate::model::conversation::{Conversation, VisitContext};
-use crate::model::language::ResolvedLanguage;
+use crate::model::language::{ChatLanguage, ResolvedLanguage};
 use crate::model::nodes::{Drains, JoinTokens, LeadershipPin};
 use crate::model::outbox::{Delivery, DeliveryId, OutboxControl};
 use crate::model::retention::ArchivePlan;
@@ -189,6 +189,8 @@ pub struct Chat {
     pub phase: Phase,
     /// The visitor's languages, best first.
     pub languages: Vec<WantedLanguage>,
+    /// The language that the chat is served in or waits for.
+    pub language: ChatLanguage,
     /// The visitor's region, when known.
     pub region: Option<RegionId>,
     /// The id of the visitor's contact, as `NAMESPACE:ID`; may be empty.

@@ -1,6 +1,7 @@
 //! A small command language that drives the routing core. See `testdata/*.txt`.
 
 mod contacts;
+mod languages;
 mod messages;
 mod objects;
 mod outbox;
@@ -132,6 +133,9 @@ impl Play {
             "why" => return self.why(args.word(1)),
             "whatif" => return self.what_if(args.word(1), args.words.contains(&"overtime")),
             "outlook" => return self.outlook(&parse_chat(&args)),
+            "languages" => return self.format_language_choice(args.word(1)),
+            "options" => return self.format_language_estimate(&parse_chat(&args)),
+            "staffed" => return self.format_staffed_spans(args.word(1), millis(args.word(2))),
             "explain" => return self.format_timeline(args.word(1)),
             "then" => return self.replay_decision(args.word(1), args.number("index", 0)),
             "standing" => {
@@ -231,6 +235,11 @@ impl Play {
                 browser: args.word(1).into(),
             },
             "contact" => return self.format_contact(args.word(1)),
+            "choose" => Command::ChooseLanguage {
+                chat: args.word(1).into(),
+                language: args.word(2).into(),
+                resolved: resolve_language(args.word(2)),
+            },
             "rate" => Command::RateChat {
                 chat: args.word(1).into(),
                 rating: args.word(2).parse().expect("rating"),

@@ -57,7 +57,7 @@ fn parse_level(text: &str) -> Level {
 }
 
 /// Resolves a tag's locale data, as a node does before proposing.
-fn resolve_language(text: &str) -> Option<ResolvedLanguage> {
+pub fn resolve_language(text: &str) -> Option<ResolvedLanguage> {
     let tag = text.split_once(':').map_or(text, |(tag, _)| tag);
     let wanted = meridian_language::resolve_desired(tag).ok()?;
     let near = wanted.near.into_iter().map(|(key, d)| (key, d.into()));
@@ -106,6 +106,7 @@ fn parse_step(text: &str) -> RelaxationStep {
         match part {
             _ if i == 0 => step.after_ms = millis(part) as u32,
             "fallback" => step.fallback_languages = true,
+            "default" => step.default_language = true,
             "exact" => step.language_match = LanguageMatch::Exact,
             "far" => step.language_match = LanguageMatch::Far,
             "script" => step.language_match = LanguageMatch::Script,
@@ -193,14 +194,20 @@ pub fn parse_workspace(args: &Args<'_>) -> Command {
         }
     };
     let fallbacks: Vec<_> = args.list("fallbacks").iter().map(fallback).collect();
+    let default_language = args
+        .named
+        .get("default_language")
+        .map(|tag| Language::from(*tag));
     let tags = fallbacks
         .iter()
-        .flat_map(|f| f.accept.iter().chain([&f.language]));
+        .flat_map(|f| f.accept.iter().chain([&f.language]))
+        .chain(&default_language);
     let learn = tags.filter_map(|tag| resolve_language(tag.as_str()));
     let mut changes: Vec<_> = learn.map(ConfigChange::LearnLanguage).collect();
     changes.push(ConfigChange::PutWorkspace(Workspace {
         name: args.word(1).into(),
         fallbacks,
+        default_language,
         order: match args.named.get("order") {
             Some(&"deadline") => ServingOrder::Deadline,
             _ => ServingOrder::Arrival,
@@ -273,11 +280,7 @@ pub fn parse_queue(args: &Args<'_>) -> Command {
     Command::Configure(vec![ConfigChange::PutQueue(Queue {
         id: args.word(1).into(),
         schedule: args.named.get("schedule").map(|s| (*s).into()),
-        steps: if steps.is_empty() {
-            vec![parse_step("0s/fluent")]
-        } else {
-            steps.iter().map(|s| parse_step(s)).collect()
-        },
+        steps: steps.iter().map(|s| parse_step(s)).collect(),
         offer_timeout_ms: args.ms("offer", 20_000),
         simultaneous_offers: number("simultaneous_offers", 1),
         auto_accept: args.words.contains(&"auto"),
@@ -393,6 +396,7 @@ pub fn parse_chat(args: &Args<'_>) -> Command {
             .iter()
             .map(|l| parse_wanted_language(l))
             .collect(),
+        language_chosen: args.words.contains(&"chosen"),
         region: named("region").map(Into::into),
         visitor: named("visitor").unwrap_or_default().into(),
         details: Box::default(),

@@ -26,6 +26,7 @@ const SERVICES: &[(&str, Methods)] = &[
             ("EstimateWait", VISITORS),
             ("StartChat", VISITORS),
             ("WatchChat", VISITORS),
+            ("ChooseLanguage", VISITORS),
             ("LeaveMessage", VISITORS),
             ("LeaveChat", VISITORS),
             ("RateChat", VISITORS),

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use meridian_routing::command::Command;
 use meridian_routing::ids::ChatId;
-use meridian_routing::model::Phase;
 use meridian_routing::state::{Chat, State};
 use tokio::sync::mpsc;
 use tonic::Status;
@@ -18,8 +17,8 @@ use crate::engine::subscriptions::ChangeSignal;
 use crate::features::visitor_presence::VisitorPresence;
 use crate::ops::background::drain::DrainTimer;
 
-/// Polling interval for a waiting chat. Its position and estimated wait change without a
-/// notification.
+/// Polling interval for a waiting chat. Its position, estimated wait and language options change
+/// without a notification.
 pub(super) const POSITION_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Converts a chat to the message that a service returns.
@@ -38,7 +37,7 @@ impl<T> ChatStreamItem<T> {
     fn new(state: &State, chat: &Chat, show: ChatViewFn<T>) -> Self {
         Self {
             view: show(state, chat),
-            waiting: chat.phase == Phase::Waiting,
+            waiting: chat.in_line() || chat.language.shift_ended,
             closed: chat.is_closed(),
             live: chat.lease_ms > 0 && !chat.is_closed(),
         }

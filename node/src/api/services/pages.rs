@@ -304,11 +304,7 @@ impl PageService for PageHandler {
             .queues
             .iter()
             .filter_map(|id| state.queues().get(id));
-        let queues = queues.map(|queue| WidgetQueue {
-            queue_id: queue.id.to_string(),
-            always_open: queue.schedule.is_none(),
-            hours: view::spans_to_api(&state, queue.schedule.as_ref(), now_ms, 0..7),
-        });
+        let queues = queues.map(|queue| view::widget_queue_to_api(&state, queue, now_ms));
         let branding = widget_to_api(&visit.widget);
         Ok(Response::new(GetWidgetResponse {
             color: branding.color,

@@ -250,6 +250,7 @@ impl VisitorHandler {
             languages: api::parse_visitor_languages(&request.languages, &request.accept_language)
                 .map_err(|r| reject_status(&r))?,
             resolved: Vec::new(),
+            language_chosen: request.language_chosen,
             region: (!request.region_id.is_empty()).then_some(RegionId::from(request.region_id)),
             visitor: request.visitor_id,
             details: Box::default(),
@@ -331,6 +332,9 @@ impl VisitorService for VisitorHandler {
         let estimate = state
             .estimate_new_chat(&new)
             .map_err(|r| reject_status(&r))?;
+        let languages = state
+            .estimate_languages(&new)
+            .map_err(|r| reject_status(&r))?;
 
         let local = estimate.opens.and_then(|at| format_local_time(at, zone));
         Ok(Response::new(EstimateWaitResponse {
@@ -339,6 +343,8 @@ impl VisitorService for VisitorHandler {
             expected_wait: estimate.wait.map(view::wait_to_api),
             opens_at: estimate.opens.and_then(to_timestamp),
             opens_local: local.unwrap_or_default(),
+            language: languages.served.unwrap_or_default().into(),
+            language_options: view::language_options_to_api(languages.options),
             ignored: unreadable.into_iter().map(view::ignored_to_api).collect(),
         }))
     }
@@ -457,6 +463,32 @@ impl VisitorService for VisitorHandler {
             }
         });
         Ok(Response::new(checked.boxed()))
+    }
+
+    async fn choose_language(
+        &self,
+        request: Request<ChooseLanguageRequest>,
+    ) -> Result<Response<ChooseLanguageResponse>, Status> {
+        let origin = visitor_origin(&request);
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let chat = ChatId::from(request.chat_id);
+        self.authorize_chat(&principal, &chat).await?;
+
+        let language = api::parse_tag("language", &request.language);
+        let command = Command::ChooseLanguage {
+            chat: chat.clone(),
+            language: language.map_err(|r| reject_status(&r))?,
+            resolved: None,
+        };
+        let actor = format_actor("chat", chat.as_str());
+        let command = prepare_command(self.driver.replica(), command);
+        self.driver.write(id, actor, origin, command).await?;
+
+        Ok(Response::new(ChooseLanguageResponse {
+            chat: Some(self.load_visitor_chat(&chat).await?),
+        }))
     }
 
     async fn leave_chat(

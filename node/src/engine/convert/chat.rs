@@ -3,6 +3,7 @@
 use meridian_proto::log::v1 as log;
 use meridian_routing::ids::*;
 use meridian_routing::limits;
+use meridian_routing::model::language::{AwaitedLanguage, ChatLanguage};
 use meridian_routing::model::service_level::{MinuteStats, QueueStats};
 use meridian_routing::model::*;
 use meridian_routing::state::Chat;
@@ -111,6 +112,7 @@ fn read_exclusion(r: log::Exclusion) -> (AgentId, Millis) {
 
 pub(super) fn write_chat(c: &Chat) -> log::Chat {
     let (languages, language_weights) = write_wanted_languages(&c.languages);
+    let awaited = c.language.awaited.as_ref();
     let (page_node, page_gone) = match c.page {
         PageState::Unknown => (None, None),
         PageState::Connected(node) => (Some(node), None),
@@ -126,6 +128,10 @@ pub(super) fn write_chat(c: &Chat) -> log::Chat {
         phase: Some(write_phase(&c.phase)),
         languages,
         language_weights,
+        served_language: c.language.served.as_ref().map(ToString::to_string),
+        awaited_language: awaited.map(|a| a.language.to_string()),
+        awaited_until: awaited.map_or(0, |a| a.until),
+        shift_ended: c.language.shift_ended,
         region: c.region.as_ref().map(|r| r.to_string()),
         visitor: c.visitor.clone(),
         details: write_details(&c.details),
@@ -187,6 +193,14 @@ pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
         queue: QueueId::from(c.queue),
         phase: read_phase(c.phase)?,
         languages: read_wanted_languages(c.languages, &c.language_weights),
+        language: ChatLanguage {
+            served: c.served_language.map(Language::from),
+            awaited: c.awaited_language.map(|language| AwaitedLanguage {
+                language: language.into(),
+                until: c.awaited_until,
+            }),
+            shift_ended: c.shift_ended,
+        },
         region: c.region.map(RegionId::from),
         visitor: c.visitor,
         details: Box::new(read_details(c.details)),

@@ -186,6 +186,7 @@ fn write_command(command: &Command) -> Wire {
                 weight: new.weight,
                 topic: new.topic.clone(),
                 language_weights,
+                language_chosen: new.language_chosen,
                 vip: new.vip,
                 channel: new.channel.clone(),
                 kind: new.kind.clone(),
@@ -210,6 +211,15 @@ fn write_command(command: &Command) -> Wire {
             chat: chat.to_string(),
             rating: *rating,
             comment: comment.clone(),
+        }),
+        Command::ChooseLanguage {
+            chat,
+            language,
+            resolved,
+        } => Wire::ChooseLanguage(log::ChooseLanguage {
+            chat: chat.to_string(),
+            language: language.to_string(),
+            resolved: resolved.as_ref().map(model::write_resolved_language),
         }),
         Command::OpenSession {
             agent,

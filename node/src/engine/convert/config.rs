@@ -117,6 +117,17 @@ impl ConfigValue for Language {
     }
 }
 
+impl ConfigValue for Option<Language> {
+    type Proto = String;
+    fn from_proto(tag: &String, at: Arguments<'_>, source: ConfigSource) -> Result<Self, Reject> {
+        let given = (!tag.is_empty()).then(|| Language::from_proto(tag, at, source));
+        given.transpose()
+    }
+    fn to_proto(&self) -> String {
+        self.as_ref().map(Language::to_proto).unwrap_or_default()
+    }
+}
+
 impl<T: ConfigValue> ConfigValue for Vec<T> {
     type Proto = Vec<T::Proto>;
     fn from_proto(

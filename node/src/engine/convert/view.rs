@@ -11,6 +11,7 @@ use meridian_routing::model::access::ApiKey;
 use meridian_routing::model::audit::AuditEntry;
 use meridian_routing::model::conversation::ResponseTimes;
 use meridian_routing::model::effect::UnmetPreference;
+use meridian_routing::model::language::LanguageOption;
 use meridian_routing::model::nodes::{JoinToken, NodeDrain};
 use meridian_routing::model::reason::Candidate;
 use meridian_routing::model::reason::DecisionRule;
@@ -77,6 +78,7 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         queue_id: c.queue.to_string(),
         phase: phase_to_api(&c.phase).into(),
         languages: c.languages.iter().map(|l| l.language.to_string()).collect(),
+        served_language: state.served_language(c).unwrap_or_default().into(),
         priority: c.priority,
         arrived_at: to_timestamp(c.arrived),
         agent_id: c
@@ -168,6 +170,7 @@ pub fn visitor_chat_to_api(state: &State, c: &Chat) -> api::VisitorChat {
     let queue = state.queues().get(&c.queue);
     let closed_queue = queue.filter(|q| !state.queue_open(q) && !c.is_closed());
     let position = state.position(c).unwrap_or(0);
+    let choice = state.language_choice(c);
     api::VisitorChat {
         chat_id: c.id.to_string(),
         phase: phase_to_api(&c.phase).into(),
@@ -190,6 +193,9 @@ pub fn visitor_chat_to_api(state: &State, c: &Chat) -> api::VisitorChat {
             .map(|a| format_picture_url(&a.config))
             .unwrap_or_default(),
         agent_is_bot: agent.is_some_and(|a| a.config.bot),
+        language: state.served_language(c).unwrap_or_default().into(),
+        language_options: language_options_to_api(choice.options),
+        language_choice_needed: choice.is_needed,
         answered_at: to_timestamp(c.answered),
         joined_names: joined.map(|a| a.config.name.clone()).collect(),
         close_reason: close_reason(c).into(),
@@ -202,6 +208,35 @@ pub fn visitor_chat_to_api(state: &State, c: &Chat) -> api::VisitorChat {
             _ => String::new(),
         },
         rating: c.rating,
+    }
+}
+
+/// Converts the languages that a visitor can choose from.
+pub fn language_options_to_api(options: Vec<LanguageOption>) -> Vec<api::LanguageOption> {
+    let options = options.into_iter().map(|option| api::LanguageOption {
+        language: option.language.into(),
+        available_now: option.available_now,
+        available_at: option.available_at.and_then(to_timestamp),
+    });
+    options.collect()
+}
+
+/// Returns a queue with its staffed hours of the next 7 days.
+pub fn widget_queue_to_api(state: &State, queue: &Queue, now: Millis) -> api::WidgetQueue {
+    let week = Span {
+        start: now,
+        end: now + 7 * 86_400_000,
+    };
+    let staffed = state.staffed_spans(queue, week);
+    let always_open = staffed == [week];
+
+    let hours = staffed.iter().filter(|_| !always_open);
+    api::WidgetQueue {
+        queue_id: queue.id.to_string(),
+        always_open,
+        hours: hours
+            .map(|span| api::UtcSpan::from_millis(span.start, span.end))
+            .collect(),
     }
 }
 
@@ -542,6 +577,7 @@ fn event_kind_to_api(kind: EventKind) -> api::ChatEventKind {
         EventKind::Supervised => api::ChatEventKind::Supervised,
         EventKind::Moved => api::ChatEventKind::Reassigned,
         EventKind::ShiftOver => api::ChatEventKind::ShiftEnded,
+        EventKind::LanguageChanged => api::ChatEventKind::LanguageChanged,
         EventKind::VisitorGone => api::ChatEventKind::VisitorDisconnected,
         EventKind::MessageLeft => api::ChatEventKind::MessageLeft,
         EventKind::Escalated => api::ChatEventKind::Escalated,
@@ -592,6 +628,7 @@ mod tests {
 
     /// Every field sent to visitors. Add a field only if anonymous visitors may see it.
     const VISITOR_FIELDS: &[&str] = &[
+        "ChooseLanguageResponse.chat",
         "ContactDetails.email",
         "ContactDetails.email_verified",
         "ContactDetails.name",
@@ -601,6 +638,8 @@ mod tests {
         "EstimateWaitResponse.availability",
         "EstimateWaitResponse.expected_wait",
         "EstimateWaitResponse.ignored",
+        "EstimateWaitResponse.language",
+        "EstimateWaitResponse.language_options",
         "EstimateWaitResponse.opens_at",
         "EstimateWaitResponse.opens_local",
         "EstimateWaitResponse.position",
@@ -611,6 +650,9 @@ mod tests {
         "IgnoredPreference.reason",
         "IgnoredPreference.value",
         "IssueTokenResponse.token",
+        "LanguageOption.available_at",
+        "LanguageOption.available_now",
+        "LanguageOption.language",
         "LeaveChatResponse.chat",
         "LeaveMessageResponse.chat",
         "RateChatResponse.chat",
@@ -635,6 +677,9 @@ mod tests {
         "VisitorChat.escalation_channel",
         "VisitorChat.expected_wait",
         "VisitorChat.joined_names",
+        "VisitorChat.language",
+        "VisitorChat.language_choice_needed",
+        "VisitorChat.language_options",
         "VisitorChat.message",
         "VisitorChat.opens_at",
         "VisitorChat.phase",

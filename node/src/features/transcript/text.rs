@@ -64,6 +64,7 @@ fn describe_entry(line: &MergedEntry, for_staff: bool) -> String {
         (EntryKind::Joined, _) => format!("{name} joined"),
         (EntryKind::Left, _) => format!("{name} left"),
         (EntryKind::HandedOver, _) => format!("{name} handed the chat over"),
+        (EntryKind::ShiftEnded, _) => format!("The shift of {name} ended"),
         (EntryKind::IdleWarning, _) => "The chat was about to end without a reply".to_owned(),
         (EntryKind::Ended, _) => "The conversation ended".to_owned(),
         (EntryKind::Closed, _) => "The chat closed".to_owned(),

@@ -42,7 +42,18 @@ fn check_duration(field: &str, value: u32, min: u32, max: u32) -> CheckResult {
     } else {
         "is too long"
     };
-    Err(invalid(field, problem, format!("give {min}ms to {max}ms")))
+    let fix = format!("give {} to {}", format_duration(min), format_duration(max));
+    Err(invalid(field, problem, fix))
+}
+
+/// Formats a bound in the largest unit of the configuration file that divides it.
+fn format_duration(ms: u32) -> String {
+    let units = [(HOUR_MS, "h"), (60_000, "m"), (1_000, "s")];
+    match units.iter().find(|(size, _)| ms.is_multiple_of(*size)) {
+        _ if ms == 0 => "0s".to_owned(),
+        Some((size, unit)) => format!("{}{unit}", ms / size),
+        None => format!("{ms}ms"),
+    }
 }
 
 // `check_fields` of each configuration type, generated from the options in config.proto.

@@ -33,6 +33,8 @@ pub(crate) enum Deadline {
     NextStep(ChatId),
     /// A chat may be offered again to an agent who declined it.
     Reoffer(ChatId),
+    /// A chat stops waiting for one language.
+    Language(ChatId),
     /// A chat reaches its maximum wait.
     MaxWait(ChatId),
     /// A closed chat leaves the state.
@@ -270,6 +272,8 @@ impl Deadline {
             | Self::Idle(c)
             | Self::Escalated(c)
             | Self::Evict(c) => c == id,
+            // The chat needs another deadline, because this one leaves its phase unchanged.
+            Self::Language(_) => false,
             Self::Shift(_)
             | Self::Grace(_)
             | Self::Visitor(_)

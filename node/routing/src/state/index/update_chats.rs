@@ -59,6 +59,9 @@ impl State {
             change(chat);
             chat.index = index;
             let agent_changed = chat.assist.is_none() && chat.active_agent() != agent.as_ref();
+            if agent_changed {
+                self.update_served_language(id);
+            }
             after = self.index_chat(id);
             if agent_changed {
                 self.announce_agent_change(id, agent);
@@ -173,6 +176,9 @@ impl State {
             )
         {
             deadlines.push((until, Deadline::Lease(id.clone())));
+        }
+        if let Some(until) = chat.language_deadline() {
+            deadlines.push((until, Deadline::Language(id.clone())));
         }
         let waits = chat.in_line();
         let chat_group = waits.then(|| self.join_chat_group(id, &mut deadlines));

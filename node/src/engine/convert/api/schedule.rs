@@ -7,7 +7,7 @@ use meridian_calendar::{
     self as calendar, CalendarError, ClosedPeriod, WeeklyPlan, WeeklyShift, WorkingHours,
 };
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::time::to_nonzero_duration;
+use meridian_proto::time::{to_duration, to_nonzero_duration};
 use meridian_routing::ids::*;
 use meridian_routing::limits;
 use meridian_routing::model::effect::Reject;
@@ -16,6 +16,9 @@ use prost::Message as _;
 
 use super::{HORIZON_DAYS, invalid};
 use crate::engine::convert::config::{read_duration_setting, read_timestamp_setting};
+
+/// The default of `Schedule.handover` in config.proto.
+const HANDOVER_DEFAULT_MS: u32 = 120_000;
 
 pub(super) fn calendar_error(at: &str, error: &CalendarError) -> Reject {
     let (field, rest) = error.field_and_problem();
@@ -54,14 +57,17 @@ pub fn resolve_schedule(at: &str, s: &api::Schedule, now: Millis) -> Result<Sche
 /// Builds a schedule that has the settings and the source of `s`, but no spans.
 fn build_empty_schedule(at: &str, s: &api::Schedule) -> Result<Schedule, Reject> {
     let offer_cutoff_ms = read_duration_setting(s.offer_cutoff, format_args!("{at}.offer_cutoff"))?;
-    let handover_ms = read_duration_setting(s.handover, format_args!("{at}.handover"))?;
+    let handover_ms = match s.handover {
+        None => HANDOVER_DEFAULT_MS,
+        given => read_duration_setting(given, format_args!("{at}.handover"))?,
+    };
 
     // Equal schedules must have equal sources, however a client writes their durations. The source
     // omits explicit spans, because the core already stores and limits them.
     let source = api::Schedule {
         spans: Vec::new(),
         offer_cutoff: to_nonzero_duration(offer_cutoff_ms.into()),
-        handover: to_nonzero_duration(handover_ms.into()),
+        handover: to_duration(handover_ms.into()).filter(|_| handover_ms != HANDOVER_DEFAULT_MS),
         ..s.clone()
     };
     Ok(Schedule {

@@ -15,6 +15,7 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             chat: id(n.chat),
             queue: QueueId::from(n.queue),
             languages: model::read_wanted_languages(n.languages, &n.language_weights),
+            language_chosen: n.language_chosen,
             resolved: n
                 .resolved
                 .into_iter()
@@ -41,6 +42,11 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             chat: id(r.chat),
             rating: r.rating,
             comment: r.comment,
+        },
+        Wire::ChooseLanguage(c) => Command::ChooseLanguage {
+            chat: id(c.chat),
+            language: c.language.into(),
+            resolved: c.resolved.map(model::read_resolved_language),
         },
         Wire::OpenSession(o) => Command::OpenSession {
             agent: agent(o.agent),

@@ -1,0 +1,132 @@
+//! Records the language that a chat is served in, and lets the visitor choose it.
+//!
+//! A chat waits for a chosen language only if a speaker is expected, and only until a deadline.
+
+use std::sync::Arc;
+
+use crate::ids::*;
+use crate::limits::{CHAT_LANGUAGES_MAX, LANGUAGE_WEIGHT_MAX};
+use crate::model::effect::{Answer, Reject};
+use crate::model::language::ResolvedLanguage;
+use crate::model::timeline::EventKind;
+use crate::model::*;
+use crate::state::{Chat, State};
+
+impl State {
+    /// Makes a language the visitor's first, and lets the chat wait for it.
+    pub(crate) fn choose_language(
+        &mut self,
+        id: &ChatId,
+        language: &Language,
+        resolved: Option<&ResolvedLanguage>,
+    ) -> Result<Answer, Reject> {
+        self.check_visitor_chat(id)?;
+        if matches!(
+            self.chats[id].phase,
+            Phase::WrapUp { .. } | Phase::Closed(_)
+        ) {
+            return Err(Reject::Conflict(format!(
+                "chat '{id}' has ended; give the language when you start another chat"
+            )));
+        }
+
+        if resolved.is_some_and(|resolved| self.store_language(resolved)) {
+            self.rebuild_chat_groups();
+        }
+        let awaited = self.plan_language_wait(&self.chats[id], &[], language);
+        let is_expected = awaited.is_some();
+        let detail = if is_expected {
+            format!("the visitor chose '{language}'")
+        } else {
+            format!("the visitor chose '{language}', but no speaker is expected")
+        };
+        let event = self.new_event(EventKind::LanguageChanged, None, &detail);
+        self.edit_chat(id, |c| {
+            c.prefer_language(language);
+            // After a shift's end, a choice that nobody can meet leaves the wait unchanged.
+            if is_expected || !c.language.shift_ended {
+                c.language.awaited = awaited;
+            }
+            c.push_event(event);
+        });
+
+        if is_expected {
+            self.leave_unsuitable_agents(id, language);
+        }
+        Ok(self.chat_answer(id))
+    }
+
+    /// Takes a chat from the agents who cannot go on in the chosen language.
+    fn leave_unsuitable_agents(&mut self, id: &ChatId, language: &Language) {
+        let chat = &self.chats[id];
+        let Some(owner) = chat.active_agent().cloned() else {
+            for agent in chat.holders().to_vec() {
+                if self.find_spoken_form(&agent, language).is_none() {
+                    let detail = "the visitor chose another language";
+                    self.withdraw(id, &agent, EventKind::OfferWithdrawn, detail, false);
+                }
+            }
+            return;
+        };
+
+        if self.is_leaving(chat, &owner) {
+            return self.release_owner(id, &owner, EventKind::ShiftOver, "");
+        }
+        let Some(spoken) = self.find_spoken_form(&owner, language).cloned() else {
+            let detail = format!("to a speaker of '{language}'");
+            return self.release_owner(id, &owner, EventKind::Transferred, &detail);
+        };
+
+        self.edit_chat(id, |c| {
+            c.language.served = Some(spoken);
+            c.language.awaited = None;
+            c.language.shift_ended = false;
+        });
+    }
+
+    /// Lets the queue's steps apply again, because no speaker took the chat in time.
+    pub(crate) fn end_language_wait(&mut self, id: &ChatId) {
+        let detail = "no speaker took the chat in time; other languages may serve it";
+        let event = self.new_event(EventKind::LanguageChanged, None, detail);
+        self.edit_chat(id, |c| {
+            c.language.awaited = None;
+            c.push_event(event);
+        });
+    }
+
+    /// Updates a chat's language after its active agent changed. The chat must be unindexed.
+    pub(crate) fn update_served_language(&mut self, id: &ChatId) {
+        let chat = &self.chats[id];
+        let agent = chat.active_agent();
+        let served = agent.and_then(|agent| self.language_with(chat, agent));
+        let Some(chat) = self.chats.get_mut(id).map(Arc::make_mut) else {
+            return;
+        };
+
+        chat.language.shift_ended = false;
+        if served.is_some() {
+            chat.language.served = served;
+            chat.language.awaited = None;
+        }
+    }
+}
+
+impl Chat {
+    /// Returns the time at which the chat stops waiting for one language.
+    pub(crate) fn language_deadline(&self) -> Option<Millis> {
+        let awaited = self.language.awaited.as_ref()?;
+        (!self.is_closed()).then_some(awaited.until)
+    }
+
+    /// Moves a language to the front of the visitor's languages.
+    fn prefer_language(&mut self, language: &Language) {
+        self.languages.retain(|w| w.language != *language);
+        self.languages.truncate(CHAT_LANGUAGES_MAX - 1);
+
+        let first = WantedLanguage {
+            language: language.clone(),
+            weight: LANGUAGE_WEIGHT_MAX,
+        };
+        self.languages.insert(0, first);
+    }
+}

@@ -1,0 +1,317 @@
+//! Tells visitors the language that they are served in, and when other languages are available.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::default_language::spoken_at;
+use super::relaxation::widest_step;
+use super::staffing::Shift;
+use crate::command::NewChat;
+use crate::ids::*;
+use crate::limits::{LANGUAGE_HORIZON_MS, LANGUAGE_OVERDUE_MS, LANGUAGE_WAIT_MS};
+use crate::model::effect::Reject;
+use crate::model::eligibility::{ChatGroup, POSITION_WEIGHT, RELATED};
+use crate::model::language::{AwaitedLanguage, LanguageOption, ResolvedLanguage, UNDETERMINED};
+use crate::model::*;
+use crate::state::{Chat, State};
+
+/// The languages of a chat that would start now.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LanguageEstimate {
+    /// The language that it would be served in; `None` if no suitable agent is at work.
+    pub served: Option<Language>,
+    /// All languages of the queue's agents, the visitor's own first.
+    pub options: Vec<LanguageOption>,
+}
+
+/// The languages that a chat's visitor may choose from.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LanguageChoice {
+    /// The visitor's language that is only available later, then the best one available now.
+    pub options: Vec<LanguageOption>,
+    /// True if the agent's shift has ended and no agent at work speaks the chat's language.
+    pub is_needed: bool,
+}
+
+/// The agents who could take a chat in one language.
+struct Speakers<'a> {
+    language: &'a Language,
+    /// The language's rank for the visitor; `None` if the visitor is not expected to read it.
+    rank: Option<u32>,
+    /// True if the queue is open and one of them is at work.
+    at_work: bool,
+    shifts: BTreeSet<Shift<'a>>,
+}
+
+impl State {
+    /// Returns the language in which a chat is offered or served, or was served last. Returns
+    /// `None` for a chat in line.
+    pub fn served_language(&self, chat: &Chat) -> Option<Language> {
+        match &chat.phase {
+            Phase::Offered { to, .. } => self.language_with(chat, to.first()?),
+            _ if chat.in_line() => None,
+            _ => chat.language.served.clone(),
+        }
+    }
+
+    /// Returns the agent's language that suits a chat best.
+    pub(crate) fn language_with(&self, chat: &Chat, agent: &AgentId) -> Option<Language> {
+        let spoken = &self.agents.get(agent)?.config.languages;
+        if let [only] = spoken.as_slice() {
+            return Some(only.language.clone());
+        }
+
+        let key = self.visitor_key(chat, &[]);
+        let mut ranked: Vec<_> = spoken
+            .iter()
+            .map(|s| (self.rank_tag(&key, widest_step(), None, &s.language), s))
+            .collect();
+        ranked.sort_by_key(|(rank, s)| (rank.unwrap_or(u32::MAX), Reverse(s.level)));
+        let &(rank, best) = ranked.first()?;
+        if rank.is_some() && key.languages[0].0.as_str() != UNDETERMINED {
+            return Some(best.language.clone());
+        }
+
+        // Finding the default language scans the queue's agent groups, so it comes last.
+        let default = self.default_language(&key);
+        let known = default.and_then(|default| self.find_spoken_form(agent, &default));
+        Some(known.unwrap_or(&best.language).clone())
+    }
+
+    /// Returns the agent's nearest form of a language.
+    pub(crate) fn find_spoken_form(&self, agent: &AgentId, wanted: &Language) -> Option<&Language> {
+        let spoken = self.agents.get(agent)?.config.languages.iter();
+        let forms = spoken.filter_map(|s| {
+            let distance = self.form_distance(&[], wanted, &s.language)?;
+            Some((distance, &s.language))
+        });
+        forms.min().map(|(_, tag)| tag)
+    }
+
+    /// Lists the languages of a chat that would start now.
+    ///
+    /// # Errors
+    /// The queue is unknown, or the chat exceeds every agent's capacity.
+    pub fn estimate_languages(&self, new: &NewChat) -> Result<LanguageEstimate, Reject> {
+        let admission = self.admit(new)?;
+        let mut chat = admission.chat;
+        if let Some(queue) = admission.place {
+            chat.queue = queue;
+        }
+
+        let all = self.list_speakers(&chat, &new.resolved);
+        let key = ChatGroup {
+            extra_languages: new.resolved.clone(),
+            ..self.chat_group_key(&chat)
+        };
+        let step = self.queues[&chat.queue].last_step();
+        let default = self.default_language_in_use(&key);
+        let served = all.iter().find(|speakers| {
+            let rank = self.rank_tag(&key, step, default.as_ref(), speakers.language);
+            speakers.at_work && rank.is_some()
+        });
+
+        Ok(LanguageEstimate {
+            served: served.map(|speakers| speakers.language.clone()),
+            options: all.iter().map(|s| self.to_option(&chat, s)).collect(),
+        })
+    }
+
+    /// Returns the languages worth offering to a chat's visitor.
+    pub fn language_choice(&self, chat: &Chat) -> LanguageChoice {
+        if !self.may_have_choice(chat) {
+            return LanguageChoice::default();
+        }
+
+        let all = self.list_speakers(chat, &[]);
+        let shift_ended = chat.language.shift_ended;
+        let served = chat.language.served.as_ref().filter(|_| shift_ended);
+        let kept = served.or(chat.fixed_language());
+        let own = match kept {
+            Some(language) => self.find_speakers(&all, &[], language),
+            None => all.first().filter(|s| s.rank.is_some_and(|r| r < RELATED)),
+        };
+        if own.is_some_and(|own| own.at_work) {
+            return LanguageChoice::default();
+        }
+
+        let later = own.filter(|own| self.next_shift_of(chat, own).is_some());
+        let now = all.iter().find(|s| s.at_work && s.rank.is_some());
+        if kept.is_none() && (later.is_none() || now.is_none()) {
+            return LanguageChoice::default();
+        }
+
+        let options = later.into_iter().chain(now);
+        let options: Vec<_> = options.map(|s| self.to_option(chat, s)).collect();
+        LanguageChoice {
+            is_needed: shift_ended && !options.is_empty(),
+            options,
+        }
+    }
+
+    /// Returns false if a chat certainly has no choice. Most chats thus need no scan of agents.
+    fn may_have_choice(&self, chat: &Chat) -> bool {
+        if chat.language.shift_ended {
+            return true;
+        }
+        if let Some((group, step)) = self.index.chat_group_of(&chat.id) {
+            return !self.index.chat_groups[group].fits[step].iter().any(|row| {
+                row.entry.fit.language < POSITION_WEIGHT
+                    && self.index.agent_groups[row.agent_group].at_work > 0
+            });
+        }
+
+        match chat.phase {
+            // The visitor may still choose until the conversation has begun.
+            Phase::Offered { .. } | Phase::Active { .. } => {
+                chat.conversation.times.first_ms.is_none()
+                    && self
+                        .served_language(chat)
+                        .is_some_and(|served| !self.is_first_language(chat, &served))
+            }
+            Phase::Deferred { .. } => chat.language.awaited.is_some(),
+            _ => false,
+        }
+    }
+
+    /// Returns true if an agent at work could take the chat in a language.
+    pub(crate) fn is_language_at_work(&self, chat: &Chat, language: &Language) -> bool {
+        let all = self.list_speakers(chat, &[]);
+        let speakers = self.find_speakers(&all, &[], language);
+        speakers.is_some_and(|speakers| speakers.at_work)
+    }
+
+    /// Plans a chat's wait for a language. Returns `None` if no speaker is expected in time.
+    pub(crate) fn plan_language_wait(
+        &self,
+        chat: &Chat,
+        extra: &[ResolvedLanguage],
+        language: &Language,
+    ) -> Option<AwaitedLanguage> {
+        if language.as_str() == UNDETERMINED {
+            return None;
+        }
+
+        let all = self.list_speakers(chat, extra);
+        let start = self.next_shift_of(chat, self.find_speakers(&all, extra, language)?)?;
+        let until = if start > self.meta.now {
+            start + LANGUAGE_OVERDUE_MS
+        } else {
+            start + LANGUAGE_WAIT_MS
+        };
+        Some(AwaitedLanguage {
+            language: language.clone(),
+            until,
+        })
+    }
+
+    /// Returns the chat's group key with all of the visitor's languages, even if it waits for one.
+    fn visitor_key(&self, chat: &Chat, extra: &[ResolvedLanguage]) -> ChatGroup {
+        ChatGroup {
+            languages: chat.weighted_languages(),
+            language_fixed: false,
+            extra_languages: extra.to_vec(),
+            ..self.chat_group_key(chat)
+        }
+    }
+
+    /// Ranks one language for a chat group at a step, regardless of the speaker's level.
+    fn rank_tag(
+        &self,
+        key: &ChatGroup,
+        step: &RelaxationStep,
+        default: Option<&Language>,
+        tag: &Language,
+    ) -> Option<u32> {
+        self.rank_spoken(key, step, default, &[(tag.clone(), Level::Native)])
+    }
+
+    /// Returns the speakers of each language who could take a chat, best language first. The forms
+    /// of one language share an entry.
+    fn list_speakers(&self, chat: &Chat, extra: &[ResolvedLanguage]) -> Vec<Speakers<'_>> {
+        let Some(queue) = self.queues.get(&chat.queue) else {
+            return Vec::new();
+        };
+        let key = self.visitor_key(chat, extra);
+        let default = self.default_language(&key);
+        let level = queue.last_step().language_level.max(Level::Working);
+        let is_open = self.nearest_open_queue(queue).is_some();
+        let groups = self.groups_apart_from_language(&key, |reach| {
+            reach.conditions.iter().all(|c| self.condition_holds(c))
+        });
+
+        let mut by_tag = BTreeMap::new();
+        for group in groups {
+            for language in spoken_at(group, level) {
+                let speakers = by_tag.entry(language).or_insert_with(|| Speakers {
+                    language,
+                    rank: self.rank_tag(&key, widest_step(), default.as_ref(), language),
+                    at_work: false,
+                    shifts: BTreeSet::new(),
+                });
+                speakers.at_work |= is_open && group.at_work > 0;
+                speakers.shifts.extend(group.shifts());
+            }
+        }
+
+        let mut forms: Vec<Speakers> = by_tag.into_values().collect();
+        forms.sort_by_key(|form| {
+            let is_default = Some(form.language) == default.as_ref();
+            (form.rank.unwrap_or(u32::MAX), !is_default)
+        });
+        self.merge_forms(forms)
+    }
+
+    /// Merges each entry into the first one that has a form of the same language.
+    fn merge_forms<'a>(&self, forms: Vec<Speakers<'a>>) -> Vec<Speakers<'a>> {
+        let mut merged: Vec<Speakers> = Vec::new();
+        for form in forms {
+            let first = merged
+                .iter_mut()
+                .find(|m| self.form_distance(&[], m.language, form.language).is_some());
+            match first {
+                Some(first) => {
+                    first.at_work |= form.at_work;
+                    first.shifts.extend(form.shifts);
+                }
+                None => merged.push(form),
+            }
+        }
+        merged
+    }
+
+    fn find_speakers<'a, 'b>(
+        &self,
+        all: &'a [Speakers<'b>],
+        extra: &[ResolvedLanguage],
+        language: &Language,
+    ) -> Option<&'a Speakers<'b>> {
+        all.iter()
+            .find(|s| self.form_distance(extra, language, s.language).is_some())
+    }
+
+    /// Returns the first time from now at which a speaker works or is scheduled to. Looks ahead for
+    /// [`LANGUAGE_HORIZON_MS`].
+    fn next_shift_of(&self, chat: &Chat, speakers: &Speakers) -> Option<Millis> {
+        let now = self.meta.now;
+        if speakers.at_work {
+            return Some(now);
+        }
+
+        let window = Span {
+            start: now,
+            end: now + LANGUAGE_HORIZON_MS,
+        };
+        let spans = self.spans_of_shifts(&chat.queue, &speakers.shifts, window);
+        spans.first().map(|span| span.start)
+    }
+
+    fn to_option(&self, chat: &Chat, speakers: &Speakers) -> LanguageOption {
+        let start = self.next_shift_of(chat, speakers);
+        LanguageOption {
+            language: speakers.language.clone(),
+            available_now: speakers.at_work,
+            available_at: start.filter(|start| *start > self.meta.now),
+        }
+    }
+}
