@@ -29,6 +29,7 @@ workspace:
           -----END PUBLIC KEY-----
       require_token: true
   saved_replies: [{name: hello, text: "Hello! How can I help?"}]
+  tags: [refund, delivery]
 
 regions:
   - {id: eu, time_zone: Europe/Berlin, schedule: day, neighbours: [us]}
@@ -85,6 +86,8 @@ queues:
     retention_days: 365
     idle_warning: 3m
     idle_close: 6m
+    pending_timeout: 3d
+    backlog_target: 2h
     keep_card_numbers: true
     supervisors: [sam]
     languages: [en, de]

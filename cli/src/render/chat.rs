@@ -96,6 +96,9 @@ fn list_optional_fields(chat: &api::Chat, clock: &DisplayClock) -> Vec<(&'static
     let supervisions: Vec<_> = chat.supervisions.iter().map(format_supervision).collect();
     let escalated = non_empty(&chat.escalation_channel)
         .map(|channel| format!("{channel} {}", chat.escalation_reference));
+    let is_absent = chat.reconnect_timeout.is_some()
+        && !chat.visitor_present
+        && chat.phase() != ChatPhase::Closed;
 
     let fields = [
         ("agent", non_empty(&chat.agent_id)),
@@ -119,8 +122,9 @@ fn list_optional_fields(chat: &api::Chat, clock: &DisplayClock) -> Vec<(&'static
         ("with", non_empty(&assists.join(", "))),
         ("watched by", non_empty(&supervisions.join(", "))),
         ("reconnect by", rfc3339(chat.reconnect_deadline.to_millis())),
-        ("message", non_empty(&chat.message)),
-        ("contact", non_empty(&chat.contact)),
+        ("visitor", is_absent.then(|| "absent".to_owned())),
+        ("tags", non_empty(&chat.tags.join(", "))),
+        ("contact", non_empty(&format_contact(chat))),
         ("call back", rfc3339(chat.call_back_at.to_millis())),
         ("escalated", escalated),
         ("topic", non_empty(&chat.topic)),
@@ -152,11 +156,12 @@ pub fn describe_for_agent(chat: &api::Chat) -> String {
     }
 
     let call_back = rfc3339(chat.call_back_at.to_millis()).unwrap_or_default();
+    let tags = chat.tags.join(", ");
     for (label, value) in [
         ("topic", &chat.topic),
         ("note", &chat.note),
-        ("message", &chat.message),
-        ("contact", &chat.contact),
+        ("tags", &tags),
+        ("contact", &format_contact(chat)),
         ("call back", &call_back),
     ] {
         if !value.is_empty() {
@@ -199,9 +204,18 @@ pub fn format_offer(offer: &api::Offer, clock: &DisplayClock) -> String {
 fn format_phase(chat: &api::Chat) -> String {
     let phase = phase_word(chat.phase);
     match chat.close_reason {
+        0 if chat.backlog => format!("{phase} (backlog)"),
+        0 if chat.snoozed => format!("{phase} (snoozed)"),
         0 => phase,
         reason => format!("{phase} ({})", closed_word(reason)),
     }
+}
+
+/// Lists the visitor's name, address and phone number, as far as they are known.
+fn format_contact(chat: &api::Chat) -> String {
+    let details = chat.contact_details.iter();
+    let parts = details.flat_map(|d| [d.name.as_str(), &d.email, &d.phone]);
+    Vec::from_iter(parts.filter(|part| !part.is_empty())).join(", ")
 }
 
 fn format_assist(assist: &api::Assist) -> String {
@@ -278,6 +292,24 @@ pub(super) mod tests {
             log_index: 7,
             ..Default::default()
         }
+    }
+
+    #[test]
+    fn marks_the_backlog_and_snoozes() {
+        let backlog = api::Chat {
+            backlog: true,
+            ..chat()
+        };
+        assert_eq!(summarize_chat(&backlog), "chat c1 is waiting (backlog)");
+
+        let snoozed = api::Chat {
+            phase: ChatPhase::Pending.into(),
+            snoozed: true,
+            tags: vec!["refund".to_owned()],
+            ..chat()
+        };
+        assert_eq!(summarize_chat(&snoozed), "chat c1 is pending (snoozed)");
+        assert!(describe_for_agent(&snoozed).ends_with("tags: refund"));
     }
 
     #[test]

@@ -80,6 +80,7 @@ impl Tabular for api::QueueState {
         "offered",
         "active",
         "deferred",
+        "backlog",
         "oldest",
         "level",
         "wait",
@@ -87,6 +88,8 @@ impl Tabular for api::QueueState {
     ];
     const WIDE_HEADER: &'static [&'static str] = &[
         "staffed",
+        "oldest backlog",
+        "pending",
         "escalated",
         "received",
         "answered",
@@ -133,6 +136,7 @@ impl Tabular for api::QueueState {
             TableCell::from(self.offered),
             TableCell::from(self.active),
             TableCell::from(self.deferred),
+            TableCell::from(self.backlog),
             TableCell::from(clock.format_relative(self.oldest_arrived_at.to_millis())),
             level,
             TableCell::from(wait.as_deref().unwrap_or("-")),
@@ -140,9 +144,11 @@ impl Tabular for api::QueueState {
         ]
     }
 
-    fn wide_cells(&self, _: &DisplayClock) -> Vec<TableCell> {
+    fn wide_cells(&self, clock: &DisplayClock) -> Vec<TableCell> {
         vec![
             TableCell::from(self.agents_staffed),
+            TableCell::from(clock.format_relative(self.oldest_backlog_at.to_millis())),
+            TableCell::from(self.pending),
             TableCell::from(self.escalated),
             TableCell::from(self.received),
             TableCell::from(self.answered),

@@ -350,13 +350,7 @@ async fn support_bundle_has_no_personal_data() {
     let id = out(&cli(&[&start[..], &visitor, &["-q"]].concat()).await);
     let id = id.trim();
     cli(&["wait", "queue", "sales", "--for", "empty"]).await;
-    let contact = [
-        "--contact",
-        "jane@corp.example",
-        "--text",
-        "call me sesquipedalian",
-    ];
-    cli(&[&["chats", "message", id], &contact[..]].concat()).await;
+    cli(&["chats", "call-back", id, "--phone", "+4722987654"]).await;
     let away = ["emergency", "close", "--queue", "sales", "--reason"];
     cli(&[&away[..], &["Zelda is ill, 203.0.113.9"]].concat()).await;
     let key = ["keys", "create", "quux-laptop", "--role", "visitor"];
@@ -378,9 +372,7 @@ async fn support_bundle_has_no_personal_data() {
         "wilhelmina",
         "kowalski",
         "hunter2",
-        "jane",
-        "corp.example",
-        "sesquipedalian",
+        "4722987654",
         "203.0.113",
         "xaver",
         "is ill",

@@ -75,6 +75,8 @@ pub enum Mutant {
     DeferredLeavesLine,
     /// A visitor whose languages no agent speaks is not served in the default language.
     DefaultLanguageIgnored,
+    /// The end of a visitor's lease closes a chat with an unanswered question.
+    QuestionDropped,
     /// A hand-over skips an entry number.
     EntryNumberSkipped,
     /// A retried message is stored again.
@@ -88,7 +90,7 @@ pub enum Mutant {
 }
 
 /// All mutants.
-pub const ALL: [Mutant; 39] = [
+pub const ALL: [Mutant; 40] = [
     Mutant::AcceptsOldOffers,
     Mutant::AcceptsWithoutOffer,
     Mutant::SessionsUnfenced,
@@ -123,6 +125,7 @@ pub const ALL: [Mutant; 39] = [
     Mutant::OwnClockTrusted,
     Mutant::DeferredLeavesLine,
     Mutant::DefaultLanguageIgnored,
+    Mutant::QuestionDropped,
     Mutant::EntryNumberSkipped,
     Mutant::MessagesRepeat,
     Mutant::LaterAnswerUnmailed,

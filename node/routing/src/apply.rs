@@ -160,12 +160,21 @@ impl State {
             }
             Command::VisitorSeen { chat, node } => self.visitor_seen(chat, *node),
             Command::VisitorGone { chat, node } => self.visitor_gone(chat, *node),
-            Command::LeaveMessage {
+            Command::RequestCallBack { chat, at } => self.request_call_back(chat, *at),
+            Command::SetPending {
+                agent,
+                epoch,
                 chat,
-                text,
-                contact,
-                at,
-            } => self.leave_message(chat, text, contact, *at),
+                snooze_until,
+            } => self.set_pending(agent, *epoch, chat, *snooze_until),
+            Command::ResumeChat { agent, epoch, chat } => self.resume_pending(agent, *epoch, chat),
+            Command::SetTags {
+                agent,
+                epoch,
+                chat,
+                tags,
+            } => self.set_tags(agent, *epoch, chat, tags),
+            Command::CloseChat { chat, reason } => self.close_for_supervisor(chat, reason, actor),
             Command::Escalate {
                 agent,
                 epoch,
@@ -276,7 +285,7 @@ impl State {
                 Deadline::Offer(chat) if overdue => self.renew_offer(chat),
                 Deadline::Offer(chat) => self.expire_offer(chat),
                 Deadline::WrapUp(chat) => self.complete_wrap_up(chat),
-                Deadline::Due(chat) => self.on_deferral_due(chat, overdue),
+                Deadline::Due(chat) => self.on_deferral_due(chat),
                 Deadline::NextStep(chat) | Deadline::Reoffer(chat) => {
                     // A waiting chat has no holder, so no agent's load changes.
                     self.unindex_chat(chat);
@@ -284,10 +293,12 @@ impl State {
                 }
                 Deadline::Language(chat) => self.end_language_wait(chat),
                 Deadline::MaxWait(chat) => self.on_max_wait(chat),
+                Deadline::Backlog(chat) => self.on_backlog_due(chat),
+                Deadline::Pending(chat) => self.on_pending_due(chat),
                 Deadline::Evict(chat) => self.evict_chat(chat),
                 Deadline::Visitor(visitor) => self.set_last_agent(visitor.clone(), None),
                 Deadline::Lease(chat) if overdue => self.restart_lease(chat),
-                Deadline::Lease(chat) => self.expire_lease(chat),
+                Deadline::Lease(chat) => self.mark_absent(chat),
                 Deadline::Idle(chat) if overdue => self.restart_idle_time(chat),
                 Deadline::Idle(chat) => self.on_idle_deadline(chat),
                 Deadline::Escalated(chat) => self.requeue_overdue(chat),

@@ -91,9 +91,26 @@ pub const ASSISTS_MAX: usize = 8;
 pub const PATIENCE_MS: (u32, u32) = (1_000, 86_400_000);
 /// The default maximum wait of an assist.
 pub const PATIENCE_DEFAULT_MS: u32 = 120_000;
-/// Range of a live chat's lease. It outlasts a page reload on a phone, without keeping an agent
+/// Range of a visitor's lease. It outlasts a page reload on a phone, without keeping an agent
 /// waiting too long.
 pub const LEASE_MS: (u32, u32) = (5_000, 600_000);
+/// The lease of a chat that starts by email. It applies once the visitor opens the chat's link.
+pub const LEASE_DEFAULT_MS: u32 = 30_000;
+/// Time for which an agent keeps a chat after answering an absent visitor. A second message or a
+/// file can follow.
+pub const ABSENT_GRACE_MS: u32 = 60_000;
+/// Time for which a present visitor's reply waits for its last agent, if they are at work.
+pub const RETURN_HOLD_MS: u32 = 60_000;
+/// Time for which an absent visitor's reply waits for its last agent: about one chat's length.
+pub const RETURN_HOLD_ABSENT_MS: u32 = 900_000;
+/// Maximum length of a snooze: 30 days, like an escalation.
+pub const SNOOZE_MS_MAX: Millis = 2_592_000_000;
+/// Size of a queue's backlog at which new chats are rejected. Every node keeps it in memory.
+pub const BACKLOG_MAX: u32 = 50_000;
+/// Maximum tags per chat. More would not fit a line of the desk.
+pub const TAGS_MAX: usize = 10;
+/// Maximum length of a tag in bytes: a few words in any script.
+pub const TAG_BYTES_MAX: usize = 64;
 /// Maximum lead time of a call back: two weeks, the maximum age of a chat.
 pub const CALLBACK_MS_MAX: Millis = 1_209_600_000;
 /// Range of the time allowed for resolving an escalated chat: a minute to 30 days. Older work is
@@ -149,7 +166,7 @@ pub const DEFER_BUSY_MS: Millis = 900_000;
 pub const DEFER_BUSY_TIMES_MAX: u32 = 16;
 /// Deferral time if no opening is known: four hours, since a schedule may be added meanwhile.
 pub const DEFER_UNKNOWN_MS: Millis = 14_400_000;
-/// A chat older than two weeks expires instead of being deferred. The visitor no longer expects an
+/// A chat that has waited for two weeks closes as unanswered. The visitor no longer expects an
 /// answer.
 pub const CHAT_AGE_MS_MAX: Millis = 1_209_600_000;
 /// Time for which a closed chat stays in the state to be rated and read. Afterwards only the

@@ -23,7 +23,7 @@ region eu day neighbours=us
 workspace acme fallbacks=ca:es+en capacity_costs=chat:1,chat/sales:2,sms:1! break_after=2h min_break=5m
 queue b staff=1 offer=10s schedule=day max_wait=2m max_size=6 simultaneous_offers=2 steps=0s/working/eu/skip,20s/translated/fallback/lower3 strategy=weighted
 queue a offer=20s wrap=10s steps=0s/fluent/nearest0/rank1/skip,10s/nearest1/want:billing:2,30s/working/fallback ageing=30s vip=3 sticky=5m preferred_agent_timeout=20s preferred_team_timeout=15s overflow=b@40s,b@0s/size3,b@5s/level50
-queue c auto strategy=round_robin overflow=a@0s/nobody wrap=5s
+queue c auto pending_timeout=2h backlog_target=1m strategy=round_robin overflow=a@0s/nobody wrap=5s
 agent a1 eu langs=en,es:working queues=a:2,c cap=2 schedule=day team=red
 agent a2 eu langs=pt-BR,es queues=a,b:1:2 cap=3 skills=billing:4 team=red interrupt_capacity=1
 agent a3 us langs=en:fluent queues=b,c cap=1 schedule=night share=300
@@ -76,12 +76,12 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
     let who = (
         prop_oneof![3 => agent.clone(), 1 => (0..40u32).prop_map(|n| Box::leak(format!("k{n}").into_boxed_str()) as &str)],
         chat.clone(),
-        0..16u64,
+        0..20u64,
     );
     prop_oneof![
-        6 => (chat.clone(), 0..30u32, langs, 0..11u32, 0..4u32, 0..12u32, 0..4u32, 0..6u32).prop_map(|(c, n, l, p, w, s, v, id)| {
+        6 => (chat.clone(), 0..44u32, langs, 0..11u32, 0..4u32, 0..12u32, 0..4u32, 0..6u32).prop_map(|(c, n, l, p, w, s, v, id)| {
             let queue = ["a", "b", "a", "c"][n as usize % 4];
-            let more = ["", " vip", " channel=sms", " kind=sales", " region=eu", " region=us", " preferred_agent=a1", " lease=20s"];
+            let more = ["", " vip", " channel=sms", " kind=sales", " region=eu", " region=us", " preferred_agent=a1", " lease=20s", " lease=5s topic=help", " lease=20s topic=help", " via=email topic=help"];
             let more = more[(n / 4) as usize % more.len()];
             let skill = if s < 9 { String::new() } else { format!(" skills=billing:{s}") };
             ScriptStep::Line(format!("chat {c} {queue} langs={l} priority={p} weight={w} visitor=v{v}{skill}{more}{}", request_id_arg(id)))
@@ -97,20 +97,22 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
         1 => (agent.clone(), prop_oneof![Just("break"), Just("draining"), Just("lose"), Just("close"), Just("offline")]).prop_map(|(a, p)| ScriptStep::Line(format!("{p} {a}"))),
         1 => (1..4u64).prop_map(|n| ScriptStep::Line(format!("nodelost {n}"))),
         6 => who.prop_map(|(a, _, n)| ScriptStep::Line(format!("held {a} {n}"))),
-        3 => (chat.clone(), prop_oneof![Just("visitor"), Just("@script"), agent.clone()], 0..6usize).prop_map(|(c, by, n)| {
-            let (verb, rest) = [("say", "hi"), ("say", "hi ho seq=1"), ("say", "hi seq=3"), ("note", "psst"), ("unsay", "number=2"), ("read", "number=2")][n];
+        3 => (chat.clone(), prop_oneof![Just("visitor"), Just("@script"), agent.clone()], 0..7usize).prop_map(|(c, by, n)| {
+            let (verb, rest) = [("say", "hi"), ("say", "hi via=email"), ("say", "hi ho seq=1"), ("say", "hi seq=3"), ("note", "psst"), ("unsay", "number=2"), ("read", "number=2")][n];
             ScriptStep::Line(format!("{verb} {by} {c} {rest}"))
         }),
         1 => (chat.clone(), 0..7u32).prop_map(|(c, n)| ScriptStep::Line(format!("rate {c} {n}"))),
         2 => (chat.clone(), 1..4u64, 0..7usize).prop_map(|(c, node, n)| {
             ScriptStep::Line(match n {
-                0 => format!("message {c} contact=x"),
-                1 => format!("message {c} contact=x at={node}h"),
+                0 => format!("callback {c}"),
+                1 => format!("callback {c} at={node}h"),
                 2 => format!("resolve {c}"),
                 3 | 4 => format!("gone {c} node={node}"),
                 _ => format!("seen {c} node={node}"),
             })
         }),
+        1 => chat.clone().prop_map(|c| ScriptStep::Line(format!("close-chat {c}"))),
+        3 => (0..40u64, 0..4u64).prop_map(|(c, n)| ScriptStep::Line(format!("parked {c} {n}"))),
         1 => (1..12u32, 0..7usize).prop_map(|(h, n)| {
             let what = ["emergency-close queue a", "emergency-close queue b", "emergency-close region eu", "reopen queue a", "reopen queue b", "reopen region eu", "emergency-close region us"][n];
             ScriptStep::Line(if n % 2 == 0 && !what.starts_with("reopen") { format!("{what} until={h}h") } else { what.to_owned() })
@@ -142,7 +144,7 @@ fn request_id_arg(n: u32) -> String {
     }
 }
 
-/// Expands the `held` and `ready` shorthands into script lines.
+/// Expands the `held`, `parked` and `ready` shorthands into script lines.
 fn expand_line(state: &State, line: &str) -> Vec<String> {
     if let Some(rest) = line.strip_prefix("held ") {
         let (agent, n) = rest.split_once(' ').expect("two words");
@@ -150,12 +152,22 @@ fn expand_line(state: &State, line: &str) -> Vec<String> {
             .into_iter()
             .collect();
     }
+    if let Some(rest) = line.strip_prefix("parked ") {
+        let (chat, n) = rest.split_once(' ').expect("two words");
+        return Vec::from_iter(next_parked_action(state, chat.parse().expect("number"), n));
+    }
     if let Some(rest) = line.strip_prefix("ready ") {
         let (agent, node) = rest.split_once(' ').expect("two words");
         return vec![
             format!("open {agent} node={node} grace=5s"),
             format!("available {agent}"),
         ];
+    }
+    if let Some((chat, _)) = line
+        .strip_prefix("callback ")
+        .and_then(|l| l.split_once(' '))
+    {
+        return vec![format!("details {chat} phone=555"), line.to_owned()];
     }
     vec![line.to_owned()]
 }
@@ -172,6 +184,9 @@ fn next_agent_action(state: &State, agent: &str, n: u64) -> Option<String> {
             chat.assignment.saturating_sub(1)
         ),
         (Phase::Offered { .. }, _) => format!("accept {agent} {id}"),
+        (_, 0 | 1) if n >= 16 => format!("pending {agent} {id}"),
+        (_, 2) if n >= 16 => format!("pending {agent} {id} until=9h"),
+        _ if n >= 16 => format!("tags {agent} {id} refund"),
         (_, 0) if n >= 12 => format!("say visitor {id} hi"),
         _ if n >= 12 => format!("say {agent} {id} hi"),
         (Phase::Active { .. }, _) if n == 10 => format!("lose {agent}"),
@@ -191,6 +206,21 @@ fn next_agent_action(state: &State, agent: &str, n: u64) -> Option<String> {
     })
 }
 
+/// Returns an action, selected by `n`, on a pending or escalated chat.
+fn next_parked_action(state: &State, chat: usize, n: &str) -> Option<String> {
+    let chats = state.chats().values();
+    let parked: Vec<_> = chats
+        .filter_map(|c| Some((&c.id, c.parked_by()?)))
+        .collect();
+    let (id, agent) = parked.get(chat % parked.len().max(1))?;
+    Some(match n {
+        "0" => format!("resume {agent} {id}"),
+        "1" => format!("note {agent} {id} psst"),
+        "2" => format!("say visitor {id} hi via=email"),
+        _ => format!("say visitor {id} hi"),
+    })
+}
+
 /// Invariant 6: a command from a session that is not live is rejected.
 fn check_fencing(before: &State, line: &str, output: &[String]) -> Result<(), String> {
     let words: Vec<&str> = line.split_whitespace().collect();
@@ -202,6 +232,9 @@ fn check_fencing(before: &State, line: &str, output: &[String]) -> Result<(), St
         "decline",
         "end",
         "finish",
+        "pending",
+        "resume",
+        "tags",
         "transfer",
         "ask",
         "lose",
@@ -309,7 +342,7 @@ proptest! {
         assert_invariant(invariants::check(&play.state), "everybody left");
         prop_assert!(play.state.chats().is_empty(), "still here: {:?}", play.state.chats().values().next());
         let t = play.state.meta().totals;
-        prop_assert_eq!(t.received, t.answered + t.abandoned + t.expired);
+        prop_assert_eq!(t.received, t.answered + t.abandoned + t.unanswered + t.dismissed);
     }
 }
 

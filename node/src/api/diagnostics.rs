@@ -452,11 +452,12 @@ fn check_horizons(state: &State, found: &mut Vec<Finding>) {
     }
 }
 
-/// Reports chats that have waited for more than an hour.
+/// Reports chats that have waited for more than an hour. The backlog may wait until its target.
 fn check_long_waits(state: &State, found: &mut Vec<Finding>) {
     let now = state.meta().now;
     let chats = state.chats().values();
-    let long = chats.filter(|c| c.in_line() && now - c.arrived > HOUR_MS);
+    let live = chats.filter(|c| c.in_line() && !c.yields_to_live());
+    let long = live.filter(|c| now - c.waiting_since > HOUR_MS);
     add_findings(
         found,
         (Severity::Notice, "chat"),

@@ -67,7 +67,8 @@ pub fn mask_command<S: Deref<Target = State>>(
         Command::Escalate {
             chat, escalation, ..
         } => (TextOwner::Chat(chat), vec![&mut escalation.note]),
-        Command::LeaveMessage { chat, text, .. }
+        Command::SetTags { chat, tags, .. } => (TextOwner::Chat(chat), tags.iter_mut().collect()),
+        Command::CloseChat { chat, reason: text }
         | Command::RateChat {
             chat,
             comment: text,

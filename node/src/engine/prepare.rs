@@ -45,11 +45,10 @@ mod tests {
     use super::*;
 
     fn prepare_message(text: &str) -> PreparedCommand {
-        let command = Command::LeaveMessage {
+        let command = Command::RateChat {
             chat: "c1".into(),
-            text: text.into(),
-            contact: String::new(),
-            at: 0,
+            rating: 1,
+            comment: text.into(),
         };
         prepare_command(&LocalReplica::new(Default::default()), command)
     }

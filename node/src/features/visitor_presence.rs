@@ -1,6 +1,6 @@
 //! Tracks the visitors' pages that watch live chats through this node.
 //!
-//! Presence is replicated, so that a chat is abandoned if its visitor does not return within the
+//! Presence is replicated, so that a visitor counts as absent if they do not return within the
 //! lease. One task per chat updates it, one write at a time.
 
 use std::collections::HashMap;
@@ -76,7 +76,7 @@ impl Drop for PresenceGuard {
 
 /// A visitor's presence according to the replicated state.
 enum RecordedPresence {
-    /// The chat is closed or asynchronous, so presence does not matter.
+    /// The chat is closed or has no lease, so presence does not matter.
     Over,
     /// Connected to this node.
     Here,
@@ -92,10 +92,12 @@ fn recorded_presence(driver: &Driver, chat: &ChatId) -> RecordedPresence {
         return RecordedPresence::Over;
     };
     match chat.page {
-        _ if chat.is_closed() || chat.lease_ms == 0 => RecordedPresence::Over,
+        _ if !chat.tracks_presence() => RecordedPresence::Over,
         PageState::Connected(node) if node == driver.node_id() => RecordedPresence::Here,
         PageState::Connected(_) => RecordedPresence::Elsewhere,
-        PageState::Unknown | PageState::Disconnected(_) => RecordedPresence::Away,
+        PageState::Unknown | PageState::Disconnected(_) | PageState::Absent => {
+            RecordedPresence::Away
+        }
     }
 }
 

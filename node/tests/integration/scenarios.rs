@@ -12,7 +12,7 @@ use meridian_client::{
     ConversationFollower, FollowEvent, FollowOptions, NodeRotation, error_reason,
 };
 use meridian_proto::livechat::v1::EntryKind::{
-    Closed, Ended, HandedOver, IdleWarning, Joined, Message,
+    Closed, HandedOver, IdleWarning, Joined, Message, Pending,
 };
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::file_service_client::FileServiceClient;
@@ -373,11 +373,12 @@ async fn typing_ends_without_a_connection_and_never_reveals_a_note() {
 }
 
 #[tokio::test]
-async fn idle_chat_ends_only_if_the_visitor_owes_the_answer() {
+async fn idle_chat_becomes_pending_only_if_the_visitor_owes_the_answer() {
     // Time must really pass: a jump looks like an outage, which restarts the visitor's time.
     let queue = Queue {
         idle_warning: to_duration(500),
         idle_close: to_duration(5_000),
+        pending_timeout: to_duration(1_000),
         ..Default::default()
     };
     let chat = ChatScenario::start_with(queue, &[]).await;
@@ -386,8 +387,8 @@ async fn idle_chat_ends_only_if_the_visitor_owes_the_answer() {
     agent.say("which order?").await;
     visitor.screen.read_kind(IdleWarning).await;
     visitor.say("number 7").await;
-    let ended = timeout(Duration::from_secs(6), visitor.screen.read_kind(Ended));
-    assert!(ended.await.is_err(), "the agent owes the answer");
+    let pending = timeout(Duration::from_secs(6), visitor.screen.read_kind(Pending));
+    assert!(pending.await.is_err(), "the agent owes the answer");
     agent.say("anything else?").await;
     visitor.screen.read_kind(Closed).await;
     let expected = [
@@ -397,7 +398,7 @@ async fn idle_chat_ends_only_if_the_visitor_owes_the_answer() {
         Message,
         Message,
         IdleWarning,
-        Ended,
+        Pending,
         Closed,
     ];
     assert_eq!(visitor.screen.list_kinds(), expected);

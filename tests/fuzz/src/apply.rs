@@ -445,11 +445,28 @@ impl ApplyFuzzer {
                 chat,
                 node: gen_node_id(source),
             },
-            51 => Command::LeaveMessage {
-                chat,
-                text: gen_text(source),
-                contact: source.choose(&["x", ""]).to_owned(),
-                at: self.gen_timestamp(source),
+            51 => match source.below(6) {
+                0 => Command::RequestCallBack {
+                    chat,
+                    at: (!source.once_in(4)).then(|| self.gen_timestamp(source)),
+                },
+                1 | 2 => Command::SetPending {
+                    agent,
+                    epoch,
+                    chat,
+                    snooze_until: source.once_in(2).then(|| self.gen_timestamp(source)),
+                },
+                3 => Command::ResumeChat { agent, epoch, chat },
+                4 => Command::SetTags {
+                    agent,
+                    epoch,
+                    chat,
+                    tags: source.vec_of(3, gen_text),
+                },
+                _ => Command::CloseChat {
+                    chat,
+                    reason: gen_text(source),
+                },
             },
             52 => Command::Escalate {
                 agent,

@@ -104,6 +104,7 @@ pub fn gen_new_chat(source: &mut FuzzInput<'_>) -> NewChat {
         topic: gen_text(source),
         visit: Box::default(),
         lease_ms: gen_number(source, &[0, 0, 5_000, 20_000, 600_000, 600_001]),
+        by_email: source.once_in(8),
     }
 }
 
@@ -130,6 +131,7 @@ pub fn gen_conversation_command(
             list,
             sender: source.choose(&["a", "b"]).to_owned(),
             first_sequence: number,
+            by_email: source.once_in(8),
             messages: source.vec_of(3, |source| gen_text(source).as_str().into()),
         }),
         4 => {
@@ -206,6 +208,7 @@ pub fn gen_workspace(source: &mut FuzzInput<'_>) -> Workspace {
         min_break_ms: gen_number(source, &TIMES),
         widgets: Vec::new(),
         saved_replies: Vec::new(),
+        tags: Vec::new(),
     }
 }
 
@@ -292,6 +295,8 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
         auto_accept: source.once_in(4),
         idle_warning_ms: gen_number(source, &[0, 1_000]),
         idle_close_ms: gen_number(source, &[20_000, 0, 2_000]),
+        pending_timeout_ms: gen_number(source, &[60_000, 1_000]),
+        backlog_target_ms: gen_number(source, &[60_000, 1_000]),
         keep_card_numbers: false,
         supervisors: Vec::new(),
         decline_reasons: source.vec_of(1, |_| "busy".to_owned()),

@@ -305,6 +305,10 @@ impl SupervisorService for MockServices {
         not_mocked()
     }
 
+    async fn close_chat(&self, _: Request<CloseChatRequest>) -> MockResult<CloseChatResponse> {
+        not_mocked()
+    }
+
     async fn resolve_escalation(
         &self,
         _: Request<ResolveEscalationRequest>,
@@ -441,10 +445,10 @@ impl VisitorService for MockServices {
         not_mocked()
     }
 
-    async fn leave_message(
+    async fn request_call_back(
         &self,
-        _: Request<LeaveMessageRequest>,
-    ) -> MockResult<LeaveMessageResponse> {
+        _: Request<RequestCallBackRequest>,
+    ) -> MockResult<RequestCallBackResponse> {
         not_mocked()
     }
 

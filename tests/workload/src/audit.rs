@@ -261,6 +261,7 @@ fn check_single_owner(chat_id: &str, events: &[ChatEvent]) -> anyhow::Result<()>
             | ChatEventKind::Transferred
             | ChatEventKind::Reassigned
             | ChatEventKind::Ended
+            | ChatEventKind::Pending
             | ChatEventKind::ShiftEnded
             | ChatEventKind::Escalated => owner = None,
             _ => {}

@@ -19,7 +19,7 @@ pub enum ChatOp {
     },
     /// The cluster withdraws the offer.
     Withdrawn,
-    /// The cluster takes the chat from its owner and requeues it.
+    /// The cluster takes the chat from its owner: it is requeued or pending.
     Requeued,
     /// The cluster assigns the chat without an offer.
     Assigned(String),
@@ -33,7 +33,7 @@ pub enum ChatOp {
     Decline(String, u64),
     /// The owner ends the conversation.
     End(String),
-    /// The owner transfers or escalates the chat.
+    /// The owner transfers or escalates the chat, or makes it pending.
     Transfer(String),
     /// The owner finishes wrap-up.
     Finish(String),
@@ -66,9 +66,9 @@ impl ChatOp {
             } => (chat, Self::Decline(agent.to_string(), *assignment)),
             Command::EndChat { agent, chat, .. } => (chat, Self::End(agent.to_string())),
             Command::FinishWrapUp { agent, chat, .. } => (chat, Self::Finish(agent.to_string())),
-            Command::TransferChat { agent, chat, .. } | Command::Escalate { agent, chat, .. } => {
-                (chat, Self::Transfer(agent.to_string()))
-            }
+            Command::TransferChat { agent, chat, .. }
+            | Command::SetPending { agent, chat, .. }
+            | Command::Escalate { agent, chat, .. } => (chat, Self::Transfer(agent.to_string())),
             Command::LeaveChat { chat } => (chat, Self::Leave),
             _ => return None,
         };

@@ -186,6 +186,9 @@ fn check_authors_present(entries: &[ConversationEntry]) -> Result<()> {
         match entry.kind() {
             EntryKind::Joined => drop(present.insert(author.id)),
             EntryKind::Left | EntryKind::HandedOver => drop(present.remove(&author.id)),
+            EntryKind::Pending if author.role() != AuthorRole::Supervisor => {
+                present.remove(&author.id);
+            }
             EntryKind::Ended => present.clear(),
             EntryKind::Closed => ensure!(
                 entries.last() == Some(entry),

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_node::base::env::{ApplyEvent, ApplyObserver};
 use meridian_routing::invariants::{self, EntryChecker, TransitionChecker};
-use meridian_routing::model::PageState;
+use meridian_routing::model::Phase;
 use meridian_routing::state::{Chat, EntityKey};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
@@ -417,9 +417,5 @@ impl ApplyObserver for HistoryChecker {
 
 /// Returns true if agents still have to serve the chat.
 fn needs_agent(chat: &Chat) -> bool {
-    // A deferred live chat waits for its visitor's page, however long that takes.
-    let awaits_page = chat.deferred().is_some()
-        && chat.lease_ms > 0
-        && !matches!(chat.page, PageState::Connected(_));
-    !chat.is_closed() && !awaits_page
+    !matches!(chat.phase, Phase::Pending { .. } | Phase::Closed(_))
 }

@@ -204,7 +204,10 @@ async fn check_updates(harness: &WorkloadHarness, reader: ChatParticipant, ended
             harness
                 .checker
                 .check_visitor_view(&id, &visitor_read_op(&chat));
-            if matches!(chat.phase(), ChatPhase::WrapUp | ChatPhase::Escalated) {
+            if matches!(
+                chat.phase(),
+                ChatPhase::WrapUp | ChatPhase::Pending | ChatPhase::Escalated
+            ) {
                 ended.notify_one();
             }
         }

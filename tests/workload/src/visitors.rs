@@ -1,5 +1,5 @@
-//! Simulated visitors that retry until admitted. Most wait for an agent; some leave or request a
-//! callback.
+//! Simulated visitors that retry until admitted. Most wait for an agent; some leave, or close their
+//! page.
 
 use std::time::Duration;
 
@@ -58,14 +58,18 @@ async fn run_visitor(harness: WorkloadHarness, number: u64, seed: u64) {
         "" => "visitor".to_owned(),
         name => format!("visitor:{name}"),
     };
+    let has_page = random.random_bool(0.2);
+    // A question outlives its page, in the backlog.
+    let has_question = has_page && random.random_bool(0.5);
     let ask = StartChatRequest {
+        topic: if has_question { "help" } else { "" }.to_owned(),
         request_id: request.clone(),
         queue_id: QUEUES[usize::from(random.random_bool(0.2))].to_owned(),
         languages: vec![VISITOR_LANGUAGES[random.random_range(0..4)].to_owned()],
         visitor_id: visitor.clone(),
         priority: if random.random_bool(0.1) { 5 } else { 0 },
         vip: random.random_bool(0.1),
-        reconnect_timeout: to_duration(5_000).filter(|_| random.random_bool(0.2)),
+        reconnect_timeout: to_duration(5_000).filter(|_| has_page),
         ..Default::default()
     };
     let started = harness.checker.begin_request();
@@ -92,7 +96,7 @@ async fn run_visitor(harness: WorkloadHarness, number: u64, seed: u64) {
         reuse_request_id(&harness, &mut random, &ask, &id).await;
     }
     if ask.reconnect_timeout.is_some() {
-        // The chat's lease lasts while the page is open: for a random time, or until the cooldown.
+        // The visitor is present while the page is open: for a random time, or until the cooldown.
         let enough = random_delay(&mut random, 1_000, 60_000);
         let mut page = ChaCha8Rng::seed_from_u64(random.random());
         tokio::select! {
@@ -100,15 +104,12 @@ async fn run_visitor(harness: WorkloadHarness, number: u64, seed: u64) {
             _ = harness.sleep_or_phase(enough, RunPhase::Cooldown) => {}
             () = watch_until_closed(&harness, &mut page, host, &id) => {}
         }
-    } else if random.random_bool(0.2) {
+    } else if random.random_bool(0.15) {
         let pause = random_delay(&mut random, 100, 20_000);
         harness.sleep_or_phase(pause, RunPhase::Cooldown).await;
         let node = harness.random_node(&mut random);
         let mut client = VisitorServiceClient::new(harness.channels.channel(host, node));
-        let acknowledged = match random.random_bool(0.75) {
-            true => leave_chat(&harness, &mut client, &id).await,
-            false => leave_message(&harness, &mut client, &id).await,
-        };
+        let acknowledged = leave_chat(&harness, &mut client, &id).await;
         harness
             .trace
             .log_event(format!("{request} leaves, acknowledged: {acknowledged}"));
@@ -207,31 +208,6 @@ pub async fn leave_chat(
         .begin_chat_op(&actor, &request, chat, ChatOp::Leave);
     let left = await_response(client.leave_chat(ask)).await.is_ok();
     if left {
-        harness
-            .checker
-            .check_response(&actor, &request, started, true, None);
-    }
-    left
-}
-
-/// Leaves a message with a callback request. Returns true if acknowledged.
-async fn leave_message(
-    harness: &WorkloadHarness,
-    client: &mut VisitorServiceClient<Channel>,
-    chat: &str,
-) -> bool {
-    let request = format!("message-{chat}");
-    let ask = LeaveMessageRequest {
-        request_id: request.clone(),
-        chat_id: chat.to_owned(),
-        text: "call me".to_owned(),
-        contact: "by phone".to_owned(),
-        call_back_at: None,
-    };
-    let started = harness.checker.begin_request();
-    let left = await_response(client.leave_message(ask)).await.is_ok();
-    if left {
-        let actor = format!("chat:{chat}");
         harness
             .checker
             .check_response(&actor, &request, started, true, None);

@@ -153,7 +153,11 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
             skills: arrival.skills.clone(),
             priority: arrival.priority,
             weight: arrival.weight,
-            topic: arrival.topic.clone(),
+            // Without messages, no agent would answer the question.
+            topic: match self.behavior.message_pause {
+                Some(_) => arrival.topic.clone(),
+                None => String::new(),
+            },
             time_zone: arrival.time_zone.clone(),
             ..Default::default()
         };

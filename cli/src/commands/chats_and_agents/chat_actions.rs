@@ -15,21 +15,18 @@ use crate::output::DisplayClock;
 use crate::render::describe_availability;
 use crate::time::parse_timestamp_ms;
 
-/// Arguments of `meridian chats message`.
+/// Arguments of `meridian chats call-back`.
 #[derive(Debug, Args)]
-pub struct LeaveMessageArgs {
-    /// Chat id; the chat must not be with an agent
+pub struct CallBackArgs {
+    /// Chat id; the chat must wait for an agent
     #[arg(add = completers::chat_ids())]
     chat_id: String,
-    /// Message text
-    #[arg(long, default_value = "")]
-    text: String,
-    /// Contact for the reply, such as an e-mail address or a phone number
-    #[arg(long)]
-    contact: String,
-    /// Callback time, such as 2026-12-01T09:00:00Z; defaults to as soon as possible
+    /// A staffed time, such as 2026-12-01T09:00:00Z; without it, the request is withdrawn
     #[arg(long, value_name = "TIME", value_parser = parse_timestamp_ms)]
-    call_back_at: Option<i64>,
+    at: Option<i64>,
+    /// The visitor's phone number, unless the chat has one
+    #[arg(long, value_name = "NUMBER")]
+    phone: Option<String>,
 }
 
 /// A supervision mode.
@@ -113,6 +110,19 @@ impl DestinationArgs {
     }
 }
 
+/// Arguments of `meridian chats close`.
+#[derive(Debug, Args)]
+pub struct CloseChatArgs {
+    /// Chat id
+    #[arg(add = completers::chat_ids())]
+    chat_id: String,
+    #[command(flatten)]
+    actor: ActorArgs,
+    /// Reason to record, such as spam
+    #[arg(long, default_value = "")]
+    reason: String,
+}
+
 /// Arguments of `meridian chats resolve-escalation`.
 #[derive(Debug, Args)]
 pub struct ResolveEscalationArgs {
@@ -167,21 +177,34 @@ pub(super) async fn estimate_wait(
     })
 }
 
-/// Leaves a message.
-pub(super) async fn leave_message(
+/// Requests a call-back, or withdraws the request.
+pub(super) async fn request_call_back(
     context: &Context,
-    message: LeaveMessageArgs,
+    args: CallBackArgs,
 ) -> Result<(), CliError> {
-    let request = api::LeaveMessageRequest {
+    if args.phone.is_some() {
+        let request = api::SetContactDetailsRequest {
+            request_id: new_request_id(),
+            chat_id: args.chat_id.clone(),
+            phone: args.phone,
+            ..Default::default()
+        };
+        let call = context.cluster.call(request, async |channel, request| {
+            VisitorServiceClient::new(channel)
+                .set_contact_details(request)
+                .await
+        });
+        call.await?;
+    }
+
+    let request = api::RequestCallBackRequest {
         request_id: new_request_id(),
-        chat_id: message.chat_id,
-        text: message.text,
-        contact: message.contact,
-        call_back_at: message.call_back_at.and_then(to_timestamp),
+        chat_id: args.chat_id,
+        call_back_at: args.at.and_then(to_timestamp),
     };
     let call = context.cluster.call(request, async |channel, request| {
         VisitorServiceClient::new(channel)
-            .leave_message(request)
+            .request_call_back(request)
             .await
     });
     let chat_id = call.await?.value.chat.unwrap_or_default().chat_id;
@@ -232,6 +255,22 @@ pub(super) async fn move_chat(context: &Context, args: MoveChatArgs) -> Result<(
     let call = context.cluster.call(request, async |channel, request| {
         SupervisorServiceClient::new(channel)
             .move_chat(request)
+            .await
+    });
+    chats::print_chat(context, call.await?.value.chat)
+}
+
+/// Closes a chat as a supervisor.
+pub(super) async fn close_chat(context: &Context, args: CloseChatArgs) -> Result<(), CliError> {
+    let request = api::CloseChatRequest {
+        request_id: new_request_id(),
+        supervisor_id: args.actor.name,
+        chat_id: args.chat_id,
+        reason: args.reason,
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        SupervisorServiceClient::new(channel)
+            .close_chat(request)
             .await
     });
     chats::print_chat(context, call.await?.value.chat)

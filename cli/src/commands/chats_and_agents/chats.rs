@@ -43,12 +43,14 @@ pub enum ChatsCommand {
     Talk(talk::TalkArgs),
     /// Estimate the wait for a new chat, without starting one
     EstimateWait(chat_actions::EstimateWaitArgs),
-    /// Leave a message or request a callback as a visitor
-    Message(chat_actions::LeaveMessageArgs),
+    /// Request a call-back as a visitor
+    CallBack(chat_actions::CallBackArgs),
     /// Monitor, whisper in or join a chat as a supervisor
     Supervise(chat_actions::SuperviseArgs),
     /// Transfer a chat as a supervisor
     Move(chat_actions::MoveChatArgs),
+    /// Close a chat as a supervisor
+    Close(chat_actions::CloseChatArgs),
     /// Resolve a chat that was escalated to e-mail or phone
     ResolveEscalation(chat_actions::ResolveEscalationArgs),
     /// Leave a chat as its visitor
@@ -83,6 +85,9 @@ pub struct ListChatsArgs {
     /// Only chats in this phase
     #[arg(long, value_enum)]
     phase: Option<PhaseArg>,
+    /// Only the waiting chats of absent visitors
+    #[arg(long)]
+    backlog: bool,
     #[command(flatten)]
     watch: WatchArgs,
     #[command(flatten)]
@@ -162,7 +167,7 @@ pub struct StartChatArgs {
     /// Preferred agent, who gets the first offer
     #[arg(long, value_name = "ID", default_value = "", add = completers::agent_ids())]
     preferred_agent: String,
-    /// Abandon the chat if it is not watched for this long; 5s to 10m, or 0s for never
+    /// Count the visitor as absent after this long without a watch; 5s to 10m, or 0s for never
     #[arg(long, value_name = "DURATION", value_parser = crate::time::parse_millis, default_value = "0s")]
     reconnect_timeout: u64,
     /// First message
@@ -184,6 +189,7 @@ enum PhaseArg {
     Active,
     WrapUp,
     Deferred,
+    Pending,
     Escalated,
     Closed,
 }
@@ -197,6 +203,7 @@ impl PhaseArg {
             PhaseArg::WrapUp => api::ChatPhase::WrapUp,
             PhaseArg::Escalated => api::ChatPhase::Escalated,
             PhaseArg::Deferred => api::ChatPhase::Deferred,
+            PhaseArg::Pending => api::ChatPhase::Pending,
             PhaseArg::Closed => api::ChatPhase::Closed,
         };
         phase as i32
@@ -236,9 +243,10 @@ pub async fn run(context: &Context, command: ChatsCommand) -> Result<(), CliErro
         ChatsCommand::Talk(args) => talk::run(context, args).await,
         ChatsCommand::Leave { chat_id } => leave_chat(context, chat_id).await,
         ChatsCommand::EstimateWait(args) => chat_actions::estimate_wait(context, args).await,
-        ChatsCommand::Message(message) => chat_actions::leave_message(context, message).await,
+        ChatsCommand::CallBack(args) => chat_actions::request_call_back(context, args).await,
         ChatsCommand::Supervise(args) => chat_actions::supervise_chat(context, args).await,
         ChatsCommand::Move(args) => chat_actions::move_chat(context, args).await,
+        ChatsCommand::Close(args) => chat_actions::close_chat(context, args).await,
         ChatsCommand::ResolveEscalation(args) => {
             chat_actions::resolve_escalation(context, args).await
         }
@@ -257,6 +265,7 @@ async fn fetch_chats(context: &Context, list: &ListChatsArgs) -> Result<Vec<api:
             page_size: pagination::PAGE_SIZE,
             page_token,
             phase: list.phase.map_or(0, PhaseArg::to_proto),
+            backlog: list.backlog.then_some(true),
             queue_id: list.queue.clone().unwrap_or_default(),
             agent_id: list.agent.clone().unwrap_or_default(),
         };

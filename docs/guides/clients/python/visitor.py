@@ -1,4 +1,4 @@
-"""Starts a chat, watches it, and leaves a message if no agent is free.
+"""Starts a chat, watches it, and leaves an address if no agent is free.
 
 Usage: python visitor.py [HOST:PORT]
 Set MERIDIAN_TOKEN to an API key if the cluster requires authentication.
@@ -43,11 +43,10 @@ def main(node):
         chat_id = started.chat.chat_id
         # This token grants access to this chat only, so the visitor's page may hold it.
         own = bearer(started.token)
-        message = visitor.LeaveMessageRequest(
+        address = visitor.SetContactDetailsRequest(
             request_id=request_id(),
             chat_id=chat_id,
-            text="Please tell me where order 1234 is",
-            contact="ana@example.com",
+            email="ana@example.com",
         )
 
         for chat in visitors.WatchChat(visitor.WatchChatRequest(chat_id=chat_id), metadata=own):
@@ -55,11 +54,11 @@ def main(node):
             if chat.phase == types.CHAT_PHASE_ACTIVE:
                 print(chat.agent_name, "is there")
                 return
-            if chat.message:
-                print("somebody will write to", chat.contact)
+            if chat.contact_details.email:
+                print("somebody will write to", chat.contact_details.email)
                 return
             if chat.phase == types.CHAT_PHASE_WAITING:
-                visitors.LeaveMessage(message, metadata=own)
+                visitors.SetContactDetails(address, metadata=own)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-// Starts a chat, watches it, and leaves a message if no agent is free.
+// Starts a chat, watches it, and leaves an address if no agent is free.
 //
 // Usage: node visitor.js [URL]
 // Set MERIDIAN_TOKEN to an API key if the cluster requires authentication.
@@ -31,12 +31,7 @@ async function visit(node: string, key?: string): Promise<void> {
   const chatId = started.chat!.chatId;
   // This token grants access to this chat only, so the visitor's page may hold it.
   const own = bearer(started.token);
-  const message = {
-    requestId: randomUUID(),
-    chatId,
-    text: "Please tell me where order 1234 is",
-    contact: "ana@example.com",
-  };
+  const address = { requestId: randomUUID(), chatId, email: "ana@example.com" };
 
   for await (const chat of visitors.watchChat({ chatId }, own)) {
     console.log(ChatPhase[chat.phase], "place", chat.position);
@@ -44,12 +39,12 @@ async function visit(node: string, key?: string): Promise<void> {
       console.log(chat.agentName, "is there");
       return;
     }
-    if (chat.message) {
-      console.log("somebody will write to", chat.contact);
+    if (chat.contactDetails?.email) {
+      console.log("somebody will write to", chat.contactDetails.email);
       return;
     }
     if (chat.phase === ChatPhase.WAITING) {
-      await visitors.leaveMessage(message, own);
+      await visitors.setContactDetails(address, own);
     }
   }
 }

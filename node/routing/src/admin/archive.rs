@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::ids::{ChatId, Millis};
-use crate::model::Queue;
 use crate::model::effect::{Answer, Reject};
 use crate::model::retention::{EXPIRY_STEP_DAYS, LOG_DAYS, day_of};
+use crate::model::{Party, Queue};
 use crate::state::{CachedRequest, State};
 
 /// Maximum cached answers that one run evicts, to bound its cost.
@@ -72,10 +72,7 @@ impl State {
             .try_for_each(|chat| self.check_visitor_chat(&chat.id))?;
 
         for chat in &known {
-            self.on_visitor_left(&chat.id, "the chat was erased")?;
-            if !self.chats[&chat.id].is_closed() {
-                self.complete_wrap_up(&chat.id);
-            }
+            self.close_at_once(&chat.id, Party::Visitor, "the chat was erased");
             self.evict_chat(&chat.id);
         }
         let visitors = visitors

@@ -58,6 +58,9 @@ impl Chat {
         }
         let times = [
             &mut self.arrived,
+            &mut self.waiting_since,
+            &mut self.backlog_due,
+            &mut self.handling_since,
             &mut self.since,
             &mut self.answered,
             &mut self.closed,

@@ -135,6 +135,14 @@ impl State {
         agent_group
     }
 
+    /// Returns the skills of all agents, sorted and each once.
+    pub fn skills(&self) -> impl Iterator<Item = &SkillId> {
+        let groups = self.index.agent_groups.iter();
+        let staffed = groups.filter(|group| !group.members.is_empty());
+        let skills = staffed.flat_map(|group| &group.key.skills);
+        BTreeSet::from_iter(skills.map(|(skill, _)| skill)).into_iter()
+    }
+
     /// Returns true if enough agent groups are empty to justify a reindex.
     pub(crate) fn most_agent_groups_empty(&self) -> bool {
         let empty = self
@@ -162,6 +170,7 @@ impl State {
         let after = self.schedules.get(id).and_then(|s| s.next_change(now));
         let due = &mut self.index.deadlines;
         move_deadline(due, before, after, || Deadline::Shift(id.clone()));
+        self.recheck_kept_slots(id);
         for agent in self.index.by_schedule.get(id).cloned().unwrap_or_default() {
             self.refresh_agent(&agent);
             self.work.touched.push(agent);

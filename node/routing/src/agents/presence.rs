@@ -6,6 +6,7 @@ use std::sync::Arc;
 use meridian_mutants::{self as mutants, Mutant};
 
 use crate::ids::*;
+use crate::model::conversation::Person;
 use crate::model::effect::{Answer, Effect, Reject};
 use crate::model::timeline::EventKind;
 use crate::model::validate::unknown_object;
@@ -160,6 +161,9 @@ impl State {
                 _ if held.assist.is_some() => self.end_assist(&chat, detail),
                 _ if let Some((assist, agent)) = self.joined_agent(&chat) => {
                     self.take_over(&chat, &assist, &agent)
+                }
+                _ if held.conversation.awaits_visitor && !held.visitor_present() => {
+                    self.await_visitor(&chat, &Person::Agent(id.clone()), detail)
                 }
                 _ => {
                     self.end_all_assists(&chat, detail);

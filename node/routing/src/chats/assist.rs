@@ -151,6 +151,9 @@ impl State {
                 given => given,
             },
             assist_count: 0,
+            // The visitor's presence concerns only the parent chat.
+            lease_ms: 0,
+            page: PageState::Unknown,
             supervisions: Vec::new(),
             estimate_ms: None,
             note: params.note.to_owned(),
@@ -159,6 +162,7 @@ impl State {
             deferrals: 0,
             exclusions: there.collect(),
             answered: 0,
+            handling_since: 0,
             answered_by: None,
             conversation: Conversation::default(),
             events: Vec::new(),
@@ -168,8 +172,6 @@ impl State {
         if let TransferTo::Agent(agent) = params.to {
             assist.preferred_agent = Some(agent.clone());
         }
-        // The visitor's lease applies only to the parent chat.
-        assist.make_asynchronous();
         params.to.apply_to(&mut assist);
         assist.push_event(self.new_event(
             EventKind::Arrived,

@@ -122,8 +122,6 @@ impl State {
     /// Changes a chat, and its history row if it is closed.
     fn edit_record(&mut self, id: &ChatId, change: impl FnOnce(&mut Chat)) {
         self.edit_chat(id, change);
-        if self.chats[id].is_closed() {
-            self.work.history.insert(id.clone(), self.chats[id].clone());
-        }
+        self.update_history(id);
     }
 }

@@ -1,19 +1,19 @@
 //! Deferred chats: their visitor was given the out-of-hours answer. They keep their place by their
-//! arrival.
+//! arrival. The chat of an absent visitor is deferred only for a call-back.
 //!
 //! | why | returns to the line |
 //! |---|---|
 //! | the queue is closed | when it opens |
-//! | it waited too long | it stays in line, unless the visitor's page is gone |
+//! | it waited too long | it stays in line |
 //! | the visitor asked for a later call | at that time |
-//! | the visitor's page is gone | when the page returns, or when the visitor leaves a contact |
 
 use meridian_mutants::{self as mutants, Mutant};
 
 use crate::ids::*;
 use crate::limits::*;
-use crate::model::effect::Reject;
+use crate::model::effect::{Answer, Reject};
 use crate::model::timeline::{EventKind, TimelineEvent};
+use crate::model::validate::invalid;
 use crate::model::*;
 use crate::state::index::ChatGroupRows;
 use crate::state::{Chat, ReturnTime, State};
@@ -62,7 +62,7 @@ impl State {
         open.map(|q| q.id.clone())
     }
 
-    /// Makes a chat wait again. It keeps its arrival time; relaxation and the maximum wait restart.
+    /// Makes a chat wait again. It keeps its place; relaxation and the maximum wait restart.
     /// The caller must release the previous owner and enqueue the chat.
     pub(crate) fn reset_to_waiting(
         &mut self,
@@ -75,19 +75,26 @@ impl State {
             c.phase = Phase::Waiting;
             c.since = now;
             if mutants::is(Mutant::ArrivalLost) {
-                c.arrived = now;
+                c.waiting_since = now;
             }
             change(c);
             c.push_event(event);
         });
+
+        if !self.chats[id].visitor_present() {
+            self.join_backlog(id);
+        }
     }
 
     /// Puts a chat in the queue found by [`Self::nearest_open_queue`], or defers it if there is
-    /// none.
+    /// none. The backlog stays in line then.
     pub(crate) fn enqueue_or_defer(&mut self, id: &ChatId, place: Option<QueueId>) {
         let Some(queue) = place else {
             self.edit_chat(id, |_| {});
-            return self.defer(id, DeferralReason::Closed);
+            if self.chats[id].visitor_present() {
+                self.defer(id, DeferralReason::Closed);
+            }
+            return;
         };
         let mut moved = self.new_event(EventKind::Overflowed, None, "");
         self.edit_chat(id, |c| {
@@ -135,11 +142,11 @@ impl State {
         }
     }
 
-    /// Rejects a new chat if the queue is full. Deferred chats count.
+    /// Rejects a new chat if the line or the backlog is full. Deferred chats count as in line.
     pub(crate) fn check_full(&self, queue: &Queue) -> Result<(), Reject> {
         let counts = self.queue_counts(&queue.id);
         if counts.waiting + counts.deferred < queue.max_size {
-            return Ok(());
+            return self.check_backlog_full(queue);
         }
         Err(Reject::Full {
             field: format!("queues[{}].max_size", queue.id),
@@ -149,11 +156,18 @@ impl State {
     }
 
     /// Handles the end of the maximum wait: offers the chat if an agent is free, otherwise defers
-    /// it.
+    /// it. A chat of the backlog expires instead.
     pub(crate) fn on_max_wait(&mut self, id: &ChatId) {
         self.match_waiting_chats();
-        if self.chats[id].in_line() {
+
+        // An accepted handover no longer exists.
+        let Some(chat) = self.chats.get(id).filter(|chat| chat.in_line()) else {
+            return;
+        };
+        if chat.visitor_present() {
             self.defer(id, DeferralReason::MaxWait);
+        } else {
+            self.expire_chat(id, "no agent took it from the backlog");
         }
     }
 
@@ -185,11 +199,8 @@ impl State {
         let chat = &self.chats[id];
         // A repeated deferral for the same reason only moves the due time.
         let already_deferred = chat.deferred() == Some(why);
-        if self.meta.now - chat.arrived > CHAT_AGE_MS_MAX {
-            let event = self.unserved_event(id, EventKind::Expired, detail);
-            self.append_chat_event(id, event);
-            self.meta.totals.expired += 1;
-            return self.close_chat(id, ChatOutcome::Expired);
+        if self.meta.now - chat.waiting_since > CHAT_AGE_MS_MAX {
+            return self.expire_chat(id, detail);
         }
         let times = Millis::from((chat.deferrals + 1).min(DEFER_BUSY_TIMES_MAX));
         let due = match self.return_time(id) {
@@ -230,11 +241,11 @@ impl State {
         next
     }
 
-    /// Returns when a deferred or escalated chat is expected to be served or to return to the line,
-    /// if that is known.
+    /// Returns when a deferred chat is expected to be served, if that is known. For a pending or
+    /// escalated chat, returns its deadline.
     pub fn expected_return(&self, chat: &Chat) -> Option<Millis> {
         let (due, why) = match chat.phase {
-            Phase::Escalated { due, .. } => return Some(due),
+            Phase::Pending { due, .. } | Phase::Escalated { due, .. } => return Some(due),
             Phase::Deferred { due, why } => (due, why),
             _ => return None,
         };
@@ -254,7 +265,6 @@ impl State {
                     ReturnTime::Busy | ReturnTime::Unknown => None,
                 }
             }
-            DeferralReason::PageGone => None,
         }
     }
 
@@ -293,36 +303,90 @@ impl State {
     /// Returns a deferred chat to the line with its arrival time. Relaxation restarts.
     pub(crate) fn return_to_line(&mut self, id: &ChatId) {
         let chat = &self.chats[id];
-        let Some(place) = self.nearest_open_queue_id(&chat.queue) else {
+        let place = self.nearest_open_queue_id(&chat.queue);
+        if place.is_none() && chat.visitor_present() {
             return self.defer(id, DeferralReason::Closed);
-        };
-        if chat.page_gone() {
-            return self.await_page(id);
         }
+
         let event = self.new_event(EventKind::Returned, None, "");
         self.reset_to_waiting(id, event, |_| {});
-        self.enqueue_or_defer(id, Some(place));
-    }
-
-    /// Gives the visitor of a deferred chat one lease period to reconnect. The chat is not offered
-    /// meanwhile.
-    pub(crate) fn await_page(&mut self, id: &ChatId) {
-        let now = self.meta.now;
-        self.edit_chat(id, |c| {
-            let due = now + Millis::from(c.lease_ms);
-            let why = DeferralReason::PageGone;
-            c.phase = Phase::Deferred { due, why };
-        });
+        self.enqueue_or_defer(id, place);
     }
 
     /// Handles a deferred chat that is due.
-    pub(crate) fn on_deferral_due(&mut self, id: &ChatId, overdue: bool) {
-        match self.chats[id].deferred() {
-            Some(DeferralReason::PageGone) if overdue => self.await_page(id),
-            Some(DeferralReason::PageGone) => self.expire_lease(id),
-            Some(DeferralReason::MaxWait) if self.chats[id].in_line() => self.on_max_wait(id),
-            _ => self.return_to_line(id),
+    pub(crate) fn on_deferral_due(&mut self, id: &ChatId) {
+        if self.chats[id].in_line() {
+            self.on_max_wait(id);
+        } else {
+            self.return_to_line(id);
         }
+    }
+
+    /// Defers a chat to the time at which its visitor wants a call. `None` withdraws that request.
+    pub(crate) fn request_call_back(
+        &mut self,
+        id: &ChatId,
+        at: Option<Millis>,
+    ) -> Result<Answer, Reject> {
+        self.check_visitor_chat(id)?;
+        self.check_call_back(self.chat(id)?, at)?;
+
+        let why = DeferralReason::CallBack;
+        let detail = at.map_or("withdrawn".to_owned(), |at| format!("at {at}"));
+        let event = self.new_event(EventKind::CallBackRequested, None, &detail);
+        if at.is_some() {
+            self.withdraw_all(id, EventKind::OfferWithdrawn, why.description(), false);
+        }
+        self.edit_chat(id, |c| {
+            c.call_back = at.unwrap_or(0);
+            if let Some(due) = at {
+                c.phase = Phase::Deferred { due, why };
+                c.backlog_due = 0;
+            }
+            c.push_event(event);
+        });
+
+        if at.is_none() && self.chats[id].deferred() == Some(why) {
+            self.return_to_line(id);
+        }
+        Ok(self.chat_answer(id))
+    }
+
+    /// Checks that a chat waits for an agent, and that a call is possible at the requested time.
+    fn check_call_back(&self, chat: &Chat, at: Option<Millis>) -> Result<(), Reject> {
+        let waits = matches!(
+            chat.phase,
+            Phase::Waiting | Phase::Offered { .. } | Phase::Deferred { .. }
+        );
+        if !waits {
+            return Err(Reject::Conflict(format!(
+                "chat '{}' does not wait for an agent; write a message instead",
+                chat.id
+            )));
+        }
+        let Some(at) = at else { return Ok(()) };
+
+        if chat.details.phone.is_empty() {
+            let fix = "give the number with SetContactDetails first";
+            return Err(invalid("phone", "is missing", fix));
+        }
+
+        let now = self.meta.now;
+        if at <= now || at > now + CALLBACK_MS_MAX {
+            let problem = "is in the past or too far ahead";
+            return Err(invalid(
+                "call_back_at",
+                problem,
+                "give a time within 14 days",
+            ));
+        }
+
+        let queue = self.queues.get(&chat.queue);
+        if !queue.is_some_and(|queue| self.is_staffed_at(queue, at)) {
+            let fix = "give a time at which the queue is open and an agent is scheduled";
+            return Err(invalid("call_back_at", "is outside the staffed hours", fix));
+        }
+        Ok(())
     }
 
     /// Moves the due times of deferred chats earlier after queues or schedules change.
@@ -337,8 +401,8 @@ impl State {
             let Some(queue) = self.queues.get(&chat.queue) else {
                 continue;
             };
-            // Requested call-back times and leases are never shortened.
-            if chat.call_back > now || why == DeferralReason::PageGone {
+            // A requested time is never brought forward.
+            if chat.call_back > now || why == DeferralReason::CallBack {
                 continue;
             }
             let next = match self.nearest_open_queue(queue) {

@@ -1,24 +1,27 @@
-//! The chat lifecycle: start, leave, end, wrap-up and rating.
+//! The chat lifecycle: start, wait, end, wrap-up and rating.
 
 pub(crate) mod assist;
+mod backlog;
+mod closing;
 mod contact;
 mod deferral;
+mod escalation;
 mod language_choice;
+mod pending;
 mod preference;
 mod shift_end;
 mod stats;
+mod tags;
 mod transfer;
 mod visitor_lease;
 
 use std::sync::Arc;
 
-use meridian_mutants::{self as mutants, Mutant};
-
 use crate::chats::preference::Preferences;
 use crate::command::NewChat;
 use crate::ids::*;
 use crate::limits::*;
-use crate::model::conversation::{Conversation, EntryKind};
+use crate::model::conversation::Conversation;
 use crate::model::effect::{Answer, Reject, UnmetPreference};
 use crate::model::language::ChatLanguage;
 use crate::model::service_level::StatsEvent;
@@ -92,32 +95,41 @@ impl State {
             interrupting,
             preferred_agent,
             last_agent: continued.or_else(|| self.last_agent(queue, &new.visitor)),
+            returning: false,
             region_hold: None,
             people_only: false,
             assist: None,
             patience_ms: 0,
             assist_count: 0,
-            lease_ms: new.lease_ms,
+            lease_ms: match new.lease_ms {
+                0 if new.by_email => LEASE_DEFAULT_MS,
+                lease => lease,
+            },
             page: match new.lease_ms {
+                _ if new.by_email => PageState::Absent,
                 0 => PageState::Unknown,
                 lease => PageState::Disconnected(now + Millis::from(lease)),
             },
-            message: String::new(),
-            contact: String::new(),
+            left_line: new.by_email,
+            backlog_due: 0,
             call_back: 0,
             supervisions: Vec::new(),
             via: QueueId::default(),
             estimate_ms: None,
             topic: new.topic.clone(),
             note: String::new(),
+            tags: Vec::new(),
             arrived: now,
+            waiting_since: now,
             since: now,
             assignment: 0,
             deferrals: 0,
             exclusions: Vec::new(),
             transferred_by: None,
             answered: 0,
+            handling_since: 0,
             answered_by: None,
+            ended_by: None,
             closed: 0,
             rating: 0,
             comment: String::new(),
@@ -150,7 +162,12 @@ impl State {
             ignored,
         } = self.admit(new)?;
         if let Some(queue) = self.queues.get(place.as_ref().unwrap_or(&new.queue)) {
-            self.check_full(queue)?;
+            if new.by_email {
+                self.check_backlog_full(queue)?;
+                chat.backlog_due = self.backlog_due(&chat);
+            } else {
+                self.check_full(queue)?;
+            }
         }
 
         let mut eligibility_changed = false;
@@ -187,45 +204,15 @@ impl State {
         })
     }
 
-    pub(crate) fn leave_chat(&mut self, id: &ChatId) -> Result<Answer, Reject> {
-        self.check_visitor_chat(id)?;
-        self.on_visitor_left(id, "the visitor left")
-    }
-
-    /// Ends or abandons a chat because the visitor left or their lease expired.
-    pub(crate) fn on_visitor_left(&mut self, id: &ChatId, detail: &str) -> Result<Answer, Reject> {
-        match self.chat(id)?.phase.clone() {
-            Phase::Closed(_) | Phase::WrapUp { .. } => {}
-            Phase::Active { agent } => self.start_wrap_up(id, &agent, detail),
-            Phase::Offered { .. }
-            | Phase::Waiting
-            | Phase::Deferred { .. }
-            | Phase::Escalated { .. } => {
-                self.withdraw_all(id, EventKind::OfferWithdrawn, detail, false);
-
-                // Once an agent has answered, leaving is an end, not an abandon.
-                if self.chats[id].answered > 0 {
-                    let event = self.unserved_event(id, EventKind::Ended, detail);
-                    self.append_chat_event(id, event);
-                    self.meta.totals.answered += 1;
-                    self.close_chat(id, ChatOutcome::Answered);
-                } else {
-                    let event = self.unserved_event(id, EventKind::Abandoned, "");
-                    self.append_chat_event(id, event);
-                    self.meta.totals.abandoned += 1;
-                    let queue = self.chats[id].queue.clone();
-                    self.count_event(&queue, StatsEvent::Abandoned);
-                    self.close_chat(id, ChatOutcome::Abandoned);
-                }
-            }
-        }
-
-        Ok(self.chat_answer(id))
-    }
-
     /// Ends the conversation and starts wrap-up. Closes the chat immediately if the queue has no
     /// wrap-up.
-    pub(crate) fn start_wrap_up(&mut self, id: &ChatId, agent: &AgentId, detail: &str) {
+    pub(crate) fn start_wrap_up(
+        &mut self,
+        id: &ChatId,
+        agent: &AgentId,
+        by: Option<Party>,
+        detail: &str,
+    ) {
         self.end_all_assists(id, "the chat ended");
 
         let queue = self.queues.get(&self.chats[id].queue);
@@ -240,6 +227,7 @@ impl State {
                 agent: agent.clone(),
                 until,
             };
+            c.ended_by = by;
             c.push_event(event);
         });
 
@@ -270,32 +258,6 @@ impl State {
         self.work.dirty.push(EntityKey::Visitor(visitor));
     }
 
-    /// Closes a chat whose wrap-up was finished or timed out.
-    pub(crate) fn complete_wrap_up(&mut self, id: &ChatId) {
-        let now = self.meta.now;
-        let chat = &self.chats[id];
-        let agent = chat.holders().first().cloned();
-        let queue = chat.queue.clone();
-        let took = now - chat.answered;
-
-        self.count_event(&queue, StatsEvent::Handled { took });
-
-        let event = self.new_event(EventKind::WrappedUp, agent.as_ref(), "");
-        self.append_chat_event(id, event);
-        if !mutants::is(Mutant::Uncounted) {
-            self.meta.totals.answered += 1;
-        }
-        self.close_chat(id, ChatOutcome::Answered);
-
-        if let Some(agent) = agent {
-            self.edit_agent(&agent, |a| {
-                a.idle_since = now;
-                a.tally.handled += 1;
-                a.tally.handle_ms += took.unsigned_abs();
-            });
-        }
-    }
-
     /// Returns a chat's weight and whether it is interrupting, from the most specific matching
     /// load. A nonzero `requested` overrides the weight.
     fn load_of(&self, channel: &str, kind: &str, requested: u32) -> (u32, bool) {
@@ -323,19 +285,6 @@ impl State {
         if let Some(agent) = agent {
             self.edit_agent(agent, |a| a.idle_since = now);
         }
-    }
-
-    pub(crate) fn close_chat(&mut self, id: &ChatId, outcome: ChatOutcome) {
-        let now = self.meta.now;
-        self.edit_chat(id, |c| {
-            c.phase = Phase::Closed(outcome);
-            c.closed = now;
-            c.exclusions.clear();
-            c.supervisions.clear();
-        });
-
-        self.announce(id, EntryKind::Closed, None);
-        self.work.history.insert(id.clone(), self.chats[id].clone());
     }
 
     /// Removes a closed chat from the state. It remains in the history.
@@ -389,7 +338,7 @@ impl State {
             return Ok(self.chat_answer(&parent));
         }
 
-        self.start_wrap_up(id, agent, "");
+        self.start_wrap_up(id, agent, Some(Party::Staff), "");
         Ok(self.chat_answer(id))
     }
 
@@ -415,7 +364,7 @@ impl State {
         let chat = self.chat(id)?;
         match chat.phase {
             Phase::Closed(ChatOutcome::Answered) | Phase::WrapUp { .. } => {}
-            Phase::Closed(ChatOutcome::Abandoned | ChatOutcome::Expired) => {
+            Phase::Closed(_) => {
                 return Err(Reject::Conflict(format!(
                     "no agent answered chat '{id}', so there is nothing to rate"
                 )));
@@ -437,9 +386,7 @@ impl State {
             c.push_event(event);
         });
 
-        if self.chats[id].is_closed() {
-            self.work.history.insert(id.clone(), self.chats[id].clone());
-        }
+        self.update_history(id);
         Ok(Answer::Done)
     }
 }

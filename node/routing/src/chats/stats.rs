@@ -86,10 +86,24 @@ impl State {
         self.recheck_overflow(queue);
     }
 
-    /// Counts the first answer to a chat.
+    /// Counts the time for which a chat took an agent's slot, and restarts their idle time.
+    pub(crate) fn count_handled(&mut self, id: &ChatId, agent: &AgentId, since: Millis) {
+        let now = self.meta.now;
+        let took = now - since;
+
+        let queue = self.chats[id].queue.clone();
+        self.count_event(&queue, StatsEvent::Handled { took });
+        self.edit_agent(agent, |a| {
+            a.idle_since = now;
+            a.tally.handled += 1;
+            a.tally.handle_ms += took.unsigned_abs();
+        });
+    }
+
+    /// Counts the first answer to a chat, unless its visitor had left the line.
     pub(crate) fn count_answered(&mut self, id: &ChatId) {
         let chat = &self.chats[id];
-        let Some(queue) = self.queues.get(&chat.queue) else {
+        let Some(queue) = self.queues.get(&chat.queue).filter(|_| !chat.left_line) else {
             return;
         };
 

@@ -177,18 +177,22 @@ impl State {
             )));
         }
         let from = chat.active_agent().cloned();
+        let was_parked = matches!(chat.phase, Phase::Pending { .. } | Phase::Escalated { .. });
         let destination = self.resolve_target(id, to, from.as_ref())?;
         self.end_all_assists(id, "the chat was moved");
         self.withdraw_all(id, EventKind::OfferWithdrawn, "the chat was moved", false);
         let detail = format!("by {supervisor} to {to}");
         let event = self.new_event(EventKind::Moved, from.as_ref(), &detail);
+        let now = self.meta.now;
         self.reset_to_waiting(id, event, |c| {
+            if was_parked {
+                c.begin_wait(now);
+            }
             to.apply_to(c);
             if !note.is_empty() {
                 c.note = note.to_owned();
             }
-            c.exclusions.clear();
-            c.transferred_by = None;
+            c.leave_line();
         });
         self.reset_idle_time(from.as_ref());
         self.route_to_target(id, destination, &supervisor);

@@ -37,6 +37,7 @@ pub(crate) fn describe_command(
             mode: Some(how),
         } => format!("took part in chat '{chat}': {how:?}"),
         Command::MoveChat { chat, to, .. } => format!("moved chat '{chat}' to {to}"),
+        Command::CloseChat { chat, .. } => format!("closed chat '{chat}'"),
         Command::EraseChats { chats, .. } => {
             let ids: Vec<&str> = chats.iter().map(|chat| chat.as_str()).collect();
             format!("erased chat {}", ids.join(", "))

@@ -192,23 +192,57 @@ pub enum Command {
         /// The node that holds the subscription.
         node: NodeId,
     },
-    /// The visitor's page disconnected from a node. Starts the lease of a live chat.
+    /// The visitor's page disconnected from a node. Starts the visitor's lease.
     VisitorGone {
         /// The chat.
         chat: ChatId,
         /// The node. The command does nothing unless the page is connected to it.
         node: NodeId,
     },
-    /// The visitor leaves a message and a contact. The chat becomes asynchronous.
-    LeaveMessage {
-        /// The chat; it must not be with an agent.
+    /// The visitor asks for a call. The chat is not offered before that time.
+    RequestCallBack {
+        /// The chat; it must wait for an agent.
         chat: ChatId,
-        /// The message, at most `limits::TEXT_BYTES_MAX`.
-        text: String,
-        /// The visitor's contact details, 1..=`limits::CONTACT_BYTES_MAX` bytes.
-        contact: String,
-        /// When to call back; 0 = as soon as possible.
-        at: Millis,
+        /// A time within the queue's staffed hours; `None` withdraws the request.
+        at: Option<Millis>,
+    },
+    /// The owner releases the chat until its visitor writes.
+    SetPending {
+        /// The agent.
+        agent: AgentId,
+        /// The session's epoch.
+        epoch: Epoch,
+        /// The owned chat.
+        chat: ChatId,
+        /// Time at which the chat returns to the line even without a reply.
+        snooze_until: Option<Millis>,
+    },
+    /// The last agent takes a pending chat back.
+    ResumeChat {
+        /// The agent.
+        agent: AgentId,
+        /// The session's epoch.
+        epoch: Epoch,
+        /// The pending chat.
+        chat: ChatId,
+    },
+    /// The owner or the last agent replaces the chat's tags.
+    SetTags {
+        /// The agent.
+        agent: AgentId,
+        /// The session's epoch.
+        epoch: Epoch,
+        /// The chat.
+        chat: ChatId,
+        /// At most `limits::TAGS_MAX` distinct tags.
+        tags: Vec<String>,
+    },
+    /// The actor, a supervisor, closes an open chat regardless of its owner.
+    CloseChat {
+        /// The chat.
+        chat: ChatId,
+        /// The reason, at most `limits::REASON_BYTES_MAX`.
+        reason: String,
     },
     /// The owner continues on an external channel. The chat stays open until it is resolved.
     Escalate {
@@ -405,7 +439,11 @@ impl Command {
             Self::RequestAssist { .. } => "request_assist",
             Self::VisitorSeen { .. } => "visitor_seen",
             Self::VisitorGone { .. } => "visitor_gone",
-            Self::LeaveMessage { .. } => "leave_message",
+            Self::RequestCallBack { .. } => "request_call_back",
+            Self::SetPending { .. } => "set_pending",
+            Self::ResumeChat { .. } => "resume_chat",
+            Self::SetTags { .. } => "set_tags",
+            Self::CloseChat { .. } => "close_chat",
             Self::Escalate { .. } => "escalate",
             Self::ResolveEscalation { .. } => "resolve_escalation",
             Self::EmergencyClose { .. } => "set_emergency_close",
@@ -525,9 +563,11 @@ pub struct NewChat {
     pub topic: String,
     /// Information from the visitor's page.
     pub visit: Box<VisitContext>,
-    /// The chat ends if the visitor's page is disconnected for this many ms; within
-    /// `limits::LEASE_MS`. 0 = asynchronous: the visitor may return days later.
+    /// The visitor is absent once their page is disconnected for this many ms; within
+    /// `limits::LEASE_MS`. 0 = the visitor always counts as present.
     pub lease_ms: u32,
+    /// True if the visitor wrote by email. They are absent, so the chat joins the backlog.
+    pub by_email: bool,
 }
 
 /// The target of a transfer, move or assist.

@@ -8,7 +8,7 @@ use crate::model::effect::Reject;
 use crate::model::outbox::DELIVERY_BATCH_MAX;
 use crate::model::retention::ERASED_CHATS_MAX;
 use crate::model::validate::{
-    check_id, check_length, check_range, check_resolved, check_skills, check_unique,
+    check_id, check_length, check_range, check_resolved, check_skills, check_tags, check_unique,
 };
 use crate::model::*;
 
@@ -26,7 +26,7 @@ impl Command {
         let node_id = |node: NodeId| check_range("node_id", node, 1, u64::MAX);
         match self {
             Self::StartChat(new) => new.validate(),
-            Self::LeaveChat { chat } => chat_id(chat),
+            Self::LeaveChat { chat } | Self::RequestCallBack { chat, .. } => chat_id(chat),
             Self::ArchiveChats { .. } => Ok(()),
             Self::UpdateContact { chat, change, .. } => chat_id(chat).and(change.validate()),
             Self::AdoptChat(adoption) => adoption.validate(),
@@ -88,6 +88,8 @@ impl Command {
             | Self::SetPresence { agent, .. } => id("agent_id", agent.as_str()),
             Self::AcceptOffer { agent, chat, .. }
             | Self::EndChat { agent, chat, .. }
+            | Self::SetPending { agent, chat, .. }
+            | Self::ResumeChat { agent, chat, .. }
             | Self::FinishWrapUp { agent, chat, .. } => {
                 id("agent_id", agent.as_str())?;
                 chat_id(chat)
@@ -144,15 +146,17 @@ impl Command {
                 chat_id(chat)?;
                 check_range("node", *node, 1, u64::MAX)
             }
-            Self::LeaveMessage {
-                chat,
-                text,
-                contact,
-                ..
+            Self::SetTags {
+                agent, chat, tags, ..
             } => {
+                id("agent_id", agent.as_str())?;
                 chat_id(chat)?;
-                check_length("text", text, 0, TEXT_BYTES_MAX)?;
-                check_length("contact", contact, 1, CONTACT_BYTES_MAX)
+                check_range("tags", tags.len() as u64, 0, TAGS_MAX as u64)?;
+                check_tags("tags", tags)
+            }
+            Self::CloseChat { chat, reason } => {
+                chat_id(chat)?;
+                check_length("reason", reason, 0, REASON_BYTES_MAX)
             }
             Self::Escalate {
                 agent,

@@ -82,8 +82,12 @@ pub enum Availability {
 
 impl State {
     /// Estimates the remaining wait of a chat. Returns `None` without an eligible agent at work or
-    /// a recently handled chat in the queue.
+    /// a recently handled chat in the queue, and for a chat that yields to present visitors.
     pub fn estimated_wait(&self, chat: &Chat) -> Option<WaitRange> {
+        if chat.yields_to_live() {
+            return None;
+        }
+
         let (chat_group, step) = self.index.chat_group_of(&chat.id)?;
         self.estimated_wait_at(chat, &self.index.chat_groups[chat_group], step)
     }
@@ -186,8 +190,9 @@ impl State {
         let key = (self.sort_key(chat), chat.id.clone());
         // Chats of one group that are ahead, in thousandths.
         let ahead = |queue: &QueueId, waiting: usize| {
-            let order = index.order.get(queue).filter(|order| !order.is_empty());
-            order.map_or(0, |o| (o.rank(&key) * waiting * 1_000 / o.len()) as u64)
+            let length = index.line_length(queue) as usize;
+            let order = index.order.get(queue).filter(|_| length > 0);
+            order.map_or(0, |o| (o.rank(&key) * waiting * 1_000 / length) as u64)
         };
         let own = index.chat_group_ids.get(&rows.key);
         let alike = own.map_or(0, |own| {
@@ -203,6 +208,7 @@ impl State {
             .flat_map(|agent_group| &index.agent_groups[*agent_group].chat_groups);
         let chat_groups: BTreeSet<_> = chat_groups
             .filter(|(chat_group, _)| Some(chat_group) != own)
+            .filter(|(chat_group, _)| !index.chat_groups[*chat_group].key.backlog)
             .collect();
         if chat_groups.len() > ESTIMATE_GROUPS_MAX {
             return None;

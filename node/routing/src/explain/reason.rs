@@ -39,14 +39,16 @@ impl Candidate {
 }
 
 impl Chat {
-    /// Returns the preferred agent, or else the visitor's last agent.
+    /// Returns the preferred agent, or else the last agent. A returning chat has only the latter.
     pub(crate) fn first_choice_agent(&self) -> Option<&AgentId> {
-        self.preferred_agent.as_ref().or(self.last_agent.as_ref())
+        let preferred = self.preferred_agent.as_ref().filter(|_| !self.returning);
+        preferred.or(self.last_agent.as_ref())
     }
 
     /// Returns the reason the chat has a preferred agent, if it has one.
     pub(crate) fn affinity(&self) -> Option<Affinity> {
-        let owner = self.preferred_agent.as_ref().map(|_| Affinity::Preferred);
+        let preferred = self.preferred_agent.as_ref().filter(|_| !self.returning);
+        let owner = preferred.map(|_| Affinity::Preferred);
         owner.or(self.last_agent.as_ref().map(|_| Affinity::Last))
     }
 }

@@ -20,6 +20,8 @@ struct SeenEntries {
     sent: BTreeSet<(Person, String, u32)>,
     /// The staff that the public list shows as present.
     present: BTreeSet<Person>,
+    /// True once the chat has closed. Only notes may follow.
+    closed: bool,
 }
 
 impl EntryChecker {
@@ -42,11 +44,18 @@ impl EntryChecker {
                 continue;
             }
             let seen = self.chats.entry(row.chat.clone()).or_default();
+            let is_open = state.chats.get(&row.chat).is_some_and(|c| !c.is_closed());
+            if seen.closed && (is_open || row.list == EntryList::Public) {
+                // A new chat reuses the id.
+                *seen = SeenEntries::default();
+            }
             let (chat, number) = (&row.chat, row.entry.number);
             seen.check_row(command, row, state)
                 .map_err(|problem| format!("{problem}: entry {number} of chat '{chat}'"))?;
             if row.entry.kind == EntryKind::Closed {
-                self.chats.remove(chat);
+                seen.closed = true;
+                self.chats
+                    .retain(|id, seen| !seen.closed || state.chats.contains_key(id));
             }
         }
         Ok(())
@@ -73,7 +82,9 @@ impl SeenEntries {
             (EntryKind::Left | EntryKind::HandedOver, Some(person), _) if is_public => {
                 self.present.remove(person);
             }
-            (EntryKind::Ended, ..) => self.present.retain(|p| !matches!(p, Person::Agent(_))),
+            (EntryKind::Ended | EntryKind::Pending, ..) => {
+                self.present.retain(|p| !matches!(p, Person::Agent(_)))
+            }
             (EntryKind::Message, Some(person), Command::SendMessages(batch)) => {
                 if !self
                     .sent

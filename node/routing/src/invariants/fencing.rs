@@ -102,6 +102,9 @@ fn session_of(command: &Command) -> Option<(&AgentId, Epoch)> {
         | Command::AcceptOffer { agent, epoch, .. }
         | Command::DeclineOffer { agent, epoch, .. }
         | Command::EndChat { agent, epoch, .. }
+        | Command::SetPending { agent, epoch, .. }
+        | Command::ResumeChat { agent, epoch, .. }
+        | Command::SetTags { agent, epoch, .. }
         | Command::FinishWrapUp { agent, epoch, .. }
         | Command::TransferChat { agent, epoch, .. }
         | Command::RequestAssist { agent, epoch, .. }

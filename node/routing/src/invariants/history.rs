@@ -4,12 +4,14 @@
 
 use std::collections::BTreeMap;
 
+use super::arrival::ArrivalSnapshot;
 use super::fencing::SessionSnapshot;
 use super::offer_order::{self, WaitPosition};
-use super::{arrival, fencing, monotonic};
+use super::{fencing, monotonic};
 use crate::ids::{AgentId, ChatId, Millis, QueueId};
 use crate::limits::CLOSED_KEPT_MS;
-use crate::model::{Phase, Queue, shift_time};
+use crate::model::timeline::EventKind;
+use crate::model::{Phase, Queue};
 use crate::state::{Chat, State};
 
 /// Checks state transitions against a summary of the previous state. Pass it every state in order.
@@ -28,13 +30,15 @@ pub struct TransitionChecker {
 
 #[derive(Clone, Debug)]
 struct ChatSnapshot {
-    arrived: Millis,
+    arrival: ArrivalSnapshot,
     assignment: u64,
     /// The final phase, once closed.
     closed: Option<Phase>,
     assist: Option<ChatId>,
     /// The owner or the recipients of the offer.
     holders: Vec<AgentId>,
+    /// The last agent of a pending chat.
+    parked_by: Option<AgentId>,
     /// The position in line, if the chat was waiting.
     turn: Option<WaitPosition>,
 }
@@ -50,7 +54,7 @@ impl TransitionChecker {
     /// Checks the transition to the next state against these invariants:
     /// - 1: an agent gets a chat only through an offer.
     /// - 3: the log index and time never decrease.
-    /// - 4: arrival times do not change.
+    /// - 4: arrival times do not change, nor does the start of a wait.
     /// - 5: offers end in time.
     /// - 6: epochs and assignment numbers never decrease.
     /// - 8: chats are offered in serving order.
@@ -76,7 +80,7 @@ impl TransitionChecker {
                 }
                 return Err(format!("9: chat '{id}' is gone and was not closed"));
             };
-            arrival::check_unchanged(id, old.arrived, new)?;
+            old.arrival.check_next(new)?;
             fencing::check_assignment(id, old.assignment, new)?;
             if let Phase::Offered { until, .. } = &new.phase
                 && new.assignment > old.assignment
@@ -103,7 +107,7 @@ impl TransitionChecker {
         let by = correction.saturating_sub(self.correction);
         self.now = self.now.saturating_add(by);
         for known in self.chats.values_mut() {
-            known.arrived = shift_time(known.arrived, by);
+            known.arrival.move_times(by);
         }
     }
 
@@ -118,15 +122,18 @@ impl TransitionChecker {
                 .chats
                 .entry(id.clone())
                 .or_insert_with(|| ChatSnapshot {
-                    arrived: chat.arrived,
+                    arrival: ArrivalSnapshot::from_chat(chat),
                     assignment: 0,
                     closed: None,
                     assist: chat.assist.as_ref().map(|(of, _)| of.clone()),
                     holders: Vec::new(),
+                    parked_by: None,
                     turn: None,
                 });
+            known.arrival = ArrivalSnapshot::from_chat(chat);
             known.turn = WaitPosition::from_chat(state, chat);
             known.holders = chat.holders().to_vec();
+            known.parked_by = chat.parked_by().cloned();
             known.assignment = chat.assignment;
             if known.closed.is_none() && chat.is_closed() {
                 known.closed = Some(chat.phase.clone());
@@ -175,7 +182,7 @@ impl TransitionChecker {
         Ok(())
     }
 
-    /// 1: a chat's owner previously held it, was offered it, or assisted with it.
+    /// 1: a chat's owner previously held it, was offered it, assisted with it, or resumed it.
     ///
     /// Auto-accepting queues are exempt. So are offers made by deadlines that the accepting command
     /// fires; [`super::check_command_fencing`] checks their assignment number.
@@ -190,8 +197,13 @@ impl TransitionChecker {
             let helps = |known: &&ChatSnapshot| known.assist.as_ref() == Some(id);
             let help = self.chats.values().filter(helps).map(|k| &k.holders);
             let came = itself.into_iter().chain(help).any(|h| h.contains(agent));
+            let resumed = known.is_some_and(|known| known.parked_by.as_ref() == Some(agent))
+                && chat
+                    .events
+                    .last()
+                    .is_some_and(|event| event.kind == EventKind::Resumed);
             let queue = state.queues.get(&chat.queue);
-            if !came && !newly_offered && !queue.is_some_and(|q| q.auto_accept) {
+            if !came && !newly_offered && !resumed && !queue.is_some_and(|q| q.auto_accept) {
                 return Err(format!(
                     "1: agent '{agent}' has chat '{id}', which was never offered to them"
                 ));

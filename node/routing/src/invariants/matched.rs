@@ -1,10 +1,12 @@
 //! Invariant 5: no chat waits, or is deferred in an open queue, while an eligible agent is free.
+//!
+//! The one exception is an agent's last free slot, which the backlog leaves to present visitors.
 
 use crate::ids::AgentId;
 use crate::model::eligibility::{AgentGroup, Eligibility, HoldScope};
-use crate::model::{DeferralReason, PageState, Phase, Presence};
+use crate::model::{DeferralReason, Phase, Presence};
 use crate::state::index::ChatGroupId;
-use crate::state::{Chat, State};
+use crate::state::{AgentState, Chat, State};
 
 /// Checks up to `pairs_max` pairs of a chat and an agent, without the cached eligibility. Returns
 /// the examined and total numbers of waiting chats.
@@ -36,8 +38,7 @@ pub(super) fn check_no_missed_match(
     Ok((looked_at, looked_at + waiting.count()))
 }
 
-/// Returns true if the chat waits, or is deferred in an open queue. Excludes requested call-backs
-/// and deferred live chats whose page is disconnected.
+/// Returns true if the chat waits, or is deferred in an open queue. Excludes requested call-backs.
 fn needs_agent(state: &State, chat: &Chat) -> bool {
     let Phase::Deferred { due, why } = chat.phase else {
         return chat.phase == Phase::Waiting;
@@ -46,7 +47,6 @@ fn needs_agent(state: &State, chat: &Chat) -> bool {
     // A chat that is already due is requeued before the next command.
     due > state.meta.now
         && why != DeferralReason::CallBack
-        && (chat.lease_ms == 0 || matches!(chat.page, PageState::Connected(_)))
         && queue.is_some_and(|q| state.nearest_open_queue(q).is_some())
 }
 
@@ -65,6 +65,7 @@ pub(super) fn may_take(
     // Cheap checks first: this runs for every pair.
     if agent.presence != Presence::Available
         || state.load(id) + chat.weight > room + free
+        || takes_kept_slot(state, chat, agent, free)
         || !state.takes_chats(agent)
         || state.is_excluded(chat, id)
     {
@@ -89,4 +90,17 @@ pub(super) fn may_take(
     };
     let reserved = |agent_group| state.reserved_for_heavier(chat, agent_group, id);
     entries.iter().any(allows) && !state.index.agent_group_of(id).is_some_and(reserved)
+}
+
+/// Returns true if a chat of the backlog would fill an agent while its queue is open.
+fn takes_kept_slot(state: &State, chat: &Chat, agent: &AgentState, free: u32) -> bool {
+    if chat.visitor_present() || chat.backlog_due <= state.meta.now {
+        return false;
+    }
+
+    let capacity = agent.config.capacity_at(state.meta.now);
+    let queue = state.queues.get(&chat.queue);
+    capacity > chat.weight
+        && state.load(&agent.config.id) + chat.weight >= capacity + free
+        && queue.is_some_and(|q| state.queue_open(q))
 }

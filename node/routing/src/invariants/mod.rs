@@ -17,6 +17,7 @@ mod monotonic;
 mod offer_order;
 mod order;
 mod owner;
+mod questions;
 mod rejection;
 #[cfg(test)]
 mod tests;
@@ -64,6 +65,7 @@ fn check_entities(state: &State, pairs_max: usize) -> Result<(usize, usize), Str
     answers::check_answers(state)?;
     fencing::check_offline_agents(state)?;
     deadlines::check_deadlines(state)?;
+    questions::check_questions(state)?;
     let examined = matched::check_no_missed_match(state, pairs_max)?;
     order::check_serving_order(state)?;
     language::check_no_dead_end(state)?;

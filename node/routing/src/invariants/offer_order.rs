@@ -42,6 +42,11 @@ pub(super) fn check_not_overtaken<'a>(
     if offered.candidates.iter().any(named) {
         return Ok(());
     }
+    // The chat may have had a better place when it was offered.
+    let mut latest = chat.events.iter().filter(|e| e.index == state.meta.index);
+    if latest.any(|e| e.kind == EventKind::VisitorGone) {
+        return Ok(());
+    }
     let place = (state.sort_key(chat), &chat.id);
     for (id, turn) in waited.filter(|(id, turn)| (turn.place, *id) < place) {
         let before = state.chats.get(id);

@@ -1,41 +1,58 @@
-//! Invariant 8: chats are served in order.
+//! Invariant 8: present visitors are served in order, and so is the backlog behind them.
 
 use std::collections::BTreeMap;
 
 use crate::ids::Millis;
-use crate::state::State;
+use crate::state::{Chat, State};
 
-/// Checks the order indexes. Chats of equal queue and priority must be in arrival order. No chat
-/// may be overtaken by more than the largest head start.
+/// Checks the order indexes. Only an absent visitor's chat may yield, and it must follow all chats
+/// that do not.
 pub(super) fn check_serving_order(state: &State) -> Result<(), String> {
     let mut all = Vec::new();
     for (queue, order) in &state.index.order {
-        let mut last: BTreeMap<(u32, bool), Millis> = BTreeMap::new();
         for (place, id) in order {
             let Some(chat) = state.chats.get(id) else {
                 return Err(format!("10: '{id}' waits in '{queue}' but does not exist"));
             };
-            all.push((*place, chat.arrived, id));
-            if last
-                .insert((chat.priority, chat.vip), chat.arrived)
-                .is_some_and(|before| before > chat.arrived)
-            {
-                return Err(format!(
-                    "8: chat '{id}' of queue '{queue}' is placed behind a later arrival"
-                ));
-            }
+            all.push((*place, id, &**chat));
         }
     }
-    all.sort();
-    let (most, mut latest) = (state.overtaking_max(), None);
-    for (_, arrived, id) in all {
-        let later = latest.map_or(0, |latest: Millis| latest - arrived);
+    all.sort_by_key(|(place, id, _)| (*place, *id));
+
+    let chats: Vec<&Chat> = all.into_iter().map(|(.., chat)| chat).collect();
+    let live_count = chats.iter().take_while(|c| !c.yields_to_live()).count();
+    let (live, backlog) = chats.split_at(live_count);
+    let mut behind = backlog.iter();
+    if let Some(chat) = behind.find(|c| c.visitor_present() || !c.yields_to_live()) {
+        return Err(format!("8: chat '{}' is placed in the backlog", chat.id));
+    }
+
+    check_waits(state, live)?;
+    check_waits(state, backlog)
+}
+
+/// Checks that chats of equal queue and priority are in the order of their waits. No chat may be
+/// overtaken by more than the largest head start.
+fn check_waits(state: &State, chats: &[&Chat]) -> Result<(), String> {
+    let most = state.overtaking_max();
+    let mut last = BTreeMap::new();
+    let mut latest: Option<Millis> = None;
+    for chat in chats {
+        let Chat { id, queue, .. } = chat;
+        let since = chat.waiting_since;
+        if last.insert((queue, chat.priority, chat.vip), since) > Some(since) {
+            return Err(format!(
+                "8: chat '{id}' of queue '{queue}' is placed behind a later arrival"
+            ));
+        }
+
+        let later = latest.map_or(0, |latest| latest - since);
         if later > most {
             return Err(format!(
                 "8: chat '{id}' is overtaken by one that arrived {later} ms later, {most} ms being the most"
             ));
         }
-        latest = latest.max(Some(arrived));
+        latest = latest.max(Some(since));
     }
     Ok(())
 }

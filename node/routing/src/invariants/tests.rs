@@ -333,6 +333,41 @@ fn order() {
 }
 
 #[test]
+fn detects_a_present_visitor_in_the_backlog() {
+    let yields = |state: &mut State| {
+        chat_mut(state, "second").backlog_due = 1 << 30;
+        state.reindex();
+    };
+    assert_violation(
+        InvariantFixture::with_active_chat(),
+        yields,
+        "8: chat 'second' is placed in the backlog",
+    );
+}
+
+#[test]
+fn detects_a_dropped_question() {
+    for (outcome, ended_by, problem) in [
+        (ChatOutcome::Abandoned, None, "was ended by a timer"),
+        (ChatOutcome::Answered, None, "was ended by a timer"),
+        (ChatOutcome::Answered, Some(Party::Staff), "counts as"),
+    ] {
+        let closed = |state: &mut State| {
+            let second = chat_mut(state, "second");
+            second.conversation.last_visitor_number = 1;
+            second.phase = Phase::Closed(outcome);
+            second.ended_by = ended_by;
+            state.reindex();
+        };
+        assert_violation(
+            InvariantFixture::with_active_chat(),
+            closed,
+            &format!("16: chat 'second' has an open question and {problem}"),
+        );
+    }
+}
+
+#[test]
 fn detects_an_offer_out_of_order() {
     let third = |state: &mut State| {
         state.meta.index += 1;
@@ -378,6 +413,12 @@ fn detects_illegal_transitions() {
         InvariantFixture::with_active_chat(),
         later,
         "4: chat 'second' lost its arrival time",
+    );
+    let anew = |state: &mut State| chat_mut(state, "second").waiting_since += 1;
+    assert_bad_transition(
+        InvariantFixture::with_active_chat(),
+        anew,
+        "4: chat 'second' lost its place in line",
     );
     let offers = |state: &mut State| chat_mut(state, "first").assignment = 0;
     assert_bad_transition(

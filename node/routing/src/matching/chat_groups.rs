@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::ids::*;
-use crate::limits::CHAT_GROUPS_MAX;
+use crate::limits::{CHAT_AGE_MS_MAX, CHAT_GROUPS_MAX};
 use crate::model::Phase;
 use crate::model::eligibility::{AgentGroup, ChatGroup, HoldScope, HoldTarget, ResolvedStep};
 use crate::state::index::{AgentGroupId, ChatGroupId, ChatGroupRows, Deadline, EligibleGroup};
@@ -20,12 +20,13 @@ pub struct LanguageDemand {
 }
 
 impl State {
-    /// Counts waiting chats by queue and first language, without scanning chats or agents.
+    /// Counts waiting chats by queue and first language, without scanning chats or agents. Ignores
+    /// chats that yield to present visitors.
     pub fn language_demand(&self) -> BTreeMap<(&QueueId, &Language), LanguageDemand> {
         let index = &self.index;
         let at_work = |row: &EligibleGroup| index.agent_groups[row.agent_group].at_work > 0;
         let mut awaited = BTreeMap::<_, LanguageDemand>::new();
-        for rows in &index.chat_groups {
+        for rows in index.chat_groups.iter().filter(|rows| !rows.key.backlog) {
             let Some((language, _)) = rows.key.languages.first() else {
                 continue;
             };
@@ -75,14 +76,20 @@ impl State {
         }
     }
 
-    /// Returns the wait after which a chat is deferred or an assist is cancelled.
-    pub(crate) fn max_wait(&self, chat: &Chat) -> Millis {
+    /// Returns the time at which a waiting chat is deferred, an assist is cancelled, or a chat of
+    /// the backlog expires.
+    pub(crate) fn wait_deadline(&self, chat: &Chat) -> Millis {
         let queue = self.queues.get(&chat.queue).map_or(0, |q| q.max_wait_ms);
         let patience = match chat.patience_ms {
             0 => queue,
             patience => patience,
         };
-        Millis::from(patience)
+
+        let deadline = chat.since + Millis::from(patience);
+        if chat.visitor_present() {
+            return deadline;
+        }
+        deadline.max(chat.waiting_since + CHAT_AGE_MS_MAX)
     }
 
     /// Adds a chat to its group at the step for its waiting time, and appends its deadlines.
@@ -92,15 +99,18 @@ impl State {
         id: &ChatId,
         deadlines: &mut Vec<(Millis, Deadline)>,
     ) -> (ChatGroupId, usize, i64) {
-        let (now, chat) = (self.meta.now, &self.chats[id]);
-        let (since, arrived, order) = (chat.since, chat.arrived, self.sort_key(chat));
+        let now = self.meta.now;
+        let chat = &self.chats[id];
+        let since = chat.since;
+        let order = self.sort_key(chat);
         let (queue, key) = (chat.queue.clone(), self.chat_group_key(chat));
         let refused = chat.exclusions.iter().chain(&chat.transferred_by);
         let refused = refused.filter(|(_, until)| *until > now);
         deadlines.extend(refused.map(|(_, until)| (*until, Deadline::Reoffer(id.clone()))));
-        let waits = chat.phase == Phase::Waiting;
-        if waits {
-            deadlines.push((since + self.max_wait(chat), Deadline::MaxWait(id.clone())));
+        if chat.phase == Phase::Waiting {
+            deadlines.push((self.wait_deadline(chat), Deadline::MaxWait(id.clone())));
+            let arrival = (chat.waiting_since, id.clone());
+            self.index.arrivals_mut(chat).insert(arrival);
         }
         let at = self.intern_chat_group(key);
         let index = &mut self.index;
@@ -130,12 +140,8 @@ impl State {
         }
         rows.waiting[step].insert((order, id.clone()));
         let is_first = rows.waiting[step].first().is_some_and(|(_, c)| c == id);
-        let order_of_queue = index.order.entry(queue.clone()).or_default();
+        let order_of_queue = index.order.entry(queue).or_default();
         order_of_queue.insert((order, id.clone()));
-        if waits {
-            let arrivals = index.arrivals.entry(queue).or_default();
-            arrivals.insert((arrived, id.clone()));
-        }
         self.work.chat_groups.insert((at, step));
         // Only the first chat of a group reserves capacity.
         if is_first {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::ids::*;
 use crate::limits::HEAVY_WAITS_MS;
+use crate::model::eligibility::AgentGroup;
 use crate::state::index::{AgentGroupId, ChatGroupId};
 use crate::state::{Chat, State};
 
@@ -44,6 +45,37 @@ impl State {
                 .filter(|agent| index.agent_group_of(agent) == Some(row.agent_group));
             index.agent_groups[row.agent_group].at_work > excluded_members.count()
         })
+    }
+
+    /// Returns the load up to which the agents of a group may take a chat.
+    ///
+    /// The backlog leaves one unit free while its queue is open, unless the chat needs them all.
+    pub(crate) fn load_limit_for(&self, chat: &Chat, agents: &AgentGroup) -> u32 {
+        let keeps_slot = chat.yields_to_live()
+            && agents.capacity > chat.weight
+            && self
+                .queues
+                .get(&chat.queue)
+                .is_some_and(|q| self.queue_open(q));
+        if keeps_slot {
+            return agents.capacity - 1;
+        }
+        agents.load_limit(chat.interrupting)
+    }
+
+    /// Marks the backlog for matching if a queue uses the schedule. A closed queue keeps no slots.
+    pub(crate) fn recheck_kept_slots(&mut self, schedule: &ScheduleId) {
+        let mut schedules = self.queues.values().filter_map(|q| q.schedule.as_ref());
+        if !schedules.any(|id| id == schedule) {
+            return;
+        }
+
+        for (id, rows) in self.index.chat_groups.iter().enumerate() {
+            if rows.key.backlog {
+                let steps = 0..rows.waiting.len();
+                self.work.chat_groups.extend(steps.map(|step| (id, step)));
+            }
+        }
     }
 
     /// Returns true if the agent's capacity is reserved for a heavier chat ahead of this one.

@@ -300,11 +300,8 @@ impl State {
 
         let agent_group = &self.index.agent_groups[row.agent_group];
         let via = context.via(row);
-        let Some(load_max) = agent_group
-            .key
-            .load_limit(chat.interrupting)
-            .checked_sub(chat.weight)
-        else {
+        let room = self.load_limit_for(chat, &agent_group.key);
+        let Some(load_max) = room.checked_sub(chat.weight) else {
             return MatchResult::NoCapacity;
         };
 
@@ -362,6 +359,9 @@ impl State {
         if ready.load + weight > room {
             let load = ready.load;
             return Err(DecisionReason::Full { load, room, weight });
+        }
+        if ready.load + weight > self.load_limit_for(chat, &agent_group.key) {
+            return Err(DecisionReason::LastSlot);
         }
         if ready.full.contains(via) {
             return Err(DecisionReason::QueueCap(via.clone()));

@@ -174,6 +174,7 @@ impl State {
             c.phase = phase;
             c.exclusions
                 .retain(|(excluded, until)| *until > now && excluded != agent);
+            c.returning &= !exclude;
             if exclude && period > 0 {
                 c.exclusions.push((agent.clone(), now + period));
                 if c.exclusions.len() > EXCLUSIONS_MAX {
@@ -331,8 +332,10 @@ impl State {
             if c.answered == 0 {
                 c.answered = now;
             }
-            c.exclusions.clear();
-            c.transferred_by = None;
+            if c.handling_since == 0 {
+                c.handling_since = now;
+            }
+            c.leave_line();
             c.push_event(event);
         });
         self.edit_agent(agent, |a| {

@@ -4,36 +4,42 @@
 //! chat starves.
 //!
 //! ```text
-//! sort key   = arrived − head start                    ServingOrder::Arrival
-//!            = arrived + service level threshold − head start    ServingOrder::Deadline
+//! sort key   = waiting since − head start                              ServingOrder::Arrival
+//!            = waiting since + service level threshold − head start    ServingOrder::Deadline
 //! head start = points × ageing of the chat's queue
 //! points     = chat.priority + queue.priority + (queue.vip_priority for a VIP)
 //! ```
 //!
 //! This is "priority + time waited / ageing" expressed in milliseconds, so that keys compare across
 //! queues. Only a chat that arrives within [`State::overtaking_max`] of another can overtake it.
+//!
+//! A chat of the backlog sorts behind all others until it passes its target.
 
 use meridian_mutants::{self as mutants, Mutant};
 
 use crate::ids::*;
 use crate::limits::PRIORITY_MAX;
 use crate::model::*;
+use crate::state::index::BACKLOG_KEY_OFFSET;
 use crate::state::{Chat, State};
 
 impl State {
     /// Returns the chat's sort key. Smaller keys are served first.
     pub(crate) fn sort_key(&self, chat: &Chat) -> i64 {
         let Some(queue) = self.queues.get(&chat.queue) else {
-            return chat.arrived;
+            return chat.waiting_since;
         };
         let vip = if chat.vip { queue.vip_priority } else { 0 };
         let points = Millis::from(chat.priority + queue.priority + vip);
         let due = match self.workspace.order {
-            ServingOrder::Arrival if mutants::is(Mutant::NewestFirst) => -chat.arrived,
-            ServingOrder::Arrival => chat.arrived,
-            ServingOrder::Deadline => chat.arrived + Millis::from(queue.service_level_threshold_ms),
+            ServingOrder::Arrival if mutants::is(Mutant::NewestFirst) => -chat.waiting_since,
+            ServingOrder::Arrival => chat.waiting_since,
+            ServingOrder::Deadline => {
+                chat.waiting_since + Millis::from(queue.service_level_threshold_ms)
+            }
         };
-        due - points * Millis::from(queue.ageing_ms)
+        let offset = i64::from(chat.yields_to_live()) * BACKLOG_KEY_OFFSET;
+        offset + due - points * Millis::from(queue.ageing_ms)
     }
 
     /// Returns the largest arrival gap, in ms, across which one chat can overtake another. It is

@@ -73,7 +73,9 @@ impl State {
         let reach = self.reachable_queues(queue);
         let holds = match &chat_group.held {
             None => Vec::new(),
-            Some(HoldTarget::Agent(agent)) => self.agent_holds(queue, agent),
+            Some(HoldTarget::Agent(agent)) => {
+                self.agent_holds(queue, agent, chat_group.min_hold_ms)
+            }
             Some(HoldTarget::Region(to)) => {
                 let only = HoldScope::Region(to.region.clone());
                 vec![(only, Millis::from(to.hold_ms))]
@@ -99,9 +101,14 @@ impl State {
     }
 
     /// Returns the holds for an agent and their team, each with the waiting time at which it ends.
-    fn agent_holds(&self, queue: &Queue, agent: &AgentId) -> Vec<(HoldScope, Millis)> {
+    fn agent_holds(
+        &self,
+        queue: &Queue,
+        agent: &AgentId,
+        min_hold_ms: u32,
+    ) -> Vec<(HoldScope, Millis)> {
         let mut holds = Vec::new();
-        let mut until = Millis::from(queue.preferred_agent_timeout_ms);
+        let mut until = Millis::from(queue.preferred_agent_timeout_ms.max(min_hold_ms));
         if until > 0 {
             holds.push((HoldScope::Agent(agent.clone()), until));
         }

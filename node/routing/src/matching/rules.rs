@@ -22,7 +22,8 @@ impl State {
         let holds = queue
             .is_some_and(|q| q.preferred_agent_timeout_ms > 0 || q.preferred_team_timeout_ms > 0);
         let toward = chat.region_hold.clone().filter(|t| t.hold_ms > 0);
-        let owner = chat.first_choice_agent().filter(|_| holds).cloned();
+        let owner = chat.first_choice_agent();
+        let owner = owner.filter(|_| holds || chat.returning).cloned();
         let held = match toward {
             Some(toward) => Some(HoldTarget::Region(toward)),
             None => owner.map(HoldTarget::Agent),
@@ -41,6 +42,8 @@ impl State {
                 .map(|s| (s.skill.clone(), s.level))
                 .collect(),
             held,
+            min_hold_ms: chat.return_hold_ms(),
+            backlog: chat.yields_to_live(),
             people_only: chat.people_only,
         }
     }

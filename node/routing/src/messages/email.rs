@@ -16,11 +16,7 @@ const DELAYS_MAX: Millis = 5;
 impl Chat {
     /// Returns the address for unread answers; empty = none.
     pub(crate) fn email_address(&self) -> &str {
-        if self.contact.contains('@') {
-            self.contact.trim()
-        } else {
-            &self.details.email
-        }
+        &self.details.email
     }
 }
 
@@ -38,7 +34,7 @@ impl State {
             return None;
         }
 
-        let present = !chat.is_closed() && !chat.page_gone();
+        let present = !chat.is_closed() && chat.visitor_present();
         let finished = conversation.mailed.last_number >= number;
         Some(match conversation.mailed.sent {
             _ if conversation.visitor_read >= number => AnswerDelivery::Read,

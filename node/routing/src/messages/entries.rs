@@ -85,11 +85,18 @@ impl State {
     /// Records that the chat's active agent changed from `before`.
     pub(crate) fn announce_agent_change(&mut self, id: &ChatId, before: Option<AgentId>) {
         // The visitor owes no answer until the next agent has written.
-        self.edit_conversation(id, |c| c.idle_due = 0);
-        if matches!(self.chats[id].phase, Phase::WrapUp { .. }) {
-            self.announce(id, EntryKind::Ended, None);
-        } else if let Some(agent) = before {
-            self.announce(id, EntryKind::HandedOver, Some(Person::Agent(agent)));
+        self.edit_conversation(id, |c| {
+            c.idle_due = 0;
+            c.awaits_visitor = false;
+        });
+
+        match (&self.chats[id].phase, before) {
+            (Phase::WrapUp { .. }, _) => self.announce(id, EntryKind::Ended, None),
+            // A pending chat gets an entry of its own.
+            (Phase::Pending { .. }, _) | (_, None) => {}
+            (_, Some(agent)) => {
+                self.announce(id, EntryKind::HandedOver, Some(Person::Agent(agent)));
+            }
         }
         if let Some(agent) = self.chats[id].active_agent().cloned() {
             self.announce(id, EntryKind::Joined, Some(Person::Agent(agent)));

@@ -1,12 +1,18 @@
-//! Warns a visitor who owes an answer, and then ends the chat.
+//! Warns a visitor who owes an answer, and then makes the chat pending.
 
 use crate::ids::*;
-use crate::model::conversation::{Conversation, EntryKind};
+use crate::limits::ABSENT_GRACE_MS;
+use crate::model::conversation::{Conversation, EntryKind, Person};
 use crate::state::State;
 
 impl State {
-    /// Restarts the visitor's time to answer.
+    /// Restarts the visitor's time to answer, if they owe an agent one.
     pub(crate) fn restart_idle_time(&mut self, id: &ChatId) {
+        let chat = &self.chats[id];
+        if chat.active_agent().is_none() || !chat.conversation.awaits_visitor {
+            return self.set_idle_deadline(id, 0, false);
+        }
+
         match self.idle_limits(id) {
             (_, 0) => self.set_idle_deadline(id, 0, false),
             (0, close_ms) => self.set_idle_deadline(id, close_ms, true),
@@ -14,7 +20,7 @@ impl State {
         }
     }
 
-    /// Warns the visitor or ends the chat.
+    /// Warns the visitor, or makes the chat pending.
     pub(crate) fn on_idle_deadline(&mut self, id: &ChatId) {
         let (warning_ms, close_ms) = self.idle_limits(id);
         let chat = &self.chats[id];
@@ -22,7 +28,7 @@ impl State {
             // The queue's limit was switched off meanwhile.
             None => self.set_idle_deadline(id, 0, false),
             Some(agent) if chat.conversation.idle_ends => {
-                self.start_wrap_up(id, &agent, "the visitor did not answer");
+                self.await_visitor(id, &Person::Agent(agent), "the visitor did not answer");
             }
             Some(_) => {
                 self.announce(id, EntryKind::IdleWarning, None);
@@ -31,8 +37,12 @@ impl State {
         }
     }
 
-    /// Returns the times of the warning and the end in the chat's queue, in ms.
+    /// Returns the times of the warning and the timeout, in ms. An absent visitor gets no warning.
     fn idle_limits(&self, id: &ChatId) -> (u32, u32) {
+        if !self.chats[id].visitor_present() {
+            return (0, ABSENT_GRACE_MS);
+        }
+
         let queue = self.queues.get(&self.chats[id].queue);
         queue.map_or((0, 0), |q| (q.idle_warning_ms, q.idle_close_ms))
     }
@@ -48,7 +58,7 @@ impl State {
 }
 
 impl Conversation {
-    /// Returns the time of the next idle warning or end.
+    /// Returns the time of the next idle warning or timeout.
     pub(crate) fn idle_deadline(&self) -> Option<Millis> {
         (self.idle_due != 0).then_some(self.idle_due)
     }

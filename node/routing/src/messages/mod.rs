@@ -69,25 +69,28 @@ impl State {
             self.edit_conversation(id, |c| c.remember_sender(position));
         }
 
-        if *person == Person::Visitor {
-            self.resume_chat(id);
+        match (person, batch.list) {
+            (Person::Visitor, _) => {
+                self.update_presence(id, batch.by_email);
+                self.resume_chat(id);
+            }
+            (Person::Supervisor(_), EntryList::Public) => self.on_supervisor_message(id, person),
+            _ => self.update_history(id),
         }
         Ok(Answer::Sent(self.chats[id].conversation.receipt_for(batch)))
     }
 
-    /// Appends text that the visitor gave in another command. Returns its number, or 0 if it is
-    /// empty or the conversation is full.
-    pub(crate) fn append_visitor_text(&mut self, id: &ChatId, text: &str) -> u32 {
-        let size = self.chats[id].conversation.check_size(EntryList::Public);
-        if text.is_empty() || size.is_err() {
-            return 0;
+    /// Appends text that the visitor gave in another command. Ignores empty text.
+    pub(crate) fn append_visitor_text(&mut self, id: &ChatId, text: &str) {
+        if text.is_empty() {
+            return;
         }
 
         let entry = ConversationEntry {
             content: Some(text.into()),
             ..self.new_entry(EntryKind::Message, Some(&Person::Visitor))
         };
-        self.append_message(id, EntryList::Public, entry)
+        self.append_message(id, EntryList::Public, entry);
     }
 
     /// Appends a message and returns its number. A public one updates response times and idle time.
@@ -115,22 +118,21 @@ impl State {
         number
     }
 
-    /// Returns a chat in wrap-up to its agent, and an escalated chat to the line.
+    /// Returns a chat in wrap-up to its agent, and a pending or escalated chat to the line.
     fn resume_chat(&mut self, id: &ChatId) {
         let detail = "the visitor wrote again";
         match self.chats[id].phase.clone() {
             Phase::WrapUp { agent, .. } => {
-                if self.chats[id].page_gone() {
-                    self.restart_lease(id);
-                }
-
                 let event = self.new_event(EventKind::Resumed, Some(&agent), detail);
                 self.edit_chat(id, |c| {
                     c.phase = Phase::Active { agent };
+                    c.ended_by = None;
                     c.push_event(event);
                 });
             }
-            Phase::Escalated { .. } => self.requeue_escalated(id, EventKind::Returned, detail),
+            Phase::Pending { .. } | Phase::Escalated { .. } => {
+                self.start_new_wait(id, EventKind::Returned, detail);
+            }
             _ => {}
         }
     }
@@ -149,16 +151,9 @@ impl State {
         let newest = chat.conversation.newest_number(row.list);
         check_range("number", number.into(), 1, newest.into())?;
 
-        // Offers show copies of these two messages.
-        let left_message = chat.conversation.left_message_number;
-        match row.list {
-            EntryList::Public if number == left_message => {
-                self.edit_chat(id, |c| c.message.clear())
-            }
-            EntryList::Public if number == 1 => self.edit_chat(id, |c| c.topic.clear()),
-            _ => {}
+        if row.list == EntryList::Public && number == 1 {
+            self.clear_topic(id);
         }
-        self.refresh_assist_previews(id);
 
         self.work.entries.push(row.clone());
         let removal = ConversationEntry {
@@ -169,15 +164,11 @@ impl State {
         Ok(Answer::Done)
     }
 
-    /// Copies a chat's first message and left message to its assists.
-    fn refresh_assist_previews(&mut self, id: &ChatId) {
-        let chat = self.chats[id].clone();
+    /// Clears the copies of a chat's first message that offers show.
+    fn clear_topic(&mut self, id: &ChatId) {
         let assists: Vec<_> = self.assists_of(id).map(|c| c.id.clone()).collect();
-        for assist in assists {
-            self.edit_chat(&assist, |c| {
-                c.topic.clone_from(&chat.topic);
-                c.message.clone_from(&chat.message);
-            });
+        for chat in assists.iter().chain([id]) {
+            self.edit_chat(chat, |c| c.topic.clear());
         }
     }
 
@@ -263,10 +254,12 @@ impl Conversation {
         }
 
         self.last_visitor_number = self.public_count;
+        self.awaits_visitor = false;
         self.idle_due = 0;
     }
 
     fn count_staff_message(&mut self, now: Millis, arrived: Millis) -> Option<StaffResponse> {
+        self.awaits_visitor = true;
         let previous = std::mem::replace(&mut self.last_staff_number, self.public_count);
         if previous > self.last_visitor_number {
             return None;

@@ -1,16 +1,20 @@
 //! The permission to write, derived from the routing state.
 //!
-//! | phase | visitor | agent, joined agent or supervisor | adviser, whispering supervisor |
-//! |---|---|---|---|
-//! | active | messages | messages, notes | notes |
-//! | wrap-up | messages | notes | notes |
-//! | other open phases | messages | | |
+//! | phase | visitor | agent, joined agent | joined supervisor | adviser |
+//! |---|---|---|---|---|
+//! | active | messages | messages, notes | messages, notes | notes |
+//! | wrap-up | messages | notes | notes | notes |
+//! | pending, escalated | messages | the last agent: notes | messages, notes | notes |
+//! | other open phases | messages | | messages, notes | notes |
+//! | recently closed | | the last agent: notes | | |
 
 use meridian_mutants::{self as mutants, Mutant};
 
+use crate::ids::AgentId;
+use crate::limits::CLOSED_KEPT_MS;
 use crate::model::conversation::{EntryList, EntryRow, Participant, Person};
 use crate::model::effect::{MessageError, Reject};
-use crate::model::{Purpose, SupervisionMode};
+use crate::model::{Phase, Purpose, SupervisionMode};
 use crate::state::{Chat, State};
 
 /// A person's part in a chat.
@@ -35,16 +39,40 @@ impl State {
         by: &Participant,
         list: EntryList,
     ) -> Result<(), Reject> {
+        if let Person::Agent(agent) = &by.person
+            && self.may_annotate(chat, agent)
+        {
+            match (list, &chat.phase) {
+                (EntryList::Internal, _) => return self.check_session(agent, by.epoch),
+                (_, Phase::Pending { .. }) => {
+                    return Err(not_participant(chat, "it is pending; resume it first"));
+                }
+                _ => {}
+            }
+        }
+
         let problem = match (self.find_role(chat, by)?, list) {
             (ChatRole::Visitor, EntryList::Internal) => {
                 "a visitor cannot write notes; send a message"
             }
             (ChatRole::Visitor, _) | (_, EntryList::Internal) => return Ok(()),
             (ChatRole::Adviser, _) => "an adviser cannot write to the visitor; send a note",
-            _ if chat.active_agent().is_none() => "the conversation has ended; send a note",
+            _ if matches!(chat.phase, Phase::WrapUp { .. }) => {
+                "the conversation has ended; send a note"
+            }
             _ => return Ok(()),
         };
         Err(not_participant(chat, problem))
+    }
+
+    /// Returns true if the agent owned a pending, escalated or recently closed chat last.
+    ///
+    /// They may still add notes and tags, because a timer can take a chat in mid-sentence.
+    pub fn may_annotate(&self, chat: &Chat, agent: &AgentId) -> bool {
+        let just_closed = chat.is_closed()
+            && self.meta.now < chat.closed + CLOSED_KEPT_MS
+            && self.chats.contains_key(&chat.id);
+        chat.parked_by() == Some(agent) || (just_closed && chat.answered_by.as_ref() == Some(agent))
     }
 
     /// Checks that a participant wrote a message or moderates the chat.
@@ -81,12 +109,6 @@ impl State {
                     Some((_, Purpose::Join)) => ChatRole::JoinedAgent,
                     _ => ChatRole::Adviser,
                 })
-            }
-            Person::Supervisor(_) if chat.agent().is_none() => {
-                return Err(not_participant(
-                    chat,
-                    "it has no agent; move it to one first",
-                ));
             }
             Person::Supervisor(actor) => {
                 let supervision = chat.supervisions.iter().find(|w| w.who == *actor);

@@ -44,7 +44,7 @@ pub struct ConversationEntry {
     pub removed_number: u32,
     /// For an internal entry: the number of the public entry that it follows.
     pub after_number: u32,
-    /// The sender id of a message; empty for the first message and a left message.
+    /// The sender id of a message; empty for the first message.
     pub sender: String,
     /// The sender's own number of the message.
     pub sequence: u32,
@@ -73,17 +73,19 @@ pub enum EntryKind {
     HandedOver = 5,
     /// The author's shift ended, and no agent could take the chat over in its language.
     ShiftEnded = 90,
-    /// The chat will end soon unless the visitor writes.
+    /// The chat will soon be pending unless the visitor writes.
     IdleWarning = 6,
+    /// The chat became pending. The author no longer owns it.
+    Pending = 50,
     /// Wrap-up began.
     Ended = 7,
-    /// The chat closed. No entry follows.
+    /// The chat closed. No public entry follows.
     Closed = 8,
 }
 
 impl EntryKind {
     /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Message,
         Self::Removal,
         Self::Joined,
@@ -91,6 +93,7 @@ impl EntryKind {
         Self::HandedOver,
         Self::ShiftEnded,
         Self::IdleWarning,
+        Self::Pending,
         Self::Ended,
         Self::Closed,
     ];
@@ -213,6 +216,8 @@ pub struct MessageBatch {
     pub first_sequence: u32,
     /// 1..=[`crate::limits::BATCH_MESSAGES_MAX`] messages.
     pub messages: Vec<MessageContent>,
+    /// True if the visitor wrote by email, which does not make them present.
+    pub by_email: bool,
 }
 
 /// The answer to a [`MessageBatch`].
@@ -254,13 +259,13 @@ pub struct Conversation {
     pub last_staff_number: u32,
     /// The number of the visitor's last message; 0 = none.
     pub last_visitor_number: u32,
-    /// The number of the entry that [`crate::state::Chat::message`] repeats; 0 = none.
-    pub left_message_number: u32,
+    /// True if the staff wrote the last message, and the chat's agent has not changed since.
+    pub awaits_visitor: bool,
     /// Time of the first message that the other side has not answered; 0 = none.
     pub unanswered_since: Millis,
-    /// Time of the next idle warning or end; 0 = none.
+    /// Time of the next idle warning or timeout; 0 = none.
     pub idle_due: Millis,
-    /// True if the chat ends at `idle_due`, false if the visitor gets a warning first.
+    /// True if the chat becomes pending at `idle_due`, false if the visitor gets a warning first.
     pub idle_ends: bool,
     /// Response times.
     pub times: ResponseTimes,
@@ -318,6 +323,11 @@ impl Conversation {
             EntryList::Public => self.public_count,
             EntryList::Internal => self.internal_count,
         }
+    }
+
+    /// Returns true if the visitor wrote the last message.
+    pub fn has_open_question(&self) -> bool {
+        self.last_visitor_number > self.last_staff_number
     }
 
     /// Returns the current position of a batch's sender. An unknown sender is at sequence 0.

@@ -38,6 +38,10 @@ pub(crate) struct ChatGroup {
     pub skills: Vec<(SkillId, u32)>,
     /// The agent or region that the chats are held for, if any.
     pub held: Option<HoldTarget>,
+    /// Minimum time for which the chats are held for an agent, in ms.
+    pub min_hold_ms: u32,
+    /// True if the chats yield to those of present visitors.
+    pub backlog: bool,
     /// True if bots are excluded.
     pub people_only: bool,
 }

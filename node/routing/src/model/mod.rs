@@ -118,8 +118,24 @@ pub enum ChatOutcome {
     Answered,
     /// The visitor left before an agent answered.
     Abandoned,
-    /// The chat was older than `limits::CHAT_AGE_MS_MAX` when it would have been deferred.
-    Expired,
+    /// The chat waited for `limits::CHAT_AGE_MS_MAX` without finding an agent.
+    Unanswered,
+    /// The staff closed it without an answer.
+    Dismissed,
+}
+
+/// A side of a conversation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Party {
+    /// The visitor.
+    Visitor = 1,
+    /// An agent or a supervisor.
+    Staff = 2,
+}
+
+impl Party {
+    /// All variants, for decoding a stored discriminant.
+    pub const ALL: [Self; 2] = [Self::Visitor, Self::Staff];
 }
 
 /// The purpose of an assist, a request for a second agent.
@@ -155,16 +171,18 @@ pub struct Supervision {
     pub mode: SupervisionMode,
 }
 
-/// The connection state of the visitor's page. Relevant only for a live chat, which has a lease.
+/// The connection state of the visitor's page. The visitor is present unless it is `Absent`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum PageState {
-    /// Never connected, or no longer relevant.
+    /// Not tracked, because the chat has no lease.
     #[default]
     Unknown,
     /// Connected to this node.
     Connected(NodeId),
     /// Disconnected; the lease ends at this time.
     Disconnected(Millis),
+    /// The lease has ended, or the visitor wrote by email.
+    Absent,
 }
 
 /// The details of an escalation to an external channel.
@@ -198,14 +216,11 @@ pub enum DeferralReason {
     MaxWait = 2,
     /// The visitor requested a call back at the due time.
     CallBack = 3,
-    /// The chat could be served, but the visitor's page is disconnected. It ends at the due time
-    /// unless the page reconnects.
-    PageGone = 4,
 }
 
 impl DeferralReason {
     /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 4] = [Self::Closed, Self::MaxWait, Self::CallBack, Self::PageGone];
+    pub const ALL: [Self; 3] = [Self::Closed, Self::MaxWait, Self::CallBack];
 
     /// Returns a human-readable description.
     pub(crate) fn description(self) -> &'static str {
@@ -213,7 +228,6 @@ impl DeferralReason {
             Self::Closed => "outside opening hours",
             Self::MaxWait => "reached the queue's maximum wait",
             Self::CallBack => "the visitor asked for a later time",
-            Self::PageGone => "the visitor's page is gone",
         }
     }
 }
@@ -221,7 +235,7 @@ impl DeferralReason {
 /// The lifecycle phase of a chat. Every phase except `Closed` has an owner or a deadline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// In line since its arrival.
+    /// In line. The chats of absent visitors form the backlog.
     Waiting,
     /// Shown to one agent, or to several at once, until `until`.
     Offered {
@@ -249,6 +263,13 @@ pub enum Phase {
         /// The reason.
         why: DeferralReason,
     },
+    /// Waits for the visitor's reply, or for the end of a snooze. It takes no capacity.
+    Pending {
+        /// Time at which the chat closes, or a snoozed chat returns to the line.
+        due: Millis,
+        /// True if an agent chose `due`.
+        snoozed: bool,
+    },
     /// Continues on an external channel and must be closed by `due`.
     Escalated {
         /// The external channel.
@@ -275,12 +296,12 @@ impl Phase {
                 due,
                 why: DeferralReason::MaxWait,
             } => *due = shift_time(*due, by).min(*due),
-            Phase::Deferred {
+            Phase::Pending {
                 due,
-                why: DeferralReason::PageGone,
+                snoozed: false,
             } => *due = shift_time(*due, by),
-            // An opening time, or a time that the visitor chose.
-            Phase::Deferred { .. } => {}
+            // An opening time, or a time that a person chose.
+            Phase::Deferred { .. } | Phase::Pending { .. } => {}
             Phase::Waiting | Phase::Active { .. } | Phase::Closed(_) => {}
         }
     }

@@ -79,6 +79,8 @@ pub enum DecisionReason {
     QueueCap(QueueId),
     /// Their capacity is reserved for an earlier, heavier chat.
     CapacityReserved,
+    /// Their last free slot is kept for present visitors.
+    LastSlot,
     /// They declined, missed or transferred the chat within this many ms.
     Declined(Millis),
     /// This actor named them as the target.
@@ -198,9 +200,9 @@ impl Candidate {
             | DecisionReason::OffShift => DecisionRule::Shift,
             DecisionReason::HeldFor(_) => DecisionRule::Held,
             DecisionReason::EarlierStep | DecisionReason::NoOverflow => DecisionRule::Overflow,
-            DecisionReason::Full { .. } | DecisionReason::CapacityReserved => {
-                DecisionRule::Capacity
-            }
+            DecisionReason::Full { .. }
+            | DecisionReason::CapacityReserved
+            | DecisionReason::LastSlot => DecisionRule::Capacity,
             DecisionReason::QueueCap(_) => DecisionRule::QueueCap,
             DecisionReason::Declined(_) => DecisionRule::Declined,
             DecisionReason::Named(_) => DecisionRule::Named,
@@ -311,6 +313,9 @@ impl fmt::Display for Candidate {
             }
             DecisionReason::CapacityReserved => {
                 f.write_str("capacity is reserved for an earlier, heavier chat")
+            }
+            DecisionReason::LastSlot => {
+                f.write_str("their last free slot is kept for present visitors")
             }
             DecisionReason::Declined(kept) => {
                 let seconds = (*kept as u64).div_ceil(1000);

@@ -51,7 +51,7 @@ pub enum EventKind {
     WrappedUp = 12,
     /// The visitor left before an answer.
     Abandoned = 13,
-    /// Exceeded the maximum age while waiting.
+    /// Waited too long, and closed as unanswered.
     Expired = 14,
     /// The visitor rated it.
     Rated = 15,
@@ -75,21 +75,25 @@ pub enum EventKind {
     ShiftOver = 24,
     /// The visitor chose a language, or the wait for it ended.
     LanguageChanged = 90,
-    /// The visitor's page was away too long.
+    /// The visitor became absent.
     VisitorGone = 25,
-    /// The visitor left a message or asked for a call.
-    MessageLeft = 26,
+    /// The absent visitor came back.
+    VisitorReturned = 50,
+    /// It became pending, or was snoozed.
+    Pending = 51,
+    /// The visitor asked for a call, or withdrew that request.
+    CallBackRequested = 26,
     /// Escalated to an external channel, such as e-mail or phone.
     Escalated = 27,
     /// Not closed in time on the external channel.
     Overdue = 28,
-    /// The visitor wrote during wrap-up.
+    /// The visitor wrote during wrap-up, or the agent took a pending chat back.
     Resumed = 29,
 }
 
 impl EventKind {
     /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 30] = [
+    pub const ALL: [Self; 32] = [
         Self::Arrived,
         Self::Offered,
         Self::Accepted,
@@ -116,7 +120,9 @@ impl EventKind {
         Self::ShiftOver,
         Self::LanguageChanged,
         Self::VisitorGone,
-        Self::MessageLeft,
+        Self::VisitorReturned,
+        Self::Pending,
+        Self::CallBackRequested,
         Self::Escalated,
         Self::Overdue,
         Self::Resumed,

@@ -154,3 +154,16 @@ pub(crate) fn check_resolved(resolved: &ResolvedLanguage, at: &str) -> CheckResu
 pub(crate) fn check_language(field: &str, language: &Language) -> CheckResult {
     check_length(field, language.as_str(), 2, LANGUAGE_BYTES_MAX)
 }
+
+/// Checks that each tag is one line of text, and that none is given twice.
+pub(crate) fn check_tags(field: &str, tags: &[String]) -> CheckResult {
+    for (i, tag) in tags.iter().enumerate() {
+        let field = format!("{field}[{i}]");
+        check_length(&field, tag, 1, TAG_BYTES_MAX)?;
+        if tag.trim() != tag || tag.chars().any(char::is_control) {
+            let problem = "has a control character, or begins or ends with a space";
+            return Err(invalid(field, problem, "give one line of text"));
+        }
+    }
+    check_unique(field, "", tags.iter())
+}

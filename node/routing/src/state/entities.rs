@@ -72,17 +72,19 @@ impl Default for Meta {
     }
 }
 
-/// Cumulative chat counts. `accepted` = `answered + abandoned + expired` + open chats.
+/// Cumulative chat counts. `received` is the sum of the open chats and the four outcomes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
     /// Chats started.
     pub received: u64,
     /// Chats closed after an agent answered.
     pub answered: u64,
-    /// Chats whose visitor left before an answer.
+    /// Chats closed because their visitor left before an answer.
     pub abandoned: u64,
-    /// Chats that exceeded the maximum age.
-    pub expired: u64,
+    /// Chats closed because they waited too long.
+    pub unanswered: u64,
+    /// Chats that the staff closed without an answer.
+    pub dismissed: u64,
     /// Number of deferrals.
     pub deferrals: u64,
     /// Offers made.
@@ -215,8 +217,11 @@ pub struct Chat {
     pub interrupting: bool,
     /// The agent named as preferred when the chat started.
     pub preferred_agent: Option<AgentId>,
-    /// The visitor's previous agent, if the chat continues a thread or the queue was sticky.
+    /// The visitor's previous agent, if the chat starts a new wait, continues a thread, or is in a
+    /// sticky queue.
     pub last_agent: Option<AgentId>,
+    /// True while the chat is on its way back to `last_agent`.
+    pub returning: bool,
     /// The region to try first.
     pub region_hold: Option<RegionHold>,
     /// True if bots are excluded because a bot transferred or declined the chat.
@@ -228,16 +233,15 @@ pub struct Chat {
     pub patience_ms: u32,
     /// Number of assists requested so far, used for their ids.
     pub assist_count: u32,
-    /// A live chat ends if the visitor's page is disconnected for this many ms. 0 = asynchronous:
-    /// the visitor may return days later.
+    /// The visitor is absent once their page is disconnected for this many ms; 0 = never.
     pub lease_ms: u32,
     /// The connection state of the visitor's page.
     pub page: PageState,
-    /// The visitor's offline message; may be empty.
-    pub message: String,
-    /// The visitor's contact details, such as a phone number; may be empty.
-    pub contact: String,
-    /// When the visitor wants to be called back; 0 = as soon as possible, or not asked for.
+    /// True if the visitor was absent before the first answer. The live figures then ignore it.
+    pub left_line: bool,
+    /// Time until which the chat yields to those of present visitors; 0 = it does not.
+    pub backlog_due: Millis,
+    /// When the visitor wants to be called back; 0 = not asked for.
     pub call_back: Millis,
     /// Supervisors who take part, in the order they came.
     pub supervisions: Vec<Supervision>,
@@ -249,9 +253,14 @@ pub struct Chat {
     pub topic: String,
     /// The note from the last transfer.
     pub note: String,
+    /// The staff's tags, in the order given.
+    pub tags: Vec<String>,
     /// Arrival time; never changes.
     pub arrived: Millis,
-    /// Start of the current wait. Relaxation counts from here.
+    /// Start of the current wait: the arrival, or the return from pending or escalated. It sets the
+    /// place in line.
+    pub waiting_since: Millis,
+    /// Time at which the chat last entered a line. Relaxation counts from here.
     pub since: Millis,
     /// Counts offers; fences late answers.
     pub assignment: u64,
@@ -262,10 +271,14 @@ pub struct Chat {
     /// The agent who transferred the chat. They are excluded until this time, while another
     /// eligible agent is at work.
     pub transferred_by: Option<(AgentId, Millis)>,
-    /// When an agent first took it; 0 = not yet.
+    /// When the staff first took it; 0 = not yet.
     pub answered: Millis,
+    /// Start of the current handling time; 0 = none. Days without an agent are not handling time.
+    pub handling_since: Millis,
     /// The agent who accepted it last.
     pub answered_by: Option<AgentId>,
+    /// The side that ended it on purpose; `None` = it has not ended, or a timer ended it.
+    pub ended_by: Option<Party>,
     /// When it closed; 0 = open.
     pub closed: Millis,
     /// The visitor's rating, 1..=5; 0 = none.
@@ -381,16 +394,29 @@ impl Chat {
             Phase::Active { agent } | Phase::WrapUp { agent, .. } => std::slice::from_ref(agent),
             Phase::Waiting
             | Phase::Deferred { .. }
+            | Phase::Pending { .. }
             | Phase::Escalated { .. }
             | Phase::Closed(_) => &[],
         }
     }
-    /// Returns true if the chat can be offered. A chat past the maximum wait stays in line unless
-    /// its page is disconnected.
+    /// Returns the last agent of a chat that is pending or escalated.
+    pub fn parked_by(&self) -> Option<&AgentId> {
+        let parked = matches!(self.phase, Phase::Pending { .. } | Phase::Escalated { .. });
+        self.answered_by.as_ref().filter(|_| parked)
+    }
+    /// Returns true if the chat can be offered. A chat past the maximum wait stays in line.
     pub fn in_line(&self) -> bool {
         let waited = self.deferred() == Some(DeferralReason::MaxWait)
             && !mutants::is(Mutant::DeferredLeavesLine);
-        self.phase == Phase::Waiting || (waited && !self.page_gone())
+        self.phase == Phase::Waiting || waited
+    }
+    /// Returns true if the chat waits or is offered while its visitor is absent.
+    pub fn in_backlog(&self) -> bool {
+        !self.visitor_present() && matches!(self.phase, Phase::Waiting | Phase::Offered { .. })
+    }
+    /// Returns true if the chat is in the backlog and has not passed its target.
+    pub fn yields_to_live(&self) -> bool {
+        self.backlog_due != 0
     }
     /// Returns the reason if the chat is deferred.
     pub fn deferred(&self) -> Option<DeferralReason> {
@@ -399,17 +425,16 @@ impl Chat {
             _ => None,
         }
     }
-    /// Returns true if the chat is live and the visitor's page is disconnected.
-    pub(crate) fn page_gone(&self) -> bool {
-        self.lease_ms > 0 && !matches!(self.page, PageState::Connected(_))
+    /// Returns true unless the visitor's lease has ended or they wrote by email.
+    pub fn visitor_present(&self) -> bool {
+        self.page != PageState::Absent
+    }
+    /// Returns true if the chat is open and the visitor's streams decide their presence.
+    pub fn tracks_presence(&self) -> bool {
+        !self.is_closed() && (self.lease_ms > 0 || self.page != PageState::Unknown)
     }
     /// Returns true if the chat is closed.
     pub fn is_closed(&self) -> bool {
         matches!(self.phase, Phase::Closed(_))
-    }
-    /// Removes the lease, so that the chat outlives the visitor's page.
-    pub(crate) fn make_asynchronous(&mut self) {
-        self.lease_ms = 0;
-        self.page = PageState::Unknown;
     }
 }

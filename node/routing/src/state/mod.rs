@@ -250,6 +250,11 @@ impl State {
             .flat_map(|h| &h.chats)
             .filter_map(|id| self.chat(id).ok())
     }
+    /// Returns the pending and escalated chats that the agent owned last.
+    pub fn parked_chats(&self, agent: &AgentId) -> impl Iterator<Item = &Chat> {
+        let ids = self.index.parked.get(agent).into_iter().flatten();
+        ids.filter_map(|id| self.chat(id).ok())
+    }
     /// Returns true if the agent is on shift or has no schedule.
     pub fn on_shift(&self, agent: &AgentState) -> bool {
         agent
@@ -287,9 +292,13 @@ impl State {
     pub fn queue_counts(&self, queue: &QueueId) -> QueueCounts {
         self.index.counts.get(queue).copied().unwrap_or_default()
     }
-    /// Returns the earliest arrival time among the queue's waiting chats.
+    /// Returns the earliest start of a wait among the queue's present visitors.
     pub fn oldest_waiting(&self, queue: &QueueId) -> Option<Millis> {
         self.index.arrivals.get(queue)?.first().map(|(at, _)| *at)
+    }
+    /// Returns the earliest start of a wait in the queue's backlog.
+    pub fn oldest_in_backlog(&self, queue: &QueueId) -> Option<Millis> {
+        self.index.backlog.get(queue)?.first().map(|(at, _)| *at)
     }
     /// Returns a waiting chat's position in its queue's serving order, from 1.
     pub fn position(&self, chat: &Chat) -> Option<u32> {

@@ -30,7 +30,8 @@ impl Play {
         Participant { person, epoch }
     }
 
-    /// Parses `say|note PERSON CHAT TEXT… [sender=ID] [seq=N]`. Each word is one message.
+    /// Parses `say|note PERSON CHAT TEXT… [sender=ID] [seq=N] [via=email]`. Each word is one
+    /// message.
     pub(super) fn parse_messages(&self, args: &Args<'_>) -> Command {
         let (by, chat) = (self.parse_participant(args), args.word(2).into());
         let sender = args.named.get("sender").copied().unwrap_or("page");
@@ -43,6 +44,7 @@ impl Play {
             by,
             list: EntryList::from_internal(args.word(0) == "note"),
             sender: sender.into(),
+            by_email: args.named.get("via") == Some(&"email"),
             first_sequence: args.number("seq", next.into()) as u32,
             messages: args.words[3..].iter().map(|&text| text.into()).collect(),
         })
@@ -85,8 +87,7 @@ impl Play {
             times,
             ..
         } = &chat.conversation;
-        let (topic, message) = (&chat.topic, &chat.message);
-        lines.push(format!("  topic '{topic}', left message '{message}'"));
+        lines.push(format!("  topic '{}'", chat.topic));
         lines.push(format!(
             "  read by the visitor to {visitor_read}, by the agent to {agent_read}"
         ));

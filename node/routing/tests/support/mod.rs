@@ -5,6 +5,7 @@ mod languages;
 mod messages;
 mod objects;
 mod outbox;
+mod waiting;
 
 use std::collections::BTreeMap;
 
@@ -321,17 +322,16 @@ impl Play {
                 chat: args.word(1).into(),
                 node: args.number("node", 1),
             },
-            "message" => Command::LeaveMessage {
+            "callback" => Command::RequestCallBack {
                 chat: args.word(1).into(),
-                text: "please write".into(),
-                contact: args
-                    .named
-                    .get("contact")
-                    .copied()
-                    .unwrap_or_default()
-                    .into(),
-                at: args.named.get("at").map_or(0, |at| millis(at)),
+                at: args.named.get("at").map(|at| millis(at)),
             },
+            "pending" | "resume" | "tags" => self.parse_follow_up(&args),
+            "close-chat" => Command::CloseChat {
+                chat: args.word(1).into(),
+                reason: args.words[2..].join(" "),
+            },
+            "figures" => return self.format_figures(args.word(1)),
             "escalate" => {
                 let (agent, epoch) = self.epoch(&args);
                 Command::Escalate {
@@ -487,7 +487,9 @@ impl Play {
                 .position(chat)
                 .map(|p| format!(" #{p}"))
                 .unwrap_or_default();
-            lines.push(format!("  chat {id}: {}{place}", format_phase(&chat.phase)));
+            let phase = format_phase(&chat.phase);
+            let notes = waiting::format_notes(chat);
+            lines.push(format!("  chat {id}: {phase}{place}{notes}"));
         }
         lines
     }
@@ -633,6 +635,8 @@ fn format_phase(phase: &Phase) -> String {
         Phase::Active { agent } => format!("active with {agent}"),
         Phase::WrapUp { agent, until } => format!("wrap-up by {agent} until {until}ms"),
         Phase::Deferred { due, .. } => format!("deferred to {due}ms"),
+        Phase::Pending { due, snoozed: true } => format!("snoozed until {due}ms"),
+        Phase::Pending { due, .. } => format!("pending until {due}ms"),
         Phase::Escalated {
             channel,
             reference,

@@ -222,6 +222,7 @@ pub fn parse_workspace(args: &Args<'_>) -> Command {
         min_break_ms: args.ms("min_break", 0),
         widgets: Vec::new(),
         saved_replies: Vec::new(),
+        tags: Vec::new(),
     }));
     Command::Configure(changes)
 }
@@ -289,6 +290,8 @@ pub fn parse_queue(args: &Args<'_>) -> Command {
         max_missed_offers: number("max_missed_offers", 3),
         idle_warning_ms: args.ms("idlewarn", 300_000),
         idle_close_ms: args.ms("idleclose", 600_000),
+        pending_timeout_ms: args.ms("pending_timeout", 604_800_000),
+        backlog_target_ms: args.ms("backlog_target", 14_400_000),
         keep_card_numbers: false,
         supervisors: Vec::new(),
         wrap_up_ms: args.ms("wrap", 0),
@@ -412,5 +415,6 @@ pub fn parse_chat(args: &Args<'_>) -> Command {
         topic: named("topic").unwrap_or_default().into(),
         visit: Box::default(),
         lease_ms: args.ms("lease", 0),
+        by_email: args.named.get("via") == Some(&"email"),
     })
 }

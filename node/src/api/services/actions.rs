@@ -12,7 +12,7 @@ use super::format_actor;
 use crate::base::status::{invalid, reject_status};
 use crate::engine::convert::api;
 use crate::engine::convert::command::RequestKey;
-use crate::engine::convert::time_fields::read_duration;
+use crate::engine::convert::time_fields::{read_duration, read_timestamp};
 use crate::engine::driver::{Driver, WriteOrigin};
 use crate::engine::prepare::prepare_command;
 
@@ -64,6 +64,23 @@ pub(super) fn action_to_command(
             agent,
             epoch,
             chat: ChatId::from(a.chat_id),
+        },
+        Action::SetPending(p) => Command::SetPending {
+            agent,
+            epoch,
+            chat: ChatId::from(p.chat_id),
+            snooze_until: read_timestamp("snooze_until", p.snooze_until)?,
+        },
+        Action::ResumeChat(a) => Command::ResumeChat {
+            agent,
+            epoch,
+            chat: ChatId::from(a.chat_id),
+        },
+        Action::SetTags(t) => Command::SetTags {
+            agent,
+            epoch,
+            chat: ChatId::from(t.chat_id),
+            tags: t.tags,
         },
         Action::TransferChat(t) => Command::TransferChat {
             agent,

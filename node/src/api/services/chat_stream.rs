@@ -29,7 +29,7 @@ struct ChatStreamItem<T> {
     view: T,
     waiting: bool,
     closed: bool,
-    /// True if the chat stays open only while its visitor is connected.
+    /// True if the visitor's streams decide their presence.
     live: bool,
 }
 
@@ -39,7 +39,7 @@ impl<T> ChatStreamItem<T> {
             view: show(state, chat),
             waiting: chat.in_line() || chat.language.shift_ended,
             closed: chat.is_closed(),
-            live: chat.lease_ms > 0 && !chat.is_closed(),
+            live: chat.tracks_presence(),
         }
     }
 }
@@ -90,7 +90,7 @@ pub(super) async fn load_chat<T>(
 
 /// Streams a chat's changes.
 ///
-/// With `presence`, the stream belongs to the visitor and keeps a live chat open. It then ends if
+/// With `presence`, the stream belongs to the visitor and keeps them present. It then ends if
 /// this node is isolated, so that the visitor reconnects to another node.
 ///
 /// # Errors

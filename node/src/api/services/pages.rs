@@ -15,6 +15,7 @@ use tonic::{Request, Response, Status};
 use super::thread::VisitorThread;
 use super::wallboard::WallboardFeed;
 use super::{UnboxingStream, format_actor, origin_of, principal_of};
+use crate::admission::access::Principal;
 use crate::admission::access::chats::ChatCaller;
 use crate::admission::access::widget::WidgetVisit;
 use crate::base::credentials::AccessRole;
@@ -30,6 +31,8 @@ use crate::engine::images::format_image_url;
 use crate::features::contacts::find_record;
 
 const COLLEAGUES_MAX: usize = 100;
+const PENDING_CHATS_MAX: usize = 200;
+const SKILLS_MAX: usize = 256;
 const EARLIER_CHATS_MAX: usize = 10;
 
 /// Implements `PageService`.
@@ -82,6 +85,23 @@ fn list_colleagues(state: &State, request: &GetDeskRequest, now: i64) -> Vec<Col
                 .collect(),
         });
     colleagues.collect()
+}
+
+/// Lists the pending and escalated chats that an agent owned last, the most urgent first.
+fn list_pending_chats(
+    state: &State,
+    principal: &Principal,
+    agent: &str,
+) -> Vec<meridian_proto::livechat::v1::Chat> {
+    let agent = AgentId::from(agent);
+    let mut chats: Vec<_> = state.parked_chats(&agent).collect();
+    chats.retain(|chat| principal.covers_queue(chat.queue.as_str()));
+    chats.sort_by_key(|chat| state.expected_return(chat));
+
+    let urgent = chats.into_iter().take(PENDING_CHATS_MAX);
+    urgent
+        .map(|chat| view::agent_chat_to_api(state, chat, &agent))
+        .collect()
 }
 
 /// Returns the recipient and the rules of the latest offer to `agent`; empty = to any agent.
@@ -215,6 +235,13 @@ impl PageService for PageHandler {
             breaks: days.breaks,
             saved_replies: crate::engine::convert::api::workspace_to_api(state.workspace())
                 .saved_replies,
+            tags: state.workspace().tags.clone(),
+            skills: state
+                .skills()
+                .take(SKILLS_MAX)
+                .map(ToString::to_string)
+                .collect(),
+            pending_chats: list_pending_chats(&state, &principal, &request.agent_id),
             cluster_time: to_timestamp(now_ms),
         }))
     }

@@ -227,7 +227,8 @@ fn redact_chat(principal: &Principal, state: &State, chat: Chat) -> Chat {
 /// Redacts a chat for a principal that acts under `name`.
 fn redact_chat_as(principal: &Principal, name: &str, state: &State, mut chat: Chat) -> Chat {
     if !principal.supervises_queue(state, name, &chat.queue_id) {
-        (chat.topic, chat.message, chat.note) = Default::default();
+        (chat.topic, chat.note) = Default::default();
+        chat.tags.clear();
         chat.contact_id.clear();
         chat.contact_details = None;
     }
@@ -396,7 +397,8 @@ impl SupervisorService for SupervisorHandler {
                 "is unknown; use a ChatPhase value, or omit it",
             ));
         }
-        let filter = [ask.queue_id.as_str(), &ask.agent_id, &ask.phase.to_string()];
+        let kind = format!("{} {:?}", ask.phase, ask.backlog);
+        let filter = [ask.queue_id.as_str(), &ask.agent_id, &kind];
         let paginator = Paginator::new("chats", &filter, ask.page_size, &ask.page_token)?;
         self.ensure_consistency(ask.consistency).await?;
         let state = self.driver.state();
@@ -412,6 +414,7 @@ impl SupervisorService for SupervisorHandler {
             .filter(|c| {
                 ask.agent_id.is_empty() || c.holders().iter().any(|a| a.as_str() == ask.agent_id)
             })
+            .filter(|c| ask.backlog.is_none_or(|backlog| c.in_backlog() == backlog))
             .filter(|c| ask.phase == 0 || i32::from(view::phase_to_api(&c.phase)) == ask.phase);
         let (chats, next_page_token) = paginator.take_page(items, |c| c.id.as_str());
         Ok(Response::new(ListChatsResponse {
@@ -496,9 +499,6 @@ impl SupervisorService for SupervisorHandler {
                 // A replay must not bring back a removed message.
                 if let Some(view) = &mut explained.chat {
                     view.topic.clone_from(&chat.topic);
-                    if view.message != chat.message {
-                        view.message.clear();
-                    }
                 }
                 for event in &mut explained.events {
                     event.complete =
@@ -566,6 +566,28 @@ impl SupervisorService for SupervisorHandler {
             .write_chat_command(id, (&principal, &supervisor), origin, chat, command)
             .await?;
         Ok(Response::new(MoveChatResponse { chat: Some(chat) }))
+    }
+
+    async fn close_chat(
+        &self,
+        request: Request<CloseChatRequest>,
+    ) -> Result<Response<CloseChatResponse>, Status> {
+        let origin = origin_of(&request);
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let supervisor = principal.audit_name(request.supervisor_id);
+
+        let chat = ChatId::from(request.chat_id);
+        let command = Command::CloseChat {
+            chat: chat.clone(),
+            reason: request.reason,
+        };
+        let chat = self
+            .write_chat_command(id, (&principal, &supervisor), origin, chat, command)
+            .await?;
+
+        Ok(Response::new(CloseChatResponse { chat: Some(chat) }))
     }
 
     async fn resolve_escalation(

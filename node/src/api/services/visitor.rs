@@ -267,6 +267,7 @@ impl VisitorHandler {
                 .then_some(AgentId::from(request.preferred_agent_id)),
             lease_ms: read_duration("reconnect_timeout", request.reconnect_timeout, LEASE_MS)?
                 .unwrap_or(0),
+            by_email: false,
             visit: Box::new(VisitContext {
                 time_zone: calendar::zone(&request.time_zone)
                     .map_or_else(|_| String::new(), |_| request.time_zone.clone()),
@@ -349,10 +350,10 @@ impl VisitorService for VisitorHandler {
         }))
     }
 
-    async fn leave_message(
+    async fn request_call_back(
         &self,
-        request: Request<LeaveMessageRequest>,
-    ) -> Result<Response<LeaveMessageResponse>, Status> {
+        request: Request<RequestCallBackRequest>,
+    ) -> Result<Response<RequestCallBackResponse>, Status> {
         let origin = visitor_origin(&request);
         let principal = principal_of(&request);
         let request = request.into_inner();
@@ -360,17 +361,15 @@ impl VisitorService for VisitorHandler {
         let chat = ChatId::from(request.chat_id);
         self.authorize_chat(&principal, &chat).await?;
 
-        let command = Command::LeaveMessage {
+        let command = Command::RequestCallBack {
             chat: chat.clone(),
-            text: request.text,
-            contact: request.contact,
-            at: read_timestamp("call_back_at", request.call_back_at)?.unwrap_or(0),
+            at: read_timestamp("call_back_at", request.call_back_at)?,
         };
         let actor = format_actor("chat", chat.as_str());
         let command = prepare_command(self.driver.replica(), command);
         self.driver.write(id, actor, origin, command).await?;
 
-        Ok(Response::new(LeaveMessageResponse {
+        Ok(Response::new(RequestCallBackResponse {
             chat: Some(self.load_visitor_chat(&chat).await?),
         }))
     }

@@ -7,14 +7,15 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use meridian_routing::ids::{ChatId, Millis, QueueId};
-use meridian_routing::model::{PageState, Phase};
+use meridian_routing::model::Phase;
 use meridian_routing::state::{Chat, State};
 use parking_lot::Mutex;
 
 /// Number of entries at which those without waiting chats are evicted.
 const ADDRESSES_MAX: usize = 10_000;
 
-/// A deferred live chat stops counting this long after its visitor's lease expired.
+/// The chat of an absent visitor stops counting after this wait, so that an office is not locked
+/// out for a weekend.
 const VISITOR_GONE_MS: Millis = 3_600_000;
 
 /// An address and a queue.
@@ -43,9 +44,7 @@ impl WaitingSlot {
             )
         };
         let left = |chat: &Chat| {
-            let deferred = matches!(chat.phase, Phase::Deferred { .. });
-            deferred
-                && matches!(chat.page, PageState::Disconnected(until) if until + VISITOR_GONE_MS < state.meta().now)
+            !chat.visitor_present() && chat.waiting_since + VISITOR_GONE_MS < state.meta().now
         };
         let chat = state.chats().get(&self.chat);
         !self.started || chat.is_some_and(|chat| waits(&chat.phase) && !left(chat))

@@ -134,7 +134,7 @@ async fn count_chats(driver: &Driver, now: Millis) -> RegionalCounts {
             .take(SCAN_BATCH)
             .filter(|(_, chat)| chat.assist.is_none())
         {
-            if chat.phase == Phase::Waiting {
+            if chat.phase == Phase::Waiting && chat.visitor_present() {
                 counts.add_waiting(chat);
             }
             if chat.answered > now - FLOW_WINDOW_MS
@@ -200,6 +200,8 @@ fn summarize_queues(mut queues: Vec<(QueueState, u32)>, now: Millis) -> Wallboar
     let (mut total, mut targets, mut weights) = (MinuteStats::default(), 0, 0);
     for (queue, _) in &queues {
         board.waiting += queue.waiting;
+        board.backlog += queue.backlog;
+        board.pending += queue.pending;
         total.answered += queue.answered;
         total.in_target += queue.answered_in_target;
         total.abandoned += queue.abandoned;
@@ -218,6 +220,10 @@ fn summarize_queues(mut queues: Vec<(QueueState, u32)>, now: Millis) -> Wallboar
         board.oldest_arrived_at = to_timestamp(arrival);
         board.oldest_queue_id = queue.clone();
     }
+    let backlogs = queues
+        .iter()
+        .filter_map(|(queue, _)| queue.oldest_backlog_at);
+    board.oldest_backlog_at = backlogs.min_by_key(|since| since.to_millis());
     queues.sort_by_key(|(queue, target_ms)| {
         let wait = queue
             .oldest_arrived_at
@@ -226,7 +232,13 @@ fn summarize_queues(mut queues: Vec<(QueueState, u32)>, now: Millis) -> Wallboar
         let shortfall = queue
             .service_level_target
             .saturating_sub(queue.service_level.unwrap_or(100));
-        Reverse((percent_of_target, shortfall, queue.open, queue.received))
+        Reverse((
+            percent_of_target,
+            shortfall,
+            queue.backlog,
+            queue.open,
+            queue.received,
+        ))
     });
     for (mut queue, service_level_threshold_ms) in queues.into_iter().take(QUEUES_MAX) {
         // Free text could name a person.
@@ -303,6 +315,8 @@ mod tests {
             let queue = QueueState {
                 queue_id: i.to_string(),
                 waiting: 1,
+                backlog: 2,
+                oldest_backlog_at: to_timestamp(100 - i),
                 oldest_arrived_at: to_timestamp(i * 1_000),
                 answered: 3,
                 answered_in_target: 2,
@@ -323,6 +337,8 @@ mod tests {
             (12, Some(50), 80)
         );
         assert_eq!(board.oldest_queue_id, "1");
+        assert_eq!(board.backlog, 24);
+        assert_eq!(board.oldest_backlog_at.to_millis(), 88);
         assert!(!format!("{board:?}").contains("Ana"));
         let listed = board
             .queues

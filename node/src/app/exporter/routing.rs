@@ -43,10 +43,12 @@ fn register_queues(meter: &Meter, driver: &Arc<Driver>) {
             let c = state.queue_counts(id);
             for (phase, count) in [
                 ("waiting", c.waiting),
+                ("backlog", c.backlog),
                 ("offered", c.offered),
                 ("active", c.active),
                 ("wrap_up", c.wrap_up),
                 ("deferred", c.deferred),
+                ("pending", c.pending),
                 ("escalated", c.escalated),
             ] {
                 emit(
@@ -76,15 +78,28 @@ fn register_queues(meter: &Meter, driver: &Arc<Driver>) {
         }
     });
     type QueueReader = fn(&Driver, &State, &Queue) -> Option<f64>;
-    let gauges: [(MetricInfo, QueueReader); 3] = [
+    let gauges: [(MetricInfo, QueueReader); 4] = [
         (
             (
                 "meridian.queue.oldest_wait",
                 "s",
-                "Wait time of the oldest waiting chat in a queue; 0 if there is none.",
+                "Longest wait of a present visitor in a queue; 0 if there is none.",
             ),
             |d, state, q| {
                 let waited = state.oldest_waiting(&q.id).map(|at| (d.now() - at).max(0));
+                Some(waited.unwrap_or(0) as f64 / 1e3)
+            },
+        ),
+        (
+            (
+                "meridian.queue.oldest_backlog",
+                "s",
+                "Longest wait in a queue's backlog; 0 if it is empty.",
+            ),
+            |d, state, q| {
+                let waited = state
+                    .oldest_in_backlog(&q.id)
+                    .map(|at| (d.now() - at).max(0));
                 Some(waited.unwrap_or(0) as f64 / 1e3)
             },
         ),
@@ -345,7 +360,7 @@ fn register_totals(meter: &Meter, driver: &Arc<Driver>) {
             .filter(|d| d.due <= now);
         emit(due.filter_map(|d| d.email()).count() as f64, &[]);
     });
-    let totals: [MetricReader<Totals, u64>; 6] = [
+    let totals: [MetricReader<Totals, u64>; 7] = [
         (
             (
                 "meridian.chats.received",
@@ -366,17 +381,25 @@ fn register_totals(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.chats.abandoned",
                 "{chat}",
-                "Chats whose visitor left before an answer.",
+                "Chats closed because their visitor left before an answer.",
             ),
             |t| t.abandoned,
         ),
         (
             (
-                "meridian.chats.expired",
+                "meridian.chats.unanswered",
                 "{chat}",
-                "Chats closed after too many deferrals.",
+                "Chats closed after 14 days without an agent.",
             ),
-            |t| t.expired,
+            |t| t.unanswered,
+        ),
+        (
+            (
+                "meridian.chats.dismissed",
+                "{chat}",
+                "Chats that the staff closed without an answer.",
+            ),
+            |t| t.dismissed,
         ),
         (
             (

@@ -268,6 +268,10 @@ fn first_answers<'a>(
         if chat.answered != now || chat.index != index || chat.assist.is_some() {
             return None;
         }
+        // The backlog has its own target.
+        if chat.left_line {
+            return None;
+        }
         // Taking over a chat is not a first answer.
         let mut accepted = chat.events.iter().filter(|e| e.kind == EventKind::Accepted);
         if accepted.next()?.index != index {

@@ -18,7 +18,7 @@ use super::model::{
 use super::timeline::{read_event, write_event};
 
 pub(super) fn write_phase(p: &Phase) -> log::Phase {
-    use log::phase::{Deferred, Escalated, Held, Phase as Out, Waiting};
+    use log::phase::{Deferred, Escalated, Held, Pending, Phase as Out, Waiting};
     let held = |agent: &AgentId, until: Millis| Held {
         agent: agent.to_string(),
         until,
@@ -40,6 +40,10 @@ pub(super) fn write_phase(p: &Phase) -> log::Phase {
             due: *due,
             reason: *why as u32,
         }),
+        Phase::Pending { due, snoozed } => Out::Pending(Pending {
+            due: *due,
+            snoozed: *snoozed,
+        }),
         Phase::Escalated {
             channel,
             reference,
@@ -52,7 +56,8 @@ pub(super) fn write_phase(p: &Phase) -> log::Phase {
         Phase::Closed(how) => Out::Closed(match how {
             ChatOutcome::Answered => 1,
             ChatOutcome::Abandoned => 2,
-            ChatOutcome::Expired => 3,
+            ChatOutcome::Unanswered => 3,
+            ChatOutcome::Dismissed => 4,
         }),
     };
     log::Phase { phase: Some(out) }
@@ -75,6 +80,10 @@ pub(super) fn read_phase(p: Option<log::Phase>) -> CodecResult<Phase> {
             agent: AgentId::from(h.agent),
             until: h.until,
         },
+        In::Pending(p) => Phase::Pending {
+            due: p.due,
+            snoozed: p.snoozed,
+        },
         In::Escalated(t) => Phase::Escalated {
             channel: t.channel,
             reference: t.reference,
@@ -95,7 +104,8 @@ pub(super) fn read_phase(p: Option<log::Phase>) -> CodecResult<Phase> {
         }
         In::Closed(1) => Phase::Closed(ChatOutcome::Answered),
         In::Closed(2) => Phase::Closed(ChatOutcome::Abandoned),
-        In::Closed(3) => Phase::Closed(ChatOutcome::Expired),
+        In::Closed(3) => Phase::Closed(ChatOutcome::Unanswered),
+        In::Closed(4) => Phase::Closed(ChatOutcome::Dismissed),
         In::Closed(_) => return Err(CodecError::Missing("phase.closed")),
     })
 }
@@ -114,7 +124,7 @@ pub(super) fn write_chat(c: &Chat) -> log::Chat {
     let (languages, language_weights) = write_wanted_languages(&c.languages);
     let awaited = c.language.awaited.as_ref();
     let (page_node, page_gone) = match c.page {
-        PageState::Unknown => (None, None),
+        PageState::Unknown | PageState::Absent => (None, None),
         PageState::Connected(node) => (Some(node), None),
         PageState::Disconnected(until) => (None, Some(until)),
     };
@@ -172,8 +182,14 @@ pub(super) fn write_chat(c: &Chat) -> log::Chat {
         lease_ms: c.lease_ms,
         page_node,
         page_gone,
-        message: c.message.clone(),
-        contact: c.contact.clone(),
+        visitor_absent: !c.visitor_present(),
+        left_line: c.left_line,
+        backlog_due: c.backlog_due,
+        waiting_since: c.waiting_since,
+        handling_since: c.handling_since,
+        returning: c.returning,
+        ended_by: c.ended_by.map_or(0, |party| party as u32),
+        tags: c.tags.clone(),
         visit: Some(write_visit(&c.visit)),
         conversation: Some(write_conversation(&c.conversation)),
         call_back: c.call_back,
@@ -252,10 +268,16 @@ pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
         page: match (c.page_node, c.page_gone) {
             (Some(node), _) => PageState::Connected(node),
             (None, Some(until)) => PageState::Disconnected(until),
+            (None, None) if c.visitor_absent => PageState::Absent,
             (None, None) => PageState::Unknown,
         },
-        message: c.message,
-        contact: c.contact,
+        left_line: c.left_line,
+        backlog_due: c.backlog_due,
+        waiting_since: c.waiting_since,
+        handling_since: c.handling_since,
+        returning: c.returning,
+        ended_by: Party::ALL.into_iter().find(|p| *p as u32 == c.ended_by),
+        tags: c.tags,
         visit: read_visit(c.visit),
         conversation: read_conversation(c.conversation.unwrap_or_default()),
         call_back: c.call_back,

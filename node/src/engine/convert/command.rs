@@ -192,6 +192,7 @@ fn write_command(command: &Command) -> Wire {
                 kind: new.kind.clone(),
                 preferred_agent: new.preferred_agent.as_ref().map(|a| a.to_string()),
                 lease_ms: new.lease_ms,
+                by_email: new.by_email,
                 visit: Some(conversation::write_visit(&new.visit)),
                 resolved: new
                     .resolved
@@ -322,16 +323,38 @@ fn write_command(command: &Command) -> Wire {
             chat: chat.to_string(),
             node: *node,
         }),
-        Command::LeaveMessage {
-            chat,
-            text,
-            contact,
-            at,
-        } => Wire::LeaveMessage(log::LeaveMessage {
+        Command::RequestCallBack { chat, at } => Wire::RequestCallBack(log::RequestCallBack {
             chat: chat.to_string(),
-            text: text.clone(),
-            contact: contact.clone(),
             at: *at,
+        }),
+        Command::SetPending {
+            agent,
+            epoch,
+            chat,
+            snooze_until,
+        } => Wire::SetPending(log::SetPending {
+            agent: agent.to_string(),
+            epoch: *epoch,
+            chat: chat.to_string(),
+            snooze_until: *snooze_until,
+        }),
+        Command::ResumeChat { agent, epoch, chat } => {
+            Wire::ResumeChat(of_agent(agent, epoch, Some(chat)))
+        }
+        Command::SetTags {
+            agent,
+            epoch,
+            chat,
+            tags,
+        } => Wire::SetTags(log::SetTags {
+            agent: agent.to_string(),
+            epoch: *epoch,
+            chat: chat.to_string(),
+            tags: tags.clone(),
+        }),
+        Command::CloseChat { chat, reason } => Wire::CloseChat(log::CloseChat {
+            chat: chat.to_string(),
+            reason: reason.clone(),
         }),
         Command::Escalate {
             agent,

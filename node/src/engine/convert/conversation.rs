@@ -159,6 +159,7 @@ pub(super) fn write_batch(batch: &MessageBatch) -> log::SendMessages {
         internal: batch.list == EntryList::Internal,
         sender: batch.sender.clone(),
         first_sequence: batch.first_sequence,
+        by_email: batch.by_email,
         messages: batch.messages.iter().map(write_content).collect(),
     }
 }
@@ -171,6 +172,7 @@ pub(super) fn read_batch(batch: log::SendMessages) -> CodecResult<MessageBatch> 
         list: EntryList::from_internal(batch.internal),
         sender: batch.sender,
         first_sequence: batch.first_sequence,
+        by_email: batch.by_email,
         messages: messages.collect::<CodecResult<_>>()?,
     })
 }
@@ -232,7 +234,7 @@ pub(super) fn write_conversation(c: &Conversation) -> log::Conversation {
         agent_read: c.agent_read,
         last_staff_number: c.last_staff_number,
         last_visitor_number: c.last_visitor_number,
-        left_message_number: c.left_message_number,
+        awaits_visitor: c.awaits_visitor,
         unanswered_since: c.unanswered_since,
         idle_due: c.idle_due,
         idle_ends: c.idle_ends,
@@ -265,7 +267,7 @@ pub(super) fn read_conversation(c: log::Conversation) -> Conversation {
         agent_read: c.agent_read,
         last_staff_number: c.last_staff_number,
         last_visitor_number: c.last_visitor_number,
-        left_message_number: c.left_message_number,
+        awaits_visitor: c.awaits_visitor,
         unanswered_since: c.unanswered_since,
         idle_due: c.idle_due,
         idle_ends: c.idle_ends,

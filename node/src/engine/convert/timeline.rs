@@ -98,6 +98,7 @@ fn write_reason(reason: &DecisionReason) -> (u32, Vec<u64>, &str) {
         }
         DecisionReason::QueueCap(queue) => (10, Vec::new(), queue.as_str()),
         DecisionReason::CapacityReserved => plain(11),
+        DecisionReason::LastSlot => plain(50),
         DecisionReason::Declined(kept) => with(12, *kept as u64),
         DecisionReason::Named(by) => (13, Vec::new(), by),
         DecisionReason::Affinity(belongs) => with(14, *belongs as u64),
@@ -148,6 +149,7 @@ fn read_reason(number: u32, figures: &[u64], name: String) -> Option<DecisionRea
         },
         10 => DecisionReason::QueueCap(name.into()),
         11 => DecisionReason::CapacityReserved,
+        50 => DecisionReason::LastSlot,
         12 => DecisionReason::Declined(i64::try_from(first?).ok()?),
         13 => DecisionReason::Named(name),
         14 => DecisionReason::Affinity(read_affinity(first?)?),
@@ -193,7 +195,7 @@ mod tests {
             );
         }
         // The compiler checks that encoding is exhaustive. This checks decoding.
-        assert_eq!(numbers, (1..=29).collect());
+        assert_eq!(numbers, (1..=29).chain([50]).collect());
         assert_eq!(read_reason(9, &[1, u64::MAX, 3], String::new()), None);
         assert_eq!(read_reason(2, &[], String::new()), None);
     }

@@ -43,6 +43,7 @@ pub fn phase_to_api(phase: &Phase) -> api::ChatPhase {
         Phase::Active { .. } => api::ChatPhase::Active,
         Phase::WrapUp { .. } => api::ChatPhase::WrapUp,
         Phase::Deferred { .. } => api::ChatPhase::Deferred,
+        Phase::Pending { .. } => api::ChatPhase::Pending,
         Phase::Escalated { .. } => api::ChatPhase::Escalated,
         Phase::Closed(_) => api::ChatPhase::Closed,
     }
@@ -52,9 +53,14 @@ fn close_reason(c: &Chat) -> api::CloseReason {
     match c.phase {
         Phase::Closed(ChatOutcome::Answered) => api::CloseReason::Answered,
         Phase::Closed(ChatOutcome::Abandoned) => api::CloseReason::Abandoned,
-        Phase::Closed(ChatOutcome::Expired) => api::CloseReason::Expired,
+        Phase::Closed(ChatOutcome::Unanswered) => api::CloseReason::Unanswered,
+        Phase::Closed(ChatOutcome::Dismissed) => api::CloseReason::Dismissed,
         _ => api::CloseReason::Unspecified,
     }
+}
+
+fn is_snoozed(c: &Chat) -> bool {
+    matches!(c.phase, Phase::Pending { snoozed: true, .. })
 }
 
 /// Converts a chat. Computes its queue position from `state`, which may no longer contain it.
@@ -118,8 +124,11 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
             PageState::Disconnected(until) if !c.is_closed() => to_timestamp(until),
             _ => None,
         },
-        message: c.message.clone(),
-        contact: c.contact.clone(),
+        visitor_present: c.visitor_present() && !c.is_closed(),
+        backlog: c.in_backlog(),
+        waiting_since: to_timestamp(c.waiting_since),
+        snoozed: is_snoozed(c),
+        tags: c.tags.clone(),
         call_back_at: to_timestamp(c.call_back),
         escalation_channel,
         escalation_reference,
@@ -156,7 +165,7 @@ pub fn response_times_to_api(times: &ResponseTimes) -> Option<api::ResponseTimes
 pub fn visitor_chat_to_api(state: &State, c: &Chat) -> api::VisitorChat {
     let agent = match &c.phase {
         Phase::Active { agent } | Phase::WrapUp { agent, .. } => Some(agent),
-        Phase::Closed(_) => c.answered_by.as_ref(),
+        Phase::Pending { .. } | Phase::Closed(_) => c.answered_by.as_ref(),
         _ => None,
     };
     let agent = agent.and_then(|id| state.agents().get(id));
@@ -200,8 +209,7 @@ pub fn visitor_chat_to_api(state: &State, c: &Chat) -> api::VisitorChat {
         joined_names: joined.map(|a| a.config.name.clone()).collect(),
         close_reason: close_reason(c).into(),
         topic: c.topic.clone(),
-        message: c.message.clone(),
-        contact: c.contact.clone(),
+        snoozed: is_snoozed(c),
         call_back_at: to_timestamp(c.call_back),
         escalation_channel: match &c.phase {
             Phase::Escalated { channel, .. } => channel.clone(),
@@ -384,6 +392,9 @@ pub fn queue_state_to_api(state: &State, q: &Queue, now: Millis) -> api::QueueSt
         open,
         opens_at: next.and_then(to_timestamp),
         waiting: counts.waiting,
+        backlog: counts.backlog,
+        oldest_backlog_at: state.oldest_in_backlog(&q.id).and_then(to_timestamp),
+        pending: counts.pending,
         offered: counts.offered,
         active: counts.active,
         deferred: counts.deferred,
@@ -579,7 +590,9 @@ fn event_kind_to_api(kind: EventKind) -> api::ChatEventKind {
         EventKind::ShiftOver => api::ChatEventKind::ShiftEnded,
         EventKind::LanguageChanged => api::ChatEventKind::LanguageChanged,
         EventKind::VisitorGone => api::ChatEventKind::VisitorDisconnected,
-        EventKind::MessageLeft => api::ChatEventKind::MessageLeft,
+        EventKind::VisitorReturned => api::ChatEventKind::VisitorReturned,
+        EventKind::Pending => api::ChatEventKind::Pending,
+        EventKind::CallBackRequested => api::ChatEventKind::CallBackRequested,
         EventKind::Escalated => api::ChatEventKind::Escalated,
         EventKind::Overdue => api::ChatEventKind::Overdue,
         EventKind::Resumed => api::ChatEventKind::Resumed,
@@ -654,8 +667,8 @@ mod tests {
         "LanguageOption.available_now",
         "LanguageOption.language",
         "LeaveChatResponse.chat",
-        "LeaveMessageResponse.chat",
         "RateChatResponse.chat",
+        "RequestCallBackResponse.chat",
         "SetContactDetailsResponse.chat",
         "StartChatResponse.chat",
         "StartChatResponse.ignored",
@@ -671,7 +684,6 @@ mod tests {
         "VisitorChat.chat_id",
         "VisitorChat.close_reason",
         "VisitorChat.closed_at",
-        "VisitorChat.contact",
         "VisitorChat.contact_details",
         "VisitorChat.due_at",
         "VisitorChat.escalation_channel",
@@ -680,12 +692,12 @@ mod tests {
         "VisitorChat.language",
         "VisitorChat.language_choice_needed",
         "VisitorChat.language_options",
-        "VisitorChat.message",
         "VisitorChat.opens_at",
         "VisitorChat.phase",
         "VisitorChat.position",
         "VisitorChat.queue_closed",
         "VisitorChat.rating",
+        "VisitorChat.snoozed",
         "VisitorChat.topic",
         "VisitorChat.unread",
     ];

@@ -2,6 +2,7 @@
 
 mod permissions;
 mod streams;
+mod waiting;
 
 use meridian_node::engine::convert::command::{self, RequestKey};
 use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
@@ -331,12 +332,6 @@ async fn card_numbers_reach_no_file_unless_the_queue_keeps_them() {
     let (card, kept) = ("4111 1111 1111 1111", "5555 5555 5555 4444");
     let fixture = AuthFixture::with_bank(&[]).await;
     let visitor = fixture.open_chat(json!({"topic": card})).await;
-    let left = json!({"requestId": "left", "text": card, "contact": "a@example.com"});
-    fixture
-        .open_chat(json!({"languages": ["fi"]}))
-        .await
-        .call_ok("VisitorService/LeaveMessage", left)
-        .await;
     visitor.call_ok(SEND, message_body(1, &["hi", card])).await;
     let mut anna = fixture.log_in("anna").await;
     anna.accept_offer(&fixture).await;

@@ -194,7 +194,8 @@ async fn removal_and_sweeps_delete_only_unused_files() {
         );
     }
     f.close_chat(&chat).await;
-    assert_fails(f.upload_file(&by_anna, "late").await, 400, "CHAT_CLOSED");
+    let by_visitor = format!("chat_id={chat}&name=a.txt");
+    assert_fails(f.upload_file(&by_visitor, "late").await, 400, "CHAT_CLOSED");
     // Retention leaves such a folder behind.
     let expired = dir.path().join("expired");
     std::fs::create_dir(&expired).unwrap();

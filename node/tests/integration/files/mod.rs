@@ -131,8 +131,8 @@ impl FilesFixture {
         let started = self.call("VisitorService/StartChat", request).await;
         if !contact.is_empty() {
             let chat = &started["chat"]["chatId"];
-            let request = json!({"requestId": unique_id(), "chatId": chat, "contact": contact});
-            self.call("VisitorService/LeaveMessage", request).await;
+            let request = json!({"requestId": unique_id(), "chatId": chat, "email": contact});
+            self.call("VisitorService/SetContactDetails", request).await;
         }
         self.anna.accept_next().await
     }

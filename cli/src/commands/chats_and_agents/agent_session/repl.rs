@@ -5,9 +5,10 @@ use std::time::Duration;
 use clap::{Parser, Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::agent_action::Action;
-use meridian_proto::time::to_nonzero_duration;
+use meridian_proto::time::{to_nonzero_duration, to_timestamp};
 
 use crate::commands::chats_and_agents::chat_actions::DestinationArgs;
+use crate::output::DisplayClock;
 use crate::time::parse_duration;
 
 /// One line of input.
@@ -34,6 +35,25 @@ enum ReplCommand {
     End { chat: Option<String> },
     /// Finish the wrap-up of a chat
     Done { chat: Option<String> },
+    /// Free the slot until the visitor replies
+    Pending { chat: Option<String> },
+    /// Free the slot until the visitor replies or the time is up
+    Snooze {
+        /// Time until the chat returns, such as 2h or 3d
+        #[arg(value_parser = parse_duration)]
+        time: Duration,
+        chat: Option<String>,
+    },
+    /// Take a pending chat back
+    Resume { chat: String },
+    /// Replace the tags of a chat
+    Tags {
+        /// The new tags; none removes all
+        tags: Vec<String>,
+        /// Chat id
+        #[arg(long)]
+        chat: Option<String>,
+    },
     /// Transfer a chat
     Transfer {
         chat: Option<String>,
@@ -176,6 +196,26 @@ fn build_action(command: ReplCommand, chats: &ReplChats) -> Result<Option<Action
             let chat_id = resolve_chat(chat, &chats.wrap_up, "in wrap-up")?;
             Action::FinishWrapUp(api::FinishWrapUp { chat_id })
         }
+        ReplCommand::Pending { chat } => Action::SetPending(api::SetPending {
+            chat_id: active(chat)?,
+            snooze_until: None,
+        }),
+        ReplCommand::Snooze { time, chat } => {
+            let until = DisplayClock::system()
+                .now_ms
+                .saturating_add_unsigned(ms(time));
+            Action::SetPending(api::SetPending {
+                chat_id: active(chat)?,
+                snooze_until: to_timestamp(until),
+            })
+        }
+        ReplCommand::Resume { chat } => Action::ResumeChat(api::ResumeChat { chat_id: chat }),
+        ReplCommand::Tags { tags, chat } => {
+            let mut owned = [&chats.active[..], &chats.wrap_up].concat();
+            owned.dedup();
+            let chat_id = resolve_chat(chat, &owned, "yours")?;
+            Action::SetTags(api::SetTags { chat_id, tags })
+        }
         ReplCommand::Transfer {
             chat,
             to,
@@ -304,6 +344,30 @@ mod tests {
         assert!(matches!(action_for("end a2"), Action::EndChat(e) if e.chat_id == "a2"));
         assert_eq!(parse_line("  ", &sample_chats()), ReplInput::Nothing);
         assert_eq!(parse_line("off", &sample_chats()), ReplInput::SignOff);
+    }
+
+    #[test]
+    fn parses_pending_snooze_and_tags() {
+        let Action::SetPending(pending) = action_for("pending a1") else {
+            panic!("a pending chat");
+        };
+        assert_eq!(pending.snooze_until, None);
+
+        let before = DisplayClock::system().now_ms;
+        let Action::SetPending(snooze) = action_for("snooze 2h a1") else {
+            panic!("a snooze");
+        };
+        let start = snooze.snooze_until.to_millis() - 7_200_000;
+        assert!((before..=DisplayClock::system().now_ms).contains(&start));
+
+        let Action::SetTags(tags) = action_for("tags refund 'late delivery' --chat a2") else {
+            panic!("tags");
+        };
+        assert_eq!(tags.tags, ["refund", "late delivery"]);
+        assert_eq!(
+            output_for("tags x"),
+            "several chats are yours; name one: a1, a2"
+        );
     }
 
     #[test]

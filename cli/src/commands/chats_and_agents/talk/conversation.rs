@@ -246,6 +246,8 @@ fn describe_waiting(chat: &api::VisitorChat) -> Option<String> {
         api::ChatPhase::Offered => "calling an agent".to_owned(),
         api::ChatPhase::Deferred if chat.due_at.is_none() => "no agent is available".to_owned(),
         api::ChatPhase::Deferred => format!("an agent is expected {due}"),
+        api::ChatPhase::Pending if chat.snoozed => format!("the team will be back {due}"),
+        api::ChatPhase::Pending => "the team waits for your reply".to_owned(),
         api::ChatPhase::Escalated => format!("continues by {}", chat.escalation_channel),
         _ => return None,
     })

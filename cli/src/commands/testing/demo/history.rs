@@ -95,7 +95,7 @@ impl DemoChatCounts {
     fn count_chat(&mut self, chat: &api::Chat) {
         let counter = match (chat.phase(), chat.close_reason()) {
             (api::ChatPhase::Active | api::ChatPhase::WrapUp, _) => &mut self.talking,
-            (api::ChatPhase::Closed, api::CloseReason::Answered) => &mut self.answered,
+            _ if was_served(chat) => &mut self.answered,
             (api::ChatPhase::Closed, api::CloseReason::Abandoned) => &mut self.abandoned,
             (api::ChatPhase::Closed | api::ChatPhase::Deferred, _) => &mut self.deferred,
             _ => &mut self.waiting,
@@ -238,6 +238,13 @@ impl Visit {
             };
         }
     }
+}
+
+/// Returns true if a chat closed after an agent took it. A short chat may end before their first
+/// message.
+pub fn was_served(chat: &api::Chat) -> bool {
+    chat.close_reason() == api::CloseReason::Answered
+        || (chat.phase() == api::ChatPhase::Closed && chat.answered_at.is_some())
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use meridian_proto::livechat::v1::{Agent, ChatPhase, CloseReason, LanguageLevel}
 use meridian_proto::time::ToMillis as _;
 
 use super::final_state::FinalState;
-use super::history::DemoHistoryEntries;
+use super::history::{DemoHistoryEntries, was_served};
 use super::plan::{HUMAN_SPEEDUP, simulated_hour};
 use super::report::{DemoReport, Percentiles};
 
@@ -37,16 +37,16 @@ pub fn summarize_run(
         };
         let chat = &record.chat;
         match (chat.phase(), chat.close_reason()) {
-            (ChatPhase::Closed, CloseReason::Answered) => report.answered += 1,
+            _ if was_served(chat) => report.answered += 1,
             (ChatPhase::Closed, CloseReason::Abandoned) => {
                 report.abandoned += 1;
                 abandoned_waits.extend(visit.left_ms);
             }
-            (ChatPhase::Closed, CloseReason::Expired) => report.expired += 1,
+            (ChatPhase::Closed, CloseReason::Unanswered) => report.expired += 1,
             (ChatPhase::Deferred, _) => report.deferred += 1,
             _ => report.open += 1,
         }
-        if chat.close_reason() != CloseReason::Answered {
+        if !was_served(chat) {
             continue;
         }
         waits.push(chat.answered_at.to_millis() - chat.arrived_at.to_millis());

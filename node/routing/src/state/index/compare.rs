@@ -15,11 +15,6 @@ impl Index {
                 Err(format!("10: the index of {what} does not match the state"))
             }
         };
-        let arrivals = |i: &Index| {
-            let some = i.arrivals.iter().filter(|(_, s)| !s.is_empty());
-            some.map(|(q, s)| (q.clone(), s.clone()))
-                .collect::<BTreeMap<_, _>>()
-        };
         let order = |i: &Index| {
             let some = i.order.iter().filter(|(_, s)| !s.is_empty());
             some.map(|(q, s)| (q.clone(), s.iter().cloned().collect::<Vec<_>>()))
@@ -44,7 +39,9 @@ impl Index {
         differ("holdings", self.holdings == other.holdings)?;
         differ("counts", counts(self) == counts(other))?;
         differ("conversations", talks(self) == talks(other))?;
-        differ("arrivals", arrivals(self) == arrivals(other))?;
+        differ("arrivals", same_sets(&self.arrivals, &other.arrivals))?;
+        differ("the backlog", same_sets(&self.backlog, &other.backlog))?;
+        differ("parked chats", same_sets(&self.parked, &other.parked))?;
         differ("order", order(self) == order(other))?;
         differ("sessions by node", self.nodes == other.nodes)?;
         differ("agents by schedule", self.by_schedule == other.by_schedule)?;
@@ -118,4 +115,13 @@ impl Index {
         differ("agents at work", self.at_work == other.at_work)?;
         differ("service", self.slides == other.slides)
     }
+}
+
+/// Compares two maps of sets. An empty set equals a missing one.
+fn same_sets<K: Ord, V: Ord>(
+    one: &BTreeMap<K, BTreeSet<V>>,
+    other: &BTreeMap<K, BTreeSet<V>>,
+) -> bool {
+    let filled = one.iter().filter(|(_, set)| !set.is_empty());
+    filled.eq(other.iter().filter(|(_, set)| !set.is_empty()))
 }

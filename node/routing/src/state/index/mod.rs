@@ -14,7 +14,11 @@ use std::sync::Arc;
 use crate::ids::*;
 use crate::model::CloseTarget;
 use crate::model::eligibility::{AgentGroup, ChatGroup, Eligibility, ResolvedStep};
+use crate::state::Chat;
 use crate::state::index::available_agents::{AgentOrderings, AvailableAgents, ReadyRow};
+
+/// Added to the sort key of a chat that yields to present visitors. It is far above any time.
+pub(crate) const BACKLOG_KEY_OFFSET: i64 = 1 << 60;
 
 /// A timer of the state machine.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,8 +39,12 @@ pub(crate) enum Deadline {
     Reoffer(ChatId),
     /// A chat stops waiting for one language.
     Language(ChatId),
-    /// A chat reaches its maximum wait.
+    /// A chat reaches its maximum wait, or a chat of the backlog expires.
     MaxWait(ChatId),
+    /// A chat of the backlog passes its target.
+    Backlog(ChatId),
+    /// A pending chat times out, or its snooze ends.
+    Pending(ChatId),
     /// A closed chat leaves the state.
     Evict(ChatId),
     /// A visitor's last agent is no longer preferred.
@@ -65,10 +73,14 @@ pub(crate) struct Index {
     pub deadlines: BTreeSet<(Millis, Deadline)>,
     pub holdings: BTreeMap<AgentId, Holding>,
     pub counts: BTreeMap<QueueId, QueueCounts>,
-    /// Chats with an agent, by the minute since 1970 in which they were answered.
+    /// Chats with an agent, by the minute since 1970 in which their handling began.
     pub conversations: BTreeMap<QueueId, BTreeMap<i64, OpenConversations>>,
-    /// Waiting chats by arrival.
+    /// Waiting chats of present visitors, by the start of their wait.
     pub arrivals: BTreeMap<QueueId, BTreeSet<(Millis, ChatId)>>,
+    /// Waiting chats of absent visitors, by the start of their wait.
+    pub backlog: BTreeMap<QueueId, BTreeSet<(Millis, ChatId)>>,
+    /// Pending and escalated chats by their last agent.
+    pub parked: BTreeMap<AgentId, BTreeSet<ChatId>>,
     /// Chats in line, in serving order. Supports lookup of a chat's position.
     pub order: BTreeMap<QueueId, indexset::BTreeSet<(i64, ChatId)>>,
     pub nodes: BTreeMap<NodeId, BTreeSet<AgentId>>,
@@ -179,8 +191,10 @@ pub(crate) struct ChatRow {
 /// Chats of a queue by phase.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct QueueCounts {
-    /// In line.
+    /// In line, with the visitor present.
     pub waiting: u32,
+    /// In line, with the visitor absent.
+    pub backlog: u32,
     /// On offer.
     pub offered: u32,
     /// With an agent.
@@ -189,6 +203,8 @@ pub struct QueueCounts {
     pub wrap_up: u32,
     /// Deferred.
     pub deferred: u32,
+    /// Waiting for the visitor, or snoozed.
+    pub pending: u32,
     /// Escalated to an external channel.
     pub escalated: u32,
 }
@@ -215,9 +231,21 @@ impl Index {
     pub(crate) fn queue_at_work(&self, queue: &QueueId) -> usize {
         self.at_work.get(queue).copied().unwrap_or(0)
     }
-    /// Returns the number of chats in line, including those past the maximum wait.
+    /// Returns the number of chats in line, including those past the maximum wait. Excludes chats
+    /// that yield to present visitors.
     pub(crate) fn line_length(&self, queue: &QueueId) -> u32 {
-        self.order.get(queue).map_or(0, |order| order.len() as u32)
+        let backlog_start = (BACKLOG_KEY_OFFSET / 2, ChatId::default());
+        let order = self.order.get(queue).filter(|order| !order.is_empty());
+        order.map_or(0, |order| order.rank(&backlog_start) as u32)
+    }
+    /// Returns the waiting chats of the chat's queue whose visitors are as present as its own.
+    pub(crate) fn arrivals_mut(&mut self, chat: &Chat) -> &mut BTreeSet<(Millis, ChatId)> {
+        let queues = if chat.visitor_present() {
+            &mut self.arrivals
+        } else {
+            &mut self.backlog
+        };
+        queues.entry(chat.queue.clone()).or_default()
     }
     /// Returns the group and step of a chat in line.
     pub(crate) fn chat_group_of(&self, chat: &ChatId) -> Option<(ChatGroupId, usize)> {
@@ -268,6 +296,8 @@ impl Deadline {
             | Self::NextStep(c)
             | Self::Reoffer(c)
             | Self::MaxWait(c)
+            | Self::Backlog(c)
+            | Self::Pending(c)
             | Self::Lease(c)
             | Self::Idle(c)
             | Self::Escalated(c)

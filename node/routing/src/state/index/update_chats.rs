@@ -16,11 +16,13 @@ impl Index {
     fn update_counts(&mut self, chat: &Chat, up: bool) {
         let counts = self.counts.entry(chat.queue.clone()).or_default();
         let count = match &chat.phase {
+            Phase::Waiting if !chat.visitor_present() => &mut counts.backlog,
             Phase::Waiting => &mut counts.waiting,
             Phase::Offered { .. } => &mut counts.offered,
             Phase::Active { .. } => &mut counts.active,
             Phase::WrapUp { .. } => &mut counts.wrap_up,
             Phase::Deferred { .. } => &mut counts.deferred,
+            Phase::Pending { .. } => &mut counts.pending,
             Phase::Escalated { .. } => &mut counts.escalated,
             Phase::Closed(_) => return,
         };
@@ -30,18 +32,18 @@ impl Index {
         }
     }
 
-    /// Adds an answered chat to the bucket for its answer minute, or removes it.
+    /// Adds a chat to the bucket for the minute in which its handling began, or removes it.
     fn update_conversations(&mut self, chat: &Chat, up: bool) {
         let minutes = self.conversations.entry(chat.queue.clone()).or_default();
-        let minute = chat.answered.div_euclid(MINUTE_MS);
+        let minute = chat.handling_since.div_euclid(MINUTE_MS);
         let talks = minutes.entry(minute).or_default();
         if up {
             talks.count += 1;
-            talks.answered_sum += chat.answered;
+            talks.answered_sum += chat.handling_since;
             return;
         }
         talks.count -= 1;
-        talks.answered_sum -= chat.answered;
+        talks.answered_sum -= chat.handling_since;
         if talks.count == 0 {
             minutes.remove(&minute);
         }
@@ -120,6 +122,14 @@ impl State {
                 index.assists.remove(of);
             }
         }
+        if let Some(agent) = chat.parked_by()
+            && let Some(parked) = index.parked.get_mut(agent)
+        {
+            parked.remove(id);
+            if parked.is_empty() {
+                index.parked.remove(agent);
+            }
+        }
         index.transferred.remove(id);
         let holders = chat.holders().to_vec();
         for agent in &holders {
@@ -136,9 +146,8 @@ impl State {
             if let Some(set) = index.order.get_mut(&chat.queue) {
                 set.remove(&key);
             }
-            if let Some(set) = index.arrivals.get_mut(&chat.queue) {
-                set.remove(&(chat.arrived, id.clone()));
-            }
+            let arrival = (chat.waiting_since, id.clone());
+            index.arrivals_mut(chat).remove(&arrival);
             let (queue, length) = (chat.queue.clone(), index.line_length(&chat.queue));
             self.leave_chat_group(chat_group, step, &key);
             self.recheck_reservations(|step| {
@@ -162,23 +171,23 @@ impl State {
             Phase::Offered { until, .. } => deadlines.push((*until, Deadline::Offer(id.clone()))),
             Phase::WrapUp { until, .. } => deadlines.push((*until, Deadline::WrapUp(id.clone()))),
             Phase::Deferred { due, .. } => deadlines.push((*due, Deadline::Due(id.clone()))),
+            Phase::Pending { due, .. } => deadlines.push((*due, Deadline::Pending(id.clone()))),
             Phase::Escalated { due, .. } => deadlines.push((*due, Deadline::Escalated(id.clone()))),
             Phase::Closed(_) => {
                 let until = self.eviction_time(&chat);
                 deadlines.extend(until.map(|until| (until, Deadline::Evict(id.clone()))));
             }
         }
-        // The visitor need not stay connected while the chat is deferred.
         if let PageState::Disconnected(until) = chat.page
-            && !matches!(
-                chat.phase,
-                Phase::Deferred { .. } | Phase::WrapUp { .. } | Phase::Closed(_)
-            )
+            && !chat.is_closed()
         {
             deadlines.push((until, Deadline::Lease(id.clone())));
         }
         if let Some(until) = chat.language_deadline() {
             deadlines.push((until, Deadline::Language(id.clone())));
+        }
+        if chat.yields_to_live() {
+            deadlines.push((chat.backlog_due, Deadline::Backlog(id.clone())));
         }
         let waits = chat.in_line();
         let chat_group = waits.then(|| self.join_chat_group(id, &mut deadlines));
@@ -194,6 +203,10 @@ impl State {
             let holding = index.holdings.entry(agent.clone()).or_default();
             holding.load += chat.weight;
             holding.chats.insert(id.clone());
+        }
+        if let Some(agent) = chat.parked_by() {
+            let parked = index.parked.entry(agent.clone()).or_default();
+            parked.insert(id.clone());
         }
         if waits && chat.transferred_by.is_some() {
             index.transferred.insert(id.clone());

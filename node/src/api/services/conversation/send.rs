@@ -42,13 +42,20 @@ impl ConversationHandler {
             list: scope.list,
             sender: request.sender_id,
             first_sequence: request.first_sequence,
+            by_email: false,
             messages: request
                 .messages
                 .into_iter()
                 .map(|message| build_content(&self.driver, scope, message))
                 .collect::<Result<_, _>>()?,
         };
-        let (repeat, closed) = (chat.conversation.find_repeat(&batch), chat.is_closed());
+        let repeat = chat.conversation.find_repeat(&batch);
+        let is_late_note = scope.list == EntryList::Internal
+            && match scope.person {
+                Person::Agent(agent) => self.driver.state().may_annotate(&chat, agent),
+                Person::Visitor | Person::Supervisor(_) => false,
+            };
+        let closed = chat.is_closed() && !is_late_note;
         // The core would have to copy a chat that is still shared.
         drop(chat);
         let count = batch.messages.len() as u32;

@@ -31,7 +31,7 @@ use crate::ops::background::drain::DrainTimer;
 const CHATS_MAX: usize = 100;
 
 impl ConversationHandler {
-    /// Streams the public list. The stream holds the lease of a live chat.
+    /// Streams the public list. The stream keeps the visitor present.
     pub(super) async fn stream_to_visitor(
         &self,
         caller: ChatCaller,
@@ -44,7 +44,7 @@ impl ConversationHandler {
             after_note_number: 0,
         };
         let chat = check_cursor(&self.driver, &self.history, &caller, &cursor).await?;
-        let is_live = chat.lease_ms > 0 && !chat.is_closed();
+        let is_live = chat.tracks_presence();
         let page = is_live.then(|| self.presence.register_page(&self.driver, id));
         let watch =
             ConversationWatch::new(&self.driver, self.history.clone(), caller, vec![cursor]);

@@ -35,6 +35,7 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             kind: n.kind,
             preferred_agent: n.preferred_agent.map(agent),
             lease_ms: n.lease_ms,
+            by_email: n.by_email,
             visit: conversation::read_visit(n.visit),
         }),
         Wire::LeaveChat(c) => Command::LeaveChat { chat: id(c.chat) },
@@ -132,11 +133,30 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             chat: id(v.chat),
             node: v.node,
         },
-        Wire::LeaveMessage(m) => Command::LeaveMessage {
-            chat: id(m.chat),
-            text: m.text,
-            contact: m.contact,
-            at: m.at,
+        Wire::RequestCallBack(r) => Command::RequestCallBack {
+            chat: id(r.chat),
+            at: r.at,
+        },
+        Wire::SetPending(p) => Command::SetPending {
+            agent: agent(p.agent),
+            epoch: p.epoch,
+            chat: id(p.chat),
+            snooze_until: p.snooze_until,
+        },
+        Wire::ResumeChat(a) => Command::ResumeChat {
+            agent: agent(a.agent),
+            epoch: a.epoch,
+            chat: id(a.chat),
+        },
+        Wire::SetTags(t) => Command::SetTags {
+            agent: agent(t.agent),
+            epoch: t.epoch,
+            chat: id(t.chat),
+            tags: t.tags,
+        },
+        Wire::CloseChat(c) => Command::CloseChat {
+            chat: id(c.chat),
+            reason: c.reason,
         },
         Wire::Escalate(e) => Command::Escalate {
             agent: agent(e.agent),

@@ -116,6 +116,7 @@ fn play_chat(day: i64) -> anyhow::Result<(Chat, Vec<EntryRow>)> {
             list: EntryList::Public,
             sender: "page".to_owned(),
             first_sequence: 1,
+            by_email: false,
             messages: vec!["text".into(); MESSAGES],
         }),
         Command::LeaveChat { chat: "c".into() },

@@ -1,0 +1,77 @@
+//! The backlog: waiting chats whose visitor is absent.
+//!
+//! Such a chat yields to present visitors until it passes the queue's target, counted in staffed
+//! hours. It stays in line while its queue is closed, and is never deferred. It therefore causes no
+//! work between its last relaxation step, its target and its expiry.
+
+use crate::ids::*;
+use crate::limits::BACKLOG_MAX;
+use crate::model::effect::Reject;
+use crate::model::service_level::StatsEvent;
+use crate::model::*;
+use crate::state::{Chat, State};
+
+impl State {
+    /// Moves a chat whose visitor became absent to the backlog. A call-back keeps its time.
+    pub(crate) fn join_backlog(&mut self, id: &ChatId) {
+        let chat = &self.chats[id];
+        let is_first_wait = chat.answered == 0;
+        let deferral = chat.deferred();
+
+        // A visitor who was told to come back later abandons nothing.
+        let was_in_line = matches!(deferral, None | Some(DeferralReason::MaxWait));
+        if is_first_wait && was_in_line && !chat.left_line {
+            self.count_event(&chat.queue.clone(), StatsEvent::Abandoned);
+        }
+
+        let backlog_due = self.backlog_due(&self.chats[id]);
+        self.edit_chat(id, |c| {
+            if deferral.is_some_and(|why| why != DeferralReason::CallBack) {
+                c.phase = Phase::Waiting;
+            }
+            c.left_line |= is_first_wait;
+            c.backlog_due = backlog_due;
+            c.handling_since = 0;
+        });
+    }
+
+    /// Defers the waiting chat of a visitor who returned, if a present visitor's would be.
+    pub(crate) fn rejoin_live_line(&mut self, id: &ChatId) {
+        self.enqueue_or_defer(id, self.nearest_open_queue_id(&self.chats[id].queue));
+
+        let chat = &self.chats[id];
+        if chat.phase == Phase::Waiting && self.wait_deadline(chat) <= self.meta.now {
+            self.on_max_wait(id);
+        }
+    }
+
+    /// Returns the time until which an absent visitor's chat yields; 0 = it does not.
+    ///
+    /// A call-back does not yield, because its visitor waits by the phone.
+    pub(crate) fn backlog_due(&self, chat: &Chat) -> Millis {
+        let Some(queue) = self.queues.get(&chat.queue).filter(|_| chat.call_back == 0) else {
+            return 0;
+        };
+
+        let target = Millis::from(queue.backlog_target_ms);
+        let due = self.add_staffed_time(queue, chat.waiting_since, target);
+        if due > self.meta.now { due } else { 0 }
+    }
+
+    /// Lets a chat that passed its target compete with those of present visitors.
+    pub(crate) fn on_backlog_due(&mut self, id: &ChatId) {
+        self.edit_chat(id, |c| c.backlog_due = 0);
+    }
+
+    /// Rejects a new chat if the queue's backlog is full.
+    pub(crate) fn check_backlog_full(&self, queue: &Queue) -> Result<(), Reject> {
+        if self.queue_counts(&queue.id).backlog < BACKLOG_MAX {
+            return Ok(());
+        }
+        Err(Reject::Full {
+            field: format!("queues[{}].backlog", queue.id),
+            limit: BACKLOG_MAX.into(),
+            retry_ms: queue.offer_timeout_ms,
+        })
+    }
+}

@@ -1,0 +1,152 @@
+//! Ends chats and decides their outcomes.
+
+use meridian_mutants::{self as mutants, Mutant};
+
+use crate::ids::*;
+use crate::model::conversation::EntryKind;
+use crate::model::effect::{Answer, Reject};
+use crate::model::service_level::StatsEvent;
+use crate::model::timeline::EventKind;
+use crate::model::*;
+use crate::state::{Chat, State};
+
+impl State {
+    /// Ends a chat for its visitor. This withdraws their question.
+    pub(crate) fn leave_chat(&mut self, id: &ChatId) -> Result<Answer, Reject> {
+        self.check_visitor_chat(id)?;
+
+        self.end_conversation(id, Some(Party::Visitor), "the visitor left");
+        Ok(self.chat_answer(id))
+    }
+
+    /// Closes an open chat for a supervisor, regardless of its owner.
+    pub(crate) fn close_for_supervisor(
+        &mut self,
+        id: &ChatId,
+        reason: &str,
+        supervisor: &str,
+    ) -> Result<Answer, Reject> {
+        self.check_visitor_chat(id)?;
+        if self.chats[id].is_closed() {
+            return Err(Reject::Conflict(format!("chat '{id}' is closed already")));
+        }
+
+        let detail = match reason {
+            "" => format!("by {supervisor}"),
+            reason => format!("by {supervisor}: {reason}"),
+        };
+        self.close_at_once(id, Party::Staff, &detail);
+        Ok(self.chat_answer(id))
+    }
+
+    /// Ends a chat and skips its wrap-up.
+    pub(crate) fn close_at_once(&mut self, id: &ChatId, by: Party, detail: &str) {
+        self.end_conversation(id, Some(by), detail);
+        if !self.chats[id].is_closed() {
+            self.complete_wrap_up(id);
+        }
+    }
+
+    /// Starts the wrap-up of an active chat, or closes a chat without an owner. `by` is `None` for
+    /// a timer.
+    pub(crate) fn end_conversation(&mut self, id: &ChatId, by: Option<Party>, detail: &str) {
+        match self.chats[id].phase.clone() {
+            Phase::Closed(_) | Phase::WrapUp { .. } => {}
+            Phase::Active { agent } => self.start_wrap_up(id, &agent, by, detail),
+            _ => self.close_ownerless(id, by, detail),
+        }
+    }
+
+    fn close_ownerless(&mut self, id: &ChatId, by: Option<Party>, detail: &str) {
+        self.withdraw_all(id, EventKind::OfferWithdrawn, detail, false);
+
+        let chat = &self.chats[id];
+        let outcome = chat.outcome(by);
+        let event = match outcome {
+            ChatOutcome::Abandoned => self.unserved_event(id, EventKind::Abandoned, ""),
+            _ => self.unserved_event(id, EventKind::Ended, detail),
+        };
+        if outcome == ChatOutcome::Abandoned && chat.answered == 0 && !chat.left_line {
+            self.count_event(&chat.queue.clone(), StatsEvent::Abandoned);
+        }
+
+        self.edit_chat(id, |c| {
+            c.ended_by = by;
+            c.push_event(event);
+        });
+        self.close_chat(id, outcome);
+    }
+
+    /// Closes a chat that found no agent in time.
+    pub(crate) fn expire_chat(&mut self, id: &ChatId, detail: &str) {
+        let event = self.unserved_event(id, EventKind::Expired, detail);
+        self.append_chat_event(id, event);
+        self.close_chat(id, ChatOutcome::Unanswered);
+    }
+
+    /// Closes a chat whose wrap-up was finished or timed out.
+    pub(crate) fn complete_wrap_up(&mut self, id: &ChatId) {
+        let chat = &self.chats[id];
+        let agent = chat.agent().cloned();
+        let handling_since = chat.handling_since;
+        let outcome = chat.outcome(chat.ended_by);
+
+        let event = self.new_event(EventKind::WrappedUp, agent.as_ref(), "");
+        self.append_chat_event(id, event);
+        self.close_chat(id, outcome);
+
+        if let Some(agent) = agent {
+            self.count_handled(id, &agent, handling_since);
+        }
+    }
+
+    /// Closes a chat, counts its outcome and writes it to the history.
+    pub(crate) fn close_chat(&mut self, id: &ChatId, outcome: ChatOutcome) {
+        let now = self.meta.now;
+        self.edit_chat(id, |c| {
+            c.phase = Phase::Closed(outcome);
+            c.closed = now;
+            c.leave_line();
+            c.supervisions.clear();
+        });
+
+        let totals = &mut self.meta.totals;
+        match outcome {
+            ChatOutcome::Answered if mutants::is(Mutant::Uncounted) => {}
+            ChatOutcome::Answered => totals.answered += 1,
+            ChatOutcome::Abandoned => totals.abandoned += 1,
+            ChatOutcome::Unanswered => totals.unanswered += 1,
+            ChatOutcome::Dismissed => totals.dismissed += 1,
+        }
+
+        self.announce(id, EntryKind::Closed, None);
+        self.update_history(id);
+    }
+
+    /// Writes a chat to the history if it is closed.
+    pub(crate) fn update_history(&mut self, id: &ChatId) {
+        if self.chats[id].is_closed() {
+            self.work.history.insert(id.clone(), self.chats[id].clone());
+        }
+    }
+}
+
+impl Chat {
+    /// Returns the outcome of the chat if it closed now.
+    fn outcome(&self, ended_by: Option<Party>) -> ChatOutcome {
+        if matches!(self.phase, Phase::Escalated { .. }) {
+            return ChatOutcome::Answered;
+        }
+
+        // A call, or a chat without messages, is answered outside the conversation.
+        let is_external = self.call_back != 0 || self.conversation.last_visitor_number == 0;
+        let has_answer =
+            self.conversation.last_staff_number > 0 || (is_external && self.answered_by.is_some());
+        let is_unattended = self.agent().is_none() && self.conversation.has_open_question();
+        match ended_by {
+            Some(Party::Staff) if is_unattended || !has_answer => ChatOutcome::Dismissed,
+            _ if has_answer => ChatOutcome::Answered,
+            _ => ChatOutcome::Abandoned,
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! Escalation to external channels. An escalated chat stays open until it is resolved.
+
+use crate::ids::*;
+use crate::model::effect::{Answer, Reject};
+use crate::model::timeline::EventKind;
+use crate::model::*;
+use crate::state::State;
+
+impl State {
+    /// Moves a chat to an external channel and tracks it. It is requeued unless it is closed in
+    /// time.
+    pub(crate) fn escalate(
+        &mut self,
+        agent: &AgentId,
+        epoch: Epoch,
+        id: &ChatId,
+        escalation: &Escalation,
+    ) -> Result<Answer, Reject> {
+        self.check_active_owner(agent, epoch, id)?;
+        self.check_visitor_chat(id)?;
+        self.end_all_assists(id, "the chat was escalated");
+        let due = self.meta.now + Millis::from(escalation.due_ms);
+        let detail = format!(
+            "by {}, reference '{}'",
+            escalation.channel, escalation.reference
+        );
+        let event = self.new_event(EventKind::Escalated, Some(agent), &detail);
+        self.edit_chat(id, |c| {
+            c.phase = Phase::Escalated {
+                channel: escalation.channel.clone(),
+                reference: escalation.reference.clone(),
+                due,
+            };
+            if !escalation.note.is_empty() {
+                c.note = escalation.note.clone();
+            }
+            c.push_event(event);
+        });
+        self.reset_idle_time(Some(agent));
+        Ok(self.chat_answer(id))
+    }
+
+    /// Resolves an escalated chat.
+    pub(crate) fn resolve_escalation(
+        &mut self,
+        id: &ChatId,
+        outcome: &str,
+        actor: &str,
+    ) -> Result<Answer, Reject> {
+        self.check_visitor_chat(id)?;
+        let Phase::Escalated { .. } = self.chat(id)?.phase else {
+            return Err(Reject::Conflict(format!(
+                "chat '{id}' is not escalated; look at the chat again"
+            )));
+        };
+        let event = self.new_event(EventKind::Ended, None, &format!("by {actor}: {outcome}"));
+        self.edit_chat(id, |c| {
+            c.ended_by = Some(Party::Staff);
+            c.push_event(event);
+        });
+        self.close_chat(id, ChatOutcome::Answered);
+        Ok(self.chat_answer(id))
+    }
+
+    /// Requeues an escalated chat that was not resolved in time.
+    pub(crate) fn requeue_overdue(&mut self, id: &ChatId) {
+        let detail = "not closed in time on the external channel";
+        self.start_new_wait(id, EventKind::Overdue, detail);
+    }
+}

@@ -1,0 +1,30 @@
+//! The staff's tags on a chat.
+
+use crate::ids::*;
+use crate::model::effect::{Answer, Reject};
+use crate::state::State;
+
+impl State {
+    /// Replaces the tags of a chat that the agent owns or owned last.
+    pub(crate) fn set_tags(
+        &mut self,
+        agent: &AgentId,
+        epoch: Epoch,
+        id: &ChatId,
+        tags: &[String],
+    ) -> Result<Answer, Reject> {
+        self.check_session(agent, epoch)?;
+        self.check_visitor_chat(id)?;
+        let chat = self.chat(id)?;
+        if chat.agent() != Some(agent) && !self.may_annotate(chat, agent) {
+            return Err(Reject::Conflict(format!(
+                "chat '{id}' is not with agent '{agent}'; look at the chat again"
+            )));
+        }
+
+        self.edit_chat(id, |c| c.tags = tags.to_vec());
+        self.update_history(id);
+
+        Ok(self.chat_answer(id))
+    }
+}
