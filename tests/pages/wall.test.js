@@ -9,6 +9,7 @@ import {
   openPage,
   recordDownloads,
 } from "./harness/browser.js";
+import { MovableClock } from "./harness/clock.js";
 import { Cluster } from "./harness/cluster.js";
 import { eventually } from "./harness/wait.js";
 
@@ -102,7 +103,10 @@ describe("the wallboard", () => {
       await startChat({ queueId: count < 7 ? "billing" : "accounts", regionId: "us" });
     for (const zone of VISITORS) await startChat({ queueId: "support", timeZone: zone });
     await eventually(async () => {
-      assert.match((await page.locator("dd").allTextContents()).join(), /^9,\d+:\d\d,100%,6 \/ 7$/);
+      assert.match(
+        (await page.locator(".figures dd").allTextContents()).join(),
+        /^9,\d+:\d\d,100%,6 \/ 7$/,
+      );
       assert.equal(await page.locator("tbody th").first().textContent(), "▲ Billing");
       assert.equal(await page.locator(".arc").count(), VISITORS.length);
     });
@@ -174,5 +178,60 @@ describe("the wallboard", () => {
     await page.getByText("nodes up: 2 of 3").waitFor();
     await page.locator(".region", { hasText: /^EU.*nodes down/ }).waitFor();
     await inspect(page, "wall-region-down");
+  });
+});
+
+describe("the wallboard after a weekend", () => {
+  const clock = new MovableClock(Date.now());
+  let cluster, browser;
+
+  before(async () => {
+    cluster = await Cluster.start({ size: 3, environment: clock.environment });
+    browser = await launchBrowser(cluster);
+  });
+  after(async () => {
+    await Promise.all([browser?.close(), cluster?.stop()]);
+    clock.remove();
+  });
+
+  it("shows the backlog apart, keeps long waits on screen, and fills the rings", async (test) => {
+    await cluster.apply({
+      ...CONFIGURATION,
+      agents: [],
+      queues: [{ id: "billing", max_wait: "24h" }],
+    });
+    const key = await cluster.createKey("wall", "wallboard");
+    function startChat(fields) {
+      const request = { requestId: randomUUID(), queueId: "billing", topic: "Hello", ...fields };
+      return cluster.call("VisitorService/StartChat", request);
+    }
+    for (let count = 0; count < 20; count++) await startChat({ reconnectTimeout: "5s" });
+    await clock.advanceTo(cluster, clock.now() + 22 * 3_600_000);
+    await startChat({ timeZone: "America/Chicago" });
+    await clock.advanceTo(cluster, clock.now() + 23.5 * 3_600_000);
+
+    for (const locale of ["en-GB", "de", "ja", "ar-EG"]) {
+      const viewport = { width: 1600, height: 900 };
+      const page = await openPage(test, browser, { viewport, locale });
+      await page.goto(`${cluster.origin}/wall#key=${key}`);
+      await page.locator(".backlog .unit").first().waitFor();
+      const overflows = (element) => element.scrollWidth > element.clientWidth;
+      for (const part of [".figures", ".queues", "html"]) {
+        assert.equal(await page.locator(part).evaluate(overflows), false, `${part} in ${locale}`);
+      }
+      if (locale !== "en-GB") continue;
+
+      await eventually(async () => {
+        assert.deepEqual(await page.locator(".backlog dd").allTextContents(), [
+          "20",
+          "1d 21h",
+          "0",
+        ]);
+        assert.match((await page.locator(".figures dd").allTextContents()).join(), /^1,23h 3\dm,/);
+      });
+      const ring = page.locator(".region", { hasText: /^US/ }).locator("circle + text");
+      assert.equal(await ring.textContent(), "1");
+      await inspect(page, "wall-backlog");
+    }
   });
 });

@@ -1,6 +1,7 @@
 // The large figures, the queues, the rota, and the table that replaces the charts.
 import { tags } from "../shared/elements.js";
 import { parseDuration, parseTimestamp } from "../shared/time.js";
+import { formatWait } from "../shared/wait.js";
 import {
   describeRegion,
   formatClock,
@@ -8,7 +9,6 @@ import {
   formatId,
   formatOpening,
   formatPercent,
-  formatWait,
   t,
   toShownTime,
 } from "./format.js";
@@ -48,6 +48,23 @@ function drawFigure(value, label, urgency = "") {
   return div({ class: urgency }, dt({}, drawMark(urgency), label), dd({}, bdi({}, value)));
 }
 
+/** Sets the units of a long wait in small letters, so that it fits. @param {number} ms */
+function drawWait(ms) {
+  const parts = formatWait(ms).split(/([\p{Nd}:]+)/u);
+  return parts.map((part, index) => (index % 2 ? part : part && small({ class: "unit" }, part)));
+}
+
+/** Shows the chats whose visitors are absent. @param {Api.Wallboard} board */
+export function drawBacklog(board) {
+  const { backlog, oldestBacklogAt, pending } = board;
+  return dl(
+    { class: "backlog" },
+    drawFigure(formatCount(backlog), t("backlog")),
+    backlog && drawFigure(drawWait(measureWait(board, oldestBacklogAt)), t("oldest")),
+    drawFigure(formatCount(pending), t("pending")),
+  );
+}
+
 /** @param {Api.Wallboard} board */
 export function drawFigures(board) {
   const { oldestQueueId, serviceLevelTarget } = board;
@@ -58,7 +75,7 @@ export function drawFigures(board) {
     { class: "figures" },
     drawFigure(formatCount(board.waiting), t("waiting")),
     drawFigure(
-      formatWait(measureWait(board, board.oldestArrivedAt)),
+      drawWait(measureWait(board, board.oldestArrivedAt)),
       join(t("longest"), formatId(oldestQueueId)),
       rateWait(board, oldest),
     ),
@@ -92,6 +109,7 @@ export function drawQueues(board) {
     const urgency = rateWait(board, queue) || rateServiceLevel(state);
     const bar = span({ class: "bar", style: { "--share": (state.waiting ?? 0) / most } });
     const opening = state.opensAt ? formatOpening(board, state.opensAt) : t("closed");
+    const backlogAge = formatWait(measureWait(board, state.oldestBacklogAt));
     return tr(
       { class: urgency },
       th({ scope: "row" }, drawMark(urgency), bdi({}, formatId(state.queueId))),
@@ -103,11 +121,16 @@ export function drawQueues(board) {
             td({}, formatCount(state.agentsReady)),
           ]
         : td({ colSpan: 4, class: "soft" }, opening),
+      td(
+        {},
+        state.backlog && small({ class: "soft" }, `${backlogAge} · `),
+        formatCount(state.backlog),
+      ),
     );
   });
   return drawTable(
     queues.length > 5 ? "queues dense" : "queues",
-    ["queue", "waiting", "longest", "serviceLevel", "free"],
+    ["queue", "waiting", "longest", "serviceLevel", "free", "backlog"],
     rows,
   );
 }

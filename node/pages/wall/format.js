@@ -46,12 +46,6 @@ export function formatPercent(percent) {
   return percent === undefined ? "–" : (percent / 100).toLocaleString(locale, { style: "percent" });
 }
 
-/** Formats a wait as minutes and seconds. @param {number} ms */
-export function formatWait(ms) {
-  const seconds = Math.floor(ms / 1000);
-  return `${formatCount(Math.floor(seconds / 60))}:${formatCount(seconds % 60, 2)}`;
-}
-
 /** Turns `new-york` into "New York", and `eu` into "EU". */
 export function formatId(id = "") {
   if (id.length <= 2) return id.toUpperCase();

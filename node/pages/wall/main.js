@@ -5,7 +5,7 @@ import { ApiError, watch } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
 import { reloadOnNewVersion, resumeSession, signIn } from "../shared/session.js";
 import { parseDuration, parseTimestamp, toTimestamp } from "../shared/time.js";
-import { drawFigures, drawQueues, drawRegionTable, drawRota } from "./figures.js";
+import { drawBacklog, drawFigures, drawQueues, drawRegionTable, drawRota } from "./figures.js";
 import { formatClock, formatId, t } from "./format.js";
 import { drawMap } from "./map.js";
 
@@ -103,6 +103,7 @@ function Wallboard() {
       { class: stale ? "board stale" : "board" },
       drawFigures(board),
       asTable.value ? drawRegionTable(board) : drawMap(board),
+      drawBacklog(board),
       drawQueues(board),
       drawRota(board),
     ),
