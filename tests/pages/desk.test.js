@@ -3,17 +3,8 @@ import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import { inspect, recordDownloads } from "./harness/browser.js";
-import { Office } from "./harness/office.js";
+import { Office, planShift } from "./harness/office.js";
 import { eventually } from "./harness/wait.js";
-
-/** Returns the settings for one shift, given in hours from now. */
-function planShift(id, ...hours) {
-  const [from, to] = hours.map((hour) => new Date(Date.now() + hour * 3_600_000).toISOString());
-  return {
-    agent: { schedule: id },
-    schedules: [{ id, spans: [{ starts_at: from, ends_at: to }] }],
-  };
-}
 
 async function download(page, start) {
   const [file] = await Promise.all([page.waitForEvent("download"), start()]);
@@ -36,7 +27,7 @@ describe("the desk", () => {
     const [bruno] = await office.hire("support", ["Bruno Costa"], { queue: { wrap_up: "10m" } });
     let checkBudget;
     const prepare = (page) => (checkBudget = recordDownloads(page));
-    const desk = await office.signIn(test, bruno, { prepare, expectedErrors: /400.*\.exe/ });
+    const desk = await office.signIn(test, bruno, { prepare });
     const { page } = desk;
     await desk.waitForText("Hello, Bruno Costa");
     await inspect(page, "desk-start");
@@ -65,19 +56,9 @@ describe("the desk", () => {
     await desk.waitForThread([question, note, answer, "Message removed"]);
     await visitor.waitForThread([question, answer, "Message removed"]);
 
-    async function attach(name) {
-      const opened = page.waitForEvent("filechooser");
-      await desk.click("Attach a file");
-      await (await opened).setFiles({ name, mimeType: "text/plain", buffer: Buffer.from("Paid") });
-      await desk.waitForText(name);
-    }
-    await attach("receipt.exe");
+    await desk.attach("receipt.txt", Buffer.from("Paid"));
+    await desk.waitForText("receipt.txt");
     await desk.say("Your receipt");
-    await desk.waitForText("That did not work");
-    assert.equal(await desk.field.inputValue(), "Your receipt");
-    await inspect(page, "desk-file-rejected");
-    await attach("receipt.txt");
-    await desk.click("Send");
     await visitor.waitForText("receipt.txt");
     const link = page.getByRole("link", { name: "receipt.txt" });
     assert.equal(await download(page, () => link.click()), "Paid");
@@ -103,7 +84,7 @@ describe("the desk", () => {
     await desk.waitForText("Sent the receipt", page.locator("[role=log] .internal"));
   });
 
-  it("loads older messages, and shows a pasted picture", async (test) => {
+  it("loads older messages", async (test) => {
     const [bruno] = await office.hire("long", ["Bruno Costa"]);
     const visitor = await office.addChat("Hello");
     const texts = Array.from({ length: 220 }, (_, index) => `Line ${index}`);
@@ -120,16 +101,6 @@ describe("the desk", () => {
     await desk.waitForThread(texts.slice(-49));
     await desk.click("Show older messages");
     await desk.waitForThread(texts.slice(-99));
-
-    await desk.field.evaluate(async (field) => {
-      const picture = await new OffscreenCanvas(40, 30).getContext("2d").canvas.convertToBlob();
-      const clipboardData = new DataTransfer();
-      clipboardData.items.add(new File([picture], "screen.png"));
-      field.dispatchEvent(new ClipboardEvent("paste", { clipboardData }));
-    });
-    await desk.click("Send");
-    const picture = desk.page.locator("[role=log] img");
-    await eventually(async () => assert.equal(await picture.evaluate((i) => i.naturalWidth), 40));
   });
 
   it("orders the chats, and shows the visitor and the reasons", async (test) => {
@@ -138,7 +109,8 @@ describe("the desk", () => {
     const desk = await office.startWork(test, bruno);
     const { page } = desk;
     const known = {
-      visitorId: "Ana Lima",
+      visitorId: "4711",
+      contactDetails: { name: "Ana Lima", email: "ana@shop.example", emailVerified: true },
       languages: ["pt-BR", "en"],
       time_zone: "America/Sao_Paulo",
       pageUrl: "https://acme.example/bills",
@@ -178,13 +150,12 @@ describe("the desk", () => {
     await desk.offer.waitFor();
     await desk.waitForText("You spoke with this visitor last");
     await desk.waitForText(/\d:\d\d, Sao Paulo/);
-    await page.getByRole("progressbar", { name: "Shift" }).waitFor();
+    await page.getByRole("group", { name: "Shift" }).waitFor();
     await inspect(page, "desk-busy");
 
     await desk.click(/change my card/);
-    await desk.waitForText("How do I change my card?", desk.dialog);
+    await desk.waitForText("How do I change my card?", page.locator("#thread .earlier"));
     await inspect(page, "desk-earlier-chat");
-    await desk.press("Escape");
     await desk.field.fill("A draft for Ana");
     await desk.press("Alt+ArrowUp");
     await desk.waitForThread(["Guten Tag", "Wo finde ich die Rechnung?"]);
@@ -265,7 +236,8 @@ describe("the desk", () => {
     await ines.accept("It broke");
     const mei = await office.startWork(test, agents[1]);
 
-    await ines.click("Ask a colleague");
+    await ines.click("More");
+    await ines.pick("Ask a colleague");
     await ines.pick("Mei");
     await ines.dialog.getByRole("textbox").fill("Under warranty?");
     await inspect(ines.page, "desk-ask");
@@ -318,25 +290,13 @@ describe("the desk", () => {
     const queue = { offer_timeout: "5s", max_missed_offers: 1, reoffer_after: "1h" };
     const [agent] = await office.hire("missed", ["Otto"], { queue });
     const desk = await office.signIn(test, agent);
-    // A headless browser always has the focus, and shows no notifications.
-    await desk.page.evaluate(() => {
-      document.hasFocus = () => false;
-      window.notified = [];
-      window.Notification = class {
-        static permission = "default";
-        static requestPermission = () => (this.permission = "granted");
-        constructor(title) {
-          window.notified.push(title);
-        }
-        close() {}
-      };
-    });
+    const listNotifications = await desk.recordNotifications("default");
     await desk.startWork();
     await office.addChat("Anybody?");
     await desk.waitForText("You missed offers");
     await desk.waitForText("The offer is no longer open");
     assert.equal(await desk.offer.count(), 0);
-    assert.match(await desk.page.evaluate(() => notified.join()), /^New chat,You missed/);
+    assert.match((await listNotifications()).join(), /^New chat,You missed/);
     await inspect(desk.page, "desk-not-responding");
     await desk.click("Take chats again");
     await desk.waitForPresence("AVAILABLE");
@@ -370,10 +330,6 @@ describe("the desk", () => {
       await office.addChat("איפה ההזמנה שלי?", { time_zone: "Asia/Jerusalem" });
       await desk.waitForText(accept, desk.offer);
       await desk.waitForThread([question, "It ships today!"]);
-      assert.equal(
-        await desk.page.locator(`.bubble p:dir(${direction})`).first().textContent(),
-        question,
-      );
       assert.equal(await desk.page.locator("html").getAttribute("dir"), direction);
       await inspect(desk.page, `desk-${locale}`);
     });

@@ -3,6 +3,7 @@ import { describe, it } from "node:test";
 import { ScriptedAgent } from "./harness/agent.js";
 import { NETWORK_ERRORS, inspect } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
+import { eventually } from "./harness/wait.js";
 
 const role = "supervisor";
 
@@ -10,7 +11,9 @@ describe("the supervisor's desk", () => {
   const office = new Office();
 
   it("explains a wait, monitors, whispers, joins and moves a chat", async (test) => {
-    const agents = await office.hire("billing", ["Bruno Costa", "Mei Tanaka", "Ines Faria"]);
+    const agents = await office.hire("billing", ["Bruno Costa", "Mei Tanaka", "Ines Faria"], {
+      queue: { steps: [{ language_level: "fluent" }] },
+    });
     const bruno = await office.startWork(test, agents[0]);
     const desk = await office.signIn(test, "sara", { role });
     const question = "I was charged twice";
@@ -50,6 +53,43 @@ describe("the supervisor's desk", () => {
     await desk.submit();
     assert.equal((await mei.accept()).chatId, visitor.chatId);
     await bruno.waitForText("This chat has closed or moved on");
+  });
+
+  it("answers, assigns and closes what waits", async (test) => {
+    const [agent] = await office.hire("weekend", ["Mei Tanaka"]);
+    const contactDetails = { name: "Ana Lima" };
+    const [invoice, spam] = await Promise.all([
+      office.addBacklogChat("Can I get an invoice?", { contactDetails }),
+      office.addBacklogChat("Buy followers"),
+      office.addBacklogChat("Do you ship to Peru?"),
+    ]);
+    await office.addChat("Anybody here?");
+    const desk = await office.signIn(test, "sam", { role });
+    const findList = (name) => desk.page.getByRole("region", { name });
+    await desk.waitForText("Anybody here?", findList("Chats"));
+
+    await desk.click("Buy followers", findList("Backlog"));
+    await desk.click("Close chat");
+    await desk.dialog.getByLabel("Reason").fill("Spam");
+    await desk.submit();
+    assert.equal((await spam.read()).closeReason, "CLOSE_REASON_DISMISSED");
+
+    await desk.click("Can I get an invoice?", findList("Backlog"));
+    await desk.click("Answer");
+    await desk.say("Yes. For which order?");
+    await invoice.waitForThread(["Can I get an invoice?", "Yes. For which order?"]);
+    await desk.waitForText("Waiting for the customer");
+    await inspect(desk.page, "supervisor-answer");
+    await desk.click("Leave");
+    await desk.waitForText("Ana Lima", findList("Pending"));
+    await inspect(desk.page, "supervisor-backlog");
+
+    const mei = await ScriptedAgent.signOn(office.cluster, agent);
+    await desk.click("Can I get an invoice?", findList("Pending"));
+    await desk.click("Assign");
+    await desk.pick("Mei Tanaka");
+    await desk.submit();
+    await eventually(async () => assert.equal((await mei.accept()).chatId, invoice.chatId));
   });
 
   it("closes and reopens a queue, and marks stale figures", async (test) => {

@@ -20,9 +20,10 @@ export function playSound(frequency) {
  * @param {string} title
  * @param {string} [body]
  */
-export function notify(title, body) {
-  playSound(880);
-  if (document.hasFocus() || window.Notification?.permission !== "granted") return;
+export function notify(title, body, frequency = 880) {
+  playSound(frequency);
+  const isWatched = isVisible.peek() && document.hasFocus();
+  if (isWatched || window.Notification?.permission !== "granted") return;
   try {
     const notification = new Notification(title, { body });
     notification.onclick = () => focus();

@@ -1,20 +1,28 @@
 // The chats on the desk, and the streams of their conversations.
 import { computed, signal } from "@preact/signals";
 import { call, retry, watch } from "../shared/api.js";
+import { Draft } from "../shared/composer.js";
+import { stripDirection } from "../shared/content.js";
 import { Conversation } from "../shared/conversation.js";
 import { parseTimestamp } from "../shared/time.js";
-import { isVisible, playSound } from "./alerts.js";
-import { announce, checkSignIn, me } from "./state.js";
-import { t } from "./text.js";
+import { isVisible, notify, playSound } from "./alerts.js";
+import { announce, checkSignIn, fileOptions, me, refreshDirectory } from "./state.js";
+import { t, translateName } from "./text.js";
 
 /** The time for which a chat stays in the list after the desk has lost it. */
 const LINGER_MS = 300_000;
+
+/** The last agent may add notes and tags for ten minutes after the close. */
+const AFTERWORD_MS = 570_000;
+
+/** After the wrap-up, an unfinished note is saved once typing has paused for this long. */
+const TYPING_PAUSE_MS = 3000;
 
 export const chats = signal(/** @type {DeskChat[]} */ ([]));
 export const selectedId = signal("");
 export const selected = computed(() => findChat(selectedId.value));
 
-export const GROUPS = /** @type {const} */ (["yours", "wrapUp", "supervised", "gone"]);
+export const GROUPS = /** @type {const} */ (["yours", "wrapUp", "supervised", "gone", "pending"]);
 
 /** The chats by group. In each group, the visitor who has waited longest comes first. */
 export const sortedChats = computed(() => {
@@ -30,7 +38,19 @@ export const findChat = (id) => chats.value.find((chat) => chat.id === id);
 /** Returns the id of the visitor's chat, also for an assist. @param {Api.Chat} chat */
 export const getConversationId = (chat) => chat.assistOf ?? chat.chatId ?? "";
 
-export const nameVisitor = (chatId = "") => t("visitor", { code: chatId.slice(-3).toUpperCase() });
+/** Names a visitor by the best fact known. @param {Api.Chat} chat */
+export function nameVisitor(chat, customerId = "") {
+  const { name, email } = chat.contactDetails ?? {};
+  const code = getConversationId(chat).slice(-3).toUpperCase();
+  return stripDirection(name ?? email ?? customerId) || t("visitor", { code });
+}
+
+/** @param {Api.Chat} chat */
+export const namePhase = ({ phase, snoozed }) =>
+  snoozed ? t("snoozed") : translateName(phase ?? "");
+
+/** Returns true if a chat is open, but needs no agent for now. @param {Api.Chat} chat */
+export const isPaused = ({ phase }) => /PENDING|ESCALATED/.test(phase ?? "");
 
 /** @param {Api.ConversationEntry} entry */
 const isMessage = (entry) => entry.kind === "ENTRY_KIND_MESSAGE" && !entry.removed;
@@ -38,7 +58,7 @@ const isMessage = (entry) => entry.kind === "ENTRY_KIND_MESSAGE" && !entry.remov
 /** @param {Api.ConversationEntry} entry */
 export const isFromVisitor = (entry) => entry.author?.role === "AUTHOR_ROLE_VISITOR";
 
-/** A chat that this person owns, assists in or supervises. */
+/** A chat that this person owns, follows up, assists in or supervises. */
 export class DeskChat {
   state = signal(/** @type {Api.Chat} */ ({}));
   context = signal(/** @type {Api.GetChatContextResponse} */ ({}));
@@ -46,14 +66,22 @@ export class DeskChat {
   typingNotes = signal(/** @type {Api.Author[]} */ ([]));
   /** True once the chat has closed or has gone to someone else. */
   gone = signal(false);
-  draft = signal("");
-  draftFile = signal(/** @type {File | undefined} */ (undefined));
+  draft = new Draft(t, () => fileOptions.value);
   draftIsNote = signal(false);
-  uploading = signal(false);
+  /** True if the desk saved a note that the end of the wrap-up interrupted. */
+  savedLastNote = signal(false);
+  /** The lines of the earlier chats that are shown, by chat id. */
+  earlierLines = signal(/** @type {Record<string, Api.TranscriptLine[]>} */ ({}));
+  /** The page's stopwatch at the last change of `state`. */
+  updatedAt = 0;
   /** True while this person's own action takes the chat off the desk. */
   leaving = false;
   #readNumber = signal(0);
   #readNoteNumber = signal(0);
+  #isJustClosed = signal(false);
+  #contextRequests = 0;
+  /** @type {Notification | undefined} */
+  #notification;
 
   /** @param {string} id @param {ChatFeed} feed */
   constructor(id, feed) {
@@ -62,14 +90,44 @@ export class DeskChat {
     this.conversation = new Conversation(id, () => feed.open(), feed.getWriter);
   }
 
+  /** The customer's name and addresses. */
+  get details() {
+    return this.context.value.contact?.details ?? this.state.value.contactDetails ?? {};
+  }
+
+  /** The id that the website or the API gave the visitor. */
+  get customerId() {
+    const identities = this.context.value.contact?.identities ?? [];
+    return identities.find(({ namespace = "" }) => !/^(browser|email)\b/.test(namespace))?.id;
+  }
+
   get name() {
-    return this.context.value.visitorId ?? nameVisitor(this.id);
+    return nameVisitor({ chatId: this.id, contactDetails: this.details }, this.customerId);
+  }
+
+  get isVisitorPresent() {
+    // An assist has no visitor of its own.
+    return Boolean(this.state.value.visitorPresent || this.state.value.assistOf);
+  }
+
+  /** True if this agent's shift has ended, and nobody could take the chat over. */
+  get isStranded() {
+    const last = this.conversation.messages.entries.value.findLast(({ kind = "" }) =>
+      /SHIFT_ENDED|JOINED/.test(kind),
+    );
+    return this.isOwned && last?.kind === "ENTRY_KIND_SHIFT_ENDED";
   }
 
   get group() {
     if (this.gone.value) return "gone";
     if (!this.feed.getReader().agentId) return "supervised";
+    if (isPaused(this.state.value)) return "pending";
     return this.state.value.phase === "CHAT_PHASE_WRAP_UP" ? "wrapUp" : "yours";
+  }
+
+  /** True while this person works on the chat. */
+  get isHeld() {
+    return this.group !== "gone" && this.group !== "pending";
   }
 
   get isOwned() {
@@ -81,21 +139,29 @@ export class DeskChat {
   }
 
   get mayWriteNotes() {
-    if (this.group !== "supervised") return !this.gone.value;
-    return hasAgent(this.state.value) && /WHISPER|BARGE/.test(this.supervisionMode ?? "");
+    if (this.group === "gone") return this.#isJustClosed.value;
+    if (this.group === "supervised") return /WHISPER|BARGE/.test(this.supervisionMode ?? "");
+    return this.state.value.phase !== "CHAT_PHASE_ESCALATED";
   }
 
   get mayReply() {
-    const { phase, purpose } = this.state.value;
-    if (phase !== "CHAT_PHASE_ACTIVE" || purpose === "PURPOSE_CONSULT") return false;
-    return this.group === "supervised"
-      ? this.supervisionMode === "SUPERVISION_MODE_BARGE"
-      : !this.gone.value;
+    const { phase = "", purpose } = this.state.value;
+    if (this.gone.value || phase === "CHAT_PHASE_WRAP_UP") return false;
+    if (this.group === "supervised") return this.supervisionMode === "SUPERVISION_MODE_BARGE";
+    return /ACTIVE|PENDING/.test(phase) && purpose !== "PURPOSE_CONSULT";
+  }
+
+  get mayTag() {
+    return this.mayWriteNotes && this.group !== "supervised" && !this.state.value.assistOf;
+  }
+
+  get writesNote() {
+    return this.draftIsNote.value || !this.mayReply;
   }
 
   get hasUnsentWords() {
     const unsent = this.conversation.unsent.value;
-    return Boolean(this.draft.value) || unsent.some(({ state }) => state !== "stored");
+    return !this.draft.isEmpty || unsent.some(({ state }) => state !== "stored");
   }
 
   get messages() {
@@ -110,6 +176,7 @@ export class DeskChat {
 
   get unread() {
     const { activity, notes } = this.conversation;
+    if (this.group === "pending") return 0;
     const stored = this.isOwned ? (activity.value.agentReadNumber ?? 0) : 0;
     const read = Math.max(this.#readNumber.value, stored);
     return [
@@ -119,42 +186,108 @@ export class DeskChat {
   }
 
   markRead() {
+    if (document.hasFocus()) this.#notification?.close();
     this.#readNumber.value = this.conversation.messages.last;
     this.#readNoteNumber.value = this.conversation.notes.last;
     if (this.isOwned) this.conversation.markRead();
   }
 
+  /** Queues the draft. Its text goes with the last file. */
+  async sendDraft() {
+    const internal = this.writesNote;
+    const content = this.draft.take();
+    if (!content) return;
+
+    const { conversation } = this;
+    for (const file of content.files.slice(0, -1)) conversation.send({}, internal, file);
+    conversation.send({ text: content.text }, internal, content.files.at(-1));
+    await conversation.flush();
+    if (!this.gone.value || !this.mayWriteNotes) return;
+
+    // A closed chat has no stream that could show the note.
+    const request = { chatId: this.id, staff: this.feed.getReader() };
+    const notes = await retry(() => call("ConversationService/ListNotes", request)).catch(() => {});
+    if (notes) conversation.apply({ notes, activity: conversation.activity.value });
+  }
+
   /** @param {Api.Chat} state */
   update(state) {
-    const { phase, chatId } = this.state.value;
+    const before = this.state.value;
     this.state.value = state;
     this.gone.value = false;
-    if (state.phase === phase && state.chatId === chatId) return;
-    this.leaving = false;
-    const request = { chatId: state.chatId, agentId: this.feed.getReader().agentId };
-    retry(() => call("PageService/GetChatContext", request)).then((context) => {
-      if (this.state.value.phase === state.phase) this.context.value = context;
-    }, checkSignIn);
+    this.updatedAt = performance.now();
+    if (state.phase !== before.phase || state.chatId !== before.chatId) this.leaving = false;
+    if (summarizeContext(state) !== summarizeContext(before)) this.refreshContext();
+  }
+
+  /** Reads the customer, their earlier chats and the reasons for the offer. */
+  async refreshContext() {
+    const number = ++this.#contextRequests;
+    const request = { chatId: this.state.value.chatId, agentId: this.feed.getReader().agentId };
+    try {
+      const context = await retry(() => call("PageService/GetChatContext", request));
+      if (number === this.#contextRequests) this.context.value = context;
+    } catch (error) {
+      checkSignIn(error);
+    }
   }
 
   /** @param {Api.StaffUpdate} update */
   receive(update) {
     const unread = this.unread;
+    const { last } = this.conversation.messages;
     this.conversation.apply(update);
     this.typingNotes.value = update.typingNotes ?? [];
-    if (this.unread <= unread || (selected.value === this && isVisible.value)) return;
-    announce(t("newMessage", { name: this.name }));
-    playSound(660);
+
+    // No stream tells an agent that a pending chat has returned to the line.
+    if (this.group === "pending" && last && update.messages?.entries) refreshDirectory();
+    if (this.unread > unread) this.#alert(last > 0);
+  }
+
+  /** Calls attention to new messages. @param {boolean} isNews False for the first ones. */
+  #alert(isNews) {
+    const isShown = selected.value === this && isVisible.value;
+    if (!isShown) announce(t("newMessage", { name: this.name }));
+
+    if (isNews && !(isVisible.value && document.hasFocus())) {
+      this.#notification?.close();
+      this.#notification = notify(t("messageArrived"), this.state.value.queueId, 660);
+    } else if (!isShown) {
+      playSound(660);
+    }
   }
 
   /** Marks the chat as lost. It stays for a while, so that no text vanishes under the eyes. */
   release() {
     if (this.gone.value) return;
     this.gone.value = true;
+    this.#notification?.close();
     if (this.leaving && !this.hasUnsentWords) return this.remove();
     setTimeout(() => {
       if (this.gone.value && selected.value !== this && !this.hasUnsentWords) this.remove();
     }, LINGER_MS);
+  }
+
+  /** Releases a chat that has closed, and saves the note of an expired wrap-up. */
+  close(/** @type {Api.Chat} */ state) {
+    const wasWrapUp = this.group === "wrapUp";
+    this.state.value = state;
+    this.#isJustClosed.value = !state.assistOf && state.answeredBy === me.value.agentId;
+    setTimeout(() => (this.#isJustClosed.value = false), AFTERWORD_MS);
+
+    this.release();
+    if (wasWrapUp && !this.draft.isEmpty) this.#saveAfterPause();
+  }
+
+  #saveAfterPause() {
+    const text = this.draft.text.value;
+    setTimeout(async () => {
+      if (this.draft.isEmpty || !this.mayWriteNotes) return;
+      if (this.draft.text.value !== text) return this.#saveAfterPause();
+
+      await this.sendDraft();
+      this.savedLastNote.value = !this.hasUnsentWords;
+    }, TYPING_PAUSE_MS);
   }
 
   remove() {
@@ -163,6 +296,11 @@ export class DeskChat {
     if (wasSelected) selectedId.value = sortedChats.value[0]?.id ?? "";
     this.feed.open();
   }
+}
+
+/** Returns a text that changes whenever a chat's context does. @param {Api.Chat} chat */
+function summarizeContext({ chatId, phase, contactId, contactDetails }) {
+  return JSON.stringify([chatId, phase, contactId, contactDetails]);
 }
 
 /** @param {Api.Chat} chat */
@@ -188,6 +326,11 @@ export class ChatFeed {
 
   get chats() {
     return chats.value.filter((chat) => chat.feed === this && !chat.gone.value);
+  }
+
+  /** The chats that would return to their queues if the session ended. */
+  get heldChats() {
+    return this.chats.filter((chat) => chat.isHeld);
   }
 
   get isBroken() {

@@ -1,14 +1,17 @@
 // Every action of the desk. Buttons, keys and the palette share these lists.
 import { computed } from "@preact/signals";
+import { isComposing } from "../shared/composer.js";
 import { tags } from "../shared/elements.js";
 import { signOut } from "../shared/session.js";
-import { hasAgent, selected, selectedId, sortedChats } from "./chats.js";
+import { hasAgent, nameVisitor, selected, selectedId, sortedChats } from "./chats.js";
 import { focusComposer, listComposerCommands } from "./composer.js";
+import { openContact } from "./contact.js";
 import { currentDialog, openDialog, openForm, openPicker } from "./controls.js";
 import * as dialogs from "./dialogs.js";
+import * as followUp from "./follow-up.js";
 import { attempt, fileOptions, isSupervisor, me, settings } from "./state.js";
 import { supervise } from "./supervision.js";
-import { t } from "./text.js";
+import { joinParts, t } from "./text.js";
 import * as work from "./work.js";
 
 /** @import { DeskChat } from "./chats.js" */
@@ -18,6 +21,8 @@ const { dd, dl, dt, input, kbd, label } = tags;
 
 /** A new offer ignores its keys for this long, because they were meant for something else. */
 const OFFER_GUARD_MS = 400;
+
+const BARGE = "SUPERVISION_MODE_BARGE";
 
 const firstOffer = computed(() => work.offers.value.at(0));
 let offerShownAt = 0;
@@ -35,22 +40,55 @@ export function listOfferCommands(offer) {
 
 /** @param {DeskChat} chat @returns {Command[]} */
 export function listChatCommands(chat) {
-  const { chatId } = chat.state.value;
+  const { chatId, phase } = chat.state.value;
   if (chat.group === "supervised") return listSupervisorCommands(chat);
   if (chat.group === "gone") return [{ label: t("close"), key: "E", run: () => chat.remove() }];
   if (chat.group === "wrapUp") {
-    const run = () => work.leaveChat(chat, { finishWrapUp: { chatId } });
-    return [{ label: t("finishWrapUp"), key: "E", run }];
+    return [{ label: t("finishWrapUp"), key: "E", run: () => finishWrapUp(chat) }];
+  }
+  if (chat.group === "pending") {
+    return phase === "CHAT_PHASE_ESCALATED"
+      ? [{ label: t("resolve"), key: "E", run: () => followUp.openResolve(chat) }]
+      : [{ label: t("resume"), key: "W", run: () => work.resumeChat(chat) }];
   }
   if (!chat.isOwned) {
     const run = () => work.leaveChat(chat, { endChat: { chatId } });
     return [{ label: t("leave"), key: "E", run }];
   }
   return [
+    { label: t("waitForCustomer"), key: "W", run: () => followUp.setPending(chat) },
+    { label: t("snooze"), key: "S", run: () => followUp.openSnooze(chat) },
     { label: t("transfer"), key: "H", run: () => dialogs.openTransfer(chat) },
-    { label: t("askColleague"), key: "C", run: () => dialogs.openAskColleague(chat) },
     { label: t("end"), key: "E", run: () => dialogs.openEnd(chat) },
   ];
+}
+
+/** Lists the rarer actions, which share one button. @param {DeskChat} chat @returns {Command[]} */
+export function listMoreCommands(chat) {
+  if (!chat.isOwned) return [];
+  return [
+    { label: t("askColleague"), key: "C", run: () => dialogs.openAskColleague(chat) },
+    { label: t("escalate"), key: "X", run: () => followUp.openEscalate(chat) },
+  ];
+}
+
+/** @param {DeskChat} chat @returns {Command[]} */
+export function listContactCommands(chat) {
+  const mayEdit = chat.isHeld && !chat.state.value.assistOf;
+  return mayEdit ? [{ label: t("editContact"), key: "I", run: () => openContact(chat) }] : [];
+}
+
+/** @param {DeskChat} chat @returns {Command[]} */
+export function listTagCommands(chat) {
+  return chat.mayTag
+    ? [{ label: t("addTag"), key: "L", run: () => followUp.openAddTag(chat) }]
+    : [];
+}
+
+/** Saves an unfinished note, and closes the chat. @param {DeskChat} chat */
+async function finishWrapUp(chat) {
+  await chat.sendDraft();
+  await work.leaveChat(chat, { finishWrapUp: { chatId: chat.state.value.chatId } });
 }
 
 /** @param {DeskChat} chat @returns {Command[]} */
@@ -60,10 +98,16 @@ function listSupervisorCommands(chat) {
     pressed: chat.supervisionMode === `SUPERVISION_MODE_${mode}`,
     run: () => supervise(chat.id, `SUPERVISION_MODE_${mode}`),
   }));
+  const leave = { label: t("leave"), key: "E", run: () => supervise(chat.id) };
+  const move = { label: t("move"), key: "H", run: () => dialogs.openMove(chat, t("move")) };
+  if (hasAgent(chat.state.value)) return [...modes, move, leave];
+
+  const answer = { label: t("answer"), key: "W", run: () => supervise(chat.id, BARGE) };
   return [
-    ...(hasAgent(chat.state.value) ? modes : []),
-    { label: t("move"), key: "H", run: () => dialogs.openMove(chat) },
-    { label: t("leave"), key: "E", run: () => supervise(chat.id) },
+    ...(chat.supervisionMode === BARGE ? [] : [answer]),
+    { label: t("assign"), key: "H", run: () => dialogs.openMove(chat, t("assign")) },
+    { label: t("closeChat"), key: "X", run: () => dialogs.openCloseChat(chat) },
+    leave,
   ];
 }
 
@@ -99,7 +143,7 @@ export function listPresenceCommands() {
 
 /** Asks first if chats would return to their queues. @param {string} action */
 function confirmStop(action, /** @type {() => unknown} */ submit) {
-  if (work.phase.value !== "working" || !work.agentFeed.chats.length) return submit();
+  if (work.phase.value !== "working" || !work.agentFeed.heldChats.length) return submit();
   openForm(action, { fields: tags.p({}, t("stopWarning")), action, submit });
 }
 
@@ -112,15 +156,29 @@ async function stopAndSignOut() {
 /** Lists all commands except those of an offer. @returns {Command[]} */
 function listCommands() {
   const chat = selected.value;
-  const lists = [listChatCommands, listComposerCommands, listTranscriptCommands];
+  const lists = [
+    listChatCommands,
+    listMoreCommands,
+    listComposerCommands,
+    listContactCommands,
+    listTagCommands,
+    listTranscriptCommands,
+  ];
   return [
     ...(chat ? lists.flatMap((list) => list(chat)) : []),
     ...listPresenceCommands(),
     ...(isSupervisor.value ? [COMMANDS.team] : []),
-    ...sortedChats.value.map(({ id, name, state }) => ({
-      label: name,
-      detail: state.value.topic,
-      run: () => (selectedId.value = id),
+    ...sortedChats.value
+      .filter(({ group }) => group !== "pending")
+      .map(({ id, name, state }) => ({
+        label: name,
+        detail: state.value.topic,
+        run: () => (selectedId.value = id),
+      })),
+    ...work.pendingChats.value.map((state) => ({
+      label: nameVisitor(state),
+      detail: joinParts(t("group_pending"), state.topic),
+      run: () => work.openPendingChat(state),
     })),
     COMMANDS.help,
     COMMANDS.signOut,
@@ -143,8 +201,13 @@ function openHelp() {
     D: t("decline"),
     "/": t("savedReplies"),
     "#": t("note"),
+    W: joinParts(t("waitForCustomer"), t("resume")),
+    S: t("snooze"),
     H: t("transfer"),
     C: t("askColleague"),
+    X: t("escalate"),
+    I: t("editContact"),
+    L: t("addTag"),
     E: t("end"),
     B: t("takeBreak"),
     ...(isSupervisor.value && { T: t("team") }),
@@ -187,7 +250,7 @@ function findKeyAction(event) {
 
 /** @param {KeyboardEvent} event */
 export function handleKey(event) {
-  if (currentDialog.value || event.defaultPrevented || event.isComposing) return;
+  if (currentDialog.value || event.defaultPrevented || isComposing(event)) return;
   const action = findKeyAction(event);
   if (!action) return;
   event.preventDefault();

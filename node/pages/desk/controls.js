@@ -2,6 +2,7 @@
 import { signal, useSignal } from "@preact/signals";
 import { h } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
+import { isComposing } from "../shared/composer.js";
 import { icon, tags } from "../shared/elements.js";
 import { attempt, settings } from "./state.js";
 import { t } from "./text.js";
@@ -85,7 +86,7 @@ function Dialog({ title, children }) {
   );
 }
 
-/** @typedef {{ list: () => Command[], onSearch?: (text: string) => void }} PickerProps */
+/** @typedef {{ list: (search: string) => Command[], onSearch?: (text: string) => void }} PickerProps */
 
 /** Opens a searchable list. @param {string} title @param {PickerProps} props */
 export function openPicker(title, props) {
@@ -96,7 +97,7 @@ export function openPicker(title, props) {
 function Picker({ list, onSearch }) {
   const search = useSignal("");
   const position = useSignal(0);
-  const matches = list().filter(({ label, detail = "" }) =>
+  const matches = list(search.value.trim()).filter(({ label, detail = "" }) =>
     `${label} ${detail}`.toLowerCase().includes(search.value.trim().toLowerCase()),
   );
   const active = Math.min(position.value, matches.length - 1);
@@ -113,7 +114,7 @@ function Picker({ list, onSearch }) {
   /** @param {KeyboardEvent} event */
   function onKeyDown(event) {
     const step = { ArrowDown: 1, ArrowUp: -1, Enter: 0 }[event.key];
-    if (step === undefined || event.isComposing || !matches.length) return;
+    if (step === undefined || isComposing(event) || !matches.length) return;
     event.preventDefault();
     if (step) position.value = (active + step + matches.length) % matches.length;
     else choose(matches[active]);

@@ -2,21 +2,20 @@
 import { signal } from "@preact/signals";
 import { call } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
-import { parseTimestamp } from "../shared/time.js";
-import { openDialog, openForm, openPicker, renderChoices, renderField } from "./controls.js";
+import { openForm, openPicker, renderChoices, renderField } from "./controls.js";
 import { announce, checkSignIn, directory, findQueue, me, sendCommand } from "./state.js";
-import { moveChat } from "./supervision.js";
-import { formatDate, formatLanguage, joinParts, t } from "./text.js";
-import { renderTranscript } from "./thread.js";
+import { closeChat, moveChat } from "./supervision.js";
+import { formatLanguage, joinParts, t } from "./text.js";
+import { readTranscript } from "./thread.js";
 import { declineOffer, leaveChat, perform } from "./work.js";
 
 /** @import { DeskChat } from "./chats.js" */
 /** @import { DeskOffer } from "./work.js" */
 
-const renderNoteField = () => renderField(t("noteForNext"), { name: "note", maxLength: 1000 });
+const renderNoteField = () => renderField(t("noteForNext"), { name: "note" });
 
-/** Lists the colleagues with room, the queues and the regions. @param {Api.GetDeskResponse} desk */
-function listDestinations({ colleagues = [], queues = [], regionIds = [] }) {
+/** Lists colleagues with room, skills, queues and regions. @param {Api.GetDeskResponse} desk */
+function listDestinations({ colleagues = [], skills = [], queues = [], regionIds = [] }) {
   const free = colleagues.filter(
     ({ presence, load = 0, capacity = 0 }) => presence === "PRESENCE_AVAILABLE" && load < capacity,
   );
@@ -25,6 +24,11 @@ function listDestinations({ colleagues = [], queues = [], regionIds = [] }) {
       label: name,
       detail: joinParts(t("load", { load, capacity }), ...languages.map(formatLanguage)),
       to: { agentId },
+    })),
+    ...skills.map((skill) => ({
+      label: skill,
+      detail: t("skill"),
+      to: { skills: { skills: [{ skill, level: 1 }] } },
     })),
     ...queues.map(({ queueId = "", open, waiting: count = 0 }) => ({
       label: queueId,
@@ -46,7 +50,6 @@ function pickDestination(title, onPick) {
   function onSearch(search = "") {
     newestSearch = search;
     call("PageService/GetDesk", { agentId: me.value.agentId, search }).then((desk) => {
-      if (!search) directory.value = desk;
       if (search === newestSearch) found.value = desk;
     }, checkSignIn);
   }
@@ -93,12 +96,12 @@ export function openAskColleague(chat) {
   );
 }
 
-/** @param {DeskChat} chat */
-export function openMove(chat) {
-  pickDestination(t("move"), (to, title) =>
+/** @param {DeskChat} chat @param {string} action */
+export function openMove(chat, action) {
+  pickDestination(action, (to, title) =>
     openForm(title, {
       fields: renderNoteField(),
-      action: t("move"),
+      action,
       submit: ({ note }) => moveChat({ chatId: chat.id, to, note }),
     }),
   );
@@ -112,33 +115,21 @@ export function openEnd(chat) {
   });
 }
 
+/** @param {DeskChat} chat */
+export function openCloseChat(chat) {
+  openForm(t("closeQuestion", { name: chat.name }), {
+    fields: renderField(t("reason"), { name: "reason", required: true }),
+    action: t("closeChat"),
+    submit: ({ reason }) => closeChat(chat, reason),
+  });
+}
+
 /** Declines an offer. Asks for a reason if the queue has a list. @param {DeskOffer} offer */
 export function openDecline(offer) {
   const reasons = findQueue(offer.chat.queueId)?.declineReasons;
   if (!reasons) return declineOffer(offer);
   const list = () => reasons.map((label) => ({ label, run: () => declineOffer(offer, label) }));
   openPicker(t("decline"), { list });
-}
-
-/** @param {DeskChat} chat @param {string | undefined} chatId This chat or an earlier one. */
-async function readTranscript(chat, chatId) {
-  const request = { chatId, staff: chat.feed.getReader(), pageToken: "" };
-  const pages = [];
-  do {
-    const page = await call("FileService/GetTranscript", request);
-    pages.push(page);
-    request.pageToken = page.nextPageToken ?? "";
-  } while (request.pageToken);
-  return pages;
-}
-
-/** @param {DeskChat} chat @param {Api.EarlierChat} earlier */
-export async function openEarlierChat(chat, { chatId = "", arrivedAt }) {
-  const lines = (await readTranscript(chat, chatId)).flatMap((page) => page.lines ?? []);
-  openDialog(
-    joinParts(chat.name, formatDate(parseTimestamp(arrivedAt))),
-    renderTranscript(chat, chatId, lines),
-  );
 }
 
 /** @param {DeskChat} chat */
@@ -155,7 +146,12 @@ export async function saveTranscript(chat) {
 export function openEmailTranscript(chat) {
   openForm(t("emailTranscript"), {
     fields: [
-      renderField(t("emailAddress"), { name: "address", type: "email", required: true }),
+      renderField(t("emailAddress"), {
+        name: "address",
+        inputMode: "email",
+        defaultValue: chat.details.email,
+        required: true,
+      }),
       tags.p({ class: "soft" }, t("notesAreHidden")),
     ],
     action: t("send"),

@@ -2,18 +2,19 @@
 import { h } from "preact";
 import { icon, tags } from "../shared/elements.js";
 import { parseTimestamp } from "../shared/time.js";
+import { formatWait } from "../shared/wait.js";
 import { formatDuration, formatTime } from "../shared/words.js";
 import { clockOffset, now } from "./clock.js";
 import { COMMANDS, listPresenceCommands, openPalette } from "./commands.js";
 import { openPicker, renderButton } from "./controls.js";
 import { directory, me, problem } from "./state.js";
 import { supervisorFeed, teamIsStale } from "./supervision.js";
-import { formatDate, formatTimer, joinParts, t, translateName } from "./text.js";
+import { formatDate, joinParts, t, translateName } from "./text.js";
 import { GRACE_MS, agent, agentFeed, brokenAt, phase } from "./work.js";
 
 /** @import { ComponentChildren } from "preact" */
 
-const { bdi, button, div, header, kbd, p, progress, span, strong } = tags;
+const { bdi, button, div, header, kbd, p, span, strong } = tags;
 
 const WRONG_CLOCK_MS = 120_000;
 
@@ -25,22 +26,45 @@ export function renderPresence(presence) {
   return span({ class: `presence ${presence}` }, translateName(presence));
 }
 
+/** Finds the period that lasts now, or else the next. @param {Api.UtcSpan[]} [spans] */
+function findSpan(spans = []) {
+  return spans
+    .map(({ startsAt, endsAt }) => ({ from: parseTimestamp(startsAt), to: parseTimestamp(endsAt) }))
+    .find(({ to }) => now.value < to);
+}
+
+/** Returns the end of the planned break that lasts now, or 0. */
+function findBreakEnd() {
+  const pause = findSpan(directory.value.breaks);
+  return pause && pause.from <= now.value ? pause.to : 0;
+}
+
+/** Names the next planned or due break before the shift's end. @param {number} shiftEndMs */
+function describeNextBreak(shiftEndMs) {
+  const { breakDue, breakDueAt } = agent.value;
+  const starts = [findSpan(directory.value.breaks)?.from ?? 0, parseTimestamp(breakDueAt)];
+  const next = Math.min(...starts.filter((ms) => ms > now.value));
+  const isAhead = next < shiftEndMs && !breakDue && !findBreakEnd();
+  return isAhead && t("breakAt", { time: formatTime(next) });
+}
+
+/** Shows the working day as a line from its start to its end, with a mark at now. */
 function Shift() {
-  const { onShift, shiftChangesAt, breakDueAt, breakDue } = agent.value;
-  const shift = directory.value.shifts?.find(({ endsAt }) => now.value < parseTimestamp(endsAt));
-  const from = parseTimestamp(shift?.startsAt);
-  const to = parseTimestamp(shiftChangesAt);
-  const hasBar = onShift && shift && from < to;
+  const { onShift, shiftChangesAt } = agent.value;
+  const day = findSpan(directory.value.shifts);
+  if (!day || now.value < day.from) {
+    const time = formatDate(parseTimestamp(shiftChangesAt));
+    const next = !onShift && shiftChangesAt && t("nextShift", { time });
+    return div({ class: "shift soft" }, joinParts(next, describeNextBreak(Infinity)));
+  }
+
+  const { from, to } = day;
+  const left = t("timeLeft", { time: formatDuration(to - now.value) });
   return div(
-    { class: "row soft" },
-    hasBar && progress({ "aria-label": t("shift"), max: to - from, value: now.value - from }),
-    joinParts(
-      hasBar && t("shiftUntil", { time: formatTime(to), left: formatDuration(to - now.value) }),
-      !onShift &&
-        shiftChangesAt &&
-        t("nextShift", { time: formatDate(parseTimestamp(shiftChangesAt)) }),
-      !breakDue && breakDueAt && t("breakAt", { time: formatTime(parseTimestamp(breakDueAt)) }),
-    ),
+    { class: "shift row soft", role: "group", "aria-label": t("shift") },
+    span({}, `${t("shift")} ${formatTime(from)}`),
+    span({ class: "day", style: { "--done": (now.value - from) / (to - from) } }),
+    span({}, joinParts(formatTime(to), left, describeNextBreak(to))),
   );
 }
 
@@ -71,7 +95,7 @@ function renderOutage() {
   }
   const leftMs = brokenAt.value + clockOffset.value + GRACE_MS - now.value;
   if (leftMs <= 0) return renderNotice("now", t("graceOver"));
-  const time = formatTimer(Math.min(leftMs, GRACE_MS));
+  const time = formatWait(Math.min(leftMs + 500, GRACE_MS));
   const timer = span({ role: "timer", "aria-live": "off" }, t("timeLeft", { time }));
   return leftMs < GRACE_MS / 2
     ? renderNotice("now", t("graceEnding"), timer)
@@ -85,7 +109,9 @@ function renderPresenceNotice() {
   }
   if (presence !== "PRESENCE_AVAILABLE") return;
   if (!onShift && !overtime) {
-    return renderNotice("soon", t("offShiftNotice"), renderButton(COMMANDS.overtime));
+    const breakEnd = findBreakEnd();
+    const text = breakEnd ? t("plannedBreak", { time: formatTime(breakEnd) }) : t("offShiftNotice");
+    return renderNotice("soon", text, renderButton(COMMANDS.overtime));
   }
   return breakDue && renderNotice("soon", t("breakDue"), renderButton(COMMANDS.takeBreak));
 }

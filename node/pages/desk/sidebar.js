@@ -1,16 +1,26 @@
 // The offers and the list of chats.
 import { h } from "preact";
+import { stripDirection } from "../shared/content.js";
 import { tags } from "../shared/elements.js";
 import { parseDuration, parseTimestamp } from "../shared/time.js";
-import { formatDuration, formatTime } from "../shared/words.js";
-import { LocalTime } from "./chat-view.js";
-import { GROUPS, isMe, selected, selectedId, sortedChats } from "./chats.js";
+import { formatWait } from "../shared/wait.js";
+import { formatDuration } from "../shared/words.js";
+import {
+  GROUPS,
+  isMe,
+  namePhase,
+  nameVisitor,
+  selected,
+  selectedId,
+  sortedChats,
+} from "./chats.js";
 import { now } from "./clock.js";
 import { COMMANDS, listOfferCommands } from "./commands.js";
 import { renderButton } from "./controls.js";
+import { LocalTime } from "./details.js";
 import { announcement, findQueue, isSupervisor } from "./state.js";
-import { formatLanguage, formatNumber, formatTimer, joinParts, t, translateName } from "./text.js";
-import { offers } from "./work.js";
+import { formatLanguage, formatMoment, formatNumber, joinParts, t, translateName } from "./text.js";
+import { offers, openPendingChat, pendingChats } from "./work.js";
 
 /** @import { DeskChat } from "./chats.js" */
 /** @import { DeskOffer } from "./work.js" */
@@ -22,7 +32,9 @@ const ANSWER_SOON_MS = 120_000;
 const ANSWER_NOW_MS = 300_000;
 
 /** @param {DeskOffer} offer */
-const nameOffer = ({ chat }) => (chat.purpose ? translateName(chat.purpose) : t("newChat"));
+function nameOffer({ chat }) {
+  return chat.purpose ? translateName(chat.purpose) : t(chat.backlog ? "backlog" : "newChat");
+}
 
 /** @param {DeskOffer} offer */
 function renderRing({ chat, expiresAt }) {
@@ -30,7 +42,7 @@ function renderRing({ chat, expiresAt }) {
   const leftMs = Math.min(totalMs, Math.max(0, parseTimestamp(expiresAt) - now.value));
   const shape = { cx: 20, cy: 20, r: 18, pathLength: 1 };
   return div(
-    { class: "ring", role: "timer", "aria-label": t("timeLeft", { time: formatTimer(leftMs) }) },
+    { class: "ring", role: "timer", "aria-label": t("timeLeft", { time: formatWait(leftMs) }) },
     svg(
       { viewBox: "0 0 40 40", "aria-hidden": true },
       circle(shape),
@@ -44,31 +56,29 @@ function renderRing({ chat, expiresAt }) {
 
 /** @param {{ offer: DeskOffer }} props */
 function OfferCard({ offer }) {
-  const {
-    topic,
-    message,
-    note,
-    queueId,
-    languages = [],
-    timeZone,
-    arrivedAt,
-    answeredAt,
-  } = offer.chat;
+  const { topic, note, queueId, languages = [], servedLanguage, timeZone } = offer.chat;
+  const { waitingSince, assistOf, contactDetails, backlog } = offer.chat;
   const [accept, decline] = listOfferCommands(offer);
-  const wait = t("waits", { time: formatTimer(now.value - parseTimestamp(arrivedAt)) });
+  const wait = t("waits", { time: formatWait(now.value - parseTimestamp(waitingSince)) });
   return article(
-    { class: "offer", "aria-label": nameOffer(offer) },
+    { class: backlog ? "offer backlog" : "offer", "aria-label": nameOffer(offer) },
     div(
       { class: "row" },
       renderRing(offer),
       strong({}, nameOffer(offer)),
-      !answeredAt && !offer.chat.assistOf && span({ class: "soft far" }, wait),
+      waitingSince && !assistOf && span({ class: "soft far" }, wait),
     ),
-    p({ class: "excerpt topic", dir: "auto" }, topic ?? message),
+    (contactDetails?.name || contactDetails?.email) &&
+      p({ class: "clipped" }, bdi({}, nameVisitor(offer.chat))),
+    p({ class: "excerpt topic", dir: "auto" }, stripDirection(topic)),
     note && p({ class: "excerpt" }, `${t("note")}: `, bdi({}, note)),
     div(
       { class: "soft" },
-      p({}, joinParts(offer.chat.vip && "VIP", queueId, formatLanguage(languages[0]))),
+      p(
+        {},
+        joinParts(offer.chat.vip && "VIP", queueId, formatLanguage(servedLanguage ?? languages[0])),
+      ),
+      backlog && p({}, t("absent")),
       timeZone && h(LocalTime, { timeZone }),
     ),
     div({ class: "row" }, renderButton(accept, "primary"), renderButton(decline)),
@@ -82,14 +92,15 @@ function OfferCard({ offer }) {
 function ChatTime({ chat }) {
   const { wrapUpEndsAt } = chat.context.value;
   if (chat.group === "wrapUp" && wrapUpEndsAt) {
-    const time = formatTimer(parseTimestamp(wrapUpEndsAt) - now.value);
+    const time = formatWait(parseTimestamp(wrapUpEndsAt) - now.value);
     return span({ class: "soft" }, t("timeLeft", { time }));
   }
   const waitMs = chat.waitingSince && !chat.gone.value ? now.value - chat.waitingSince : 0;
   if (waitMs < 60_000) {
     const lastMs = parseTimestamp(chat.messages.at(-1)?.createdAt ?? chat.state.value.arrivedAt);
-    return span({ class: "soft" }, formatTime(lastMs));
+    return span({ class: "soft" }, formatMoment(lastMs, now.value));
   }
+  if (!chat.isVisitorPresent) return span({ class: "soft" }, formatDuration(waitMs));
   const urgency = waitMs >= ANSWER_NOW_MS ? "now" : waitMs >= ANSWER_SOON_MS ? "soon" : "soft";
   return span({ class: urgency }, formatDuration(waitMs - (waitMs % 60_000)));
 }
@@ -97,7 +108,8 @@ function ChatTime({ chat }) {
 /** @param {{ chat: DeskChat }} props */
 function ChatItem({ chat }) {
   const last = chat.messages.at(-1);
-  const text = last?.text ?? last?.attachment?.name ?? chat.state.value.topic ?? "";
+  const written = last?.text ?? last?.attachment?.name ?? chat.state.value.topic;
+  const text = stripDirection(written?.slice(0, 200));
   const count = chat.unread;
   const badge = span(
     { class: "badge", role: "img", "aria-label": t("unread", { count }) },
@@ -116,10 +128,33 @@ function ChatItem({ chat }) {
   );
 }
 
+/** @param {Api.Chat} state */
+function renderPendingItem(state) {
+  const { chatId, topic, dueAt } = state;
+  const until = t("until", { time: formatMoment(parseTimestamp(dueAt), now.peek()) });
+  return button(
+    {
+      key: chatId,
+      class: "item",
+      "aria-current": selectedId.value === chatId,
+      onClick: () => openPendingChat(state),
+    },
+    strong({ class: "clipped" }, bdi({}, nameVisitor(state))),
+    bdi({ class: "soft clipped" }, stripDirection(topic)),
+    span({ class: "soft due" }, joinParts(namePhase(state), until)),
+  );
+}
+
+/** @param {(typeof GROUPS)[number]} group */
+function renderItems(group) {
+  if (group === "pending") return pendingChats.value.map(renderPendingItem);
+  const members = sortedChats.value.filter((chat) => chat.group === group);
+  return members.map((chat) => h(ChatItem, { key: chat.id, chat }));
+}
+
 export function Sidebar() {
   const groups = GROUPS.map((group) => {
-    const members = sortedChats.value.filter((chat) => chat.group === group);
-    const items = members.map((chat) => h(ChatItem, { key: chat.id, chat }));
+    const items = renderItems(group);
     return items.length > 0 && section({}, h2({}, t(`group_${group}`)), items);
   });
   // The cards count down, so a separate text announces them.

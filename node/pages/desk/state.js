@@ -3,13 +3,18 @@ import { computed, signal } from "@preact/signals";
 import { ApiError, call, retry } from "../shared/api.js";
 import { parseTimestamp } from "../shared/time.js";
 import { setClock } from "./clock.js";
-import { t } from "./text.js";
+import { t, translateName } from "./text.js";
 
 /** A command that is this old would surprise its sender, so retries end. */
 const COMMAND_PATIENCE_MS = 60_000;
 
+/** The fields that share the advice of another. @type {Record<string, string>} */
+const FIELD_ALIASES = { address: "email", outcome: "reason", attributes: "set_attributes" };
+
 export const me = signal(/** @type {Api.WhoAmIResponse} */ ({}));
 export const directory = signal(/** @type {Api.GetDeskResponse} */ ({}));
+/** The page's stopwatch at the request that `directory` answers. */
+export let directoryAskedAt = 0;
 export const fileOptions = signal(/** @type {Api.GetFileOptionsResponse} */ ({}));
 export const isSupervisor = computed(() => /supervisor|operator/.test(me.value.role ?? ""));
 
@@ -52,11 +57,25 @@ export async function refreshDesk() {
     throw new ApiError({ code: "unauthenticated" });
   }
   setClock(parseTimestamp(caller.clusterTime));
-  [directory.value, fileOptions.value] = await Promise.all([
-    call("PageService/GetDesk", { agentId: caller.agentId }),
+  const [options] = await Promise.all([
     call("FileService/GetFileOptions", {}),
+    readDirectory(caller.agentId),
   ]);
+  fileOptions.value = options;
   me.value = caller;
+}
+
+/** @param {string | undefined} agentId */
+async function readDirectory(agentId) {
+  const askedAt = performance.now();
+  const desk = await call("PageService/GetDesk", { agentId });
+  if (askedAt < directoryAskedAt) return;
+  directoryAskedAt = askedAt;
+  directory.value = desk;
+}
+
+export function refreshDirectory() {
+  return readDirectory(me.value.agentId).catch(checkSignIn);
 }
 
 /** @param {string | undefined} queueId */
@@ -92,13 +111,22 @@ export function checkSignIn(error) {
   return error;
 }
 
+/** Words an error in the reader's language, if the desk knows its kind. @param {ApiError} error */
+export function describeError({ code, reason, field }) {
+  if (code === "unavailable") return t("unreachable");
+
+  const names = field.split(/\W+/).map((name) => FIELD_ALIASES[name] ?? name);
+  const advice = names.map((name) => translateName(`invalid_${name}`)).find(Boolean);
+  return advice || translateName(`error_${reason}`);
+}
+
 /** Runs an action and puts its failure into `report`. @param {() => unknown} action */
 export async function attempt(action, report = problem) {
   try {
     report.value = "";
     await action();
   } catch (error) {
-    const { code, message } = checkSignIn(error);
-    report.value = code === "unavailable" ? t("unreachable") : t("failed", { message });
+    const cause = checkSignIn(error);
+    report.value = describeError(cause) || t("failed", { message: cause.message });
   }
 }

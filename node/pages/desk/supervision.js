@@ -12,13 +12,24 @@ import { checkSignIn, me, sendCommand, signedOut } from "./state.js";
 const POLL_MS = 2000;
 const PAGE_SIZE = 100;
 
-/** The listed phases, each with its counter in a queue's state. */
-const PHASES = /** @type {const} */ ([
-  ["CHAT_PHASE_WAITING", "waiting"],
-  ["CHAT_PHASE_OFFERED", "offered"],
-  ["CHAT_PHASE_DEFERRED", "deferred"],
-  ["CHAT_PHASE_ACTIVE", "active"],
-]);
+/**
+ * The lists of the overview. Each part has a filter, and a counter in a queue's state that saves
+ * the call while it is zero.
+ * @type {Record<"live" | "backlog" | "paused", [Api.ListChatsRequest, (keyof Api.QueueState)?][]>}
+ */
+const LISTS = {
+  live: [
+    [{ phase: "CHAT_PHASE_WAITING", backlog: false }, "waiting"],
+    [{ phase: "CHAT_PHASE_OFFERED", backlog: false }, "offered"],
+    [{ phase: "CHAT_PHASE_DEFERRED", backlog: false }, "deferred"],
+    [{ phase: "CHAT_PHASE_ACTIVE" }, "active"],
+  ],
+  backlog: [[{ backlog: true }]],
+  paused: [
+    [{ phase: "CHAT_PHASE_PENDING" }, "pending"],
+    [{ phase: "CHAT_PHASE_ESCALATED" }, "escalated"],
+  ],
+};
 
 export const team = signal(
   /** @type {Awaited<ReturnType<typeof readTeam>> | undefined} */ (undefined),
@@ -30,6 +41,26 @@ export const supervisorFeed = new ChatFeed(() => ({ actor: me.value.name }));
 let newestPoll = 0;
 let pollTimer = 0;
 
+/** @param {typeof LISTS.live} parts @param {Api.QueueState[]} queues */
+async function readList(parts, queues) {
+  const request = { pageSize: PAGE_SIZE, queueId: filters.queueId.value };
+  const pages = await Promise.all(
+    parts
+      .filter(([, counter]) => !counter || queues.some((queue) => queue[counter]))
+      .map(([filter]) => call("SupervisorService/ListChats", { ...request, ...filter })),
+  );
+  const chats = pages
+    .flatMap(({ chats = [] }) =>
+      chats.sort((a, b) => parseTimestamp(a.waitingSince) - parseTimestamp(b.waitingSince)),
+    )
+    .filter((chat) => !chat.assistOf);
+  return {
+    // A chat that changes its phase may be on two pages.
+    chats: [...new Map(chats.map((chat) => [chat.chatId, chat])).values()],
+    hasMore: pages.some((page) => page.nextPageToken),
+  };
+}
+
 async function readTeam() {
   const [{ queues = [] }, agents] = await Promise.all([
     call("SupervisorService/ListQueues", { pageSize: 1000 }),
@@ -39,24 +70,11 @@ async function readTeam() {
       presence: /** @type {Api.Presence} */ (filters.presence.value || undefined),
     }),
   ]);
-  const request = { pageSize: PAGE_SIZE, queueId: filters.queueId.value };
-  const phases = PHASES.filter(([, counter]) => queues.some((queue) => queue[counter]));
-  const pages = await Promise.all(
-    phases.map(([phase]) => call("SupervisorService/ListChats", { ...request, phase })),
+  const [live, backlog, paused] = await Promise.all(
+    Object.values(LISTS).map((parts) => readList(parts, queues)),
   );
-  const chats = pages
-    .flatMap(({ chats = [] }) =>
-      chats.sort((a, b) => parseTimestamp(a.arrivedAt) - parseTimestamp(b.arrivedAt)),
-    )
-    .filter((chat) => !chat.assistOf);
-  return {
-    queues,
-    agents: agents.agents ?? [],
-    hasMoreAgents: Boolean(agents.nextPageToken),
-    // A chat that changes its phase may be on two pages.
-    chats: [...new Map(chats.map((chat) => [chat.chatId, chat])).values()],
-    hasMoreChats: pages.some((page) => page.nextPageToken),
-  };
+  const hasMoreAgents = Boolean(agents.nextPageToken);
+  return { queues, agents: agents.agents ?? [], hasMoreAgents, live, backlog, paused };
 }
 
 /** @param {DeskChat} chat */
@@ -92,7 +110,9 @@ export async function pollTeam() {
       await Promise.all(supervisorFeed.chats.map(explainChat));
       const fresh = selected.value ? team.value : await readTeam();
       if (poll !== newestPoll) return;
-      if (!team.value) restoreSupervised(fresh?.chats ?? []);
+      if (fresh && !team.value) {
+        restoreSupervised([fresh.live, fresh.backlog, fresh.paused].flatMap(({ chats }) => chats));
+      }
       team.value = fresh;
       teamIsStale.value = false;
     }
@@ -111,7 +131,7 @@ export async function supervise(chatId, mode) {
   const { chat = {} } = await sendCommand((requestId) =>
     call("SupervisorService/SuperviseChat", { requestId, ...request }),
   );
-  if (known && !known.draft.value && !known.draftFile.value) known.draftIsNote.value = false;
+  if (known?.draft.isEmpty) known.draftIsNote.value = false;
   if (mode) supervisorFeed.put(chat);
   else known?.remove();
   pollTeam();
@@ -128,6 +148,15 @@ export async function moveChat(request) {
   await sendCommand((requestId) =>
     call("SupervisorService/MoveChat", { requestId, supervisorId: me.value.name, ...request }),
   );
+  pollTeam();
+}
+
+/** Closes a chat that has no agent. @param {DeskChat} chat @param {string} reason */
+export async function closeChat(chat, reason) {
+  await chat.conversation.flush();
+  const request = { supervisorId: me.value.name, chatId: chat.id, reason };
+  await sendCommand((requestId) => call("SupervisorService/CloseChat", { requestId, ...request }));
+  chat.remove();
   pollTeam();
 }
 

@@ -1,15 +1,17 @@
 // The supervisor's overview of queues, chats and agents.
 import { h } from "preact";
+import { stripDirection } from "../shared/content.js";
 import { tags } from "../shared/elements.js";
 import { parseTimestamp, toTimestamp } from "../shared/time.js";
+import { formatWait } from "../shared/wait.js";
 import { formatDuration, formatUnit } from "../shared/words.js";
-import { nameVisitor } from "./chats.js";
+import { isPaused, namePhase, nameVisitor } from "./chats.js";
 import { now } from "./clock.js";
 import { openForm, renderButton, renderChoices, renderField } from "./controls.js";
 import { renderPresence } from "./header.js";
 import { directory, findAgentName } from "./state.js";
 import { filters, openChat, pollTeam, setEmergencyClose, team } from "./supervision.js";
-import { formatLanguage, formatNumber, formatTimer, joinParts, t, translateName } from "./text.js";
+import { formatLanguage, formatMoment, formatNumber, joinParts, t, translateName } from "./text.js";
 
 /** @import { Signal } from "@preact/signals" */
 /** @import { ComponentChildren } from "preact" */
@@ -21,16 +23,21 @@ const { table, tbody, td, th, thead, tr } = tags;
 
 const HOUR_MS = 3_600_000;
 
+const CHAT_COLUMNS = /** @type {const} */ (["topic", "customer", "state", "queue", "speaks"]);
+
 /** Agents who need attention come first. */
-const PRESENCES = ["NOT_RESPONDING", "LOST", "AVAILABLE", "DRAINING", "BREAK", "OFFLINE"].map(
-  (name) => `PRESENCE_${name}`,
-);
+const PRESENCES = [
+  "NOT_RESPONDING",
+  "DISCONNECTED",
+  "AVAILABLE",
+  "DRAINING",
+  "BREAK",
+  "OFFLINE",
+].map((name) => `PRESENCE_${name}`);
 
 /** @param {{ since?: Api.Timestamp }} props */
 function Age({ since }) {
-  if (!since) return "–";
-  const ageMs = now.value - parseTimestamp(since);
-  return ageMs < HOUR_MS ? formatTimer(ageMs) : formatDuration(ageMs);
+  return since ? formatWait(now.value - parseTimestamp(since)) : "–";
 }
 
 /**
@@ -95,6 +102,10 @@ function buildQueueRow(queue) {
     queue.open && !emergencyClosed ? t("open") : joinParts(t("closed"), closedReason),
     formatNumber(queue.waiting),
     h(Age, { since: queue.oldestArrivedAt }),
+    [
+      formatNumber(queue.backlog),
+      queue.backlog && [" · ", h(Age, { since: queue.oldestBacklogAt })],
+    ],
     (serviceLevel ?? 100) < serviceLevelTarget ? span({ class: "now" }, `▲ ${level}`) : level,
     `${formatNumber(queue.agentsReady)} / ${formatNumber(queue.agentsStaffed)}`,
     renderButton(command, "link"),
@@ -103,15 +114,20 @@ function buildQueueRow(queue) {
 }
 
 /** @param {Api.Chat} chat @returns {Row} */
-function buildChatRow({ chatId, topic, queueId, languages = [], phase, agentId, arrivedAt }) {
+function buildChatRow(chat) {
+  const { chatId, topic, queueId, languages = [], phase, agentId } = chat;
   const agent = team.value?.agents.find((other) => other.agentId === agentId);
-  const state = joinParts(translateName(phase ?? ""), agent?.name ?? findAgentName(agentId));
+  const state = joinParts(namePhase(chat), agent?.name ?? findAgentName(agentId));
+  const name = nameVisitor(chat);
   const cells = [
-    renderButton({ label: topic ?? nameVisitor(chatId), run: () => openChat(chatId) }, "link"),
-    span({ class: phase === "CHAT_PHASE_WAITING" ? "soon" : "" }, state),
+    renderButton({ label: stripDirection(topic) || name, run: () => openChat(chatId) }, "link"),
+    bdi({ class: "clipped" }, name),
+    span({ class: phase === "CHAT_PHASE_WAITING" && !chat.backlog ? "soon" : "" }, state),
     queueId,
     formatLanguage(languages[0]),
-    h(Age, { since: arrivedAt }),
+    isPaused(chat)
+      ? formatMoment(parseTimestamp(chat.dueAt), now.peek())
+      : h(Age, { since: agentId ? chat.arrivedAt : (chat.waitingSince ?? chat.arrivedAt) }),
   ];
   return { key: chatId, cells };
 }
@@ -131,7 +147,7 @@ function buildAgentRow({ agentId, name, presence, load, capacity, regionId, onSh
 export function Team() {
   const title = h1({ class: "visually-hidden" }, t("team"));
   if (!team.value) return main({ class: "team" }, title, t("connecting"));
-  const { queues, chats, agents, hasMoreChats, hasMoreAgents } = team.value;
+  const { queues, live, backlog, paused, agents, hasMoreAgents } = team.value;
   const queueIds = queues.map(({ queueId = "" }) => queueId);
   const sortedAgents = PRESENCES.flatMap((one) =>
     agents.filter(({ presence }) => presence === one),
@@ -145,6 +161,7 @@ export function Team() {
         "state",
         "CHAT_PHASE_WAITING",
         "longest",
+        "backlog",
         "serviceLevel",
         "free",
         "action",
@@ -152,11 +169,23 @@ export function Team() {
       rows: queues.map(buildQueueRow),
     }),
     renderTable(t("chats"), {
-      columns: ["topic", "state", "queue", "speaks", "age"],
-      rows: chats.map(buildChatRow),
+      columns: [...CHAT_COLUMNS, "age"],
+      rows: live.chats.map(buildChatRow),
       tools: renderFilter(t("queue"), filters.queueId, queueIds),
-      more: hasMoreChats,
+      more: live.hasMore,
     }),
+    backlog.chats.length > 0 &&
+      renderTable(t("backlog"), {
+        columns: [...CHAT_COLUMNS, "age"],
+        rows: backlog.chats.map(buildChatRow),
+        more: backlog.hasMore,
+      }),
+    paused.chats.length > 0 &&
+      renderTable(t("group_pending"), {
+        columns: [...CHAT_COLUMNS, "deadline"],
+        rows: paused.chats.map(buildChatRow),
+        more: paused.hasMore,
+      }),
     renderTable(t("agents"), {
       columns: ["name", "presence", "chats", "region", "shift"],
       rows: sortedAgents.map(buildAgentRow),

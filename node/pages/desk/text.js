@@ -1,5 +1,5 @@
 // The desk's texts and formats.
-import { loadWords, locale } from "../shared/words.js";
+import { formatTime, loadWords, locale } from "../shared/words.js";
 
 /** @typedef {typeof import("../words/desk/en.js").default} Words */
 
@@ -16,20 +16,21 @@ export function translateName(key) {
 }
 
 const numbers = new Intl.NumberFormat(locale);
-const twoDigits = new Intl.NumberFormat(locale, { minimumIntegerDigits: 2 });
 const languages = new Intl.DisplayNames(locale, { type: "language" });
 
 export const formatNumber = (value = 0) => numbers.format(value);
 
-/** Formats a short duration as minutes and seconds. @param {number} ms */
-export function formatTimer(ms) {
-  const seconds = Math.max(0, Math.round(ms / 1000));
-  return `${numbers.format(Math.floor(seconds / 60))}:${twoDigits.format(seconds % 60)}`;
-}
-
 /** @param {number} ms */
 export function formatDate(ms) {
   return new Date(ms).toLocaleString(locale, { dateStyle: "medium", timeStyle: "short" });
+}
+
+/** Formats a time, with its date unless that is today. @param {number} ms @param {number} nowMs */
+export function formatMoment(ms, nowMs) {
+  const date = new Date(ms);
+  if (date.toDateString() === new Date(nowMs).toDateString()) return formatTime(ms);
+  const day = date.toLocaleDateString(locale, { weekday: "short", day: "numeric", month: "short" });
+  return `${day} ${formatTime(ms)}`;
 }
 
 /** Names a language. Browsers reject some valid tags. */

@@ -1,18 +1,27 @@
-// The messages, notes and events of a chat, in one order.
+// The messages, notes and events of a chat in one order, below the customer's earlier chats.
+import { h } from "preact";
 import { useLayoutEffect } from "preact/hooks";
+import { call } from "../shared/api.js";
+import { FilePreview } from "../shared/composer.js";
+import { renderContent, renderDate, stripDirection } from "../shared/content.js";
 import { Conversation } from "../shared/conversation.js";
-import { linkify, tags } from "../shared/elements.js";
+import { tags } from "../shared/elements.js";
 import { parseTimestamp } from "../shared/time.js";
-import { formatTime, formatUnit } from "../shared/words.js";
+import { formatTime } from "../shared/words.js";
 import { isVisible } from "./alerts.js";
 import { isFromVisitor, isMe } from "./chats.js";
+import { now } from "./clock.js";
 import { CROSS, openForm, renderButton, renderIconButton } from "./controls.js";
-import { joinParts, t } from "./text.js";
+import { attempt, checkSignIn, describeError } from "./state.js";
+import { formatDate, joinParts, t, translateName } from "./text.js";
 
 /** @import { Unsent } from "../shared/conversation.js" */
 /** @import { DeskChat } from "./chats.js" */
 
-const { a, bdi, div, img, p, span } = tags;
+const { bdi, div, p, span } = tags;
+
+/** The deliveries that need the agent's attention. @type {Record<string, string>} */
+const DELIVERY_TONES = { ANSWER_DELIVERY_FAILED: "now", ANSWER_DELIVERY_NO_ADDRESS: "soon" };
 
 /** Places each note after the public entry that it follows. @param {Conversation} conversation */
 function mergeLists({ messages, notes }) {
@@ -27,32 +36,35 @@ export const nameActor = (actor = "") => actor.replace(/^\w+:/, "");
 
 /** @param {DeskChat} chat @param {Api.Author} [author] */
 function nameAuthor(chat, { role, name, id } = {}) {
-  return role === "AUTHOR_ROLE_VISITOR" ? chat.name : (name ?? nameActor(id));
+  return role === "AUTHOR_ROLE_VISITOR" ? chat.name : stripDirection(name ?? nameActor(id));
+}
+
+/** Says whether the last answer reached the visitor. @param {Api.AnswerDelivery} [delivery] */
+export function describeDelivery(delivery = "ANSWER_DELIVERY_UNSPECIFIED") {
+  const text = translateName(delivery);
+  return text && span({ class: DELIVERY_TONES[delivery] ?? "soft" }, text);
 }
 
 /** @param {DeskChat} chat @param {string} chatId @param {Api.TranscriptLine} line */
-function renderAttachment(chat, chatId, { entry = {}, internal = false }) {
-  if (!entry.attachment) return;
-  const { name = "", size = 0, mediaType, verdict } = entry.attachment;
-  if (verdict === "SCAN_VERDICT_BLOCKED") return p({}, t("fileBlocked", { name }));
-  const reader = new Conversation(chatId, () => {}, chat.feed.getReader);
-  const href = reader.locateAttachment({ number: entry.number, internal });
-  return a(
-    { href, download: name },
-    mediaType?.startsWith("image/") && img({ src: href, alt: "", loading: "lazy" }),
-    bdi({}, name),
-    ` · ${formatUnit(Math.ceil(size / 1000), "kilobyte")}`,
-  );
+function renderBubble(chat, chatId, { entry = {}, internal = false }) {
+  const reader = entry.attachment && new Conversation(chatId, () => {}, chat.feed.getReader);
+  const fileUrl = reader?.locateAttachment({ number: entry.number, internal });
+  const onError = (/** @type {unknown} */ error) => attempt(() => Promise.reject(error));
+  return div({ class: "bubble" }, renderContent(entry, { t, fileUrl, onError }));
 }
 
 /** @param {DeskChat} chat @param {Api.TranscriptLine} line */
 function renderRemoveButton(chat, { entry = {}, internal }) {
   const moderates =
     chat.isOwned || chat.group === "wrapUp" || chat.supervisionMode === "SUPERVISION_MODE_BARGE";
-  if (entry.removed || !chat.mayWriteNotes || !(moderates || isMe(entry.author))) return;
+  if (entry.removed || !chat.isHeld || !chat.mayWriteNotes || !(moderates || isMe(entry.author)))
+    return;
   return renderIconButton(CROSS, t("remove"), () =>
     openForm(t("removeQuestion"), {
-      fields: p({ dir: "auto", class: "clipped" }, entry.text ?? entry.attachment?.name),
+      fields: p(
+        { dir: "auto", class: "clipped" },
+        stripDirection(entry.text ?? entry.attachment?.name),
+      ),
       action: t("remove"),
       submit: () => chat.conversation.remove(entry.number ?? 0, internal),
     }),
@@ -62,7 +74,7 @@ function renderRemoveButton(chat, { entry = {}, internal }) {
 /** @param {DeskChat} chat @param {string} chatId @param {Api.TranscriptLine} line */
 function renderLine(chat, chatId, line) {
   const { entry = {}, internal } = line;
-  const { kind, number = 0, text = "" } = entry;
+  const { kind, number = 0 } = entry;
   const key = internal ? -number : number;
   const name = nameAuthor(chat, entry.author);
   const time = formatTime(parseTimestamp(entry.createdAt));
@@ -70,41 +82,106 @@ function renderLine(chat, chatId, line) {
   if (kind !== "ENTRY_KIND_MESSAGE") {
     return p({ key, class: "event" }, joinParts(time, t(kind, { name })));
   }
+
   const isCurrent = chatId === chat.id;
   const side = internal ? "internal" : isFromVisitor(entry) ? "visitor" : "staff";
   const { visitorReadNumber = 0 } = chat.conversation.activity.value;
   const isRead = isCurrent && side === "staff" && number <= visitorReadNumber;
+  const marks = [time, entry.byEmail && t("byEmail"), internal && t("note"), isRead && t("read")];
   return div(
     { key, class: `message ${side} ${entry.removed ? "hollow" : ""}` },
-    div(
-      { class: "bubble" },
-      p({ dir: "auto" }, entry.removed ? t("removed") : linkify(text)),
-      renderAttachment(chat, chatId, line),
-    ),
+    renderBubble(chat, chatId, line),
     div(
       { class: "byline" },
-      span({}, bdi({}, name), " · ", joinParts(time, internal && t("note"), isRead && t("read"))),
+      span({}, bdi({}, name), " · ", joinParts(...marks)),
       isCurrent && renderRemoveButton(chat, line),
     ),
   );
 }
 
+/** Renders lines, with a date above each day. @param {Api.TranscriptLine[]} lines */
+function renderLines(/** @type {DeskChat} */ chat, /** @type {string} */ chatId, lines) {
+  const times = lines.map(({ entry }) => parseTimestamp(entry?.createdAt));
+  return lines.flatMap((line, index) => [
+    renderDate(times[index], times[index - 1] ?? 0, now.peek()),
+    renderLine(chat, chatId, line),
+  ]);
+}
+
 /** @param {DeskChat} chat @param {Unsent} unsent */
-function renderUnsent({ conversation, mayWriteNotes }, unsent) {
-  const { message, internal, state, error } = unsent;
+function renderUnsent({ conversation, draft, mayWriteNotes }, unsent) {
+  const { message, file, internal, state, error } = unsent;
   const resend = { label: t("tryAgain"), run: () => conversation.resend(unsent) };
   const discard = { label: t("remove"), run: () => conversation.discard(unsent) };
+  const refusal = file && error && draft.explainRefusal(file.name, error.reason);
+  const cause = refusal || (error && (describeError(error) || error.message));
   const failure = [
-    span({ class: "now" }, t("notSent", { message: error?.message ?? "" })),
+    span({ class: "now" }, t("notSent", { message: cause ?? "" })),
     mayWriteNotes && renderButton(resend, "quiet"),
     renderButton(discard, "quiet"),
   ];
   const progress = t(state === "delayed" ? "waitingForNetwork" : "sending");
   return div(
     { class: `message hollow ${internal ? "internal" : "staff"}` },
-    p({ class: "bubble", dir: "auto" }, message.text || "…"),
+    div({ class: "bubble" }, file && h(FilePreview, { file }), renderContent(message, { t })),
     div({ class: "byline", role: "status" }, state === "failed" ? failure : progress),
   );
+}
+
+/** @param {DeskChat} chat @param {string | undefined} chatId This chat or an earlier one. */
+export async function readTranscript(chat, chatId) {
+  const request = { chatId, staff: chat.feed.getReader(), pageToken: "" };
+  const pages = [];
+  do {
+    const page = await call("FileService/GetTranscript", request);
+    pages.push(page);
+    request.pageToken = page.nextPageToken ?? "";
+  } while (request.pageToken);
+  return pages;
+}
+
+/** Loads an earlier chat and those after it, so that the thread has no hole. */
+async function loadEarlierChats(
+  /** @type {DeskChat} */ chat,
+  /** @type {Api.EarlierChat} */ oldest,
+) {
+  for (const { chatId = "" } of chat.context.value.earlierChats ?? []) {
+    if (!chat.earlierLines.value[chatId]) {
+      const lines = (await readTranscript(chat, chatId)).flatMap((page) => page.lines ?? []);
+      chat.earlierLines.value = { ...chat.earlierLines.value, [chatId]: lines };
+    }
+    if (chatId === oldest.chatId) return;
+  }
+}
+
+/** Loads an earlier chat and scrolls to it. @param {DeskChat} chat @param {Api.EarlierChat} earlier */
+export async function revealEarlierChat(chat, earlier) {
+  await loadEarlierChats(chat, earlier);
+  requestAnimationFrame(() => document.getElementById(`chat-${earlier.chatId}`)?.scrollIntoView());
+}
+
+/** Renders the earlier chats that are loaded, and a button for the next. @param {DeskChat} chat */
+function renderEarlierChats(chat) {
+  const all = chat.context.value.earlierChats ?? [];
+  const loaded = chat.earlierLines.value;
+  const shown = all
+    .toReversed()
+    .flatMap(({ chatId = "", answerDelivery }) =>
+      loaded[chatId]
+        ? div(
+            { key: chatId, id: `chat-${chatId}`, class: "earlier" },
+            renderLines(chat, chatId, loaded[chatId]),
+            p({ class: "byline delivery" }, describeDelivery(answerDelivery)),
+          )
+        : [],
+    );
+
+  const next = all.find(({ chatId = "" }) => !loaded[chatId]);
+  const more = next && {
+    label: t("showEarlier", { date: formatDate(parseTimestamp(next.arrivedAt)) }),
+    run: () => loadEarlierChats(chat, next),
+  };
+  return [more && !chat.gone.value && renderButton(more, "quiet older"), shown];
 }
 
 /** @param {Conversation} conversation */
@@ -112,46 +189,47 @@ function renderOlderButton(conversation) {
   const { messages, notes } = conversation;
   const partial = [messages, notes].filter((list) => list.first > 1);
   const run = () => Promise.all(partial.map((list) => conversation.loadOlder(list === notes)));
-  return partial.length > 0 && renderButton({ label: t("showOlder"), run }, "quiet");
+  return partial.length > 0 && renderButton({ label: t("showOlder"), run }, "quiet older");
+}
+
+/** Returns the earlier chat that this one continues. @param {DeskChat} chat */
+function findContinued({ context, state }) {
+  const newest = context.value.earlierChats?.[0];
+  return newest?.chatId === state.value.previousChatId ? newest : undefined;
 }
 
 /** @param {{ chat: DeskChat }} props */
 export function Thread({ chat }) {
   const { conversation } = chat;
   const { messages, notes, unsent, activity } = conversation;
+  const continued = findContinued(chat);
   const typing = [...(activity.value.typing ?? []), ...chat.typingNotes.value]
     .filter((author) => !isMe(author) && !chat.gone.value)
     .map((author) => t("typing", { name: nameAuthor(chat, author) }));
+  // The bylines already mark a read answer, and a present visitor will read it.
+  const { answerDelivery } = activity.value;
+  const delivery = !/READ$/.test(answerDelivery ?? "") && describeDelivery(answerDelivery);
+
   useLayoutEffect(() => {
     if (isVisible.value) chat.markRead();
   }, [messages.last, notes.last, isVisible.value]);
   useLayoutEffect(() => {
     if (unsent.value.length) document.getElementById("thread")?.scrollTo({ top: 0 });
   }, [unsent.value.length]);
+  useLayoutEffect(() => {
+    if (continued) loadEarlierChats(chat, continued).catch(checkSignIn);
+  }, [continued?.chatId]);
+
   return div(
     { id: "thread", class: "thread", tabIndex: 0, role: "group", "aria-label": t("conversation") },
     div(
       {},
+      renderEarlierChats(chat),
       renderOlderButton(conversation),
-      div(
-        { role: "log" },
-        mergeLists(conversation).map((line) => renderLine(chat, chat.id, line)),
-      ),
+      div({ role: "log" }, renderLines(chat, chat.id, mergeLists(conversation))),
       unsent.value.map((message) => renderUnsent(chat, message)),
+      p({ class: "byline delivery", role: "status" }, delivery),
       p({ class: "byline" }, joinParts(...typing)),
     ),
-  );
-}
-
-/**
- * Renders an earlier chat of the same visitor.
- * @param {DeskChat} chat
- * @param {string} chatId
- * @param {Api.TranscriptLine[]} lines
- */
-export function renderTranscript(chat, chatId, lines) {
-  return div(
-    { class: "transcript", tabIndex: 0, role: "group", "aria-label": t("conversation") },
-    lines.map((line) => renderLine(chat, chatId, line)),
   );
 }

@@ -1,10 +1,20 @@
 // The agent's session: presence, offers, and the way back after a broken stream.
-import { batch, signal } from "@preact/signals";
+import { batch, computed, effect, signal, untracked } from "@preact/signals";
 import { ApiError, call, watch } from "../shared/api.js";
-import { toDuration } from "../shared/time.js";
+import { parseTimestamp, toDuration } from "../shared/time.js";
 import { notify, requestNotifications } from "./alerts.js";
-import { ChatFeed, findChat, getConversationId, hasAgent, selectedId } from "./chats.js";
-import { announce, attempt, isSupervisor, me, problem, sendCommand } from "./state.js";
+import { ChatFeed, findChat, getConversationId, hasAgent, isPaused, selectedId } from "./chats.js";
+import {
+  announce,
+  attempt,
+  directory,
+  directoryAskedAt,
+  isSupervisor,
+  me,
+  problem,
+  refreshDirectory,
+  sendCommand,
+} from "./state.js";
 import { t } from "./text.js";
 
 /** @import { DeskChat } from "./chats.js" */
@@ -23,6 +33,17 @@ export const offers = signal(/** @type {DeskOffer[]} */ ([]));
 export const brokenAt = signal(0);
 
 export const agentFeed = new ChatFeed(() => ({ agentId: me.value.agentId }), getSession);
+
+/** The agent's pending and escalated chats, the earliest deadline first. */
+export const pendingChats = computed(() => {
+  const open = agentFeed.chats.filter((chat) => chat.group === "pending");
+  const listed = directory.value.pendingChats?.filter(
+    ({ chatId }) => !agentFeed.chats.some(({ id }) => id === chatId),
+  );
+  return [...open.map((chat) => chat.state.value), ...(listed ?? [])].sort(
+    (a, b) => parseTimestamp(a.dueAt) - parseTimestamp(b.dueAt),
+  );
+});
 
 /** @type {ReturnType<typeof watch> | undefined} */
 let stream;
@@ -134,7 +155,10 @@ function handleMessage({ welcome, state, offer, offerWithdrawn, chat, fenced }) 
   if (state) handleState(state);
   if (chat) handleChat(chat);
   if (offer?.chat) {
-    const notification = notify(t("newChat"), offer.chat.queueId);
+    if (directory.value.pendingChats?.some(({ chatId }) => chatId === offer.chat?.chatId)) {
+      refreshDirectory();
+    }
+    const notification = notify(t(offer.chat.backlog ? "backlog" : "newChat"), offer.chat.queueId);
     offers.value = [...offers.value, { ...offer, chat: offer.chat, notification }];
   }
   if (offerWithdrawn) {
@@ -159,7 +183,7 @@ function handleWelcome({ epoch: newEpoch = "0", state = {}, chats = [] }) {
 
   offers.value.forEach(removeOffer);
   const held = new Set(chats.map(getConversationId));
-  for (const chat of agentFeed.chats) if (!held.has(chat.id)) chat.release();
+  for (const chat of agentFeed.heldChats) if (!held.has(chat.id)) chat.release();
   chats.forEach(handleChat);
   agentFeed.open();
 
@@ -190,15 +214,62 @@ function handleChat(state) {
   removeOffer(offer);
   if (hasAgent(state) && state.agentId === me.value.agentId) {
     // The queue has accepted the chat for the agent.
-    const isUnasked = !known && !offer && selectedId.value !== id;
+    const isUnasked = !known?.isHeld && !offer && selectedId.value !== id;
     if (isUnasked && agent.value.presence) notify(t("newChat"), state.queueId);
     agentFeed.put(state);
     const isEmpty = !findChat(selectedId.value) && !offers.value.some(isAnswered);
     if (isEmpty && !isSupervisor.value) selectedId.value = id;
   } else if (known && known.state.value.chatId === state.chatId) {
-    known.release();
+    handleLoss(known, state);
   }
 }
+
+/** Handles a chat that is no longer this agent's to answer. @param {DeskChat} chat */
+function handleLoss(chat, /** @type {Api.Chat} */ state) {
+  if (state.phase === "CHAT_PHASE_CLOSED") return chat.close(state);
+  if (!isPaused(state) || state.answeredBy !== me.value.agentId) return chat.release();
+
+  const isDone = chat.leaving && !chat.hasUnsentWords;
+  chat.update(state);
+  if (isDone) chat.remove();
+  refreshDirectory();
+}
+
+/** Shows a chat of the pending list. @param {Api.Chat} state */
+export function openPendingChat(state) {
+  agentFeed.put(state);
+  selectedId.value = getConversationId(state);
+}
+
+/** Takes a pending chat back. @param {DeskChat} chat */
+export async function resumeChat(chat) {
+  const { load = 0, capacity = 0 } = agent.value;
+  if (load >= capacity) throw new ApiError({ code: "aborted", message: t("noRoom") });
+
+  await perform({ resumeChat: { chatId: chat.id } });
+  refreshDirectory();
+}
+
+/**
+ * Keeps a pending chat on the desk only while it is open or has a draft. The list shows the others.
+ * @param {Api.Chat[]} listed
+ * @param {string} openId
+ */
+function tidyPendingChats(listed, openId) {
+  for (const chat of agentFeed.chats) {
+    if (chat.group !== "pending" || chat.updatedAt > directoryAskedAt) continue;
+    const state = listed.find(({ chatId }) => chatId === chat.id);
+    if (chat.id !== openId && !chat.hasUnsentWords) chat.remove();
+    else if (state) chat.state.value = state;
+    else chat.release();
+  }
+}
+
+effect(() => {
+  const listed = directory.value.pendingChats ?? [];
+  const openId = selectedId.value;
+  untracked(() => tidyPendingChats(listed, openId));
+});
 
 /** @param {string | undefined} chatId */
 const findOffer = (chatId) => offers.value.find(({ chat }) => chat.chatId === chatId);
@@ -223,11 +294,14 @@ export function perform(action) {
  */
 export async function leaveChat(chat, action) {
   if (chat.leaving) return;
+  const wasPending = chat.group === "pending";
   chat.leaving = true;
   try {
     // A goodbye must arrive before the chat ends.
     await chat.conversation.flush();
     await perform(action);
+    // The session's stream reports only the chats that the agent holds.
+    if (wasPending) await refreshDirectory();
   } catch (error) {
     chat.leaving = false;
     throw error;

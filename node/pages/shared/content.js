@@ -21,8 +21,8 @@ import { locale } from "./words.js";
 
 const { a, bdi, button, details, img, p, summary } = tags;
 
-/** A longer text is folded. */
-const FOLD = { characters: 1200, lines: 20 };
+/** A longer text is folded. Until it is unfolded, only its first addresses are links. */
+const FOLD = { characters: 1200, lines: 20, links: 12 };
 
 /** Removes the marks that reorder the text after them: overrides, embeddings and isolates. */
 export const stripDirection = (text = "") => text.replace(/[\u202a-\u202e\u2066-\u2069]/g, "");
@@ -65,13 +65,13 @@ function renderLink(/** @type {{ value: string, href: string }} */ { value, href
 }
 
 /** Turns the web addresses in a text into links. One that touches a cut stays text. */
-export function renderLinks(/** @type {string} */ written, isCut = false) {
+function renderLinks(/** @type {string} */ written, isCut = false) {
   const text = stripDirection(written);
   const linkable = isCut ? text.slice(0, Math.max(0, text.search(/\s\S*$/))) : text;
 
   const parts = [];
   let position = 0;
-  for (const link of findLinks(linkable)) {
+  for (const link of findLinks(linkable).slice(0, isCut ? FOLD.links : Infinity)) {
     parts.push(text.slice(position, link.start), renderLink(link));
     position = link.end;
   }

@@ -7,6 +7,15 @@ import { eventually } from "./wait.js";
 /** A background call may cross the end of its chat. The desk ignores that, but Chromium logs it. */
 const LATE_CALLS = /status of 40[0349].*\/(MarkRead|SetTyping|GetChatContext)$/;
 
+/** Returns the settings for one shift, given in hours from now. */
+export function planShift(id, ...hours) {
+  const [from, to] = hours.map((hour) => new Date(Date.now() + hour * 3_600_000).toISOString());
+  return {
+    agent: { schedule: id },
+    schedules: [{ id, spans: [{ starts_at: from, ends_at: to }] }],
+  };
+}
+
 /** An agent's or a supervisor's page. */
 export class Desk {
   constructor(page) {
@@ -58,24 +67,61 @@ export class Desk {
     await this.field.press("Enter");
   }
 
-  /** Waits until the thread has exactly these messages and notes, and none is unsent. */
+  async attach(name, buffer = Buffer.from("Content")) {
+    const opened = this.page.waitForEvent("filechooser");
+    await this.click("Attach a file");
+    await (await opened).setFiles({ name, mimeType: "application/octet-stream", buffer });
+  }
+
+  /**
+   * Takes the focus from the page, and returns a function that lists its notifications. A headless
+   * browser always has the focus, and shows none.
+   */
+  async recordNotifications(permission) {
+    await this.page.evaluate((permission) => {
+      document.hasFocus = () => false;
+      window.notified = [];
+      window.Notification = class {
+        static permission = permission;
+        static requestPermission = () => (this.permission = "granted");
+        constructor(title) {
+          window.notified.push(title);
+        }
+        close() {}
+      };
+    }, permission);
+    return () => this.page.evaluate(() => window.notified);
+  }
+
+  /** Waits until the current chat has exactly these messages and notes, and none is unsent. */
   waitForThread(texts) {
     return eventually(async () => {
       assert.deepEqual(await this.page.locator("[role=log] .bubble").allTextContents(), texts);
-      assert.equal(await this.page.locator("#thread .message").count(), texts.length);
+      assert.equal(
+        await this.page.locator("#thread .message:not(.earlier *)").count(),
+        texts.length,
+      );
     });
   }
 }
 
 /** A shop whose staff works in browsers. */
 export class Office extends Shop {
-  /** Gives the widget a new queue and new agents, so that tests share no chats. */
-  async hire(queueId, names, { queue, agent, workspace, schedules = [] } = {}) {
+  /**
+   * Gives the widget a new queue and new agents, so that tests share no chats. `agent` has the
+   * settings of all agents, and `each` those of each one.
+   */
+  async hire(queueId, names, { queue, agent, each = [], workspace, schedules = [] } = {}) {
     this.queueId = queueId;
     const queues = [queueId];
     const languages = ["en", "de", "pt-BR"].map((language) => ({ language, level: "native" }));
     const common = { region: "eu", languages, queues, capacity: 5, ...agent };
-    const agents = names.map((name, index) => ({ id: `${queueId}-${index}`, name, ...common }));
+    const agents = names.map((name, index) => ({
+      id: `${queueId}-${index}`,
+      name,
+      ...common,
+      ...each[index],
+    }));
     const week = [{ days: ["mon"], from: "09:00", to: "17:00" }];
     await this.cluster.apply({
       workspace: {
@@ -125,6 +171,13 @@ export class Office extends Shop {
     return desk;
   }
 
+  /** Starts the chat of a visitor who leaves at once, and waits until it is in the backlog. */
+  async addBacklogChat(topic, fields) {
+    const chat = await this.addChat(topic, { reconnectTimeout: "5s", ...fields });
+    await eventually(async () => assert.ok((await chat.read()).backlog));
+    return chat;
+  }
+
   /** Starts the chat of a visitor who uses the API. */
   async addChat(topic, fields) {
     const request = { requestId: randomUUID(), queueId: this.queueId, languages: ["en"], topic };
@@ -134,6 +187,7 @@ export class Office extends Shop {
     return {
       chatId,
       call,
+      read: async () => (await call("SupervisorService/ExplainChat")).chat,
       say: (text) =>
         call("ConversationService/SendMessages", {
           senderId: randomUUID(),

@@ -1,0 +1,95 @@
+// The form that edits the customer's record.
+import { useSignal } from "@preact/signals";
+import { h } from "preact";
+import { call } from "../shared/api.js";
+import { tags } from "../shared/elements.js";
+import { openForm, renderButton, renderField } from "./controls.js";
+import { directory, sendCommand } from "./state.js";
+import { formatLanguage, t } from "./text.js";
+
+/** @import { DeskChat } from "./chats.js" */
+
+const { datalist, div, option } = tags;
+
+/** Renders a row for each attribute, and adds empty ones on demand. */
+function AttributeFields(/** @type {{ attributes: Record<string, string> }} */ { attributes }) {
+  const pairs = useSignal(Object.entries(attributes).sort());
+  const add = { label: t("addAttribute"), run: () => (pairs.value = [...pairs.value, ["", ""]]) };
+  const rows = pairs.value.map(([key, value], index) =>
+    div(
+      { class: "pair" },
+      renderField(t("attribute"), { name: `key-${index}`, defaultValue: key }),
+      renderField(t("value"), { name: `value-${index}`, defaultValue: value }),
+    ),
+  );
+  return [rows, div({}, renderButton(add, "quiet"))];
+}
+
+/**
+ * Returns only the changes, so that the form does not undo the edits of others.
+ * @param {Api.Contact} contact
+ * @param {Record<string, string>} values
+ * @returns {Api.UpdateContactRequest}
+ */
+function findChanges({ details, language, attributes = {} }, values) {
+  const { name, email, phone } = details ?? {};
+  const fields = Object.entries({ name, email, phone, language })
+    .filter(([field, before = ""]) => values[field].trim() !== before)
+    .map(([field]) => [field, values[field].trim()]);
+
+  const kept = new Map();
+  for (let index = 0; `key-${index}` in values; index++) {
+    const value = values[`value-${index}`].trim();
+    if (value) kept.set(values[`key-${index}`].trim(), value);
+  }
+
+  return {
+    ...Object.fromEntries(fields),
+    setAttributes: Object.fromEntries([...kept].filter(([key, text]) => attributes[key] !== text)),
+    removeAttributes: Object.keys(attributes).filter((key) => !kept.has(key)),
+  };
+}
+
+/** Suggests the languages of the visitor and of the colleagues. @param {DeskChat} chat */
+function renderLanguageList(chat) {
+  const speakers = [chat.state.value, ...(directory.value.colleagues ?? [])];
+  const known = new Set(speakers.flatMap(({ languages = [] }) => languages));
+  const options = [...known].map((value) => option({ value }, formatLanguage(value)));
+  return datalist({ id: "languages" }, options);
+}
+
+/** @param {DeskChat} chat */
+export async function openContact(chat) {
+  const request = { chatId: chat.id, staff: chat.feed.getReader() };
+  const { contact = {} } = await call("ContactService/GetContact", request);
+  const { name, email, phone } = contact.details ?? {};
+
+  /** @param {Record<string, string>} values */
+  async function submit(values) {
+    const changes = { ...request, staff: chat.feed.getWriter(), ...findChanges(contact, values) };
+    await sendCommand((requestId) =>
+      call("ContactService/UpdateContact", { requestId, ...changes }),
+    );
+    await chat.refreshContext();
+  }
+
+  openForm(t("editContact"), {
+    fields: [
+      renderField(t("name"), { name: "name", defaultValue: name }),
+      renderField(t("email"), { name: "email", defaultValue: email, inputMode: "email" }),
+      div(
+        { class: "pair" },
+        renderField(t("phone"), { name: "phone", defaultValue: phone, type: "tel" }),
+        renderField(t("speaks"), {
+          name: "language",
+          defaultValue: contact.language,
+          list: "languages",
+        }),
+      ),
+      renderLanguageList(chat),
+      h(AttributeFields, { attributes: contact.attributes ?? {} }),
+    ],
+    action: t("save"),
+    submit,
+  });
+}

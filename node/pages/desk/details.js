@@ -1,0 +1,198 @@
+// The right column: the customer first, then the chat and its routing.
+import { h } from "preact";
+import { stripDirection } from "../shared/content.js";
+import { tags } from "../shared/elements.js";
+import { parseTimestamp } from "../shared/time.js";
+import { formatTime } from "../shared/words.js";
+import { now } from "./clock.js";
+import { listContactCommands, listTagCommands, listTranscriptCommands } from "./commands.js";
+import { CROSS, renderButton, renderIconButton } from "./controls.js";
+import { setTags } from "./follow-up.js";
+import { attempt, findAgentName } from "./state.js";
+import {
+  formatDate,
+  formatLanguage,
+  formatMoment,
+  formatNumber,
+  joinParts,
+  t,
+  translateName,
+} from "./text.js";
+import { describeDelivery, nameActor, revealEarlierChat } from "./thread.js";
+
+/** @import { ComponentChildren } from "preact" */
+/** @import { DeskChat } from "./chats.js" */
+/** @import { Command } from "./controls.js" */
+
+const { a, aside, bdi, button, dd, div, dl, dt, h2, li, ol, p, section, span, ul } = tags;
+
+/** Shows the time in a zone, or only the zone if the browser does not know it. */
+export function LocalTime({ timeZone = "" }) {
+  try {
+    return `${formatTime(now.value, timeZone)}, ${timeZone.split("/").at(-1)?.replaceAll("_", " ")}`;
+  } catch {
+    return timeZone;
+  }
+}
+
+/**
+ * Renders a section, unless it has neither content nor commands.
+ * @param {string} title
+ * @param {ComponentChildren} content
+ * @param {Command[]} [commands]
+ */
+function renderSection(title, content, commands = []) {
+  if (!content && !commands.length) return;
+  const buttons = commands.map((command) => renderButton(command, "quiet far"));
+  return section({}, div({ class: "row" }, h2({}, title), buttons), content);
+}
+
+/** Renders the pairs that have a value. @param {ComponentChildren[][]} pairs */
+function renderFacts(pairs) {
+  /** @param {ComponentChildren} part */
+  const isolate = (part) => bdi({}, typeof part === "string" ? stripDirection(part) : part);
+  const rows = pairs
+    .filter(([, value]) => value)
+    .map(([name, value]) => [dt({}, isolate(name)), dd({}, isolate(value))]);
+  return rows.length > 0 && dl({}, rows);
+}
+
+/** Links only web addresses, and shows the real host, because the visitor chooses the text. */
+function renderPage(/** @type {string} */ written) {
+  if (!/^https?:\/\//.test(written) || !URL.canParse(written)) return written;
+  const { origin, host, pathname, search, hash } = new URL(written);
+  const href = origin + pathname + search + hash;
+  return a({ href, dir: "ltr", target: "_blank", rel: "noreferrer" }, host + pathname);
+}
+
+/** @param {Api.ContactDetails} details */
+function renderEmail({ email, emailVerified }) {
+  const mark = emailVerified
+    ? span({ class: "soft" }, t("verified"))
+    : span({ class: "soon", title: t("unverifiedHint") }, t("unverified"));
+  return email && [bdi({ class: "address" }, stripDirection(email)), " ", mark];
+}
+
+/** @param {DeskChat} chat */
+function renderCustomer(chat) {
+  const { timeZone, languages = [] } = chat.state.value;
+  const { language, attributes = {} } = chat.context.value.contact ?? {};
+  const spoken = new Set([language ?? [], languages].flat().map(formatLanguage));
+  return renderFacts([
+    [t("name"), chat.details.name],
+    [t("email"), renderEmail(chat.details)],
+    [t("phone"), chat.details.phone],
+    [t("speaks"), [...spoken].join(", ")],
+    [t("localTime"), timeZone && h(LocalTime, { timeZone })],
+    ...Object.entries(attributes).sort(),
+    [t("customerId"), chat.customerId],
+  ]);
+}
+
+/** @param {Api.Chat} chat */
+function renderChatFacts({ servedLanguage, pageUrl, callBackAt, escalationChannel, ...rest }) {
+  return renderFacts([
+    [t("servedIn"), servedLanguage && formatLanguage(servedLanguage)],
+    [t("onPage"), pageUrl && renderPage(pageUrl)],
+    [t("callBack"), callBackAt && formatDate(parseTimestamp(callBackAt))],
+    [t("CHAT_PHASE_ESCALATED"), joinParts(escalationChannel, rest.escalationReference)],
+  ]);
+}
+
+/** @param {DeskChat} chat */
+function renderTags(chat) {
+  const all = chat.state.value.tags ?? [];
+  const items = all.map((tag) => {
+    const others = all.filter((other) => other !== tag);
+    const title = t("removeTag", { tag });
+    return li(
+      { key: tag },
+      bdi({}, tag),
+      chat.mayTag && renderIconButton(CROSS, title, () => setTags(chat, others)),
+    );
+  });
+  return items.length > 0 && ul({ class: "tags row" }, items);
+}
+
+/** @param {Api.GetChatContextResponse} context */
+function renderReasons({ rules = [], language: spoken }) {
+  const language = spoken && t("youSpeak", { language: formatLanguage(spoken.language) });
+  const reasons = rules.map(
+    (rule) => (rule === "language_rank" && language) || translateName(`chosen_${rule}`),
+  );
+  const items = [...new Set([...reasons, language])].filter(Boolean).map((text) => li({}, text));
+  return items.length > 0 && ol({}, items);
+}
+
+/** @param {Api.WaitReasons} reasons */
+function renderWaitReasons({ rules = [], nextStep, nextShiftAt, summary }) {
+  const counts = rules.map(({ rule, agents }) => [
+    formatNumber(agents),
+    translateName(`excluded_${rule}`) || rule,
+  ]);
+  return [
+    rules.length ? p({ class: "soft" }, t("excludedAgents")) : p({ lang: "en" }, summary),
+    renderFacts(counts),
+    nextStep && p({}, t("nextStep", { time: formatTime(parseTimestamp(nextStep.startsAt)) })),
+    nextShiftAt && p({}, t("nextShift", { time: formatDate(parseTimestamp(nextShiftAt)) })),
+  ];
+}
+
+/** @param {Api.Chat} chat */
+function renderParticipants({ assists = [], supervisions = [] }) {
+  return renderFacts([
+    ...assists.map(({ agentId, purpose = "" }) => [
+      translateName(purpose),
+      agentId ? findAgentName(agentId) : t("asked"),
+    ]),
+    ...supervisions.map(({ actor, mode = "" }) => [translateName(mode), nameActor(actor)]),
+  ]);
+}
+
+/** Renders the events that concern routing. @param {Api.ChatEvent[]} events */
+function renderTimeline(events) {
+  return renderFacts(
+    events.map(({ occurredAt, kind = "", agentId }) => {
+      const text = translateName(kind);
+      return [
+        formatMoment(parseTimestamp(occurredAt), now.peek()),
+        text && joinParts(text, findAgentName(agentId)),
+      ];
+    }),
+  );
+}
+
+/** @param {DeskChat} chat @param {Api.EarlierChat} earlier */
+function renderEarlierChat(chat, earlier) {
+  const { topic, queueId, arrivedAt, answeredByName, answerDelivery } = earlier;
+  const date = formatDate(parseTimestamp(arrivedAt));
+  return button(
+    { class: "item", onClick: () => attempt(() => revealEarlierChat(chat, earlier)) },
+    bdi({ class: "clipped" }, stripDirection(topic ?? queueId)),
+    span({ class: "soft" }, joinParts(date, answeredByName)),
+    describeDelivery(answerDelivery),
+  );
+}
+
+/** @param {{ chat: DeskChat }} props */
+export function Details({ chat }) {
+  const state = chat.state.value;
+  const context = chat.context.value;
+  const { waitReasons, events = [] } = chat.explanation.value;
+  const earlierChats = context.earlierChats?.map((earlier) => renderEarlierChat(chat, earlier));
+  const buttons = listTranscriptCommands(chat).map((command) => renderButton(command));
+  const isHeld = !chat.gone.value;
+  return aside(
+    { class: "details", "aria-label": t("aboutVisitor"), tabIndex: 0 },
+    renderSection(t("customer"), renderCustomer(chat), listContactCommands(chat)),
+    renderSection(t("colleaguesNote"), state.note && p({ class: "text" }, state.note)),
+    renderSection(t("whyWaiting"), waitReasons && renderWaitReasons(waitReasons)),
+    renderSection(t("thisChat"), renderChatFacts(state)),
+    renderSection(t("tags"), renderTags(chat), listTagCommands(chat)),
+    renderSection(t("earlierChats"), isHeld && earlierChats),
+    renderSection(t("alsoHere"), isHeld && renderParticipants(state)),
+    renderSection(t("whyYou"), chat.feed.getReader().agentId && renderReasons(context)),
+    renderSection(t("timeline"), renderTimeline(events)),
+    div({ class: "row" }, buttons),
+  );
+}

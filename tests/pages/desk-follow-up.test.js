@@ -1,0 +1,206 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { ScriptedAgent } from "./harness/agent.js";
+import { inspect } from "./harness/browser.js";
+import { Office, planShift } from "./harness/office.js";
+
+const HOUR_MS = 3_600_000;
+
+/** Each test sends some bad input on purpose. */
+const expectedErrors = /status of 400/;
+
+describe("conversations that go on for days", () => {
+  const office = new Office({
+    flags: (origin) => [
+      // No server listens there, so email stays in the outbox.
+      "--smtp=smtp://127.0.0.1:1",
+      "--email-from=chat@acme.example",
+      `--public-url=${origin}`,
+    ],
+  });
+
+  it("shows the customer first, edits them, and continues their thread", async (test) => {
+    const workspace = { tags: ["refund", "voucher"] };
+    const [agent] = await office.hire("customers", ["Bruno Costa"], { workspace });
+    const desk = await office.startWork(test, agent, { expectedErrors });
+    const details = desk.page.getByRole("complementary");
+    const ana = { visitorId: "4711", timeZone: "America/Sao_Paulo" };
+    const contactDetails = { name: "Ana Lima", email: "ana@shop.example" };
+    const first = await office.addChat("Is there a voucher?", { ...ana, contactDetails });
+    await desk.accept("Is there a voucher?");
+    await desk.page.getByRole("heading", { name: "Ana Lima" }).waitFor();
+    await desk.waitForText("ana@shop.example unverified", details);
+    assert.equal(await details.getByRole("heading").first().textContent(), "Customer");
+
+    await desk.click("Edit customer");
+    await desk.dialog.getByLabel("Email").fill("ana@example");
+    await desk.dialog.getByLabel("Phone").fill("+55 11 5550 0123");
+    await desk.click("Add attribute");
+    await desk.dialog.getByLabel("Attribute").fill("Plan");
+    await desk.dialog.getByLabel("Value").fill("Gold");
+    await desk.click("Save");
+    await desk.waitForText("Enter a complete address");
+    assert.equal(await desk.dialog.getByLabel("Email").inputValue(), "ana@example");
+    await inspect(desk.page, "desk-edit-customer");
+    await desk.dialog.getByLabel("Email").fill("ana@example.com");
+    await desk.submit();
+    await desk.waitForText("Gold", details);
+
+    await desk.click("Add tag");
+    await desk.pick("refund");
+    await desk.click("Remove tag refund");
+    await details.getByText("refund").waitFor({ state: "detached" });
+    await desk.click("Add tag");
+    await desk.page.keyboard.type("spring sale\n");
+    await desk.waitForText("spring sale", details);
+    assert.deepEqual((await first.read()).tags, ["spring sale"]);
+
+    await desk.say("Use SPRING10");
+    await desk.click("End");
+    await desk.submit();
+    await desk.waitForText("No chat is open");
+    await office.addChat("That code does not work", { ...ana, previousChatId: first.chatId });
+    await desk.accept("That code does not work");
+    await desk.waitForText("Use SPRING10", desk.page.locator("#thread .earlier"));
+    await desk.waitForText("Today", desk.page.getByRole("log"));
+    await desk.waitForText("+55 11 5550 0123", details);
+    await desk.waitForText("Gold", details);
+    await desk.click("Add tag");
+    await desk.pick("voucher");
+    await desk.waitForText("voucher", details.getByRole("list").first());
+    await inspect(desk.page, "desk-customer");
+  });
+
+  it("waits for the customer, snoozes and resumes", async (test) => {
+    const [agent] = await office.hire("pending", ["Bruno Costa"]);
+    const desk = await office.startWork(test, agent, { expectedErrors });
+    const visitor = await office.addChat("Where is my order?");
+    await desk.accept("my order");
+    await desk.say("What is its number?");
+    await desk.click("Wait for customer");
+    await desk.waitForText("Chats: 0 of 5");
+
+    await desk.page.reload();
+    await desk.click(/Where is my order\? Waiting for customer/);
+    await desk.waitForText("Without a reply, the chat closes");
+    await desk.waitForThread(["Where is my order?", "What is its number?"]);
+    await inspect(desk.page, "desk-pending");
+    await desk.say("It starts with AC");
+    await desk.waitForText("Chats: 1 of 5");
+    await visitor.waitForThread(["Where is my order?", "What is its number?", "It starts with AC"]);
+
+    await desk.press("Escape", "s");
+    await inspect(desk.page, "desk-snooze");
+    await desk.pick("Choose a time");
+    await desk.dialog.getByLabel("Until").fill("2020-01-01T09:00");
+    await desk.click("Snooze", desk.dialog);
+    await desk.waitForText("Choose a time within the next 30 days");
+    await desk.click("Cancel");
+    await desk.click("Snooze");
+    await desk.pick("In 4 hours");
+    await desk.click(/Where is my order\? Snoozed/);
+    const { dueAt } = await visitor.read();
+    assert.equal(Math.round((Date.parse(dueAt) - Date.now()) / HOUR_MS), 4);
+    await desk.click("Resume");
+    await desk.click("Wait for customer");
+
+    await desk.waitForText("Chats: 0 of 5");
+    await visitor.say("AC-4471");
+    await desk.accept("my order");
+    await desk.page.getByRole("heading", { name: "Pending" }).waitFor({ state: "detached" });
+  });
+
+  it("marks the backlog, and says whether an answer arrived", async (test) => {
+    const [agent] = await office.hire("backlog", ["Bruno Costa"]);
+    const contactDetails = { name: "Ana Lima", email: "ana@shop.example" };
+    const ana = await office.addBacklogChat("Can I get an invoice?", { contactDetails });
+    await office.addBacklogChat("Do you ship to Peru?");
+    const desk = await office.startWork(test, agent);
+    await desk.page.getByRole("article", { name: "Backlog" }).first().waitFor();
+    await desk.waitForText(/waits \d:\d\d/, desk.offer);
+
+    await desk.accept("an invoice");
+    await desk.waitForText("The visitor has left the page");
+    await desk.say("Yes. What is the order number?");
+    await desk.waitForText("It will be emailed");
+    await inspect(desk.page, "desk-backlog");
+    await ana.call("ConversationService/MarkRead", { number: 99 });
+    await desk.waitForText("· read");
+    await desk.page.getByText("It will be emailed").waitFor({ state: "detached" });
+
+    await desk.accept("to Peru");
+    await desk.say("We do.");
+    await desk.waitForText("no address to email");
+    await inspect(desk.page, "desk-no-address");
+  });
+
+  it("escalates, resolves, and transfers by skill", async (test) => {
+    const each = [{}, { skills: [{ skill: "tax", level: 3 }] }];
+    const agents = await office.hire("skills", ["Bruno Costa", "Mei"], { each });
+    const desk = await office.startWork(test, agents[0]);
+    const broken = await office.addChat("The app crashes");
+    await desk.accept("crashes");
+    await desk.click("More");
+    await desk.pick("Escalate");
+    await desk.dialog.getByLabel("Reference").fill("T-7");
+    await desk.dialog.getByLabel("Ticket", { exact: true }).check();
+    await inspect(desk.page, "desk-escalate");
+    await desk.submit();
+    await desk.click(/The app crashes Escalated/);
+    await desk.waitForText("ticket · T-7");
+    await desk.click("Resolve");
+    await desk.dialog.getByLabel("Outcome").fill("Fixed in 2.1");
+    await desk.submit();
+    await desk.waitForText("No chat is open");
+    assert.equal((await broken.read()).phase, "CHAT_PHASE_CLOSED");
+
+    const { chatId } = await office.addChat("Why is there VAT?");
+    await desk.accept("VAT");
+    const mei = await ScriptedAgent.signOn(office.cluster, agents[1]);
+    await desk.click("Transfer");
+    await desk.pick("tax Skill");
+    await desk.dialog.getByLabel("I leave now").check();
+    await desk.submit();
+    assert.equal((await mei.accept()).chatId, chatId);
+  });
+
+  it("tells the served language, and that nobody can take over", async (test) => {
+    const [agent] = await office.hire("shifts", ["Ines"], planShift("long", -6, 1));
+    const desk = await office.startWork(test, agent);
+    await office.addChat("Bonjour", { languages: ["fr"] });
+    await desk.accept("Bonjour");
+    await desk.waitForText("write in English");
+
+    const ending = planShift("long", -6, 2000 / HOUR_MS);
+    ending.schedules[0].handover = "1s";
+    await office.hire("shifts", ["Ines"], ending);
+    await desk.waitForText("nobody can take over");
+    await inspect(desk.page, "desk-shift-ended");
+  });
+
+  it("does not take lunch for the end of the shift", async (test) => {
+    // In this zone, it is now between 12:00 and 13:00.
+    const offset = new Date().getUTCHours() - 12;
+    const timezoneId = `Etc/GMT${offset < 0 ? "" : "+"}${offset}`;
+    const days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
+    function planLunch(from, to) {
+      const week = [{ days, from: "08:00", to: "18:00" }];
+      const schedule = { id: "lunch", time_zone: timezoneId, week, breaks: [{ days, from, to }] };
+      return office.hire("lunch", ["Noor"], {
+        agent: { schedule: "lunch" },
+        schedules: [schedule],
+      });
+    }
+
+    const [agent] = await planLunch("14:00", "15:00");
+    const desk = await office.startWork(test, agent, { timezoneId });
+    const shift = desk.page.getByRole("group", { name: "Shift" });
+    assert.match(await shift.textContent(), /^Shift 08:00\s*18:00 · .* left · break at 14:00$/);
+
+    await planLunch("11:00", "14:00");
+    await desk.page.reload();
+    await desk.waitForText("Planned break until 14:00");
+    await desk.waitForText("18:00", shift);
+    await inspect(desk.page, "desk-lunch");
+  });
+});
