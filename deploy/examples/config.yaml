@@ -3,12 +3,6 @@
 # docs/reference/settings.md describes every field, and policy.yaml in this directory uses them all.
 workspace:
   name: First cluster
-  # These languages fall back to English after a short wait.
-  fallbacks:
-    - {language: de, accept: [en]}
-    - {language: es, accept: [en]}
-    - {language: pt, accept: [en]}
-    - {language: zh, accept: [en]}
 
 regions:
   - {id: eu, time_zone: Europe/Berlin, schedule: eu-day, neighbours: [us, ap]}
@@ -26,11 +20,9 @@ schedules:
     time_zone: Asia/Singapore
     week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: "07:00", to: "16:00"}]
 
+# A visitor is served in their own language if an agent at work speaks it, and otherwise in English.
 queues:
   - id: support
-    steps:
-      - {after: 0s, language_level: fluent}
-      - {after: 30s, language_level: fluent, fallback_languages: true}
 
 agents:
   - id: greta

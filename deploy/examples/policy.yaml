@@ -2,6 +2,7 @@
 workspace:
   name: Acme
   fallbacks: [{language: ca, accept: [es]}]
+  default_language: en
   order: deadline
   capacity_costs:
     - {channel: chat, weight: 1}
@@ -64,7 +65,7 @@ queues:
         regions: [eu, us]
         prefer_regions: [eu]
         prefer_skills: [{skill: tax, level: 4}]
-      - {after: 2m, language_level: translated, fallback_languages: true}
+      - {after: 2m, language_level: translated, fallback_languages: true, default_language: true}
     offer_timeout: 20s
     simultaneous_offers: 3
     decline_reasons: [busy, wrong language]

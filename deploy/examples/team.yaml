@@ -1,6 +1,9 @@
 # Sixty agents in three time zones. Each team states once what its members share.
 # See "Teams" in docs/reference/settings.md.
-workspace: {name: Acme}
+workspace:
+  name: Acme
+  widgets:
+    - {id: shop, origins: ["https://*.shop.example"], queues: [support]}
 
 regions:
   - {id: eu, time_zone: Europe/Lisbon, schedule: eu-day, neighbours: [us, ap]}

@@ -52,6 +52,13 @@ async fn a_dry_run_prints_a_diff() {
         out(&output),
         "~ queue sales\n    offer_timeout: 10s -> 20s\n- queue old\n0 added, 1 changed, 1 removed (dry run)\n"
     );
+    let warnings = err(&output);
+    assert_eq!(warnings.matches("warning:").count(), 1, "{warnings}");
+    assert!(
+        warnings.contains("queue 'sales' never serves"),
+        "{warnings}"
+    );
+
     let script = node.script();
     let [sent] = &script.applied[..] else {
         panic!("one apply, not {}", script.applied.len())

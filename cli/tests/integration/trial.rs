@@ -185,6 +185,26 @@ fn shows_an_own_agent_and_widget_and_leaves_nothing_behind() {
 }
 
 #[test]
+fn the_example_agent_can_answer_any_language() {
+    let temporary = tempfile::tempdir().unwrap();
+    let trial = Trial::start(temporary.path(), "");
+    // Only the absent supervisor speaks Chinese, and nobody speaks Finnish.
+    for language in ["zh-CN", "fi"] {
+        trial.operate(&format!(
+            "chats start --queue support --language {language}"
+        ));
+    }
+
+    let outcome = trial.operate("agents what-if ana -o json");
+    let outcome: serde_json::Value = serde_json::from_str(&outcome).unwrap();
+    assert_eq!(
+        outcome["offered"].as_array().map(Vec::len),
+        Some(2),
+        "{outcome}"
+    );
+}
+
+#[test]
 fn adds_a_widget_to_a_file_without_one() {
     let temporary = tempfile::tempdir().unwrap();
     let dir = temporary.path();

@@ -24,6 +24,14 @@ pub fn support_agent(id: &str, region: &str, language: &str, capacity: u32) -> A
     }
 }
 
+/// Returns steps that serve a visitor only in their first language.
+pub fn first_language_only() -> Vec<RelaxationStep> {
+    vec![RelaxationStep {
+        language_level: LanguageLevel::Fluent.into(),
+        ..Default::default()
+    }]
+}
+
 /// Returns a configuration with always-open regions `r1` to `r3`, the agents and queue `support`.
 pub fn always_open(queue: Queue, agents: Vec<Agent>) -> Configuration {
     let region = |n| Region {

@@ -164,6 +164,7 @@ async fn panels_and_alerts_query_existing_metrics() {
     let nodes = start_cluster_with_each(dir.path(), metrics).await;
     let queue = Queue {
         service_level: 80,
+        steps: world::first_language_only(),
         ..Default::default()
     };
     let anna = world::support_agent("anna", "r1", "en", 1);

@@ -54,7 +54,9 @@ pub async fn run(context: &Context, command: ApplyCommand) -> Result<(), CliErro
                 confirm::confirm(&format!("Delete {}?", pluralize(removed, "object")), false)?;
             }
         }
-        send_apply(context, &command, &file, None, command.dry_run).await?
+        let changes = send_apply(context, &command, &file, None, command.dry_run).await?;
+        warn_of_dead_ends(context, &file, &changes);
+        changes
     } else {
         merge_and_apply(context, &command, &name, &text).await?
     };
@@ -79,7 +81,13 @@ async fn merge_and_apply(
         let file = ConfigFile::parse_partial(name, text, &current)?;
         file.reject_dangling(Some(&current))?;
         let sent = send_apply(context, command, &file, Some(version), command.dry_run).await;
-        let Err(failure) = sent else { return sent };
+        let failure = match sent {
+            Ok(changes) => {
+                warn_of_dead_ends(context, &file, &changes);
+                return Ok(changes);
+            }
+            Err(failure) => failure,
+        };
         if !matches!(&failure, CliError::Server(error) if error.code == Code::FailedPrecondition) {
             return Err(failure);
         }
@@ -87,6 +95,21 @@ async fn merge_and_apply(
         (current, version) = config::fetch_latest_config(context).await?;
         if version == rejected_version {
             return Err(failure);
+        }
+    }
+}
+
+/// Warns of each added or changed queue whose steps never reach the default language.
+fn warn_of_dead_ends(context: &Context, file: &ConfigFile, applied: &api::ApplyResponse) {
+    for queue in &file.configuration.queues {
+        let is_dead_end = queue.steps.last().is_some_and(|s| !s.default_language);
+        let mut changes = applied.changes.iter();
+        if is_dead_end && changes.any(|c| c.kind == "queue" && c.id == queue.id) {
+            context.output.print_note(&format!(
+                "warning: queue '{}' never serves a visitor whose languages its agents lack; add \
+                 `default_language: true` to its last step, or remove its `steps`",
+                queue.id
+            ));
         }
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::{TransitionChecker, check, check_command_fencing, check_unchanged_by_rejection};
 use crate::command::{Command, ConfigChange, NewChat, StampedCommand};
 use crate::ids::*;
+use crate::model::language::AwaitedLanguage;
 use crate::model::timeline::EventKind;
 use crate::model::*;
 use crate::state::{AgentState, Chat, State};
@@ -450,6 +451,47 @@ fn detects_illegal_transitions() {
     });
     let reopened = |state: &mut State| chat_mut(state, "second").phase = Phase::Waiting;
     assert_bad_transition(left, reopened, "9: chat 'second' came back");
+}
+
+#[test]
+fn languages() {
+    let mut world = InvariantFixture::with_active_chat();
+    world.apply(Command::StartChat(NewChat {
+        chat: "french".into(),
+        queue: "q".into(),
+        languages: vec![WantedLanguage {
+            language: "fr".into(),
+            weight: 1_000,
+        }],
+        ..NewChat::default()
+    }));
+    let unreachable = |state: &mut State| {
+        let (group, _) = state
+            .index
+            .chat_group_of(&"french".into())
+            .expect("in line");
+        for fits in &mut state.index.chat_groups[group].fits {
+            fits.clear();
+        }
+    };
+    assert_violation(
+        world,
+        unreachable,
+        "18: no agent can ever take chat 'french'",
+    );
+
+    let endless = |state: &mut State| {
+        chat_mut(state, "second").language.awaited = Some(AwaitedLanguage {
+            language: "fr".into(),
+            until: crate::limits::TIME_MAX,
+        });
+        state.reindex();
+    };
+    assert_violation(
+        InvariantFixture::with_active_chat(),
+        endless,
+        "18: chat 'second' waits for 'fr' without end",
+    );
 }
 
 #[test]

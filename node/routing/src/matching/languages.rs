@@ -148,7 +148,10 @@ impl State {
     fn evict_unused_languages(&mut self) {
         let mut used: BTreeSet<Language> = self.languages_spoken().into_iter().cloned().collect();
         let open = self.chats.values().filter(|c| !c.is_closed());
-        used.extend(open.flat_map(|c| &c.languages).map(|w| w.language.clone()));
+        for chat in open {
+            used.extend(chat.languages.iter().map(|w| w.language.clone()));
+            used.extend(chat.language.served.clone());
+        }
         let gone: Vec<Language> = self.languages.keys().cloned().collect();
         for tag in gone.into_iter().filter(|tag| !used.contains(tag)) {
             self.languages.remove(&tag);

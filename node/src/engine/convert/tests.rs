@@ -236,18 +236,35 @@ fn config_with_durations(
 
 #[test]
 fn config_reads_a_zero_duration_as_unset_unless_it_is_optional() {
+    use meridian_routing::command::ConfigChange;
+
     let zero = config_with_durations(meridian_proto::time::to_duration(0));
     let zero = super::api::changes_from_api(&zero, 0).expect("valid");
     let unset = super::api::changes_from_api(&config_with_durations(None), 0).expect("valid");
 
-    assert_eq!(zero[0], unset[0], "the schedules have the same source");
-    for (changes, reoffer_after_ms) in [(zero, 0), (unset, 60_000)] {
-        let meridian_routing::command::ConfigChange::PutQueue(queue) = &changes[1] else {
+    for (changes, reoffer_after_ms, handover_ms) in [(zero, 0, 0), (unset, 60_000, 120_000)] {
+        let [
+            ConfigChange::PutSchedule(schedule),
+            ConfigChange::PutQueue(queue),
+        ] = &changes[..]
+        else {
             panic!("{changes:?}");
         };
+        assert_eq!(schedule.handover_ms, handover_ms);
         assert_eq!(queue.offer_timeout_ms, 20_000);
         assert_eq!(queue.reoffer_after_ms, reoffer_after_ms);
     }
+}
+
+#[test]
+fn a_schedule_that_states_the_default_handover_equals_one_that_omits_it() {
+    let settings = meridian_schema::list_settings(&meridian_schema::find_message("Schedule"));
+    let handover = settings.iter().find(|setting| setting.name == "handover");
+    let default = meridian_proto::time::to_duration(handover.expect("a setting").default.into());
+
+    let stated = super::api::changes_from_api(&config_with_durations(default), 0).expect("valid");
+    let unset = super::api::changes_from_api(&config_with_durations(None), 0).expect("valid");
+    assert_eq!(stated[0], unset[0]);
 }
 
 #[test]

@@ -1,4 +1,5 @@
-# The team of `meridian try`. Ana has no schedule and many languages, so she can answer any visitor.
+# The team of `meridian try`. Ana has no schedule, so she can answer at any hour.
+# Visitors whose languages she lacks reach her in English, the default language.
 workspace:
   name: Acme Support
   widgets:
@@ -30,7 +31,6 @@ queues:
     wrap_up: 30s
     service_level: 80%
     decline_reasons: [Too busy, Not my subject]
-    steps: [{after: 0s, language_level: working, fallback_languages: true, language_match: script}]
   - id: billing
 
 agents:
@@ -39,23 +39,7 @@ agents:
     region: dublin
     queues: [support]
     capacity: 3
-    languages:
-      - {language: en, level: native}
-      - {language: ar, level: working}
-      - {language: de, level: working}
-      - {language: es, level: working}
-      - {language: fr, level: working}
-      - {language: it, level: working}
-      - {language: ja, level: working}
-      - {language: ko, level: working}
-      - {language: nb, level: working}
-      - {language: nl, level: working}
-      - {language: pl, level: working}
-      - {language: pt, level: working}
-      - {language: ru, level: working}
-      - {language: sv, level: working}
-      - {language: tr, level: working}
-      - {language: zh, level: working}
+    languages: [{language: pt-PT, level: native}, {language: en, level: fluent}]
   - id: mei
     name: Mei Tan
     region: singapore
