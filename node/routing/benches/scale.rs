@@ -31,6 +31,25 @@ fn chat_joins_line(size: usize) -> f64 {
     each(SAMPLE, |n| world.chat(size * CAPACITY as usize * 2 + n, 1))
 }
 
+/// The backlog has filled all slots but each agent's last one, which a present visitor gets.
+fn chat_passes_backlog(size: usize) -> f64 {
+    let mut world = World::new(SAMPLE, 0);
+    let backlog = SAMPLE * CAPACITY as usize + size / 4;
+    for n in 0..backlog {
+        let new = NewChat {
+            by_email: true,
+            ..World::new_chat(n, 1)
+        };
+        world
+            .apply(Command::StartChat(new))
+            .expect("the chat is accepted");
+    }
+    for n in 0..SAMPLE {
+        world.come(n);
+    }
+    each(SAMPLE, |n| world.chat(backlog + n, 1))
+}
+
 fn agent_finds_chats(size: usize) -> f64 {
     let mut world = World::new(size, 0);
     for n in 0..size {
@@ -101,9 +120,10 @@ fn one_agent_is_configured(size: usize) -> f64 {
 fn main() {
     let (few, many) = (1_000, 100_000);
     type Measure = fn(usize) -> f64;
-    let measures: [(&str, Measure); 7] = [
+    let measures: [(&str, Measure); 8] = [
         ("a chat finds an agent", chat_finds_agent),
         ("a chat joins the line", chat_joins_line),
+        ("a chat passes the backlog", chat_passes_backlog),
         ("an agent finds chats, each", agent_finds_chats),
         ("an agent finds heavy chats", agent_finds_heavy_chats),
         ("a shift begins, per offer", shift_begins),

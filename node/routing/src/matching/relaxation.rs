@@ -93,7 +93,12 @@ impl State {
         times.dedup();
         let step = |after| ResolvedStep {
             after,
-            tiers: tiers_at(queue.effective_steps(), &holds, after),
+            tiers: tiers_at(
+                queue.effective_steps(),
+                &holds,
+                after,
+                chat_group.min_hold_ms > 0,
+            ),
             default_language: default_language.clone(),
             reach: reach.iter().filter(|r| r.after <= after).cloned().collect(),
         };
@@ -272,7 +277,15 @@ impl OverflowCondition {
 }
 
 /// Returns the tiers that apply after a waiting time, in fallback order.
-fn tiers_at(steps: &[RelaxationStep], holds: &[(HoldScope, Millis)], after: Millis) -> Vec<Tier> {
+///
+/// The last agent of a `returning` chat has served it already, so they need to meet only the last
+/// step.
+fn tiers_at(
+    steps: &[RelaxationStep],
+    holds: &[(HoldScope, Millis)],
+    after: Millis,
+    returning: bool,
+) -> Vec<Tier> {
     let step = steps
         .iter()
         .rposition(|s| Millis::from(s.after_ms) <= after)
@@ -280,7 +293,10 @@ fn tiers_at(steps: &[RelaxationStep], holds: &[(HoldScope, Millis)], after: Mill
     let held = holds.iter().filter(|(_, until)| *until > after);
     let mut tiers: Vec<Tier> = held
         .map(|(only, _)| Tier {
-            step,
+            step: match only {
+                HoldScope::Agent(_) if returning => steps.len() - 1,
+                _ => step,
+            },
             only: only.clone(),
         })
         .collect();

@@ -96,3 +96,24 @@ fn checker_accepts_a_correction_from_the_largest_time() {
     run_script(&mut play, "settime 1h");
     assert_invariant(checker.check_next(&play.state), "settime 1h");
 }
+
+#[test]
+fn the_backlog_and_pending_chats_cause_no_periodic_work() {
+    let mut play = Play::default();
+    run_script(&mut play, SETUP);
+    run_script(
+        &mut play,
+        "say eve first hello\npending eve first\nclose eve",
+    );
+    run_script(
+        &mut play,
+        "chat left q langs=en lease=30s topic=help\nwait 5h",
+    );
+
+    let index = play.index;
+    run_script(&mut play, "wait 160h");
+
+    let counts = play.state.queue_counts(&"q".into());
+    assert_eq!((counts.backlog, counts.pending), (1, 1));
+    assert_eq!(play.index, index, "no deadline fires");
+}
