@@ -87,6 +87,15 @@
     }
   }
 
+  /** @param {(storage: Storage) => unknown} action */
+  function tryStorage(action) {
+    try {
+      return action(sessionStorage);
+    } catch {
+      // Storage is blocked.
+    }
+  }
+
   /** The button stays until the frame works, so an error page never covers the site. */
   function draw(focus = false) {
     const open = wanted && ready;
@@ -137,7 +146,6 @@
   function open() {
     wanted = true;
     load();
-    refresh();
     draw(true);
   }
 
@@ -163,7 +171,7 @@
     readTag();
     token = next || undefined;
     seenTokens.add(token);
-    if (ready) sendContext();
+    if (ready) sendContext(true);
   }
 
   /** Takes the options and the token from the current page's tag. */
@@ -180,10 +188,10 @@
   function refresh() {
     readTag();
     drawUnread(badge.textContent);
-    if (ready) sendContext();
+    if (ready) sendContext(true);
   }
 
-  async function sendContext() {
+  async function sendContext(isNews = false) {
     readTag();
     const source = read("visitor-function");
     const asker = frame.contentWindow;
@@ -195,9 +203,19 @@
     } finally {
       const pageUrl = (location.origin + location.pathname).slice(0, 1024);
       const signOut = signOuts.length > 0 || readFlag() === "sign-out";
+      const isUsedTab = !!tryStorage((storage) => storage.getItem(flag));
       // A frame that was loaded meanwhile may serve another visitor.
       asker?.postMessage(
-        { type: "context", visitor, queue: read("queue"), pageUrl, signOut },
+        {
+          type: "context",
+          visitor,
+          queue: read("queue"),
+          pageUrl,
+          wanted,
+          signOut,
+          isUsedTab,
+          isNews,
+        },
         origin,
       );
     }
@@ -232,9 +250,9 @@
       observer.observe(node, { childList: true });
   }
 
-  /** @param {{ color?: string, texts?: { language?: string, key?: string, text?: string }[], message?: string }} launcher */
-  function start({ color, texts = [], message }) {
-    if (message) return complain(message);
+  /** @param {{ color?: string, texts?: { language?: string, key?: string, text?: string }[], code?: string, message?: string }} settings */
+  function start({ color, texts = [], code, message }) {
+    if (message && code !== "unavailable") return complain(message);
 
     const tags = [language ?? [], navigator.languages].flat();
     const spoken =
@@ -277,9 +295,9 @@
     if (data.type === "unlock") unlock();
     if (data.type === "close") close();
     if (data.type === "reload") reload();
-    if (data.type === "complaint") complain(data.text);
     if (data.type === "signedOut") {
       writeFlag();
+      tryStorage((storage) => storage.removeItem(flag));
       for (const settle of signOuts.splice(0)) settle();
     }
     if (data.type === "ready") {
@@ -289,9 +307,10 @@
       wanted ||= !!data.open;
       draw(focus);
     }
-    if (data.type === "status") {
-      drawUnread(String(data.unread || ""));
-      if (data.used && readFlag() !== "sign-out") writeFlag("chat");
+    if (data.type === "unread") drawUnread(String(data.count || ""));
+    if (data.type === "used" && readFlag() !== "sign-out") {
+      writeFlag("chat");
+      tryStorage((storage) => storage.setItem(flag, "1"));
     }
   });
   addEventListener("load", () => drawUnread(badge.textContent));
@@ -312,5 +331,10 @@
     if (document.readyState === "loading") addEventListener("DOMContentLoaded", resolve);
     else resolve(null);
   });
-  parsed.then(() => start({}));
+  // A module needs no entry in the site's security policy beyond that of this script.
+  const launcher = import(`${address}/launcher`).then(
+    (module) => module.default,
+    () => ({}),
+  );
+  Promise.all([launcher, parsed]).then(([settings]) => start(settings));
 })();

@@ -1,7 +1,15 @@
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
+import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
-import { inspect, openPage, recordDownloads } from "./harness/browser.js";
+import {
+  ALL_COOKIES,
+  NO_COOKIES,
+  inspect,
+  openPage,
+  recordDownloads,
+  useProfile,
+} from "./harness/browser.js";
 import { Shop, Visitor } from "./harness/shop.js";
 import { SIGNING_WIDGET as widget, signVisitor } from "./harness/tokens.js";
 import { eventually } from "./harness/wait.js";
@@ -12,15 +20,15 @@ describe("the widget on a website", () => {
   it("keeps its size budget and stores nothing before the first message", async (test) => {
     await shop.openQueue();
     const page = await openPage(test, shop.browser);
-    const checkLoader = recordDownloads(page, /widget\.js/);
+    const checkLoader = recordDownloads(page, /widget\.js|launcher/);
     const checkWidget = recordDownloads(page);
     await page.goto(shop.website.publish());
     assert.equal(page.frames().length, 1);
     await inspect(page, "widget-button");
     const visitor = await Visitor.openWidget(page);
     await visitor.waitForText("How can we help?");
-    await checkLoader(test, { kilobytes: 5, requests: 1 });
-    await checkWidget(test, { kilobytes: 40, requests: 16 });
+    await checkLoader(test, { kilobytes: 5, requests: 2 });
+    await checkWidget(test, { kilobytes: 58, requests: 25 });
     assert.deepEqual(await page.context().storageState({ indexedDB: true }), {
       cookies: [],
       origins: [],
@@ -49,18 +57,135 @@ describe("the widget on a website", () => {
     assert.deepEqual(await page.context().cookies(), []);
   });
 
-  it("follows the visitor to the next page and counts unread messages", async (test) => {
-    const {
-      visitor: { page, launcher },
-      agent,
-    } = await shop.startChat(test);
+  for (const kind of ["normal", "private"]) {
+    it(`follows to another subdomain with chat, panel and draft in a ${kind} window`, async (test) => {
+      const browser = kind === "normal" ? useProfile(shop.cluster, ALL_COOKIES) : shop.browser;
+      const { visitor } = await shop.startChat(test, { browser, site: { host: "www.shop.test" } });
+      const { page } = visitor;
+      await visitor.field.fill("Half a sen");
+      await page.goto(shop.website.publish({ host: "pay.shop.test" }));
+      const followed = await Visitor.findWidget(page);
+      await followed.waitForThread(["Hello"]);
+      assert.equal(await followed.field.inputValue(), "Half a sen");
+      assert.equal(await page.evaluate(() => document.activeElement.tagName), "BODY");
+      const stored = followed.frame.evaluate(() => sessionStorage.length).catch(() => "blocked");
+      assert.equal(await stored, kind === "normal" ? 1 : "blocked");
+    });
+  }
+
+  it("keeps a draft from before the first message", async (test) => {
+    await shop.openQueue();
+    const { page, field } = await shop.visit(test);
+    await field.fill("Half a sen");
     await page.waitForFunction(() => document.cookie);
     await page.goto(shop.website.publish());
+    assert.equal(await (await Visitor.findWidget(page)).field.inputValue(), "Half a sen");
+  });
+
+  it("counts unread messages on the button and in the tab's title", async (test) => {
+    const { visitor, agent } = await shop.startChat(test);
+    const { page, launcher } = visitor;
+    await visitor.click("Minimise");
     await agent.say("Still there?");
     await launcher.getByText("1").waitFor();
+    assert.equal(await page.title(), "(1) Shop");
     await inspect(page, "widget-unread");
+
     await (await Visitor.openWidget(page)).waitForThread(["Hello", "Still there?"]);
     await launcher.getByText("1").waitFor({ state: "detached" });
+    assert.equal(await page.title(), "Shop");
+  });
+
+  it("shows a badge for an answer in a chat that closed while the visitor was away", async (test) => {
+    const { visitor, agent } = await shop.startChat(test);
+    const context = visitor.page.context();
+    await visitor.page.close();
+    await agent.say("It is refunded");
+    await agent.act({ endChat: { chatId: agent.chatId } });
+
+    const page = await context.newPage();
+    await page.goto(shop.website.publish({ host: "help.shop.test" }));
+    await page.locator("meridian-chat button").getByText("1").waitFor();
+    const marked = page.waitForResponse(/MarkRead/);
+    const returned = await Visitor.openWidget(page);
+    await returned.waitForThread(["Hello", "It is refunded"]);
+    await returned.waitForText("Today");
+    assert.ok((await marked).ok());
+    await page.waitForFunction(() => document.title === "Shop");
+  });
+
+  it("keeps one chat for the life of the page if all cookies are blocked", async (test) => {
+    const [agent] = await shop.openQueue();
+    const visitor = await shop.visit(test, { browser: useProfile(shop.cluster, NO_COOKIES) });
+    for (const text of ["One", "Two", "Three"]) await visitor.say(text);
+    await visitor.waitForText("Please keep this page open");
+    await agent.accept();
+    await agent.say("Four");
+    await visitor.waitForThread(["One", "Two", "Three", "Four"]);
+    assert.equal((await shop.listChats()).length, 1);
+
+    await agent.act({ endChat: { chatId: agent.chatId } });
+    await visitor.waitForText("The chat has ended");
+    await visitor.say("Five");
+    await visitor.waitForThread(["One", "Two", "Three", "Four", "Five"]);
+    assert.deepEqual(await visitor.page.context().cookies(), []);
+  });
+
+  it("leaves a page unharmed that React hydrates as a whole", async (test) => {
+    await shop.openQueue();
+    const { origin } = shop.cluster;
+    const page = await openPage(test, shop.browser);
+    const body = `<main>Shop</main><script async="" src="${origin}/widget.js?widget=shop"></script>`;
+    await page.goto(
+      shop.website.serve(
+        `<!doctype html><html><head><title>Shop</title></head><body>${body}</body></html>`,
+      ),
+    );
+    await page.locator("meridian-chat button").waitFor();
+    for (const name of ["react", "react-dom"]) {
+      const file = new URL(`node_modules/${name}/umd/${name}.production.min.js`, import.meta.url);
+      await page.evaluate(readFileSync(file, "utf8"));
+    }
+
+    const isHydrated = await page.evaluate((src) => {
+      const h = React.createElement;
+      const served = document.querySelector("main");
+      return new Promise((resolve) => {
+        const ref = (main) => resolve(main === served);
+        const body = h("body", null, h("main", { ref }, "Shop"), h("script", { async: true, src }));
+        ReactDOM.hydrateRoot(
+          document,
+          h("html", null, h("head", null, h("title", null, "Shop")), body),
+        );
+      });
+    }, `${origin}/widget.js?widget=shop`);
+    assert.ok(isHydrated);
+    await (await Visitor.openWidget(page)).waitForText("How can we help?");
+  });
+
+  it("reads its options from the script's address", async (test) => {
+    await shop.openQueue();
+    const site = { data: { widget: "" }, query: "?widget=shop&language=sv" };
+    const visitor = await shop.visit(test, { site });
+    await visitor.waitForText("Hur kan vi hjälpa till?");
+    assert.match(await visitor.launcher.textContent(), /Chatta/);
+  });
+
+  it("says in the console why it shows no button", async (test) => {
+    await shop.openQueue();
+    const page = await openPage(test, shop.browser, { expectedErrors: /^Meridian chat: / });
+    for (const [site, reason] of [
+      [{ data: { widget: "" } }, /needs data-widget/],
+      [{ data: { widget: "shpo" } }, /shpo/],
+      [{ host: "other.test" }, /other\.test.*origins/],
+    ]) {
+      const [line] = await Promise.all([
+        page.waitForEvent("console"),
+        page.goto(shop.website.publish(site)),
+      ]);
+      assert.match(line.text(), reason);
+      assert.equal(await page.locator("meridian-chat").count(), 0);
+    }
   });
 
   it("starts one chat from two tabs", async (test) => {
@@ -87,6 +212,15 @@ describe("the widget on a website", () => {
     assert.equal((await visitor.page.locator("iframe").boundingBox()).width, 380);
   });
 
+  it("returns with its draft if the site replaces the body", async (test) => {
+    const { visitor } = await shop.startChat(test);
+    await visitor.field.fill("Half a sen");
+    await visitor.page.evaluate(() => (document.body = document.createElement("body")));
+    const returned = await Visitor.findWidget(visitor.page);
+    await returned.waitForThread(["Hello"]);
+    assert.equal(await returned.field.inputValue(), "Half a sen");
+  });
+
   it("works on an isolated page with a strict content security policy", async (test) => {
     const { origin } = shop.cluster;
     const headers = {
@@ -100,13 +234,12 @@ describe("the widget on a website", () => {
 
   it("cannot be framed by another website", async (test) => {
     await shop.openQueue({ widget: { origins: ["https://other.test"] } });
-    const page = await shop.browse(test, { expectedErrors: /frame-ancestors/ });
+    const page = await openPage(test, shop.browser, { expectedErrors: /frame-ancestors/ });
     const [request] = await Promise.all([
       page.waitForEvent("requestfailed"),
-      page.getByRole("button").click(),
+      page.goto(shop.website.serve(`<iframe src="${shop.cluster.origin}/embed/shop"></iframe>`)),
     ]);
     assert.match(request.failure().errorText, /BLOCKED/);
-    assert.ok(await page.locator("iframe").isHidden());
   });
 
   it("rejects a forged or expired identity", async (test) => {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { NETWORK_ERRORS, inspect } from "./harness/browser.js";
-import { Shop } from "./harness/shop.js";
+import { Shop, Visitor } from "./harness/shop.js";
 import { eventually } from "./harness/wait.js";
 
 const faulty = { expectedErrors: NETWORK_ERRORS };
@@ -80,17 +80,35 @@ describe("the widget on a bad network", () => {
     await visitor.waitForThread(["Hello", ...texts]);
   });
 
-  it("offers to resend a message that arrived after the chat closed", async (test) => {
+  it("sends all that missed the end of a chat to the next one, in order", async (test) => {
     const { visitor, agent } = await shop.startChat(test, {
       expectedErrors: /net::ERR_|status of 400/,
     });
     shop.cluster.network.refuse();
-    await visitor.say("One more thing");
+    for (const text of listNumbers(3)) await visitor.say(text);
     await agent.act({ endChat: { chatId: agent.chatId } });
     shop.cluster.network.restore();
-    await visitor.waitForText("The chat has ended");
-    await visitor.click("Not sent. Try again");
-    await visitor.waitForThread(["One more thing"]);
+    await visitor.say("3");
+    await visitor.waitForThread(["Hello", ...listNumbers(4)]);
+    await agent.accept();
+    assert.deepEqual(await agent.listTexts(), listNumbers(4));
+  });
+
+  it("sends on the next page what this one could not, and stores it once", async (test) => {
+    const { visitor, agent } = await shop.startChat(test, faulty);
+    await visitor.frame.evaluate(() => {
+      const original = fetch;
+      window.fetch = async (url, options) => {
+        if (url.endsWith("SendMessages")) await original(url, options);
+        throw new TypeError("the answer is lost");
+      };
+    });
+    shop.cluster.network.cut();
+    for (const text of listNumbers(3)) await visitor.say(text);
+    await eventually(async () => assert.deepEqual(await agent.listTexts(), ["Hello", "0"]));
+
+    await visitor.page.goto(shop.website.publish());
+    await (await Visitor.findWidget(visitor.page)).waitForThread(["Hello", ...listNumbers(3)]);
   });
 });
 

@@ -1,27 +1,20 @@
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { after, before, describe, it } from "node:test";
+import { describe, it } from "node:test";
 import { NETWORK_ERRORS, inspect } from "./harness/browser.js";
 import { Shop } from "./harness/shop.js";
-import { eventually } from "./harness/wait.js";
 
-/** Prints its port, and then every email. */
-const SMTP_SERVER = `
-import asyncio, aiosmtpd.handlers, aiosmtpd.smtp
-async def serve():
-    session = lambda: aiosmtpd.smtp.SMTP(aiosmtpd.handlers.Debugging(), hostname="mail.test")
-    server = await asyncio.get_running_loop().create_server(session, "127.0.0.1", 0)
-    print(server.sockets[0].getsockname()[1])
-    await server.serve_forever()
-asyncio.run(serve())`;
-
-async function attach(visitor, name, content) {
+async function choose(visitor, name, content) {
   const [chooser] = await Promise.all([
     visitor.page.waitForEvent("filechooser"),
     visitor.click("Attach a file"),
   ]);
-  await chooser.setFiles({ name, mimeType: "text/plain", buffer: Buffer.from(content) });
+  await chooser.setFiles({ name, mimeType: "", buffer: Buffer.from(content) });
+}
+
+async function attach(visitor, name, content) {
+  await choose(visitor, name, content);
+  await visitor.click("Send");
 }
 
 async function download({ page, frame }, text) {
@@ -33,50 +26,87 @@ async function download({ page, frame }, text) {
 }
 
 describe("files in the widget", () => {
-  let smtp;
-  let mail = "";
-  before(async () => {
-    smtp = spawn("/usr/bin/python3", ["-uc", SMTP_SERVER]);
-    smtp.stdout.on("data", (data) => (mail += data));
-    await eventually(() => assert.match(mail, /\n/));
-  });
-  after(() => smtp.kill());
   const shop = new Shop({
-    flags: (origin) => [
-      ...["--attachments=attachments", "--attachment-scanner=grep -v virus"],
-      ...[`--smtp=smtp://127.0.0.1:${parseInt(mail)}`, "--email-from=help@acme.example"],
-      `--public-url=${origin}`,
-    ],
+    flags: () => ["--attachments=attachments", "--attachment-scanner=grep -av virus"],
   });
 
-  it("sends a file, and reports one that is blocked or cut off", async (test) => {
-    const { visitor } = await shop.startChat(test, { expectedErrors: NETWORK_ERRORS });
+  it("sends a file, and reports one that is blocked", async (test) => {
+    const { visitor } = await shop.startChat(test);
     await attach(visitor, "invoice.txt", "Two charges");
+    await visitor.frame.getByRole("link", { name: "invoice.txt" }).waitFor();
     assert.equal(await download(visitor, "invoice.txt"), "Two charges");
     await attach(visitor, "prize.txt", "virus");
     await visitor.waitForText("The virus scanner blocked prize.txt");
-
-    shop.cluster.network.freeze();
-    await attach(visitor, "receipt.txt", "Never arrives");
-    await visitor.waitForText("Sending receipt.txt");
-    shop.cluster.network.refuse();
-    await visitor.waitForText("receipt.txt was not sent");
-    shop.cluster.network.restore();
-    assert.equal(await visitor.frame.locator(".message").count(), 3);
     await inspect(visitor.frame, "widget-files");
   });
 
-  it("saves and emails the transcript", async (test) => {
+  for (const isEnded of [false, true]) {
+    it(`keeps a file's place in the queue${isEnded ? " while the chat ends" : ""}`, async (test) => {
+      const expectedErrors = /net::ERR_|status of 400/;
+      const { visitor, agent } = await shop.startChat(test, { expectedErrors });
+      shop.cluster.network.refuse();
+      await visitor.say("Before");
+      await attach(visitor, "receipt.txt", "Paid");
+      await visitor.say("After");
+      await visitor.waitForText("waiting for the network");
+      if (isEnded) await agent.act({ endChat: { chatId: agent.chatId } });
+      shop.cluster.network.restore();
+      await visitor.waitForThread(["Hello", "Before", "receipt.txt · 1 kB", "After"]);
+      assert.equal(await download(visitor, "receipt.txt"), "Paid");
+    });
+  }
+
+  it("starts a chat with a pasted screenshot, and shows its preview", async (test) => {
+    await shop.openQueue();
+    const visitor = await shop.visit(test, { permissions: ["clipboard-read", "clipboard-write"] });
+    const { page, frame } = visitor;
+    await frame.getByRole("button", { name: "Attach a file" }).waitFor();
+    const screenshot = [...(await page.screenshot())];
+    await page.evaluate((bytes) => {
+      const blob = new Blob([new Uint8Array(bytes)], { type: "image/png" });
+      return navigator.clipboard.write([new ClipboardItem({ "image/png": blob })]);
+    }, screenshot);
+    await visitor.field.press("ControlOrMeta+v");
+    await frame.waitForFunction(() => document.querySelector("footer img")?.naturalWidth === 640);
+    await visitor.field.fill("This is what I see");
+    await inspect(frame, "widget-pasted");
+
+    await visitor.click("Send");
+    await frame.waitForFunction(
+      () => document.querySelector("[role=log] img")?.naturalWidth === 640,
+    );
+    await inspect(frame, "widget-picture");
+  });
+
+  it("takes a phone's photo, and names the reason and limit of a refusal", async (test) => {
+    const { visitor } = await shop.startChat(test);
+    await attach(visitor, "photo.heif", "A photo");
+    await visitor.frame.getByRole("link", { name: "photo.heif" }).waitFor();
+    await choose(visitor, "setup.exe", "A program");
+    await visitor.waitForText(/We cannot take setup.exe. These types work: .*\.pdf/);
+    await choose(visitor, "film.mov", new Uint8Array(21_000_000));
+    await visitor.waitForText(/film.mov is too large. The limit is 20(\.\d)? MB/);
+    await inspect(visitor.frame, "widget-file-refused");
+  });
+
+  it("offers to try again if uploads keep breaking, and sends what follows", async (test) => {
+    const { visitor } = await shop.startChat(test, { expectedErrors: NETWORK_ERRORS });
+    await visitor.page.route(/attachments/, (route) => route.abort());
+    await attach(visitor, "one.txt", "1");
+    await attach(visitor, "two.txt", "2");
+    await visitor.say("Did you get them?");
+    await visitor.frame.getByRole("log").getByText("Did you get them?").waitFor();
+    await inspect(visitor.frame, "widget-not-sent");
+
+    await visitor.page.unrouteAll();
+    await visitor.frame.getByRole("button", { name: "Try again" }).first().click();
+    await visitor.waitForThread(["Hello", "Did you get them?", "one.txt · 1 kB", "two.txt · 1 kB"]);
+  });
+
+  it("saves the transcript", async (test) => {
     const { visitor, agent } = await shop.startChat(test);
     await agent.say("It is refunded");
     await visitor.click("Menu");
     assert.match(await download(visitor, "Save the transcript"), /Hello.*It is refunded/s);
-    await visitor.click("Menu");
-    await visitor.click("Email the transcript");
-    await visitor.frame.getByLabel("Email address").fill("ana@example.com");
-    await inspect(visitor.frame, "widget-email");
-    await visitor.click("Submit");
-    await visitor.waitForText("We will email you the transcript");
-    await eventually(() => assert.match(mail, /To: .*ana@example.com/));
   });
 });

@@ -75,6 +75,62 @@ describe("the visitor's identity", () => {
     await expectEmptyWidget(page);
   });
 
+  for (const [way, signIn] of Object.entries({
+    "on the next page": (page, visitor) => page.goto(shop.website.publish({ data: { visitor } })),
+    "by identify()": (page, token) => page.evaluate((token) => meridianChat.identify(token), token),
+  })) {
+    it(`continues the chat after a sign-in ${way}`, async (test) => {
+      const { page } = await writeAs(test, undefined, { expectedErrors: /status of 40[13]/ });
+      const token = signVisitor(way, { name: "Ana Lima" });
+      await signIn(page, token);
+      await eventually(async () =>
+        assert.equal((await shop.listChats())[0].contactDetails?.name, "Ana Lima"),
+      );
+
+      const visitor = await Visitor.findWidget(page);
+      await visitor.waitForThread(["Private words"]);
+      await visitor.click("Send");
+      await visitor.waitForThread(["Private words", "A private draft"]);
+      assert.equal((await shop.listChats()).length, 1);
+
+      const elsewhere = await shop.visit(test, { site: { data: { visitor: token } } });
+      await elsewhere.waitForThread(["Private words", "A private draft"]);
+    });
+  }
+
+  it("asks the website for a new token when one is rejected", async (test) => {
+    await shop.openQueue({ widget });
+    const head = `<script>tokens = []; fetchToken = async () => tokens.pop() ?? "${signVisitor("cleo")}"</script>`;
+    const site = { head, data: { "visitor-function": "fetchToken" } };
+    const visitor = await shop.visit(test, { site, expectedErrors: /status of 401/ });
+    await visitor.say("Hello");
+    await visitor.waitForThread(["Hello"]);
+
+    const rejected = visitor.page.waitForResponse((response) => response.status() === 401);
+    await visitor.page.evaluate(
+      (expired) => {
+        tokens.push(expired, expired);
+        meridianChat.refresh();
+      },
+      signVisitor("cleo", { seconds: -3600 }),
+    );
+    await rejected;
+    await visitor.say("Still me");
+    await visitor.waitForThread(["Hello", "Still me"]);
+  });
+
+  it("asks only a few times if the website's function returns another token each time", async (test) => {
+    await shop.openQueue({ widget });
+    const tokens = Array.from({ length: 8 }, () => signVisitor("dan"));
+    const head = `<script>tokens = ${JSON.stringify(tokens)}; fetchToken = () => tokens.pop()</script>`;
+    const visitor = await shop.visit(test, {
+      site: { head, data: { "visitor-function": "fetchToken" } },
+    });
+    await visitor.say("Hello");
+    await visitor.waitForThread(["Hello"]);
+    assert.ok(await visitor.page.evaluate(() => tokens.length >= 4));
+  });
+
   it("completes a sign-out on the next page if the site leaves at once", async (test) => {
     const { page } = await writeAs(test, undefined, { expectedErrors: /net::ERR_/ });
     shop.cluster.network.refuse();

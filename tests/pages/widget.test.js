@@ -71,8 +71,10 @@ describe("the widget", () => {
 
     await bruno.act({ setPresence: { presence: "PRESENCE_BREAK" } });
     await visitor.say("One more question");
-    await visitor.waitForThread(["One more question"]);
+    await visitor.waitForText("One more question");
     assert.equal((await mei.accept()).previousChatId, chatId);
+    const last = "<b>Here</b>: https://acme.example/receipt.";
+    await visitor.waitForThread([texts[0], texts[1], "Message removed", last, "One more question"]);
   });
 
   it("works by keyboard alone", async (test) => {
@@ -124,10 +126,13 @@ describe("the widget", () => {
     assert.equal(await late.field.inputValue(), "Anybody there?");
     await inspect(late.frame, "widget-full");
 
-    await visitor.click("Leave a message");
-    await visitor.frame.getByLabel("Email address").fill("ana@example.com");
-    await visitor.click("Submit");
-    await visitor.waitForText("We will answer here or at ana@example.com");
+    // This node sends no email, so the widget must not promise any.
+    await visitor.click("Menu");
+    await visitor.click("Leave your address for the team");
+    await visitor.submit("Email address", "ana@example.com");
+    await visitor.waitForText(
+      "We will answer here. The team also has your address ana@example.com",
+    );
   });
 
   it("shows the opening in the visitor's time and books a call", async (test) => {
@@ -138,21 +143,40 @@ describe("the widget", () => {
       time_zone: "UTC",
       exceptions: [{ date, hours: [{ from: "00:00", to: "08:00" }] }],
     };
-    await shop.openQueue({ queue: { schedule: "later" }, schedules: [schedule] });
+    const shift = {
+      ...schedule,
+      id: "shift",
+      exceptions: [{ date, hours: [{ from: "00:00", to: "03:00" }] }],
+    };
+    await shop.openQueue({
+      names: [],
+      absent: [{ id: "early", name: "Early", schedule: "shift" }],
+      queue: { schedule: "later" },
+      schedules: [schedule, shift],
+    });
     const visitor = await shop.visit(test, { timezoneId: "Asia/Tokyo" });
     await visitor.waitForText(/We are back .* 0?9:00/);
     await inspect(visitor.frame, "widget-closed");
     await visitor.click("Ask for a call");
     await visitor.frame.getByLabel("Phone number").fill("+81 3 0000 0000");
     await visitor.frame.getByLabel("Message").fill("Please call about my order");
-    await visitor.frame.getByLabel("When?").selectOption({ index: 2 });
+    const times = await visitor.frame.getByRole("option").allTextContents();
+    assert.deepEqual(
+      times.map((time) => parseInt(time.slice(-5))),
+      [9, 10, 11],
+      "only staffed times",
+    );
+    await visitor.frame.getByLabel("When?").selectOption({ index: 1 });
     await inspect(visitor.frame, "widget-call-back");
     await visitor.click("Submit");
     await visitor.waitForText(/We will call you .* 10:00/);
     await visitor.waitForThread(["Please call about my order"]);
     await inspect(visitor.frame, "widget-call-booked");
-    const [{ callBackAt, contact }] = await shop.listChats();
-    assert.deepEqual([Date.parse(callBackAt), contact], [opens + HOUR_MS, "+81 3 0000 0000"]);
+    const [{ callBackAt, contactDetails }] = await shop.listChats();
+    assert.deepEqual(
+      [Date.parse(callBackAt), contactDetails.phone],
+      [opens + HOUR_MS, "+81 3 0000 0000"],
+    );
 
     const japanese = await shop.visit(test, { locale: "ja-JP", timezoneId: "Asia/Tokyo" });
     await japanese.waitForText("9:00 に再開します");
@@ -172,13 +196,119 @@ describe("the widget", () => {
       await agent.say(answer);
       await visitor.say("Order AC-4471 (May)");
       await visitor.waitForThread([question, answer, "Order AC-4471 (May)"]);
-      const directions = await visitor.frame
-        .locator("body, .message p")
-        .evaluateAll((all) => all.map((element) => getComputedStyle(element).direction));
-      assert.deepEqual(directions, [direction, "rtl", "rtl", "ltr"]);
+      const directions = await visitor.frame.locator(".message p").evaluateAll((all) =>
+        all.map(({ firstChild }) => {
+          const [first, last] = [0, firstChild.length - 1].map((index) => {
+            const range = new Range();
+            range.setStart(firstChild, index);
+            range.setEnd(firstChild, index + 1);
+            return range.getBoundingClientRect().x;
+          });
+          return first < last ? "ltr" : "rtl";
+        }),
+      );
+      assert.deepEqual(directions, ["rtl", "rtl", "ltr"]);
+      assert.equal(await visitor.frame.evaluate(() => document.dir), direction);
       await inspect(visitor.frame, `widget-${locale}`);
     });
   }
+
+  it("asks for the website's fields before a chat, and keeps the text until they are right", async (test) => {
+    await shop.openQueue({ widget: { pre_chat_form: ["name", "email"] } });
+    const visitor = await shop.visit(test, { expectedErrors: /status of 400/ });
+    await visitor.frame.getByLabel("Name").fill("Anna");
+    // The first fails in the page, and the second at the node.
+    for (const address of ["anna@example", "an,na@example.com"]) {
+      await visitor.frame.getByLabel("Email address").fill(address);
+      await visitor.say("Hello");
+      await visitor.waitForText("Please enter a whole address");
+      assert.equal(await visitor.field.inputValue(), "Hello");
+      assert.equal(await visitor.frame.getByLabel("Email address").inputValue(), address);
+    }
+    await inspect(visitor.frame, "widget-form");
+
+    await visitor.frame.getByLabel("Email address").fill("anna@example.com");
+    await visitor.click("Send");
+    await visitor.waitForThread(["Hello"]);
+    const [{ contactDetails }] = await shop.listChats();
+    assert.deepEqual(contactDetails, { name: "Anna", email: "anna@example.com" });
+  });
+
+  it("tells the language of the answer, and offers to wait for the visitor's own", async (test) => {
+    const date = new Date(Date.now() + 48 * HOUR_MS).toISOString().slice(0, 10);
+    const hours = [{ from: "07:00", to: "15:00" }];
+    const [bruno] = await shop.openQueue({
+      absent: [
+        {
+          id: "rui",
+          name: "Rui",
+          schedule: "rui",
+          languages: [{ language: "it", level: "native" }],
+        },
+      ],
+      schedules: [{ id: "rui", time_zone: "UTC", exceptions: [{ date, hours }] }],
+    });
+    const french = await shop.visit(test, { locale: "fr-FR" });
+    await french.waitForText("Nous répondrons en anglais.");
+    await inspect(french.frame, "widget-fr");
+
+    const visitor = await shop.visit(test, {
+      site: { data: { language: "it" } },
+      timezoneId: "UTC",
+    });
+    await visitor.frame.getByRole("button", { name: /Italian from .* 0?7:00/ }).click();
+    await visitor.frame.getByRole("button", { name: /Italian/, pressed: true }).waitFor();
+    await inspect(visitor.frame, "widget-language");
+    await visitor.say("Buongiorno");
+    await visitor.waitForText(/We are back .* 0?7:00/);
+    await inspect(visitor.frame, "widget-language-waiting");
+    assert.equal((await shop.listChats())[0].phase, "CHAT_PHASE_WAITING");
+
+    await visitor.click("English now");
+    assert.equal((await bruno.accept()).servedLanguage, "en");
+    await visitor.waitForText("Bruno joined");
+    await inspect(visitor.frame, "widget-language-served");
+  });
+
+  it("shows a pending and a snoozed chat, and a reply resumes both", async (test) => {
+    const { visitor, agent } = await shop.startChat(test);
+    await agent.say("What is the order number?");
+    await agent.act({ setPending: { chatId: agent.chatId } });
+    await visitor.waitForText("Reply whenever it suits you");
+    await inspect(visitor.frame, "widget-pending");
+    await visitor.say("AC-4471");
+
+    const { chatId } = await agent.accept();
+    const snoozeUntil = new Date(Date.now() + 24 * HOUR_MS).toISOString();
+    await agent.say("I will ask the warehouse");
+    await agent.act({ setPending: { chatId, snoozeUntil } });
+    await visitor.waitForText("We will get back to you after");
+    await inspect(visitor.frame, "widget-snoozed");
+    await visitor.say("It is urgent");
+    assert.equal((await agent.accept()).chatId, chatId);
+  });
+
+  it("still updates after the browser's translator has replaced its texts", async (test) => {
+    const [agent] = await shop.openQueue();
+    const visitor = await shop.visit(test);
+    await visitor.say("Hello");
+    await visitor.waitForText("You are in line");
+    await visitor.frame.evaluate(() => {
+      for (const node of [...document.querySelectorAll("body *")].flatMap((all) => [
+        ...all.childNodes,
+      ])) {
+        if (node instanceof Text)
+          node.replaceWith(
+            Object.assign(document.createElement("font"), { textContent: node.data }),
+          );
+      }
+    });
+    await agent.accept();
+    await visitor.waitForText("Bruno joined");
+    assert.equal(await visitor.frame.locator("header").textContent(), "BrunoAcme Support");
+    await visitor.say("Thanks");
+    await visitor.waitForThread(["Hello", "Thanks"]);
+  });
 
   it("fills a small phone, in German with text of double size", async (test) => {
     await shop.openQueue();

@@ -1,78 +1,55 @@
-// The card below the thread that explains each state, the forms, and the menu.
-import { signal } from "@preact/signals";
+// The cards below the thread that explain each state, and the menu.
 import { call } from "../shared/api.js";
 import { icon, tags } from "../shared/elements.js";
-import { parseDuration, parseTimestamp, toTimestamp } from "../shared/time.js";
+import { parseDuration, parseTimestamp } from "../shared/time.js";
 import { formatDuration, locale } from "../shared/words.js";
 import {
-  RECONNECT_TIMEOUT_MS,
+  drawAddress,
+  drawCallBackForm,
+  drawLink,
+  drawPreChatForm,
+  drawTranscriptForm,
+  listCallTimes,
+  listHours,
+} from "./contact.js";
+import { drawForm, drawSubmit, perform } from "./fields.js";
+import {
+  drawChatLanguage,
+  drawLanguageView,
+  drawOutlookLanguage,
+  listLanguages,
+} from "./language.js";
+import { isCookieBlocked, waiting } from "./sending.js";
+import { forgetVisitor, isFramed, visitorToken } from "./site.js";
+import {
   changeChat,
   chat,
-  draft,
+  current,
+  details,
   ended,
-  files,
-  findQueue,
-  firstTexts,
-  forgetChat,
-  notice,
+  isInLine,
+  isRunning,
+  isTeamAway,
   outlook,
   readClock,
-  report,
-  sendDraft,
   sound,
-  t,
   view,
+  waitsForTeam,
 } from "./state.js";
+import { dates, findGreeting, panel, t } from "./words.js";
 
 /** @import { ComponentChildren } from "preact" */
 
-const { button, circle, details, div, form, h2, input, label, option, p, path } = tags;
-const { select, small, strong, summary, svg, textarea } = tags;
-const HOUR_MS = 3_600_000;
-const dates = new Intl.DateTimeFormat(locale, {
-  weekday: "short",
-  day: "numeric",
-  month: "short",
-  hour: "numeric",
-  minute: "2-digit",
-});
-const busy = signal(false);
+const { button, circle, div, h2, input, label, p, path, small, strong, summary, svg, textarea } =
+  tags;
 
-/** Runs one action at a time, and returns to the chat. @param {() => Promise<unknown>} action */
-async function perform(action) {
-  if (busy.value) return;
-  busy.value = true;
-  notice.value = "";
-  await action().then(() => (view.value = "chat"), report);
-  busy.value = false;
-}
+/** The widget asks for an address if the visitor has waited this long, or is expected to. */
+const LONG_WAIT_MS = 90_000;
+/** The node takes a rating for this long after the close. */
+const RATING_MS = 600_000;
 
 /** @param {ComponentChildren[]} children */
-const drawCard = (...children) => div({ class: "card" }, ...children);
-
-/** @param {"leaveMessage" | "callBack" | "email"} target */
-const drawLink = (target, style = "") =>
-  button({ class: style, onClick: () => (view.value = target) }, t(target));
-
-/**
- * @param {Parameters<typeof t>[0]} title
- * @param {(form: HTMLFormElement) => Promise<unknown>} submit
- * @param {ComponentChildren[]} fields
- */
-function drawForm(title, submit, ...fields) {
-  return form(
-    {
-      class: "card",
-      onSubmit(event) {
-        event.preventDefault();
-        perform(() => submit(event.currentTarget));
-      },
-    },
-    h2({}, t(title)),
-    ...fields,
-    button({ class: "primary" }, t(busy.value ? "sending" : "submit")),
-  );
-}
+const drawCard = (...children) => div({ key: "state", class: "card" }, ...children);
 
 /** @param {boolean} risen */
 function drawSun(risen) {
@@ -90,40 +67,54 @@ function describeWait(wait) {
   return t("wait", { range: low === high ? low : `${low} – ${high}` });
 }
 
-/** Lists the opening hours as pairs of times. */
-const listHours = () =>
-  findQueue()?.hours?.map((span) => [parseTimestamp(span.startsAt), parseTimestamp(span.endsAt)]);
-
-/** @param {Api.Timestamp | undefined} opensAt */
-function drawClosed(opensAt) {
-  const { contact, chatId, callBackAt } = chat.value;
-  const due = parseTimestamp(callBackAt ?? opensAt);
-  const future = due > readClock();
-  const hours = listHours()?.map(([from, to]) => p({}, dates.formatRange(from, to)));
-  return drawCard(
-    !chatId && drawSun(false),
-    h2({}, future ? t(callBackAt ? "callsAt" : "opens", { time: dates.format(due) }) : t("later")),
-    future && p({}, t("yourTime", { duration: formatDuration(due - readClock()) })),
-    contact
-      ? p({}, t("willReply", { contact }))
-      : [drawLink("leaveMessage", "primary"), drawLink("callBack")],
-    hours && details({}, summary({}, t("hours")), hours),
-  );
+/** Says when the team returns, or when it calls. @param {Api.Timestamp | undefined} at */
+function drawReturn(at, isCall = false) {
+  const due = parseTimestamp(at);
+  const left = due - readClock();
+  if (left <= 0) return h2({}, t(isCall ? "callsSoon" : "later"));
+  return [
+    h2({}, t(isCall ? "callsAt" : "opens", { time: dates.format(due) })),
+    p({}, t("yourTime", { duration: formatDuration(left) })),
+  ];
 }
 
+function drawCallLink() {
+  return listCallTimes().length > 0 && drawLink("callBack", () => (view.value = "callBack"));
+}
+
+function drawHours() {
+  const hours = listHours()?.map(([from, to]) => p({}, dates.formatRange(from, to)));
+  return hours && tags.details({}, summary({}, t("hours")), hours);
+}
+
+/** Says what a new chat can expect. Below a thread, it leaves out the welcome. */
 function drawOutlook() {
   const { availability, expectedWait, opensAt } = outlook.value;
-  switch (availability) {
-    case undefined:
-      return;
-    case "AVAILABILITY_CLOSED":
-    case "AVAILABILITY_UNSTAFFED":
-      return drawClosed(opensAt);
-    case "AVAILABILITY_FULL":
-      return drawCard(h2({}, t("full")), p({}, t("fullHelp")));
+  if (!availability) return;
+
+  const isFirst = !current.value;
+  const greeting = isFirst && findGreeting();
+  const welcome = greeting && p({ class: "greeting", dir: "auto" }, greeting);
+  const form = drawPreChatForm();
+  const hasSun = isFirst && !form;
+  if (availability === "AVAILABILITY_FULL")
+    return drawCard(h2({}, t("full")), p({}, t("fullHelp")));
+  if (isTeamAway.value) {
+    const away = [
+      drawReturn(opensAt),
+      p({}, t("writeNow")),
+      drawCallLink(),
+      isFirst && drawHours(),
+    ];
+    return [drawCard(hasSun && drawSun(false), welcome, away), drawOutlookLanguage(), form];
   }
+
   const wait = availability === "AVAILABILITY_OPEN" ? t("free") : describeWait(expectedWait);
-  return drawCard(drawSun(true), h2({}, t("welcome")), p({}, wait));
+  return [
+    isFirst && drawCard(hasSun && drawSun(true), welcome || h2({}, t("welcome")), p({}, wait)),
+    drawOutlookLanguage(),
+    form,
+  ];
 }
 
 function drawRating() {
@@ -141,125 +132,120 @@ function drawRating() {
     ),
   );
   return drawForm(
-    "rate",
-    ({ rating, comment }) =>
+    { key: "rating" },
+    (_, { rating, comment }) =>
       changeChat("RateChat", { rating: Number(rating.value), comment: comment.value }),
+    h2({}, t("rate")),
     div({ class: "stars", role: "radiogroup", "aria-label": t("rate") }, stars),
-    label({}, t("comment"), textarea({ name: "comment", dir: "auto", maxLength: 1000 })),
+    label(
+      { class: "field" },
+      t("comment"),
+      textarea({ name: "comment", dir: "auto", maxLength: 1000 }),
+    ),
+    drawSubmit("submit"),
   );
 }
 
-/** @param {string} [style] */
-function drawTranscriptLink(style) {
-  async function save() {
-    const { url } = await call("FileService/CreateTranscriptLink", { chatId: chat.value.chatId });
-    Object.assign(document.createElement("a"), {
-      href: url,
-      download: "",
-      target: "_blank",
-    }).click();
-  }
-  return button({ class: style, onClick: () => perform(save) }, t("transcript"));
+async function saveTranscript() {
+  const { url } = await call("FileService/CreateTranscriptLink", { chatId: chat.value.chatId });
+  Object.assign(document.createElement("a"), { href: url, download: "", target: "_blank" }).click();
 }
+
+function drawEnded() {
+  const { closeReason = "", closedAt, rating } = chat.value;
+  const isRecent = !closedAt || readClock() - parseTimestamp(closedAt) < RATING_MS;
+  if (/UNANSWERED/.test(closeReason))
+    return [p({ class: "aside" }, t("unanswered")), drawOutlook()];
+  if (!isRecent || /ABANDONED|DISMISSED/.test(closeReason))
+    return [p({ class: "aside" }, t("startAgain")), drawOutlook()];
+
+  return [
+    rating ? drawCard(h2({}, t("thanks"))) : drawRating(),
+    drawLink("transcript", () => perform(saveTranscript)),
+  ];
+}
+
+function drawWaiting() {
+  const { position, expectedWait, arrivedAt, dueAt, opensAt, callBackAt } = chat.value;
+  if (chat.value.languageChoiceNeeded) return drawChatLanguage();
+  if (callBackAt)
+    return drawCard(drawReturn(callBackAt, true), p({ dir: "ltr" }, details.value.phone));
+
+  const leaving = small({}, t(isCookieBlocked.value ? "keepOpen" : "mayLeave"));
+  if (waitsForTeam.value) {
+    const card = drawCard(drawReturn(opensAt ?? dueAt ?? outlook.value.opensAt), leaving);
+    return [card, drawChatLanguage(), drawAddress(), drawCallLink()];
+  }
+
+  const waited = readClock() - parseTimestamp(arrivedAt);
+  const isLong = Math.max(waited, parseDuration(expectedWait?.high)) > LONG_WAIT_MS;
+  const place = position
+    ? [
+        h2({}, strong({}, position.toLocaleString(locale)), t("place")),
+        p({}, describeWait(expectedWait)),
+      ]
+    : h2({}, t("next"));
+  return [
+    drawCard(place, leaving),
+    drawChatLanguage(),
+    isLong ? drawAddress() : drawLink(nameAddressLink(), () => (view.value = "byEmail")),
+  ];
+}
+
+const nameAddressLink = () => (panel.value?.email ? "byEmail" : "askAddress");
 
 export function drawState() {
-  const { phase, position, expectedWait, dueAt, opensAt, contact, rating, closeReason } =
-    chat.value;
-  if (firstTexts.value.length || phase === "CHAT_PHASE_ACTIVE") return;
+  const { phase, snoozed, dueAt } = chat.value;
+  if (waiting.value.length) return;
   if (!phase) return drawOutlook();
-  if (/ABANDONED|EXPIRED/.test(closeReason ?? "")) return drawCard(p({}, t("unanswered")));
-  if (ended.value)
-    return [rating ? drawCard(h2({}, t("thanks"))) : drawRating(), drawTranscriptLink("plain")];
-  if (phase === "CHAT_PHASE_ESCALATED") return drawCard(p({}, t("escalated")));
-  if (phase === "CHAT_PHASE_DEFERRED" || contact) return drawClosed(opensAt ?? dueAt);
-  return drawCard(
-    position
-      ? [
-          h2({}, strong({}, position.toLocaleString(locale)), t("place")),
-          p({}, describeWait(expectedWait)),
-        ]
-      : h2({}, t("next")),
-    small({}, t("mayLeave", { duration: formatDuration(RECONNECT_TIMEOUT_MS) })),
-    drawLink("leaveMessage", "plain"),
-  );
+  if (ended.value) return drawEnded();
+  if (isInLine.value) return drawWaiting();
+  if (phase === "CHAT_PHASE_ACTIVE") return drawChatLanguage();
+
+  const time = dates.format(parseTimestamp(dueAt));
+  const isEscalated = phase === "CHAT_PHASE_ESCALATED";
+  const text = isEscalated ? t("escalated") : t(snoozed ? "snoozed" : "pending", { time });
+  return [p({ class: "aside" }, text), (isEscalated || snoozed) && drawAddress()];
 }
 
-/** Offers the next full hours in which the queue is open. */
-function drawCallTimes() {
-  const first = new Date(readClock() + 1.25 * HOUR_MS).setMinutes(0, 0, 0);
-  const times = Array.from({ length: 168 }, (_, hour) => first + hour * HOUR_MS)
-    .filter(
-      (ms) => listHours()?.some(([from, to]) => from <= ms && ms < to) ?? findQueue().alwaysOpen,
-    )
-    .slice(0, 24)
-    .map((ms) => option({ key: ms, value: ms }, dates.format(ms)));
-  return label({}, t("when"), select({ name: "time" }, option({ value: 0 }, t("soonest")), times));
+/** @param {Parameters<typeof t>[0]} name @param {() => Promise<unknown>} action */
+function drawAction(name, action) {
+  const onClick = () => perform(() => action().then(() => (view.value = "chat")));
+  return button({ onClick }, t(name));
 }
 
-/** @param {"email" | "tel"} type */
-function drawContact(type) {
-  return label(
-    {},
-    t(type === "tel" ? "phone" : "address"),
-    input({
-      name: "contact",
-      type: /** @type {"tel"} */ (type),
-      autocomplete: type,
-      required: true,
-      maxLength: 250,
-    }),
+/** @param {typeof view.value} target @param {Parameters<typeof t>[0]} name */
+const drawEntrance = (target, name) => button({ onClick: () => (view.value = target) }, t(name));
+
+async function endChat() {
+  await current.value?.store.flush();
+  await changeChat("LeaveChat");
+}
+
+function drawMenu() {
+  const { chatId, answeredAt } = chat.value;
+  const isOpen = isRunning(chat.value) && !ended.value;
+  return div(
+    { class: "card menu" },
+    button({ onClick: () => (sound.value = !sound.value) }, t(sound.value ? "mute" : "unmute")),
+    listLanguages().length > 1 && drawEntrance("language", "language"),
+    isOpen && drawEntrance("byEmail", nameAddressLink()),
+    chatId && drawAction("transcript", saveTranscript),
+    panel.value?.email && answeredAt && drawEntrance("email", "email"),
+    isOpen && drawAction("end", endChat),
+    ended.value && isFramed && !visitorToken.value && drawAction("forget", forgetVisitor),
   );
 }
 
 /** Draws the menu or a form in place of the thread. */
 export function drawView() {
-  const { chatId } = chat.value;
-  if (view.value === "menu") {
-    return drawCard(
-      button({ onClick: () => (sound.value = !sound.value) }, t(sound.value ? "mute" : "unmute")),
-      chatId && [
-        drawTranscriptLink(),
-        files.value.email && chat.value.answeredAt && drawLink("email"),
-        ended.value
-          ? button({ onClick: () => perform(forgetChat) }, t("forget"))
-          : button({ onClick: () => perform(() => changeChat("LeaveChat")) }, t("end")),
-      ],
-    );
-  }
-  if (view.value === "email") {
-    return drawForm(
-      "email",
-      async ({ contact }) => {
-        const request = { requestId: crypto.randomUUID(), chatId, address: contact.value };
-        await call("FileService/EmailTranscript", request);
-        notice.value = t("emailed");
-      },
-      drawContact("email"),
-    );
-  }
-  const calling = view.value === "callBack";
-  return drawForm(
-    view.value,
-    async ({ contact, time }) => {
-      await sendDraft();
-      if (chat.value.chatId)
-        await changeChat("LeaveMessage", {
-          contact: contact.value,
-          callBackAt: toTimestamp(Number(time?.value ?? 0)),
-        });
-    },
-    label(
-      {},
-      t("message"),
-      textarea({
-        value: draft.value,
-        dir: "auto",
-        rows: 3,
-        required: !chatId,
-        onInput: (event) => (draft.value = event.currentTarget.value),
-      }),
-    ),
-    drawContact(calling ? "tel" : "email"),
-    calling && drawCallTimes(),
-  );
+  const views = {
+    chat: drawState,
+    menu: drawMenu,
+    callBack: drawCallBackForm,
+    byEmail: () => div({ class: "card" }, drawAddress()),
+    email: drawTranscriptForm,
+    language: drawLanguageView,
+  };
+  return views[view.value]();
 }

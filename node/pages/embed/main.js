@@ -1,30 +1,40 @@
 // The layout of the chat: header, thread and message field.
+import { effect } from "@preact/signals";
 import { h, render } from "preact";
 import { useLayoutEffect } from "preact/hooks";
-import { ApiError } from "../shared/api.js";
+import {
+  acceptDrops,
+  isComposing,
+  renderDraftStatus,
+  renderMessageField,
+} from "../shared/composer.js";
 import { icon, tags } from "../shared/elements.js";
-import { drawState, drawView } from "./cards.js";
+import { applyBrand } from "./brand.js";
+import { drawView } from "./cards.js";
+import { draft, sendDraft } from "./sending.js";
+import { context, isFramed, memory, open, openings, postToSite } from "./site.js";
 import {
   chat,
-  conversation,
-  draft,
+  current,
   ended,
-  files,
-  isRunning,
+  fileOptions,
+  findQueue,
+  isInLine,
   notice,
   offline,
-  open,
-  panel,
-  postToSite,
   refresh,
   report,
-  sendDraft,
-  t,
+  unread,
   view,
+  waitsForTeam,
 } from "./state.js";
-import { drawThread, nameAuthor } from "./thread.js";
+import { drawPicture, drawThread, nameAuthor } from "./thread.js";
+import { panel, t } from "./words.js";
 
-const { bdi, button, div, footer, h1, header, main, p, textarea } = tags;
+const { bdi, button, div, footer, h1, header, main, p } = tags;
+
+/** The panel opens without its settings if they take longer than this. */
+const SETTINGS_MS = 3000;
 
 const close = () => postToSite({ type: "close" });
 const goBack = () => (view.value = "chat");
@@ -33,119 +43,118 @@ function focusField() {
   const field = document.querySelector(
     view.value === "chat" ? "footer textarea" : "main :is(textarea, input, button)",
   );
-  if (open.value && field instanceof HTMLElement) field.focus();
+  // A panel that has followed from the previous page leaves the focus to the website.
+  const mayFocus =
+    open.value &&
+    (openings.value || (document.hasFocus() && navigator.userActivation.hasBeenActive));
+  if (mayFocus && field instanceof HTMLElement) field.focus();
 }
 
 /** @param {Parameters<typeof t>[0]} name @param {string} shape @param {() => void} onClick */
 function drawTool(name, shape, onClick, style = "plain") {
   return button(
-    { class: `tool ${style}`, "aria-label": t(name), title: t(name), onClick },
+    { key: name, class: `tool ${style}`, "aria-label": t(name), title: t(name), onClick },
     icon(shape),
   );
 }
 
+function describePhase() {
+  const { phase, snoozed } = chat.value;
+  if (!phase) return;
+  if (ended.value) return t("ended");
+  if (phase === "CHAT_PHASE_PENDING" && !snoozed) return t("yourTurn");
+
+  return t(isInLine.value && !waitsForTeam.value ? "inLine" : "received");
+}
+
 function drawHeader() {
-  const { phase, agentName: name = "", agentIsBot, contact } = chat.value;
+  const { phase, agentName: name = "", agentIsBot, agentPictureUrl } = chat.value;
   const title = panel.value?.title ?? t("chat");
   const active = phase === "CHAT_PHASE_ACTIVE";
-  const typist = conversation.value?.activity.value.typing?.[0];
-  const inLine = !contact && /WAITING|OFFERED/.test(phase ?? "");
-  const status = active
-    ? title
-    : phase && t(ended.value ? "ended" : inLine ? "inLine" : "received");
+  const agent = nameAuthor({ name, role: agentIsBot ? "AUTHOR_ROLE_BOT" : undefined });
+  const typist = !offline.value && current.value?.store.activity.value.typing?.[0];
+  const status = active ? title : describePhase();
   return header(
     {},
+    (active && drawPicture("avatar", agentPictureUrl)) || drawPicture("logo", panel.value?.logo),
     div(
       {},
-      h1({}, bdi({}, active ? (agentIsBot ? t("bot", { name }) : name) : title)),
-      p(
-        { role: "status" },
-        typist && !offline.value ? t("typing", { name: nameAuthor(typist) }) : status,
-      ),
+      h1({}, bdi({}, active ? agent : title)),
+      p({ role: "status" }, typist ? t("typing", { name: nameAuthor(typist) }) : status),
     ),
     view.value === "chat"
       ? drawTool("menu", "M5 7h14M5 12h14M5 17h14", () => (view.value = "menu"))
       : drawTool("back", "m15 5-7 7 7 7", goBack),
-    drawTool("close", "m5 9 7 7 7-7", close),
+    isFramed && drawTool("close", "m5 9 7 7 7-7", close),
   );
 }
 
-/** @param {File} [file] */
-async function attach(file) {
-  const store = conversation.value;
-  if (!file || !store) return;
-  const { name } = file;
-  notice.value = t("uploading", { name });
-  try {
-    if (file.size > Number(files.value.attachmentBytesMax))
-      throw new ApiError({ code: "out_of_range" });
-    store.send({ attachmentReceipt: await store.upload(file) });
-    notice.value = "";
-  } catch (error) {
-    notice.value = t(ApiError.from(error).transient ? "uploadCut" : "uploadRejected", { name });
-  }
-}
-
-const picker = document.createElement("input");
-
-function pickFile() {
-  const accept = files.value.attachmentExtensions?.join();
-  Object.assign(picker, { type: "file", accept, value: "" });
-  picker.onchange = () => attach(picker.files?.[0]);
-  picker.click();
-}
-
 function send() {
-  sendDraft();
-  focusField();
   document.querySelector("main")?.scrollTo(0, 0);
+  document.querySelector("footer")?.querySelector("textarea")?.focus();
+  sendDraft();
+}
+
+function reportTyping() {
+  if (chat.value.phase === "CHAT_PHASE_ACTIVE") current.value?.store.setTyping();
 }
 
 function Composer() {
+  const props = {
+    key: "field",
+    "aria-label": t("message"),
+    placeholder: t(ended.value ? "writeAgain" : "write"),
+    rows: 1,
+  };
   return footer(
     {},
-    !!files.value.attachmentBytesMax &&
-      isRunning(chat.value) &&
-      drawTool("attach", "M17 7v9a5 5 0 0 1-10 0V6a3 3 0 0 1 6 0v10", pickFile),
-    textarea({
-      "aria-label": t("message"),
-      placeholder: t(ended.value ? "writeAgain" : "write"),
-      dir: draft.value ? "auto" : undefined,
-      rows: 1,
-      value: draft.value,
-      onInput(event) {
-        draft.value = event.currentTarget.value;
-        if (chat.value.phase === "CHAT_PHASE_ACTIVE") conversation.value?.setTyping();
-      },
-      onKeyDown(event) {
-        // Input methods confirm a word with Enter. Safari then reports only the code 229.
-        if (event.key !== "Enter" || event.shiftKey || event.isComposing || event.keyCode === 229)
-          return;
-        event.preventDefault();
-        send();
-      },
-    }),
+    renderDraftStatus(draft),
+    !!fileOptions.value.attachmentBytesMax &&
+      drawTool("attach", "M17 7v9a5 5 0 0 1-10 0V6a3 3 0 0 1 6 0v10", () => draft.chooseFiles()),
+    renderMessageField(draft, { onSend: send, onType: reportTyping }, props),
     drawTool("send", "M5 12h14m-6-6 6 6-6 6", send, "primary"),
   );
 }
 
 function Widget() {
-  useLayoutEffect(focusField, [open.value, view.value, chat.value.rating]);
+  useLayoutEffect(focusField, [openings.value, view.value, chat.value.rating]);
   const chatting = view.value === "chat";
-  return [
+  return div(
+    { class: "widget", ...acceptDrops(draft) },
     drawHeader(),
-    main(
-      { tabIndex: 0 },
-      div({ key: view.value }, chatting ? [drawThread(), drawState()] : drawView()),
-    ),
+    main({ tabIndex: 0 }, div({ key: view.value }, chatting && drawThread(), drawView())),
     p({ role: "status", class: "notice" }, notice.value || (offline.value && t("offline"))),
     chatting && h(Composer, {}),
-  ];
+  );
+}
+
+/** Tells the website's developer about settings that have no effect. */
+async function checkSettings() {
+  if (context.queue && panel.value && findQueue()?.queueId !== context.queue)
+    console.warn(`Meridian chat: the widget has no queue "${context.queue}", so it uses its first`);
+  if (!panel.value?.texts) return;
+
+  const words = (await import("../words/embed/en.js")).default;
+  for (const { key = "" } of panel.value.texts) {
+    if (!(key in words) && !key.startsWith("email."))
+      console.warn(`Meridian chat: the widget has no text with the key "${key}"`);
+  }
 }
 
 addEventListener("keydown", (event) => {
-  if (event.key === "Escape" && !event.isComposing) (view.value === "chat" ? close : goBack)();
+  if (event.key === "Escape" && !isComposing(event)) (view.value === "chat" ? close : goBack)();
+});
+effect(() => {
+  const { color, title = t("chat") } = panel.value ?? {};
+  if (color) applyBrand(color);
+  document.title = unread.value ? `(${unread.value}) ${title}` : title;
+  postToSite({ type: "unread", count: unread.value });
 });
 render(h(Widget, {}), document.body);
-postToSite({ type: "ready" });
-refresh().catch(report);
+
+const loaded = refresh().then(checkSettings, (error) => {
+  console.warn(`Meridian chat: ${error.message}`);
+  report(error);
+});
+await Promise.race([loaded, new Promise((resolve) => setTimeout(resolve, SETTINGS_MS))]);
+postToSite({ type: "ready", open: memory.open });

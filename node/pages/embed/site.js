@@ -2,24 +2,41 @@
 import { signal } from "@preact/signals";
 import { credentials, fetchChecked, retry } from "../shared/api.js";
 
-/** @typedef {{ visitor?: string, queue?: string, pageUrl?: string, signOut?: boolean }} Context */
+/**
+ * The loader's description of the page.
+ * @typedef {object} Context
+ * @property {string} [visitor] The website's token.
+ * @property {string} [queue]
+ * @property {string} [pageUrl]
+ * @property {boolean} [wanted] True if the panel opens as soon as the frame is ready.
+ * @property {boolean} [signOut] True if a sign-out is owed.
+ * @property {boolean} [isUsedTab] True if the visitor has used the chat in this tab and origin.
+ * @property {boolean} [isNews] True if the frame has not asked.
+ */
 /**
  * The state that follows the visitor to the next page.
  * @typedef {object} Memory
  * @property {string} [person] The visitor that it belongs to; empty = unknown.
+ * @property {number} [pages] The length of the tab's history.
  * @property {boolean} [open]
  * @property {string} [chatId] The open chat that this tab has shown.
  * @property {string} [draft]
  * @property {string} [language] The language that the visitor chose.
  * @property {{ chatId?: string, text?: string, senderId?: string, sequence?: number }[]} [unsent]
- * @property {string[]} [files] The names of unsent files, which cannot follow.
+ * @property {string[]} [lost] The names of unsent files and texts that cannot follow.
  */
+
+const COOKIE = "__Secure-memory";
+/** A cookie holds 4 KiB, and Base64 adds a third. */
+const COOKIE_BYTES_MAX = 3000;
 
 /** False if the chat is a page of its own, as behind the link in an email. */
 export const isFramed = parent !== window;
 export const open = signal(!isFramed);
 /** Counts the visitor's clicks that opened the panel. */
 export const openings = signal(0);
+/** Counts the events after which the thread may be outdated. */
+export const wakeUps = signal(0);
 /** The website's token of the visitor. */
 export const visitorToken = signal("");
 /** @type {Context} */
@@ -27,6 +44,8 @@ export let context = {};
 
 /** The tokens of single chats. They replace a cookie that is blocked, or on another device. */
 const chatTokens = new Map();
+/** True if an email's link has opened this page. */
+export const isLinked = !!readLink();
 /** The token of the newest chat. */
 export let chatToken = readLink();
 let isLeaving = false;
@@ -62,24 +81,68 @@ export async function askSite(type) {
   });
 }
 
-/** Stores the tab's memory, or deletes it. @param {Memory} [memory] */
-export function remember(memory) {
+/** @param {Memory} [memory] */
+const encode = (memory) => new TextEncoder().encode(JSON.stringify(memory));
+
+/**
+ * Hands the memory to the next page in a cookie, or deletes that. A frame keeps partitioned cookies
+ * if the browser blocks its other storage, as private windows do.
+ * @param {Memory} [memory]
+ */
+function writeCookie(memory) {
+  let bytes = encode(memory);
+  if (memory && bytes.length > COOKIE_BYTES_MAX) {
+    // The next page names the texts that could not follow.
+    const texts = [...(memory.unsent ?? []).map(({ text }) => text), memory.draft];
+    const lost = texts.flatMap((text) => (text ? `${text.slice(0, 20)}…` : [])).slice(0, 5);
+    bytes = encode({ ...memory, draft: "", unsent: [], lost });
+  }
+
+  const value = btoa(String.fromCharCode(...bytes));
+  const scope = `path=${location.pathname}; secure; samesite=none; partitioned`;
+  document.cookie = `${COOKIE}=${value}; max-age=${memory ? 600 : 0}; ${scope}`;
+}
+
+/** Returns the memory in the cookie, and deletes the cookie. @returns {Memory} */
+function takeCookie() {
+  const value = document.cookie.match(`(?:^|; )${COOKIE}=([^;]*)`)?.[1] ?? "";
+  if (value) writeCookie();
+  const bytes = Uint8Array.from(atob(value), (byte) => byte.charCodeAt(0));
+  const memory = JSON.parse(new TextDecoder().decode(bytes));
+
+  // All tabs share the cookie. Another tab takes over the texts alone.
+  const isSameTab = context.isUsedTab || history.length > memory.pages;
+  return isSameTab ? memory : { ...memory, open: false, chatId: undefined };
+}
+
+/** Stores the tab's memory, or deletes it. @param {Memory} [state] */
+export function remember(state, isPageEnding = false) {
+  if (isLeaving && state) return;
+  const memory = state && { ...state, person: readPerson(), pages: history.length };
   try {
-    if (!memory) sessionStorage.removeItem(location.pathname);
-    else if (!isLeaving)
-      sessionStorage[location.pathname] = JSON.stringify({ ...memory, person: readPerson() });
+    if (memory) sessionStorage[location.pathname] = JSON.stringify(memory);
+    else sessionStorage.removeItem(location.pathname);
   } catch {
-    // Storage is blocked.
+    if (memory && isPageEnding) writeCookie(memory);
+  }
+}
+
+/** @returns {Memory} */
+function readMemory() {
+  try {
+    return JSON.parse(sessionStorage[location.pathname] ?? "{}");
+  } catch {
+    return takeCookie();
   }
 }
 
 /** Returns the tab's memory, unless it belongs to another visitor. @returns {Memory} */
 function recall() {
   try {
-    const memory = JSON.parse(sessionStorage[location.pathname]);
+    const memory = readMemory();
     if (!memory.person || memory.person === readPerson()) return memory;
   } catch {
-    // Storage is blocked or empty.
+    // Nothing is stored.
   }
   remember();
   return {};
@@ -95,6 +158,8 @@ function startAgain() {
 
 /** Revokes the browser's identity, and deletes all that the widget has stored. */
 async function signOut() {
+  // Reading the memory deletes its cookie.
+  recall();
   remember();
   await retry(() => fetchChecked(`${location.pathname}/sign-out`, { method: "POST" }));
   postToSite({ type: "signedOut" });
@@ -122,8 +187,10 @@ function applyContext(next) {
   // A malformed token names nobody. The node rejects it.
   if (person && person !== nextPerson && (nextPerson || !token)) return startAgain();
 
+  const isNew = next.isNews && token !== visitorToken.peek();
   context = next;
   if (nextPerson || !person) visitorToken.value = token;
+  if (isNew) wakeUps.value++;
 }
 
 credentials.getHeaders = (chatId) => {
@@ -144,7 +211,9 @@ addEventListener("message", ({ source, data }) => {
   if (!isFramed || source !== parent) return;
   if (data?.type === "context") applyContext(data);
   if (data?.type !== "shown") return;
+  const opens = data.open && !open.value;
   open.value = data.open;
+  if (opens) wakeUps.value++;
   if (data.open && data.focus) openings.value++;
 });
 addEventListener("hashchange", startAgain);
@@ -155,3 +224,4 @@ if ((await askSite("context")).signOut) await signOut();
 
 /** The memory that the previous page left. */
 export const memory = recall();
+open.value ||= !!(context.wanted || memory.open);

@@ -1,197 +1,283 @@
-// The visitor's chat, and the messages to and from the loader on the website.
-import { computed, effect, signal } from "@preact/signals";
-import { ApiError, call, retry, watch } from "../shared/api.js";
+// The visitor's thread of chats, and the calls that load and change it.
+import { batch, computed, effect, signal } from "@preact/signals";
+import { ApiError, call, createId, retry, watch } from "../shared/api.js";
 import { Conversation } from "../shared/conversation.js";
 import { playChime } from "../shared/elements.js";
 import { parseTimestamp, toDuration } from "../shared/time.js";
-import { formatDuration, loadWords } from "../shared/words.js";
-import { askSite, context, forgetVisitor, open, postToSite, visitorToken } from "./site.js";
+import { formatDuration, readerLanguages } from "../shared/words.js";
+import { askSite, chatToken, context, memory, open, useChatToken, wakeUps } from "./site.js";
+import { panel, t } from "./words.js";
 
-export { open, postToSite };
+/** The visitor counts as absent after this time without a stream. */
+const RECONNECT_TIMEOUT_MS = 30_000;
+const REFRESH_MS = 30_000;
+/** The thread shows this many chats at first, and this many more on demand. */
+const CHATS_PER_PAGE = 3;
 
-/** @type {import("../shared/words.js").Translate<typeof import("../words/embed/en.js").default>} */
-export const t = await loadWords("embed");
-export const RECONNECT_TIMEOUT_MS = 300_000;
+/** @param {{ author?: Api.Author }} entry */
+export const isMine = ({ author }) => author?.role === "AUTHOR_ROLE_VISITOR";
+/** @param {Api.VisitorChat} [chat] */
+export const isRunning = (chat) => !!chat?.phase && chat.phase !== "CHAT_PHASE_CLOSED";
 
-export const panel = signal(/** @type {Api.GetWidgetResponse | null} */ (null));
+/** One chat of the thread. */
+export class ThreadChat {
+  /** The last number that this page has shown to the visitor. */
+  readNumber = signal(0);
+  isStreamed = signal(false);
+  isRequested = false;
+
+  /** @param {Api.VisitorChat} info */
+  constructor(info) {
+    this.id = info.chatId ?? "";
+    this.info = signal(info);
+    this.store = new Conversation(this.id, () => stream.value?.reconnect());
+  }
+
+  get unread() {
+    if (!this.isStreamed.value) return this.readNumber.value ? 0 : (this.info.value.unread ?? 0);
+
+    const { activity, messages } = this.store;
+    const read = Math.max(this.readNumber.value, activity.value.visitorReadNumber ?? 0);
+    return messages.entries.value.filter(
+      (entry) => Number(entry.number) > read && (entry.text || entry.attachment) && !isMine(entry),
+    ).length;
+  }
+}
+
+/** The chats, oldest first. */
+export const thread = signal(/** @type {ThreadChat[]} */ ([]));
+export const current = computed(() => thread.value.at(-1));
+export const chat = computed(() => current.value?.info.value ?? {});
 export const outlook = signal(/** @type {Api.EstimateWaitResponse} */ ({}));
-export const files = signal(/** @type {Api.GetFileOptionsResponse} */ ({}));
-export const chat = signal(/** @type {Api.VisitorChat} */ ({}));
-export const conversation = signal(/** @type {Conversation | null} */ (null));
+export const fileOptions = signal(/** @type {Api.GetFileOptionsResponse} */ ({}));
+/** The language that the visitor chose; empty = none. */
+export const chosenLanguage = signal(memory.language ?? "");
 export const view = signal(
-  /** @type {"chat" | "menu" | "leaveMessage" | "callBack" | "email"} */ ("chat"),
+  /** @type {"chat" | "menu" | "callBack" | "byEmail" | "email" | "language"} */ ("chat"),
 );
-/** Messages that wait for the chat to start. */
-export const firstTexts = signal(/** @type {string[]} */ ([]));
-export const draft = signal("");
 export const notice = signal("");
 export const sound = signal(true);
 const stream = signal(/** @type {ReturnType<typeof watch> | null} */ (null));
 const retrying = signal(false);
 const visible = signal(!document.hidden);
+const shownCount = signal(CHATS_PER_PAGE);
+const ticks = signal(0);
 
 export const ended = computed(() => /WRAP_UP|CLOSED/.test(chat.value.phase ?? ""));
+export const isInLine = computed(() => /WAITING|OFFERED|DEFERRED/.test(chat.value.phase ?? ""));
+export const isTeamAway = computed(() => /CLOSED|UNSTAFFED/.test(outlook.value.availability ?? ""));
+/** True if the waiting chat cannot be answered before somebody starts work. */
+export const waitsForTeam = computed(() => {
+  const { phase, queueClosed, opensAt } = chat.value;
+  if (phase === "CHAT_PHASE_DEFERRED") return true;
+  return phase === "CHAT_PHASE_WAITING" && !!(queueClosed || opensAt || isTeamAway.value);
+});
 export const offline = computed(() => retrying.value || stream.value?.state.value === "broken");
+export const unread = computed(() => thread.value.reduce((sum, item) => sum + item.unread, 0));
+/** @type {import("@preact/signals").ReadonlySignal<Api.ContactDetails>} */
+export const details = computed(
+  () => (isRunning(chat.value) ? chat.value : panel.value)?.contactDetails ?? {},
+);
+export const shownChats = computed(() => thread.value.slice(-shownCount.value));
 
 let clockOffset = 0;
+/** @type {ThreadChat | undefined} */
+let streamed;
+/** The open chat that this tab has shown. A sign-in adopts it. */
+export let shownChatId = memory.chatId;
 
-export const readClock = () => Date.now() + clockOffset;
-/** @param {{ author?: Api.Author }} entry */
-export const isMine = ({ author }) => author?.role === "AUTHOR_ROLE_VISITOR";
-/** @param {Api.VisitorChat} [chat] */
-export const isRunning = (chat) => !!chat?.phase && chat.phase !== "CHAT_PHASE_CLOSED";
+/** Returns the cluster's time. A view that calls it is redrawn as time passes. */
+export function readClock() {
+  ticks.value;
+  return Date.now() + clockOffset;
+}
 
 export function findQueue() {
   const queues = panel.value?.queues ?? [];
   return queues.find(({ queueId }) => queueId === context.queue) ?? queues[0];
 }
 
-/** Explains a failed call to the visitor. @param {unknown} error */
+/** Explains a failed call in the visitor's language. @param {unknown} error */
+export function explain(error) {
+  const { code, field, retryMs } = ApiError.from(error);
+  if (code === "resource_exhausted") return t("limited", { duration: formatDuration(retryMs) });
+  if (field === "call_back_at") return t("badTime");
+  if (chatToken && /unauthenticated|permission/.test(code)) return t("lost");
+  return t(code === "unauthenticated" ? "unverified" : "failed");
+}
+
+/** @param {unknown} error */
 export function report(error) {
-  const { code, retryMs } = ApiError.from(error);
-  const key =
-    code === "resource_exhausted"
-      ? "limited"
-      : code === "unauthenticated"
-        ? "unverified"
-        : "failed";
-  notice.value = t(key, { duration: formatDuration(retryMs) });
+  notice.value = explain(error);
 }
 
 /** Retries a call unless a limit rejects it. @type {typeof call} */
-function callPatiently(method, request) {
+export function callPatiently(method, request) {
   return retry(
     () => call(method, request),
     (error) => {
-      if (error.reason === "LIMIT_EXCEEDED") throw error;
+      if (error.reason === "LIMIT_EXCEEDED" || error.retryMs > REFRESH_MS) throw error;
       retrying.value = true;
     },
   ).finally(() => (retrying.value = false));
 }
 
-function describeChat() {
+/** Returns the fields of a new chat. */
+export function describeChat() {
+  const chosen = chosenLanguage.value;
+  const option = outlook.value.languageOptions?.find(({ language }) => language === chosen);
   return {
     queueId: findQueue()?.queueId,
-    languages: [...navigator.languages],
+    languages: [...new Set([chosen, ...readerLanguages])].filter(Boolean),
+    languageChosen: !!option && !option.availableNow,
     timeZone: Intl.DateTimeFormat().resolvedOptions().timeZone,
     pageUrl: context.pageUrl,
     reconnectTimeout: toDuration(RECONNECT_TIMEOUT_MS),
   };
 }
 
-/** Shows and streams another chat, or none. @param {Api.VisitorChat} [next] */
-function follow(next = {}) {
-  const { chatId } = next;
-  if (chatId === chat.value.chatId) return;
+/** Streams the newest chat while it is open. */
+function follow() {
+  const item = current.value;
+  if (item === streamed && stream.value?.state.value !== "ended") return;
   stream.value?.close();
-  chat.value = next;
-  conversation.value = null;
-  if (!chatId) return;
-  const store = new Conversation(chatId, () => stream.value?.reconnect());
-  conversation.value = store;
-  retry(() => call("FileService/GetFileOptions", {})).then(
-    (found) => (files.value = found),
-    () => {},
-  );
+  streamed = undefined;
+  if (!item || !isRunning(item.info.value)) return;
+
+  const { store, info } = item;
+  streamed = item;
   stream.value = watch(
     "ConversationService/WatchConversation",
-    () => ({ chatId, afterNumber: store.messages.last }),
+    () => ({ chatId: item.id, afterNumber: store.messages.last }),
     (update) => {
       const news = store.messages.last && update.messages?.entries?.some((entry) => !isMine(entry));
       if (news && sound.value && !document.hasFocus()) playChime();
-      store.apply(update);
-      chat.value = update.chat ?? chat.value;
+      batch(() => {
+        store.apply(update);
+        info.value = update.chat ?? info.value;
+        item.isStreamed.value = true;
+      });
     },
-    {
-      onEnd(error) {
-        if (!error) return;
-        const unsent = store.unsent.value.map(({ message }) => message.text);
-        draft.value = [...unsent, draft.value].join("\n").trim();
-        follow();
-        notice.value = t("lost");
-      },
-    },
+    // The token may have expired, or the chat may be gone. The delay prevents a tight loop.
+    { onEnd: (error) => error && setTimeout(() => refresh().catch(report), 1000) },
   );
 }
 
-/** Gets a fresh identity from the website, and the chat that belongs to it. */
-async function identify() {
-  await askSite("context");
-  const known = chat.value.chatId;
-  const found = await callPatiently("PageService/GetWidget", {});
-  clockOffset = parseTimestamp(found.clusterTime) - Date.now();
-  // The answer is outdated if a chat has started meanwhile.
-  if (known === chat.value.chatId) follow(found.chat);
-  panel.value = found;
+/** Returns the thread's record of a chat, with news unless a stream brings them. @param {Api.VisitorChat} info */
+function updateChat(info) {
+  const known = thread.value.find(({ id }) => id === info.chatId);
+  if (!known) return new ThreadChat(info);
+
+  if (known !== streamed || !isRunning(info)) known.info.value = info;
+  return known;
 }
 
-/** Loads the chat, or else the outlook for a new one. */
-export async function refresh() {
-  await identify();
-  if (chat.value.chatId) return;
+/** Appends a chat to the thread. @param {Api.VisitorChat} info */
+export function addChat(info) {
+  const added = updateChat(info);
+  thread.value = [...thread.value.filter((item) => item !== added), added];
+  follow();
+}
+
+/** Gets a fresh identity from the website, and the thread that belongs to it. */
+export async function identify() {
+  await askSite("context");
+  const newest = current.value;
+  const found = await callPatiently("PageService/GetWidget", { openChatId: shownChatId });
+  clockOffset = parseTimestamp(found.clusterTime) - Date.now();
+  // The answer is outdated if a chat has started meanwhile.
+  if (newest !== current.value) return;
+
+  const chats = [found.chat ?? [], found.earlierChats ?? []].flat().reverse();
+  batch(() => {
+    const listed = chats.map(updateChat);
+    // A chat's token lists that chat alone.
+    const kept = chatToken ? thread.value.filter((item) => !listed.includes(item)) : [];
+    for (const { id } of listed) useChatToken(id);
+    thread.value = [...kept, ...listed];
+    panel.value = found;
+    if (notice.value === t("unverified")) notice.value = "";
+  });
+  follow();
+}
+
+export async function loadOutlook() {
+  if (!findQueue()) return;
   outlook.value = await callPatiently("VisitorService/EstimateWait", { chat: describeChat() });
 }
 
-/** @param {string} text */
-async function startChat(text) {
-  try {
-    await identify();
-    const topic = new Blob([text]).size <= 4096 ? text : "";
-    const request = { ...describeChat(), requestId: crypto.randomUUID(), topic };
-    const started = await callPatiently("VisitorService/StartChat", request);
-    follow(started.chat);
-    // A chat that another tab started lacks the topic.
-    const rest = firstTexts.value.slice(topic && !started.resumed ? 1 : 0);
-    for (const text of rest) conversation.value?.send({ text });
-  } catch (error) {
-    draft.value = [...firstTexts.value, draft.value].join("\n").trim();
-    report(error);
-  }
-  firstTexts.value = [];
-}
+/** Loads the thread, and the outlook for a visitor who looks at it. */
+export async function refresh() {
+  await identify();
+  if (!open.value) return;
 
-/** Sends the field's text. Starts a chat if none is running. */
-export async function sendDraft() {
-  const text = draft.value.trim();
-  notice.value = new Blob([text]).size > 16_384 ? t("tooLong") : "";
-  if (!text || notice.value) return;
-  draft.value = "";
-  if (isRunning(chat.value)) return conversation.value?.send({ text });
-  firstTexts.value = [...firstTexts.value, text];
-  if (firstTexts.value.length > 1) return;
-  await askSite("lock");
-  await startChat(text);
-  postToSite({ type: "unlock" });
+  if (!fileOptions.value.attachmentBytesMax) {
+    callPatiently("FileService/GetFileOptions", {}).then(
+      (found) => (fileOptions.value = found),
+      () => {},
+    );
+  }
+  await loadOutlook();
 }
 
 /**
- * @template {"LeaveChat" | "LeaveMessage" | "RateChat"} M
+ * @template {"LeaveChat" | "RateChat" | "SetContactDetails" | "RequestCallBack" | "ChooseLanguage"
+ *   | "SendVerificationCode" | "VerifyEmail"} M
  * @param {M} method
  * @param {Api.Calls[`VisitorService/${M}`]["request"]} [fields]
  */
 export async function changeChat(method, fields) {
-  const request = { ...fields, requestId: crypto.randomUUID(), chatId: chat.value.chatId };
+  const item = current.value;
+  const before = item?.info.value;
+  const request = { ...fields, requestId: createId(), chatId: item?.id };
   const response = await callPatiently(`VisitorService/${method}`, request);
-  // The stream of a closed chat has ended, so it cannot report the rating.
-  if (ended.value) chat.value = { ...chat.value, rating: response.chat?.rating };
+  // An update of the stream may be newer than the response.
+  if (item && item.info.value === before && "chat" in response)
+    item.info.value = response.chat ?? item.info.value;
 }
 
-export const forgetChat = forgetVisitor;
+/** Returns the action that extends the thread into the past, if there is more. */
+export function findOlder() {
+  const partial = shownChats.value.findLast(({ store }) => store.messages.first > 1);
+  if (partial) return () => partial.store.loadOlder().catch(report);
+  if (thread.value.length > shownCount.value) return () => (shownCount.value += CHATS_PER_PAGE);
+}
 
-visitorToken.subscribe(() => panel.peek() && refresh().catch(report));
-addEventListener("visibilitychange", () => (visible.value = !document.hidden));
+addEventListener("visibilitychange", () => {
+  visible.value = !document.hidden;
+  if (visible.value && panel.value) refresh().catch(report);
+});
 addEventListener("online", () => stream.value?.reconnect());
-setInterval(
-  () => open.value && !chat.value.chatId && !offline.value && refresh().catch(report),
-  30_000,
-);
+setInterval(() => ticks.value++, 10_000);
+setInterval(() => {
+  // Another device or an email may start a chat, and the team comes and goes.
+  const isWatched = open.value && visible.value && !offline.value;
+  if (isWatched && (ended.value || isInLine.value || !current.value)) refresh().catch(report);
+}, REFRESH_MS);
 
+wakeUps.subscribe((count) => count && refresh().catch(report));
+
+// Loads the chats that the visitor looks at, and marks them as read.
 effect(() => {
-  const store = conversation.value;
-  const read = store?.activity.value.visitorReadNumber ?? 0;
-  const unread = store?.messages.entries.value.filter(
-    (entry) => Number(entry.number) > read && (entry.text || entry.attachment) && !isMine(entry),
-  ).length;
-  if (unread && open.value && visible.value && view.value === "chat") store?.markRead();
-  if (panel.value) postToSite({ type: "status", unread, used: !!chat.value.chatId });
+  if (!open.value) return;
+  if (isRunning(chat.value)) shownChatId = chat.value.chatId;
+
+  const oldestUnread = thread.value.findIndex((item) => item.unread);
+  if (oldestUnread >= 0)
+    shownCount.value = Math.max(shownCount.peek(), thread.value.length - oldestUnread);
+
+  for (const item of shownChats.value) {
+    const { store } = item;
+    const hasStream = item === current.value && isRunning(item.info.value);
+    const isWhole = store.messages.entries.value.at(-1)?.kind === "ENTRY_KIND_CLOSED";
+    if (!hasStream && !isWhole && !item.isRequested) {
+      item.isRequested = true;
+      store.loadNewest().catch(report);
+    }
+
+    if (item.unread && store.messages.last && visible.value && view.value === "chat") {
+      item.readNumber.value = store.messages.last;
+      store.markRead();
+    }
+  }
 });

@@ -1,127 +1,171 @@
-// The messages and events of the conversation.
-import { fetchChecked } from "../shared/api.js";
-import { linkify, tags } from "../shared/elements.js";
+// The messages and events of all the visitor's chats, with their dates.
+import { h } from "preact";
+import { FilePreview } from "../shared/composer.js";
+import { renderContent, renderDate, stripDirection } from "../shared/content.js";
+import { tags } from "../shared/elements.js";
 import { parseTimestamp } from "../shared/time.js";
-import { formatTime, formatUnit } from "../shared/words.js";
+import { formatTime } from "../shared/words.js";
+import { draft, isStranded, waiting } from "./sending.js";
 import {
-  chat,
-  conversation,
-  draft,
-  firstTexts,
+  current,
+  explain,
+  findOlder,
   isMine,
   isRunning,
   offline,
+  readClock,
   report,
-  sendDraft,
-  t,
+  shownChats,
+  thread,
 } from "./state.js";
+import { t } from "./words.js";
 
-const { a, bdi, button, div, p, small } = tags;
+/** @import { Conversation, Unsent } from "../shared/conversation.js" */
+/** @import { ThreadChat } from "./state.js" */
+/** @typedef {{ entry: Api.ConversationEntry, item: ThreadChat, ms: number }} Line */
+
+const { bdi, button, div, img, p, small } = tags;
+
+/** Messages of one author share their name and time, unless they lie further apart. */
+const GROUP_MS = 600_000;
+
+/** @type {Record<string, Parameters<typeof t>[0] | undefined>} */
+const EVENTS = {
+  ENTRY_KIND_JOINED: "joined",
+  ENTRY_KIND_LEFT: "left",
+  ENTRY_KIND_HANDED_OVER: "handedOver",
+  ENTRY_KIND_SHIFT_ENDED: "shiftEnded",
+  ENTRY_KIND_IDLE_WARNING: "idle",
+  ENTRY_KIND_CLOSED: "ended",
+};
 
 /** @param {Api.Author} [author] */
 export function nameAuthor({ name = t("supervisor"), role } = {}) {
-  return role === "AUTHOR_ROLE_BOT" ? t("bot", { name }) : name;
+  return role === "AUTHOR_ROLE_BOT" ? t("bot", { name }) : stripDirection(name);
 }
 
-/**
- * Saves a link's file. A plain download fails in a frame on another site.
- * @param {import("preact").TargetedMouseEvent<HTMLAnchorElement>} event
- */
-async function saveFile(event) {
-  event.preventDefault();
-  const { href, download } = event.currentTarget;
-  try {
-    const url = URL.createObjectURL(await (await fetchChecked(href, {})).blob());
-    Object.assign(document.createElement("a"), { href: url, download }).click();
-    setTimeout(() => URL.revokeObjectURL(url), 60_000);
-  } catch (error) {
-    report(error);
-  }
+/** Draws a decorative picture. A broken one disappears. @param {string} style @param {string} [src] */
+export function drawPicture(style, src) {
+  const onError = (/** @type {{ currentTarget: HTMLElement }} */ event) =>
+    (event.currentTarget.hidden = true);
+  return src && img({ key: src, class: style, src, alt: "", onError });
 }
 
-/** @param {Api.ConversationEntry} entry */
-function drawContent({ number = 0, text = "", attachment, removed }) {
-  if (removed) return t("removed");
-  if (!attachment) return linkify(text);
-  const { name = "", size = 0, verdict } = attachment;
-  const href = conversation.value?.locateAttachment({ number });
-  const file =
-    verdict === "SCAN_VERDICT_BLOCKED"
-      ? t("blocked", { name })
-      : [
-          a({ href, download: name, onClick: saveFile }, name),
-          ` · ${formatUnit(Math.ceil(size / 1000), "kilobyte")}`,
-        ];
-  return [file, "\n", linkify(text)];
+/** @param {Line} line */
+function isShown({ entry: { kind, number }, item }) {
+  if (kind === "ENTRY_KIND_MESSAGE") return true;
+  // The header tells the end of the newest chat, and a warning is obsolete once something follows.
+  if (kind === "ENTRY_KIND_CLOSED") return item !== current.value;
+  if (kind === "ENTRY_KIND_IDLE_WARNING") return number === item.store.messages.last;
+  return String(kind) in EVENTS;
 }
 
-/** @param {Api.ConversationEntry} entry @param {number} index @param {Api.ConversationEntry[]} all */
-function drawEntry(entry, index, all) {
-  const { number: key = 0, kind, author } = entry;
+/** @param {Line} line @param {Line | undefined} next */
+function drawLine({ entry, item, ms }, next) {
+  const { number = 0, kind, author } = entry;
+  const { store, info } = item;
+  const key = `${item.id} ${number}`;
   const mine = isMine(entry);
   const name = mine ? t("you") : nameAuthor(author);
-  const time = formatTime(parseTimestamp(entry.createdAt));
-  if (kind !== "ENTRY_KIND_MESSAGE") {
-    const event = /** @type {const} */ ({
-      ENTRY_KIND_JOINED: "joined",
-      ENTRY_KIND_LEFT: "left",
-      ENTRY_KIND_HANDED_OVER: "handedOver",
-      ENTRY_KIND_IDLE_WARNING: "idle",
-    })[String(kind)];
-    return event && small({ key, class: "event" }, t(event, { name, time }));
-  }
-  const next = all[index + 1];
+  const time = formatTime(ms);
+  const event = EVENTS[String(kind)];
+  if (event) return small({ key, class: "event" }, t(event, { name, time }));
+
   const continued =
-    next?.kind === kind && next.author?.name === author?.name && isMine(next) === mine;
-  const seen = mine && key <= Number(conversation.value?.activity.value.agentReadNumber);
-  const remove = () => conversation.value?.remove(key).catch(report);
+    !!next &&
+    next.entry.kind === kind &&
+    next.entry.author?.name === author?.name &&
+    isMine(next.entry) === mine &&
+    next.ms - ms < GROUP_MS;
+  const seen = mine && number <= Number(store.activity.value.agentReadNumber);
+  const remove = () => store.remove(number).catch(report);
+  const fileUrl = store.locateAttachment({ number });
   return div(
-    { key, class: mine ? "message mine" : "message" },
+    { key, class: mine ? "message mine" : author?.pictureUrl ? "message pictured" : "message" },
     bdi({ class: "visually-hidden" }, name),
-    p({ dir: "auto", class: entry.removed ? "outlined" : "" }, drawContent(entry)),
+    div(
+      { class: entry.removed ? "bubble outlined" : "bubble" },
+      renderContent(entry, { t, fileUrl, onError: report }),
+    ),
     mine &&
       !entry.removed &&
-      isRunning(chat.value) &&
+      isRunning(info.value) &&
       button(
         { class: "plain remove", "aria-label": t("remove"), title: t("remove"), onClick: remove },
         "×",
       ),
-    !continued &&
+    !continued && [
+      drawPicture("avatar", author?.pictureUrl),
       small(
         { "aria-live": "off" },
         !mine && [bdi({}, name), " · "],
         time,
         seen && ` · ${t("seen")}`,
       ),
+    ],
   );
 }
 
-/** @param {import("../shared/conversation.js").Unsent} unsent */
-function drawUnsent(unsent) {
-  const { message, state } = unsent;
-  function resend() {
-    if (isRunning(chat.value)) return conversation.value?.resend(unsent);
-    draft.value = `${message.text ?? ""}\n${draft.value}`;
-    sendDraft();
-  }
+/** Says why a message failed, and offers what can help. @param {Unsent} unsent @param {Conversation} store */
+function drawFailure(unsent, store) {
+  const { file, error } = unsent;
+  const refusal = file && draft.explainRefusal(file.name, error?.reason ?? "");
+  return [
+    small({ role: "alert", class: "problem" }, refusal || `${t("notSent")} ${explain(error)}`),
+    div(
+      { class: "links" },
+      !refusal && button({ class: "plain", onClick: () => store.resend(unsent) }, t("resend")),
+      button({ class: "plain", onClick: () => store.discard(unsent) }, t("remove")),
+    ),
+  ];
+}
+
+/** @param {Unsent} unsent @param {Conversation} [store] */
+function drawUnsent(unsent, store) {
+  const { message, file, state } = unsent;
   return div(
     { class: "message mine" },
-    p({ dir: "auto", class: "outlined" }, message.text ?? t("file")),
-    state === "failed"
-      ? button({ class: "plain", onClick: resend }, t("resend"))
+    div(
+      { class: "bubble outlined" },
+      file ? h(FilePreview, { file }) : p({ class: "text" }, stripDirection(message.text)),
+    ),
+    store && state === "failed" && !isStranded(unsent)
+      ? drawFailure(unsent, store)
       : small({}, t(offline.value || state === "delayed" ? "delayed" : "sending")),
   );
 }
 
 export function drawThread() {
-  const store = conversation.value;
+  // A chat that is shown in part hides the chats before it, so that the thread has no hole.
+  const start = shownChats.value.findLastIndex(({ store }) => store.messages.first > 1);
+  const lines = shownChats.value
+    .slice(Math.max(0, start))
+    .flatMap((item) =>
+      item.store.messages.entries.value.map((entry) => ({
+        entry,
+        item,
+        ms: parseTimestamp(entry.createdAt),
+      })),
+    )
+    .filter(isShown);
+  const now = readClock();
+  const showOlder = findOlder();
   return [
-    Number(store?.messages.first) > 1 &&
-      button({ onClick: () => store?.loadOlder().catch(report) }, t("older")),
-    div({ role: "log" }, store?.messages.entries.value.map(drawEntry)),
-    store?.unsent.value.map(drawUnsent),
-    firstTexts.value.map((text) =>
-      drawUnsent({ message: { text }, internal: false, state: "sending" }),
+    showOlder && button({ class: "plain", onClick: showOlder }, t("older")),
+    div(
+      { role: "log" },
+      lines.flatMap((line, index) =>
+        [
+          renderDate(line.ms, lines[index - 1]?.ms ?? 0, now) ?? [],
+          drawLine(line, lines[index + 1]),
+        ].flat(),
+      ),
+    ),
+    thread.value.flatMap(({ store }) =>
+      store.unsent.value.map((unsent) => drawUnsent(unsent, store)),
+    ),
+    waiting.value.map(({ text, file }) =>
+      drawUnsent({ message: { text }, file, internal: false, state: "sending" }),
     ),
   ];
 }

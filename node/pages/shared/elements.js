@@ -30,15 +30,6 @@ export function icon(d) {
   return tags.svg({ class: "icon", viewBox: "0 0 24 24", "aria-hidden": true }, tags.path({ d }));
 }
 
-/** Turns the web addresses in a text into links. @param {string} text */
-export function linkify(text) {
-  return text
-    .split(/(https?:\/\/[!#-;=?-~]*[\w/=#-])/)
-    .map((part, index) =>
-      index % 2 ? tags.a({ href: part, target: "_blank", rel: "noreferrer" }, part) : part,
-    );
-}
-
 /** @type {AudioContext | undefined} */
 let audio;
 

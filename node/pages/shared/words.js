@@ -6,7 +6,7 @@ const STAFF_LANGUAGES = ["en", "de", "es", "ja", "ar", "nb", "pl"];
 export const LANGUAGES = {
   desk: STAFF_LANGUAGES,
   wall: STAFF_LANGUAGES,
-  embed: STAFF_LANGUAGES,
+  embed: [...STAFF_LANGUAGES, "fr", "pt", "sv", "zh"],
 };
 
 /** Returns the language of a tag, without script and region. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { X509Certificate, createHash } from "node:crypto";
-import { existsSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { gzipSync } from "node:zlib";
 import axe from "axe-core";
@@ -21,13 +21,32 @@ export function findProgram(name) {
 
 /** Starts Chromium with an empty profile. It trusts the keys of the cluster's nodes. */
 export function launchBrowser(cluster) {
+  return chromium.launch(describeLaunch(cluster));
+}
+
+/** The preferences of users who block all cookies and site data, and of those who block none. */
+export const NO_COOKIES = { default_content_setting_values: { cookies: 2 } };
+export const ALL_COOKIES = { cookie_controls_mode: 0 };
+
+/** Returns a browser for `openPage` with a profile. Other pages are in private windows. */
+export function useProfile(cluster, preferences) {
+  const profile = mkdtempSync(join(cluster.directory, "profile-"));
+  mkdirSync(join(profile, "Default"));
+  writeFileSync(join(profile, "Default", "Preferences"), JSON.stringify({ profile: preferences }));
+  return {
+    newContext: (options) =>
+      chromium.launchPersistentContext(profile, { ...describeLaunch(cluster), ...options }),
+  };
+}
+
+function describeLaunch(cluster) {
   const keys = (cluster?.nodes ?? []).map(({ id }) => {
     const { publicKey } = new X509Certificate(cluster.readCertificateFile(`node-${id}.pem`));
     return createHash("sha256")
       .update(publicKey.export({ type: "spki", format: "der" }))
       .digest("base64");
   });
-  return chromium.launch({
+  return {
     executablePath: findProgram("chromium"),
     chromiumSandbox: process.getuid?.() !== 0,
     args: [
@@ -39,7 +58,7 @@ export function launchBrowser(cluster) {
       "--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1",
       `--ignore-certificate-errors-spki-list=${keys}`,
     ],
-  });
+  };
 }
 
 /**

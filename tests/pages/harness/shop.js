@@ -37,6 +37,12 @@ export class Visitor {
     await this.field.press("Enter");
   }
 
+  /** Fills a field of a form, and submits the form. */
+  async submit(label, value) {
+    await this.frame.getByLabel(label, { exact: true }).fill(value);
+    await this.frame.getByLabel(label, { exact: true }).press("Enter");
+  }
+
   click(name) {
     return this.frame.getByRole("button", { name, exact: true }).click();
   }
@@ -48,7 +54,7 @@ export class Visitor {
   /** Waits until the thread has exactly these messages, and none is unsent. */
   waitForThread(texts) {
     return eventually(async () => {
-      assert.deepEqual(await this.frame.locator("[role=log] p").allTextContents(), texts);
+      assert.deepEqual(await this.frame.locator("[role=log] .bubble").allTextContents(), texts);
       assert.equal(await this.frame.locator(".message").count(), texts.length);
     });
   }
@@ -70,8 +76,19 @@ export class Shop {
     });
   }
 
-  /** Gives the widget a new queue, so that tests share no chats. Returns its signed-on agents. */
-  async openQueue({ names = ["Bruno"], queue, widget, schedules = [] } = {}) {
+  /**
+   * Gives the widget a new queue, so that tests share no chats. Returns its signed-on agents.
+   * `agent` has more settings for them, and `absent` lists agents who do not sign on.
+   */
+  async openQueue({
+    names = ["Bruno"],
+    workspace,
+    queue,
+    widget,
+    agent,
+    absent = [],
+    schedules = [],
+  } = {}) {
     this.queueId = `queue-${++this.#queues}`;
     const queues = [this.queueId];
     const languages = ["en", "de", "ar", "he", "ja"].map((language) => ({
@@ -85,11 +102,14 @@ export class Shop {
       languages,
       queues,
       capacity: 1,
+      ...agent,
     }));
+    const origins = [this.website.origin, this.website.origin.replace("//", "//*.")];
     await this.cluster.apply({
       workspace: {
         name: "Acme Support",
-        widgets: [{ id: "shop", origins: [this.website.origin], queues, ...widget }],
+        ...workspace,
+        widgets: [{ id: "shop", origins, queues, ...widget }],
       },
       regions: [{ id: "eu", time_zone: "Europe/Berlin", schedule: "office" }],
       schedules: [
@@ -97,7 +117,7 @@ export class Shop {
         ...schedules,
       ],
       queues: [{ id: this.queueId, offer_timeout: "5m", ...queue }],
-      agents,
+      agents: [...agents, ...absent.map((other) => ({ region: "eu", queues, ...other }))],
     });
     const signedOn = [];
     for (const { id } of agents) signedOn.push(await ScriptedAgent.signOn(this.cluster, id));
@@ -105,8 +125,8 @@ export class Shop {
   }
 
   /** Opens a page of the website. `site` goes to `publish`, and the rest to `openPage`. */
-  async browse(test, { site, ...options } = {}) {
-    const page = await openPage(test, this.browser, {
+  async browse(test, { site, browser = this.browser, ...options } = {}) {
+    const page = await openPage(test, browser, {
       viewport: { width: 640, height: 680 },
       ...options,
     });

@@ -19,14 +19,19 @@ export async function startWebsite(cluster) {
   await once(server.listen(0, "127.0.0.1"), "listening");
   const origin = `https://shop.test:${server.address().port}`;
 
-  function publish({ data, head = "", headers } = {}) {
-    const attributes = Object.entries({ widget: "shop", ...data }).map(
-      ([name, value]) => `data-${name}="${value}"`,
+  function publish({ data, query = "", head = "", headers, host = "shop.test" } = {}) {
+    const attributes = Object.entries({ widget: "shop", ...data }).flatMap(([name, value]) =>
+      value ? `data-${name}="${value}"` : [],
     );
-    const path = `/page-${pages.size}`;
     const html = `<!doctype html><html lang="en"><title>Shop</title>
       <meta name="viewport" content="width=device-width">${head}<main><h1>Shop</h1></main>
-      <script async src="${cluster.origin}/widget.js" ${attributes.join(" ")}></script>`;
+      <script async src="${cluster.origin}/widget.js${query}" ${attributes.join(" ")}></script>`;
+    return serve(html, headers).replace("shop.test", host);
+  }
+
+  /** Adds a file with any content, and returns its address. */
+  function serve(html, headers) {
+    const path = `/page-${pages.size}`;
     pages.set(path, { html, headers });
     return origin + path;
   }
@@ -36,5 +41,5 @@ export async function startWebsite(cluster) {
     server.closeAllConnections();
   }
 
-  return { origin, publish, stop };
+  return { origin, publish, serve, stop };
 }

@@ -1,0 +1,137 @@
+// Tells the language of the answer, and lets the visitor choose another.
+import { tags } from "../shared/elements.js";
+import { parseTimestamp } from "../shared/time.js";
+import { findLanguage, formatTime, locale, readerLanguages } from "../shared/words.js";
+import { perform } from "./fields.js";
+import {
+  changeChat,
+  chat,
+  chosenLanguage,
+  current,
+  ended,
+  isMine,
+  isRunning,
+  loadOutlook,
+  outlook,
+  readClock,
+  view,
+} from "./state.js";
+import { dates, t } from "./words.js";
+
+const { button, div, h2, p } = tags;
+
+const languageNames = new Intl.DisplayNames(locale, { type: "language" });
+
+/** @param {string} [tag] */
+const isOwn = (tag) => findLanguage(tag) === findLanguage(readerLanguages[0]);
+/** @param {Api.LanguageOption} option */
+const isOffered = ({ availableNow, availableAt }) => availableNow || availableAt;
+
+/** Lists all languages in which somebody answers now or at a known time. */
+export const listLanguages = () => outlook.value.languageOptions?.filter(isOffered) ?? [];
+
+/** Names a language, with its region only if the team speaks several variants. */
+function nameLanguage(tag = "en") {
+  const base = findLanguage(tag);
+  const variants = listLanguages().filter(({ language }) => findLanguage(language) === base);
+  return languageNames.of(variants.length > 1 ? tag : base) ?? tag;
+}
+
+/** @param {Api.LanguageOption} option */
+function describeOption({ language: tag, availableNow, availableAt }) {
+  const language = nameLanguage(tag);
+  if (availableNow) return t("languageNow", { language });
+
+  const ms = parseTimestamp(availableAt);
+  const isToday = new Date(ms).toDateString() === new Date(readClock()).toDateString();
+  return t("languageLater", { language, time: isToday ? formatTime(ms) : dates.format(ms) });
+}
+
+function chooseLanguage(language = "") {
+  return perform(async () => {
+    if (isRunning(chat.value) && !ended.value) await changeChat("ChooseLanguage", { language });
+    chosenLanguage.value = language;
+    view.value = "chat";
+    await loadOutlook();
+  });
+}
+
+/** @param {Api.LanguageOption[]} options @param {string} [selected] */
+function drawOptions(options, selected) {
+  const sorted = [...options].sort((a, b) => Number(!a.availableNow) - Number(!b.availableNow));
+  const buttons = sorted.map((option) =>
+    button(
+      {
+        key: option.language,
+        "aria-pressed": option.language === selected,
+        onClick: () => chooseLanguage(option.language),
+      },
+      describeOption(option),
+    ),
+  );
+  return div({ class: "options", role: "group", "aria-label": t("language") }, buttons);
+}
+
+/** @param {string | undefined} served @param {Api.LanguageOption[]} options */
+function drawChoice(served, options) {
+  const selected = chosenLanguage.value || served;
+  const hasWayOut = options.some((option) => option.availableNow && option.language !== selected);
+  if (options.length > 1 || (selected && hasWayOut))
+    return div(
+      { key: "language", class: "box" },
+      h2({}, t("chooseLanguage")),
+      drawOptions(options, selected),
+    );
+
+  const isNews = served && !isOwn(served);
+  return (
+    isNews &&
+    p({ key: "language", class: "aside" }, t("answersIn", { language: nameLanguage(served) }))
+  );
+}
+
+/** Draws the language of a new chat, if it is not the visitor's own. */
+export function drawOutlookLanguage() {
+  const { language } = outlook.value;
+  const chosen = chosenLanguage.value;
+  if (!chosen && (!language || isOwn(language))) return;
+
+  const all = listLanguages();
+  const available = all.filter((option) => option.availableNow);
+  const now = available.find((option) => option.language === language) ?? available[0];
+  const own = all.find((option) => isOwn(option.language));
+  const options = all.filter((option) => [now, own].includes(option) || option.language === chosen);
+  return drawChoice(language, options);
+}
+
+/** Returns true if the staff has written since the last agent joined. */
+function hasAgentWritten() {
+  const entries = current.value?.store.messages.entries.value ?? [];
+  const joined = entries.findLastIndex(({ kind }) => kind === "ENTRY_KIND_JOINED");
+  return entries.slice(joined + 1).some((entry) => entry.text && !isMine(entry));
+}
+
+/** Draws the language of the open chat, and the choices that the node finds worth telling. */
+export function drawChatLanguage() {
+  const { phase, language, languageOptions = [], languageChoiceNeeded } = chat.value;
+  const options = languageOptions.filter(isOffered);
+  if (!languageChoiceNeeded || !options.length) {
+    if (phase !== "CHAT_PHASE_ACTIVE") return drawChoice(language, options);
+    return !hasAgentWritten() && drawChoice(language, []);
+  }
+
+  return div(
+    { key: "language", class: "box" },
+    div({ role: "status" }, h2({}, t("languageGone"))),
+    drawOptions(options),
+  );
+}
+
+export function drawLanguageView() {
+  const served = isRunning(chat.value) ? chat.value.language : outlook.value.language;
+  return div(
+    { class: "card" },
+    h2({}, t("chooseLanguage")),
+    drawOptions(listLanguages(), chosenLanguage.value || served),
+  );
+}

@@ -1,0 +1,42 @@
+// The widget's settings, and its texts with the website's replacements.
+import { signal } from "@preact/signals";
+import { findLanguage, loadWords, locale, readerLanguages } from "../shared/words.js";
+
+export const panel = signal(/** @type {Api.GetWidgetResponse | null} */ (null));
+
+/**
+ * Returns the configured text for the first of some languages, or else the one for all languages.
+ * @param {{ language?: string, text?: string }[]} texts
+ * @param {string[]} tags
+ */
+function pickText(texts, tags) {
+  for (const tag of tags) {
+    const found =
+      texts.find(({ language }) => language === tag) ??
+      texts.find(({ language }) => findLanguage(language) === findLanguage(tag));
+    if (found) return found.text;
+  }
+  return texts.find(({ language }) => !language)?.text;
+}
+
+/** The reader's languages up to the widget's own. A website may add texts in the earlier ones. */
+const textLanguages = [
+  ...readerLanguages.slice(0, Math.max(0, readerLanguages.indexOf(locale)) || 1),
+  locale,
+];
+
+/** @type {import("../shared/words.js").Translate<typeof import("../words/embed/en.js").default>} */
+export const t = await loadWords("embed", (key) =>
+  pickText(panel.value?.texts?.filter((text) => text.key === key) ?? [], textLanguages),
+);
+
+export const findGreeting = () => pickText(panel.value?.greetings ?? [], textLanguages);
+
+/** Formats a day of the week with its date and time. */
+export const dates = new Intl.DateTimeFormat(locale, {
+  weekday: "short",
+  day: "numeric",
+  month: "short",
+  hour: "numeric",
+  minute: "2-digit",
+});

@@ -1,0 +1,94 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { inspect, openPage } from "./harness/browser.js";
+import { MailServer } from "./harness/mail.js";
+import { Shop, Visitor } from "./harness/shop.js";
+
+describe("email in the widget", () => {
+  const mail = new MailServer();
+  const shop = new Shop({
+    flags: (origin) => [...mail.listFlags(origin), "--attachments=attachments"],
+  });
+
+  /** Waits for an email to an address, and returns the part of its text that matches. */
+  async function waitForEmail(address, pattern) {
+    return (await mail.waitForEmail(address, pattern)).text.match(pattern)[0];
+  }
+
+  it("asks for an address if nobody works, and confirms it by a code", async (test) => {
+    await shop.openQueue({ names: [], absent: [{ id: "away", name: "Away" }] });
+    const visitor = await shop.visit(test, { expectedErrors: /status of 400/ });
+    const { frame } = visitor;
+    await visitor.say("Where is my parcel?");
+    await visitor.waitForText("We cannot answer right now");
+    await visitor.submit("Email address", "anna@example");
+    await visitor.waitForText("Please enter a whole address");
+    assert.equal(await frame.getByLabel("Email address").inputValue(), "anna@example");
+    await inspect(frame, "widget-address");
+
+    await visitor.submit("Email address", "anna@example.com");
+    await visitor.waitForText("by email to anna@example.com");
+    await inspect(frame, "widget-address-given");
+    await visitor.click("Confirm this address");
+    const code = await waitForEmail("anna@example.com", /\b\d{6}\b/);
+    await visitor.submit("Code", code === "000000" ? "111111" : "000000");
+    await visitor.waitForText("This is not the code");
+    await inspect(frame, "widget-code");
+
+    await visitor.submit("Code", code);
+    await visitor.waitForText("Confirmed");
+    assert.ok((await shop.listChats())[0].contactDetails.emailVerified);
+  });
+
+  it("emails the transcript", async (test) => {
+    const { visitor, agent } = await shop.startChat(test);
+    await agent.say("It is refunded");
+    await visitor.click("Menu");
+    await visitor.click("Email the transcript");
+    await visitor.frame.getByLabel("Email address").fill("ana@example.com");
+    await inspect(visitor.frame, "widget-email");
+    await visitor.click("Submit");
+    await visitor.waitForText("We will email you the transcript");
+    await waitForEmail("ana@example.com", /It is refunded/);
+  });
+
+  it("continues a chat from an email's link on a phone, also after its end", async (test) => {
+    const [agent] = await shop.openQueue({ workspace: { email_unread_after: "1s" } });
+    const visitor = await shop.visit(test);
+    await visitor.say("Where is my parcel?");
+    await agent.accept();
+    await visitor.click("Menu");
+    await visitor.click("Get the answer by email");
+    await visitor.submit("Email address", "ben@example.com");
+    await visitor.waitForText("by email to ben@example.com");
+    await visitor.page.close();
+    await agent.say("What is the order number?");
+
+    const link = await waitForEmail("ben@example.com", /https:\S+#link=\S+/);
+    const page = await openPage(test, shop.browser, {
+      viewport: { width: 375, height: 667 },
+      isMobile: true,
+      hasTouch: true,
+      expectedErrors: /status of 401/,
+    });
+    await page.goto(link);
+    const phone = await Visitor.findWidget(page);
+    await phone.say("AC-4471");
+    const texts = ["Where is my parcel?", "What is the order number?", "AC-4471"];
+    await phone.waitForThread(texts);
+    await inspect(page, "widget-link");
+
+    await agent.act({ endChat: { chatId: agent.chatId } });
+    await phone.waitForText("The chat has ended");
+    await phone.say("One more thing");
+    await agent.accept();
+    await agent.say("Yes?");
+    await phone.waitForThread([...texts, "One more thing", "Yes?"]);
+    assert.deepEqual(await page.context().cookies(), []);
+
+    await page.goto(link.replace(/.{8}$/, "AAAAAAAA"));
+    await page.getByText("link has expired").waitFor();
+    await phone.waitForThread([]);
+    await inspect(page, "widget-link-expired");
+  });
+});
