@@ -7,10 +7,11 @@ use std::ops::{Deref, Range};
 use meridian_routing::command::Command;
 use meridian_routing::ids::{ChatId, QueueId};
 use meridian_routing::model::access::Digest;
+use meridian_routing::model::conversation::MessageContent;
 use meridian_routing::state::State;
 use sha2::{Digest as _, Sha256};
 
-use self::identifiers::{find_ibans, is_barcode};
+use self::identifiers::{find_ibans, is_barcode, is_phone_number};
 
 /// Fewest digits of a card number.
 const DIGITS_MIN: usize = 13;
@@ -18,8 +19,6 @@ const DIGITS_MIN: usize = 13;
 const DIGITS_MAX: usize = 19;
 /// Digits that stay readable at the end.
 const DIGITS_KEPT: usize = 4;
-/// Most digits of an international phone number.
-const PHONE_DIGITS_MAX: usize = 15;
 /// The zeros of ASCII, full-width, Arabic, Persian, Devanagari, Bengali and Thai digits.
 const ZEROS: [char; 7] = [
     '0', '\u{ff10}', '\u{660}', '\u{6f0}', '\u{966}', '\u{9e6}', '\u{e50}',
@@ -31,6 +30,8 @@ const SEPARATORS_MAX: usize = 3;
 enum TextOwner<'a> {
     Queue(&'a QueueId),
     Chat(&'a ChatId),
+    /// No queue can keep this text's card numbers.
+    Workspace,
 }
 
 /// Masks the card numbers in a command's free text, unless its queue keeps them.
@@ -61,14 +62,21 @@ pub fn mask_command<S: Deref<Target = State>>(
             (TextOwner::Chat(&adoption.chat), texts)
         }
         Command::SendMessages(batch) => {
-            let texts = batch.messages.iter_mut().map(|message| &mut message.text);
+            let texts = batch.messages.iter_mut().flat_map(list_message_texts);
             (TextOwner::Chat(&batch.chat), texts.collect())
         }
         Command::Escalate {
             chat, escalation, ..
-        } => (TextOwner::Chat(chat), vec![&mut escalation.note]),
+        } => (
+            TextOwner::Chat(chat),
+            vec![&mut escalation.note, &mut escalation.reference],
+        ),
+        Command::EmergencyClose { why, .. } => (TextOwner::Workspace, vec![why]),
         Command::SetTags { chat, tags, .. } => (TextOwner::Chat(chat), tags.iter_mut().collect()),
         Command::CloseChat { chat, reason: text }
+        | Command::DeclineOffer {
+            chat, reason: text, ..
+        }
         | Command::RateChat {
             chat,
             comment: text,
@@ -101,6 +109,7 @@ pub fn mask_command<S: Deref<Target = State>>(
         let (id, queue) = match owner {
             TextOwner::Queue(id) => (id.as_str(), Some(id)),
             TextOwner::Chat(id) => (id.as_str(), state.chats().get(id).map(|chat| &chat.queue)),
+            TextOwner::Workspace => ("", None),
         };
         let queue = queue.and_then(|id| state.queues().get(id));
         (id, queue.is_some_and(|queue| queue.keep_card_numbers))
@@ -113,6 +122,12 @@ pub fn mask_command<S: Deref<Target = State>>(
         }
     }
     Some(digest.finalize().into())
+}
+
+fn list_message_texts(message: &mut MessageContent) -> impl Iterator<Item = &mut String> {
+    let file_name = message.attachment.as_mut().map(|file| &mut file.name);
+
+    [&mut message.text].into_iter().chain(file_name)
 }
 
 /// Replaces all but the last four digits of each card number by `*`. Returns `None` if there is
@@ -186,7 +201,7 @@ fn count_card_groups(text: &[char], groups: &[Range<usize>]) -> usize {
         }
         digits.extend(text[group.clone()].iter().copied().filter_map(digit_value));
 
-        let is_phone = follows_plus && digits.len() <= PHONE_DIGITS_MAX;
+        let is_phone = is_phone_number(&digits, follows_plus);
         let is_product = i == 0 && is_barcode(&digits);
         if is_card_number(&digits) && !is_phone && !is_product {
             found = i + 1;

@@ -1,4 +1,4 @@
-//! Recognises identifiers whose digits can look like a card number: IBANs and barcodes.
+//! Recognises identifiers whose digits can look like a card number: IBANs, barcodes, phone numbers.
 
 use std::ops::{Range, RangeInclusive};
 
@@ -15,6 +15,8 @@ const IBAN_LENGTHS: &str = "\
 /// The prefix of a creditor reference (ISO 11649), which has the check digits of an IBAN.
 const REFERENCE_PREFIX: &str = "RF";
 const REFERENCE_LENGTHS: RangeInclusive<usize> = 5..=25;
+/// Most digits of an international phone number.
+const PHONE_DIGITS_MAX: usize = 15;
 /// Most spaces or dashes between two groups of an IBAN.
 const GAP_MAX: usize = 3;
 
@@ -125,4 +127,13 @@ pub(super) fn is_barcode(digits: &[u32]) -> bool {
     let weighted = digits.iter().zip([1, 3].into_iter().cycle());
 
     digits.len() == 13 && weighted.map(|(digit, weight)| digit * weight).sum::<u32>() % 10 == 0
+}
+
+/// Returns true for an international phone number.
+///
+/// Austrian and German mobile numbers also count without `+`. They resemble only obsolete cards.
+pub(super) fn is_phone_number(digits: &[u32], follows_plus: bool) -> bool {
+    let is_mobile = digits.len() == 13 && matches!(digits, [4, 3, 6, ..] | [4, 9, 1, ..]);
+
+    is_mobile || follows_plus && digits.len() <= PHONE_DIGITS_MAX
 }

@@ -1,5 +1,9 @@
 //! Tests which numbers are masked, and in which fields.
 
+use meridian_routing::command::{NewChat, TransferTo};
+use meridian_routing::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
+use meridian_routing::model::conversation::{Attachment, EntryList, MessageBatch, Participant};
+use meridian_routing::model::{CloseTarget, Escalation, Purpose};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -230,6 +234,7 @@ fn keeps_other_numbers() {
         "41 11 11 11 11 11 11 11",
         "DE62 5000 0000 0612 6655 04",
         "4007326117166",
+        "call 4915123456704",
         "RF56 4111 1111 1111 1111",
         "orders 4111, 1111, 1111, 1111",
         "order 302-3056930-9025904",
@@ -251,4 +256,146 @@ fn the_digest_hides_masked_digits_but_tells_requests_apart() {
     };
     assert_eq!(digest("4111111111111111"), digest("4012111111111111"));
     assert_ne!(digest("4111111111111111"), digest("4111111111111111!"));
+}
+
+const CARD: &str = "4111111111111111";
+
+#[track_caller]
+fn assert_masked(mut command: Command) {
+    let digest = mask_command(&mut command, Box::<State>::default);
+
+    assert!(digest.is_some(), "{command:?}");
+    assert!(!format!("{command:?}").contains(CARD), "{command:?}");
+}
+
+#[test]
+fn masks_every_text_of_a_visitor() {
+    let details = ContactDetails {
+        name: CARD.into(),
+        phone: CARD.into(),
+        ..Default::default()
+    };
+    let profile = ContactProfile {
+        attributes: [("card".into(), CARD.into())].into(),
+        ..Default::default()
+    };
+    let change = ContactChange {
+        name: Some(CARD.into()),
+        phone: Some(CARD.into()),
+        set_attributes: profile.attributes.clone(),
+        ..Default::default()
+    };
+    let file = Attachment {
+        id: "f1".into(),
+        name: format!("{CARD}.png"),
+        size: 1,
+        media_type: "image/png".into(),
+        sha256: Digest::default(),
+        verdict: Default::default(),
+    };
+    let message = MessageContent {
+        attachment: Some(file),
+        ..CARD.into()
+    };
+
+    assert_masked(Command::StartChat(NewChat {
+        topic: CARD.into(),
+        details: details.clone().into(),
+        profile: profile.clone().into(),
+        ..Default::default()
+    }));
+    assert_masked(Command::AdoptChat(Box::new(Adoption {
+        details,
+        profile,
+        ..Default::default()
+    })));
+    assert_masked(Command::UpdateContact {
+        chat: "c1".into(),
+        change: change.into(),
+        all_chats: false,
+    });
+    assert_masked(Command::SendMessages(MessageBatch {
+        chat: "c1".into(),
+        by: Participant::VISITOR,
+        list: EntryList::Public,
+        sender: "s1".into(),
+        first_sequence: 1,
+        messages: vec![message],
+        by_email: false,
+    }));
+    assert_masked(Command::RateChat {
+        chat: "c1".into(),
+        rating: 1,
+        comment: CARD.into(),
+    });
+}
+
+#[test]
+fn masks_every_text_of_the_staff() {
+    let to = TransferTo::Queue("q".into());
+    let escalation = Escalation {
+        channel: "phone".into(),
+        reference: CARD.into(),
+        due_ms: 1,
+        note: CARD.into(),
+    };
+
+    for command in [
+        Command::DeclineOffer {
+            agent: "ana".into(),
+            epoch: 1,
+            chat: "c1".into(),
+            assignment: 1,
+            reason: CARD.into(),
+        },
+        Command::TransferChat {
+            agent: "ana".into(),
+            epoch: 1,
+            chat: "c1".into(),
+            to: to.clone(),
+            note: CARD.into(),
+            take_back: false,
+        },
+        Command::RequestAssist {
+            agent: "ana".into(),
+            epoch: 1,
+            chat: "c1".into(),
+            purpose: Purpose::Consult,
+            to: to.clone(),
+            patience_ms: 0,
+            note: CARD.into(),
+        },
+        Command::SetTags {
+            agent: "ana".into(),
+            epoch: 1,
+            chat: "c1".into(),
+            tags: vec![CARD.into()],
+        },
+        Command::Escalate {
+            agent: "ana".into(),
+            epoch: 1,
+            chat: "c1".into(),
+            escalation,
+        },
+        Command::ResolveEscalation {
+            chat: "c1".into(),
+            outcome: CARD.into(),
+        },
+        Command::MoveChat {
+            chat: "c1".into(),
+            to,
+            note: CARD.into(),
+        },
+        Command::CloseChat {
+            chat: "c1".into(),
+            reason: CARD.into(),
+        },
+        Command::EmergencyClose {
+            target: CloseTarget::Queue("q".into()),
+            until: 1,
+            why: CARD.into(),
+        },
+    ] {
+        assert_masked(command);
+    }
 }
