@@ -98,4 +98,16 @@ async fn a_file_in_s3_is_served_swept_and_named_in_the_transcript() {
     assert!(curl(&[], &link).await.contains(line), "{link}");
     let refused = err(&cli(&format!("{transcript} --email a@example.com")).await);
     assert!(refused.contains("set --smtp"), "{refused}");
+    let refused = err(&cli("email test a@example.com").await);
+    assert!(refused.contains("set --smtp"), "{refused}");
+
+    for (verb, paused) in [("pause", true), ("resume", false)] {
+        let printed = out(&cli(&format!("deliveries {verb}")).await);
+        assert_eq!(
+            printed,
+            format!("deliveries are {verb}d; 0 in the outbox\n")
+        );
+        let findings = out(&cli("doctor").await);
+        assert_eq!(findings.contains("paused"), paused, "{findings}");
+    }
 }

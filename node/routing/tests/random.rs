@@ -30,6 +30,20 @@ agent a3 us langs=en:fluent queues=b,c cap=1 schedule=night share=300
 agent b1 us langs=en,es queues=a,c cap=9 bot
 agent a4 us langs=en,ca queues=a:1:1,b cap=4 skills=billing:9 ramp=1h:1,3h:2 interrupt_capacity=2";
 
+/// The steps of the outbox. `addresses` gives every answered chat an address.
+const OUTBOX_LINES: [&str; 10] = [
+    "smtp on",
+    "smtp on node=2",
+    "smtp off",
+    "addresses a@example.com",
+    "addresses b@example.com",
+    "claim",
+    "claim",
+    "report sent",
+    "report retry",
+    "report failed",
+];
+
 /// Defines enough agent groups that recorded candidates are a sample. Their creation order differs
 /// from the order after a restart.
 fn extra_agents() -> impl Iterator<Item = String> {
@@ -132,6 +146,7 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
             ScriptStep::Line(format!("queue a simultaneous_offers={to} offer=15s sticky=5m preferred_agent_timeout={n}s preferred_team_timeout={n}s max_missed_offers={to} reoffer_after={n}s strategy={strategy} steps=0s/rank1/skip,{}s/nearest{n} overflow=b@0s/size{n},b@20s/nobody,c@30s", n + 1))
         }),
         1 => (0..3u32, 1..5u32, prop_oneof![Just("red"), Just("blue")]).prop_map(|(e, n, t)| ScriptStep::Line(format!("agent a2 us langs=es,en queues=a:{n}:{e},b,c cap={n} interrupt_capacity={e} team={t} ramp={n}h:1"))),
+        3 => prop::sample::select(&OUTBOX_LINES[..]).prop_map(|l| ScriptStep::Line(l.into())),
         1 => (0..60u32).prop_map(|h| ScriptStep::Line(format!("settime {h}h"))),
         1 => prop_oneof![Just("arrival"), Just("deadline")].prop_map(|o| ScriptStep::Line(format!("workspace acme order={o} capacity_costs=chat:1,sms:2!"))),
         1 => prop_oneof![Just("remove agent a3"), Just("remove queue b"), Just("remove region us"), Just("queue b overflow=a@1s"), Just("queue c overflow=a@0s/nobody")].prop_map(|l| ScriptStep::Line(l.into())),
@@ -148,7 +163,7 @@ fn request_id_arg(n: u32) -> String {
     }
 }
 
-/// Expands the `held`, `parked` and `ready` shorthands into script lines.
+/// Expands the `held`, `parked`, `addresses` and `ready` shorthands into script lines.
 fn expand_line(state: &State, line: &str) -> Vec<String> {
     if let Some(rest) = line.strip_prefix("held ") {
         let (agent, n) = rest.split_once(' ').expect("two words");
@@ -159,6 +174,13 @@ fn expand_line(state: &State, line: &str) -> Vec<String> {
     if let Some(rest) = line.strip_prefix("parked ") {
         let (chat, n) = rest.split_once(' ').expect("two words");
         return Vec::from_iter(next_parked_action(state, chat.parse().expect("number"), n));
+    }
+    if let Some(address) = line.strip_prefix("addresses ") {
+        let chats = state.chats().values();
+        let answered = chats.filter(|chat| chat.conversation.last_staff_number > 0);
+        return answered
+            .map(|chat| format!("details {} email={address}", chat.id))
+            .collect();
     }
     if let Some(rest) = line.strip_prefix("ready ") {
         let (agent, node) = rest.split_once(' ').expect("two words");

@@ -1,6 +1,8 @@
 //! Tests that each invariant detects a violation. The states are corrupted by hand, since the core
 //! never produces them.
 
+mod answers;
+
 use std::sync::Arc;
 
 use super::{TransitionChecker, check, check_command_fencing, check_unchanged_by_rejection};

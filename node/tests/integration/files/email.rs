@@ -78,7 +78,10 @@ async fn a_new_leader_repeats_an_unconfirmed_email_with_its_id() {
 
     let leader = leader_index(&f.nodes).await;
     f.nodes.remove(leader).kill();
+    let killed = std::time::Instant::now();
     assert_eq!(smtp.next_email().await["id"], first["id"]);
+    // The new leader respects the claim, because the old one might still be sending.
+    assert!(killed.elapsed().as_secs() >= 25);
 
     // Neither the confirmed email nor a retried request causes a third copy.
     expect_json(f.email_transcript(&chat, "stall@example.com").await);
@@ -111,7 +114,8 @@ async fn an_anonymous_visitor_cannot_relay_spam() {
         400,
         "one address",
     );
-    for address in ["unknown@example.com", "a@example.com", "b@example.com"] {
+    expect_json(f.email_transcript(&chat, "unknown@example.com").await);
+    for address in ["a@example.com", "b@example.com"] {
         expect_json(f.email_transcript(&chat, address).await);
         let email = smtp.next_email().await;
         assert_eq!(email["to"], address);

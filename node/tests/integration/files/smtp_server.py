@@ -1,6 +1,6 @@
 """Runs aiosmtpd, and prints each email as a line of JSON.
 
-Usage: smtp_server.py PORT starttls|tls|plain CERTIFICATE KEY
+Usage: smtp_server.py PORT starttls|tls|plain|refuse-sender CERTIFICATE KEY
 """
 import asyncio
 import email.policy
@@ -14,17 +14,35 @@ from aiosmtpd.smtp import SMTP, AuthResult
 class Handler:
     stalled = False
 
+    def __init__(self, mode):
+        self.mode = mode
+
+    async def handle_MAIL(self, server, session, envelope, address, options):
+        if session.host_name != "chat.example.com":
+            return "550 5.7.1 greet with your public name"
+        if self.mode == "refuse-sender":
+            return "550 5.7.1 not your domain"
+        envelope.mail_from = address
+        return "250 OK"
+
+    async def handle_RCPT(self, server, session, envelope, address, options):
+        if address.startswith("unknown@"):
+            return f"550 5.1.1 {address} is unknown"
+        envelope.rcpt_tos.append(address)
+        return "250 OK"
+
     async def handle_DATA(self, server, session, envelope):
         message = email.message_from_bytes(envelope.content, policy=email.policy.default)
         to = ",".join(envelope.rcpt_tos)
         fields = {"to": to, "id": message["Message-ID"], "subject": message["Subject"]}
         fields |= {"text": message.get_content(), "authenticated": bool(session.authenticated)}
+        fields["ascii"] = envelope.content.isascii()
         print(json.dumps(fields), flush=True)
         if to.startswith("stall@") and not self.stalled:
             # The sender never learns that this email arrived.
             self.stalled = True
             await asyncio.Future()
-        return f"550 {to} is unknown" if to.startswith("unknown@") else "250 OK"
+        return "250 OK"
 
 
 def authenticate(server, session, envelope, mechanism, login):
@@ -34,9 +52,9 @@ def authenticate(server, session, envelope, mechanism, login):
 async def main(port, mode, certificate, key):
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(certificate, key)
-    handler = Handler()
+    handler = Handler(mode)
     options = {"hostname": "test", "authenticator": authenticate, "auth_require_tls": False}
-    if mode == "starttls":
+    if mode in ("starttls", "refuse-sender"):
         options |= {"tls_context": tls, "require_starttls": True}
     server = await asyncio.get_running_loop().create_server(
         lambda: SMTP(handler, **options), "127.0.0.1", port, ssl=tls if mode == "tls" else None
