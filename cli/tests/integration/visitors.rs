@@ -4,6 +4,8 @@ use std::fs::File;
 use std::time::{Duration, SystemTime};
 
 use jiff::Timestamp;
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use serde_json::{Value, json};
 
 use crate::restore::{parse_json, run_cli};
@@ -36,9 +38,20 @@ async fn erased_chats_stay_erased_after_a_restore_and_backups_expire() {
     for visitor in ["ada", "bob", "bob"] {
         chats.push(run_line(&node, &format!("{start} {visitor}")).await);
     }
+    let details = api::SetContactDetailsRequest {
+        request_id: "address".into(),
+        chat_id: chats[0].clone(),
+        email: Some("ada@example.com".into()),
+        ..Default::default()
+    };
+    let mut visitor = VisitorServiceClient::connect(node.url()).await.unwrap();
+    visitor.set_contact_details(details).await.unwrap();
     let export = parse_json(&run_line(&node, "visitors export ada").await);
     assert_eq!(export[0]["chat"]["chatId"], chats[0]);
     assert_eq!(export[0]["messages"][0]["text"], "hello");
+    assert_eq!(export[0]["contact"]["details"]["email"], "ada@example.com");
+    let by_address = run_line(&node, "visitors export --email ada@example.com").await;
+    assert_eq!(parse_json(&by_address)[0]["chat"]["chatId"], chats[0]);
 
     let old = [("meridian", 1, 31), ("meridian", 2, 29), ("other", 1, 31)].map(
         |(cluster, index, days)| {
@@ -54,7 +67,7 @@ async fn erased_chats_stay_erased_after_a_restore_and_backups_expire() {
     assert!(old[0].exists());
     let unconfirmed = meridian(&["visitors", "erase", "ada", "--endpoint", &node.url()]).await;
     assert!(err(&unconfirmed).contains("--yes"), "{}", err(&unconfirmed));
-    let erased = run_json(&node, "visitors erase ada --yes").await;
+    let erased = run_json(&node, "visitors erase --email ada@example.com --yes").await;
     assert_eq!(erased["chatIds"], json!([chats[0]]));
     let promised: Timestamp = erased["backupsCleanAt"].as_str().unwrap().parse().unwrap();
     assert_eq!(
@@ -95,6 +108,8 @@ async fn erased_chats_stay_erased_after_a_restore_and_backups_expire() {
     let node = RealNode::start_on(2, "eu-west", &data);
     run_line(&node, "cluster init --member 2=eu-west@127.0.0.1:7101").await;
     assert_eq!(run_json(&node, "visitors export ada").await, json!([]));
+    let by_address = run_json(&node, "visitors export --email ada@example.com").await;
+    assert_eq!(by_address, json!([]));
     assert_eq!(
         run_json(&node, "visitors export bob").await[0]["chat"]["chatId"],
         chats[2]

@@ -46,6 +46,8 @@ struct BenchOptions {
     /// Run only these benchmarks
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Benchmark>,
+    #[command(flatten)]
+    contact_sizes: measures::contacts::ContactSizes,
     #[command(subcommand)]
     role: Option<BenchSubprocess>,
 }
@@ -124,6 +126,7 @@ async fn run_benchmarks(options: BenchOptions) -> anyhow::Result<()> {
         own,
         data_dir: options.data_dir,
         quick: options.quick,
+        contact_sizes: options.contact_sizes,
     };
     for program in [&bench.node, &bench.sun] {
         ensure!(

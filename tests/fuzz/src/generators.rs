@@ -4,6 +4,7 @@
 
 use meridian_routing::command::{Command, ConfigChange, NewChat, TransferTo};
 use meridian_routing::ids::*;
+use meridian_routing::model::contact::{Adoption, ContactChange};
 use meridian_routing::model::conversation::*;
 use meridian_routing::model::language::ResolvedLanguage;
 use meridian_routing::model::*;
@@ -124,7 +125,8 @@ pub fn gen_conversation_command(
     };
     let list = EntryList::from_internal(source.once_in(4));
     let number = gen_number(source, &[1, 1, 2, 3, u32::MAX]);
-    match source.below(7) {
+    match source.below(8) {
+        7 => gen_contact_command(source, chat),
         0..4 => Command::SendMessages(MessageBatch {
             chat,
             by,
@@ -149,6 +151,37 @@ pub fn gen_conversation_command(
             address: gen_text(source),
         },
         _ => Command::MarkRead(vec![ReadMark { chat, by, number }]),
+    }
+}
+
+fn gen_contact_command(source: &mut FuzzInput<'_>, chat: ChatId) -> Command {
+    let browser = source.choose(&["", "v1", "v2"]).to_owned();
+    match source.below(5) {
+        0 => Command::RevokeBrowser { browser },
+        1 => Command::AdoptChat(Box::new(Adoption {
+            chat,
+            browser,
+            visitor: source.choose(&["", "v1", "v2"]).to_owned(),
+            ..Adoption::default()
+        })),
+        2 => Command::RewriteClosedChat {
+            chat,
+            record: gen_text(source).into_bytes(),
+        },
+        _ => Command::UpdateContact {
+            chat,
+            change: Box::new(ContactChange {
+                email: Some(
+                    source
+                        .choose(&["", "a@b.example", "c@b.example"])
+                        .to_owned(),
+                ),
+                email_verified: source.once_in(2),
+                set_attributes: [(gen_text(source), gen_text(source))].into(),
+                ..ContactChange::default()
+            }),
+            all_chats: source.once_in(2),
+        },
     }
 }
 

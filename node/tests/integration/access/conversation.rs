@@ -1,5 +1,6 @@
 //! Tests the conversation service on a real node that requires authentication.
 
+mod contacts;
 mod permissions;
 mod streams;
 mod waiting;
@@ -215,8 +216,13 @@ impl AuthFixture {
 
     /// Advances the cluster time until closed chats have left memory.
     async fn evict_closed_chats(&self) {
+        self.skip_time(15 * 60_000).await;
+    }
+
+    /// Advances the cluster time, by at least the time that closed chats stay in memory.
+    async fn skip_time(&self, ms: i64) {
         let driver = self.node.driver();
-        let later = driver.now() + 15 * 60_000;
+        let later = driver.now() + ms;
         let tick = command::encode(later, &RequestKey::default(), "", "", &Command::Tick);
         driver
             .group()
@@ -293,6 +299,8 @@ async fn retries_pass_the_rate_limit_and_outlive_the_chat() {
         visitor.call_rejected(SEND, burst(accepted)).await,
         "CHAT_CLOSED"
     );
+    visitor.call_ok(MESSAGES, json!({})).await;
+    fixture.skip_time(30 * 86_400_000).await;
     assert_eq!(
         visitor.call_rejected(MESSAGES, json!({})).await,
         "UNAUTHENTICATED"

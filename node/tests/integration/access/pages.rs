@@ -13,14 +13,14 @@ use crate::browser::{Browser, header_text};
 const SHOP: &str = "embed/shop";
 const START: &str = "VisitorService/StartChat";
 
-struct WebsiteKey(EcdsaKeyPair);
+pub(super) struct WebsiteKey(EcdsaKeyPair);
 
 impl WebsiteKey {
-    fn generate() -> Self {
+    pub(super) fn generate() -> Self {
         Self(EcdsaKeyPair::generate(&ECDSA_P256_SHA256_FIXED_SIGNING).unwrap())
     }
 
-    fn public_pem(&self) -> String {
+    pub(super) fn public_pem(&self) -> String {
         let der = STANDARD.encode(self.0.public_key().as_der().unwrap().as_ref());
         format!("-----BEGIN PUBLIC KEY-----\n{der}\n-----END PUBLIC KEY-----\n")
     }
@@ -29,8 +29,12 @@ impl WebsiteKey {
     fn sign_with(&self, claim: &str, value: impl Into<Value>) -> String {
         let mut claims = valid_claims();
         claims[claim] = value.into();
+        self.sign(&claims)
+    }
+
+    pub(super) fn sign(&self, claims: &Value) -> String {
         let key = EncodingKey::from_ec_der(self.0.to_pkcs8v1().unwrap().as_ref());
-        encode(&Header::new(Algorithm::ES256), &claims, &key).unwrap()
+        encode(&Header::new(Algorithm::ES256), claims, &key).unwrap()
     }
 }
 
@@ -67,6 +71,7 @@ async fn get_widget(browser: &mut Browser) -> Value {
 async fn staff_cookie_counts_only_on_its_own_page() {
     let fixture = AuthFixture::new(&[]).await;
     let mut browser = Browser::new(fixture.node.listen);
+    apply_widget(&browser, "title", json!("Help")).await;
     for (page, key, site, status) in [
         ("desk", "unknown", "same-origin", 401),
         ("desk", "visitor", "same-origin", 403),
@@ -133,7 +138,7 @@ async fn staff_cookie_counts_only_on_its_own_page() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn widget_keeps_one_chat_in_a_cookie() {
+async fn widget_finds_its_chat_by_a_cookie() {
     let fixture = AuthFixture::new(&[]).await;
     let mut browser = Browser::new(fixture.node.listen);
     let mut stranger = browser.clone();
@@ -269,7 +274,7 @@ async fn website_token_gives_an_identity_and_no_privileges() {
     let context = with_key(&browser, "operator")
         .call("desk", "PageService/GetChatContext", json!({"chatId": id}))
         .await;
-    assert_eq!(context["visitorId"], "jo");
+    assert_eq!(context["contact"]["contactId"], "widget.shop:jo");
     assert_eq!(get_widget(&mut jo).await["chat"]["chatId"], id);
 
     // The next users of the computer have Jo's cookie.
@@ -312,6 +317,7 @@ async fn only_a_widgets_origins_may_frame_it() {
         ("origins", "https://a.example; script-src *", "origins[0]"),
         ("origins", "*", "origins[0]"),
         ("publicKeys", "c2VjcmV0", "public_keys[0]"),
+        ("preChatForm", "age", "pre_chat_form[0]"),
         ("queues", "nowhere", "queues[0]"),
     ] {
         let error = apply_widget(&browser, setting, json!([value]))

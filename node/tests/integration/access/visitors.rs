@@ -140,7 +140,7 @@ async fn ignores_unknown_preferences_and_limits_waiting_chats() {
         .await
         .expect("a place");
 
-    // A token is invalid once its chat has left the state.
+    // A token is invalid once its chat is deleted.
     let gone =
         tokens::issue_chat_token(&"gone".into(), &fixture.node.driver().state()).expect("a secret");
     let watch = WatchChatRequest {

@@ -1,6 +1,6 @@
 //! Measures start, snapshot and copy times against the number of closed chats.
 
-mod fill;
+pub mod fill;
 
 use std::time::Duration;
 
@@ -22,6 +22,8 @@ const HOW: &str = "Closed chats of 20 messages are written straight into the arc
     a snapshot. A start is timed from launch after SIGKILL until the node accepts a chat. A copy \
     is timed from adding an empty learner until it has applied the snapshot.";
 const BASELINE_CHATS: usize = 1_000;
+/// Messages per chat.
+const MESSAGES: usize = 20;
 const ROUNDS: usize = 9;
 const RATIO_GOAL: f64 = 1.5;
 /// Log entries between snapshots. A new node needs a snapshot once the log is purged.
@@ -108,7 +110,7 @@ impl GrownNode {
         }
         cluster.nodes.kill(0).await?;
         let began = Instant::now();
-        let bytes = fill::fill_archive(&cluster.nodes.nodes[0].data, chats).await?;
+        let bytes = fill::fill_archive(&cluster.nodes.nodes[0].data, chats, MESSAGES).await?;
         eprintln!("wrote {chats} closed chats in {:.1?}", began.elapsed());
         Ok(Self {
             cluster,
@@ -184,7 +186,7 @@ impl GrownNode {
                 .count();
         }
         ensure!(
-            messages == fill::MESSAGES,
+            messages == MESSAGES,
             "the last chat arrived with {messages} messages"
         );
         new.stop().await;

@@ -1,6 +1,7 @@
 //! The benchmarks.
 
 pub mod chats;
+pub mod contacts;
 pub mod decision;
 pub mod durable;
 pub mod floor;
@@ -35,6 +36,8 @@ pub struct BenchContext {
     pub data_dir: PathBuf,
     /// True for a short smoke test.
     pub quick: bool,
+    /// Sizes of the contacts benchmark.
+    pub contact_sizes: contacts::ContactSizes,
 }
 
 impl BenchContext {
@@ -93,6 +96,8 @@ pub enum Benchmark {
     Footprint,
     /// Start, snapshot and copy times with many closed chats.
     Growth,
+    /// Start and snapshot times and memory with many contacts.
+    Contacts,
 }
 
 impl Benchmark {
@@ -114,6 +119,7 @@ impl Benchmark {
             Self::Decision => "routing decision cost",
             Self::Footprint => "memory, disk usage and restart time",
             Self::Growth => "growth with closed chats",
+            Self::Contacts => "growth with contacts",
         }
     }
 
@@ -133,6 +139,7 @@ impl Benchmark {
             Self::Decision => decision::measure_decisions(bench).await,
             Self::Footprint => footprint::measure_footprint(bench).await,
             Self::Growth => growth::measure_growth(bench).await,
+            Self::Contacts => contacts::measure_contacts(bench).await,
         }
     }
 }

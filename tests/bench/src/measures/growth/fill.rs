@@ -21,8 +21,6 @@ use meridian_storage::{Db, RocksStorage};
 
 use crate::cluster::QUEUE;
 
-/// Messages per chat.
-pub const MESSAGES: usize = 20;
 const MESSAGE_BYTES: usize = 60;
 const DAY_CHATS: usize = 50_000;
 const FIRST_DAY: i64 = 20_000;
@@ -33,8 +31,14 @@ pub fn visitor_id(number: usize) -> String {
     format!("customer-{number}")
 }
 
-/// Adds `chats` closed chats to the node in `data`. Returns the bytes of their files.
-pub async fn fill_archive(data: &Path, chats: usize) -> anyhow::Result<u64> {
+/// Returns the email address of the chat with this number.
+pub fn email_address(number: usize) -> String {
+    format!("customer-{number}@example.com")
+}
+
+/// Adds `chats` closed chats to the node in `data`, each of another contact. Returns the bytes of
+/// their files.
+pub async fn fill_archive(data: &Path, chats: usize, messages: usize) -> anyhow::Result<u64> {
     let (machine, ..) =
         RoutingStateMachine::new((1, feature_level::SUPPORTED), Arc::default(), None);
     let db = Db::open(&RocksStorage, data)?;
@@ -45,8 +49,14 @@ pub async fn fill_archive(data: &Path, chats: usize) -> anyhow::Result<u64> {
             .step_by(DAY_CHATS)
             .skip(thread)
             .step_by(WRITER_THREADS);
-        let files =
-            firsts.map(|first| write_day(&editor, &text, first..chats.min(first + DAY_CHATS)));
+        let files = firsts.map(|first| {
+            write_day(
+                &editor,
+                &text,
+                messages,
+                first..chats.min(first + DAY_CHATS),
+            )
+        });
         files.sum::<anyhow::Result<u64>>()
     };
     let bytes = std::thread::scope(|scope| {
@@ -63,13 +73,21 @@ pub async fn fill_archive(data: &Path, chats: usize) -> anyhow::Result<u64> {
     bytes
 }
 
-fn write_day(editor: &ArchiveEditor, text: &str, numbers: Range<usize>) -> anyhow::Result<u64> {
-    let (mut chat, mut rows) = play_chat(FIRST_DAY + (numbers.start / DAY_CHATS) as i64)?;
+fn write_day(
+    editor: &ArchiveEditor,
+    text: &str,
+    messages: usize,
+    numbers: Range<usize>,
+) -> anyhow::Result<u64> {
+    let (mut chat, mut rows) = play_chat(FIRST_DAY + (numbers.start / DAY_CHATS) as i64, messages)?;
     let mut writer = editor.start_file()?;
     let mut at = 0;
     for number in numbers {
         chat.id = format!("{number:020x}{:016x}", scramble(number)).into();
         chat.visitor = visitor_id(number);
+        chat.details.name = format!("Customer {number}");
+        chat.details.email = email_address(number);
+        chat.details.email_verified = true;
         let (key, value) = history::encode_chat(&chat);
         let mut records = vec![log::KeyValue { key, value }];
         for row in &mut rows {
@@ -95,7 +113,7 @@ fn write_day(editor: &ArchiveEditor, text: &str, numbers: Range<usize>) -> anyho
 }
 
 /// Runs one chat through the routing core. Returns its record and its entries.
-fn play_chat(day: i64) -> anyhow::Result<(Chat, Vec<EntryRow>)> {
+fn play_chat(day: i64, messages: usize) -> anyhow::Result<(Chat, Vec<EntryRow>)> {
     let commands = [
         Command::Configure(vec![ConfigChange::PutQueue(Queue {
             id: QUEUE.into(),
@@ -117,7 +135,7 @@ fn play_chat(day: i64) -> anyhow::Result<(Chat, Vec<EntryRow>)> {
             sender: "page".to_owned(),
             first_sequence: 1,
             by_email: false,
-            messages: vec!["text".into(); MESSAGES],
+            messages: vec!["text".into(); messages],
         }),
         Command::LeaveChat { chat: "c".into() },
     ];

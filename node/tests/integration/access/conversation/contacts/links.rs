@@ -1,0 +1,72 @@
+//! Tests the links in mails.
+
+use super::*;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_link_opens_one_chat_until_it_expires_or_the_address_changes() {
+    let site = Website::start(&[]).await;
+    let mut alice = site.sign_in(&site.open_browser(), json!({"sub": "alice"}));
+    let earlier = play_chat(&mut alice, json!({"email": "typo@example.com"})).await;
+    let chat = start_chat(&mut alice, json!({})).await;
+
+    let (page, mut phone) = site.open_link(&chat, DAY_MS);
+    assert_eq!(page, SHOP);
+    assert_eq!(list_thread(&mut phone, SHOP).await, json!([chat]));
+    assert!(phone.cookies.is_empty());
+    assert!(can_open(&phone, SHOP, &chat).await);
+    assert!(!can_open(&phone, SHOP, &earlier).await);
+    assert!(!can_open(&phone, "embed/blog", &chat).await);
+    assert!(!can_open(&site.open_link(&chat, -1).1, SHOP, &chat).await);
+
+    alice
+        .call(
+            SHOP,
+            SET_DETAILS,
+            about(&chat, json!({"email": "alice@example.com"})),
+        )
+        .await;
+    assert!(!can_open(&phone, SHOP, &chat).await);
+    assert_eq!(
+        phone.call(SHOP, GET_WIDGET, json!({})).await["code"],
+        "unauthenticated"
+    );
+
+    // The link of the earlier chat must not bring the old address back.
+    let (_, mut stranger) = site.open_link(&earlier, DAY_MS);
+    let continued = stranger.call(SHOP, START, start_request(json!({}))).await;
+    assert_eq!(continued["code"], "unauthenticated");
+    site.fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_link_of_a_closed_api_chat_continues_it_for_the_same_contact() {
+    let site = Website::start(&[]).await;
+    let fields = json!({"visitorId": "42", "contactDetails": {"email": "jo@example.com"}});
+    let visitor = site.fixture.open_chat(fields).await;
+    let chat = json!(visitor.chat_id());
+    let (page, mut phone) = site.open_link(&chat, 7 * DAY_MS);
+    close_chat(&visitor).await;
+    site.pack_chats().await;
+    assert_eq!(list_thread(&mut phone, &page).await, json!([chat]));
+
+    let request = start_request(json!({}));
+    let continued = phone.call(&page, START, request.clone()).await;
+    let next = &continued["chat"]["chatId"];
+    assert_eq!(
+        phone.call(&page, START, request).await["chat"]["chatId"],
+        *next
+    );
+    let seen = site.get_chat(next).await;
+    assert_eq!(seen["contactId"], "key.visitor:42");
+    assert_eq!(seen["previousChatId"], chat);
+    assert!(!can_open(&phone, &page, next).await);
+    let phone = with_bearer(&phone, continued["token"].as_str().unwrap());
+    assert!(can_open(&phone, &page, next).await && phone.cookies.is_empty());
+
+    let without_link = site
+        .open_browser()
+        .call(&page, START, start_request(json!({})))
+        .await;
+    assert_eq!(without_link["code"], "unauthenticated");
+    site.fixture.node.stop().await;
+}
