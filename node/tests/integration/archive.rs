@@ -96,6 +96,22 @@ async fn serve_chat(node: &Process, anna: &mut Desktop, visitor: &str) -> String
         epoch: anna.epoch,
         ..Default::default()
     };
+    // Only an answered chat can be rated.
+    let answer = SendMessagesRequest {
+        chat_id: chat_id.clone(),
+        sender_id: "desk".into(),
+        first_sequence: 1,
+        messages: vec![OutgoingMessage {
+            text: "hello".into(),
+            ..Default::default()
+        }],
+        internal: false,
+        staff: Some(staff.clone()),
+    };
+    call_node(node, answer, async |c, r| {
+        ConversationServiceClient::new(c).send_messages(r).await
+    })
+    .await;
     send_text(node, &chat_id, visitor, 1, Some(staff)).await;
     leave_chat(std::slice::from_ref(node), &chat_id).await;
     let rating = RateChatRequest {

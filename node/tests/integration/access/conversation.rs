@@ -351,6 +351,8 @@ async fn card_numbers_reach_no_file_unless_the_queue_keeps_them() {
         bruno.accept_offer(&fixture).await.note,
         "**** **** **** 1111"
     );
+    let owner = fixture.chat_caller("agent", &visitor, bruno.to_staff());
+    owner.call_ok(SEND, message_body(1, &["hello"])).await;
     close_chat(&visitor).await;
     let rating = json!({"requestId": "rate", "rating": 1, "comment": card});
     visitor.call_ok("VisitorService/RateChat", rating).await;
