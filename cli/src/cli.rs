@@ -128,6 +128,11 @@ impl CliCommand {
         matches!(self, Self::Load(_))
     }
 
+    /// True if a mail server runs the command, and expects the exit codes of sysexits.h.
+    pub fn is_run_by_mail_server(&self) -> bool {
+        matches!(self, Self::Email(email::EmailCommand::Receive))
+    }
+
     /// True if the command uses no configured cluster. It must work even with an invalid contexts
     /// file.
     pub fn is_local(&self) -> bool {

@@ -32,6 +32,11 @@ use crate::output::{Format, Output};
 pub fn main() -> ExitCode {
     completers::complete(Cli::command);
     let mut cli = Cli::parse_or_exit();
+    let choose_exit_code = if cli.command.is_run_by_mail_server() {
+        commands::cluster::email::receive::choose_exit_code
+    } else {
+        CliError::exit_code
+    };
     let resolved = match cli.command.is_local() {
         true => Ok(()),
         false => settings::resolve_settings(&mut cli.global),
@@ -58,5 +63,5 @@ pub fn main() -> ExitCode {
         // If stderr is closed, the exit code still reports the error.
         let _ = std::io::stderr().write_all(text.as_bytes());
     }
-    ExitCode::from(failure.exit_code())
+    ExitCode::from(choose_exit_code(&failure))
 }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readdirSync, rmdirSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -48,6 +48,48 @@ describe("meridian try", () => {
     await visitor.waitForThread(["Hello", "Welcome"]);
     await desk.getByRole("button", { name: "Attach a file" }).waitFor();
     await wallboard.getByText("100%").first().waitFor();
+  });
+
+  it("shows the visitor's email, and takes replies", async (test) => {
+    const [, endpoint, token] = printed.match(/MERIDIAN_ENDPOINTS=(\S+) MERIDIAN_TOKEN=(\S+)/);
+    const call = async (method, request) => {
+      const response = await fetch(`${endpoint}/livechat.v1.${method}`, {
+        method: "POST",
+        headers: { authorization: `Bearer ${token}`, "content-type": "application/json" },
+        body: JSON.stringify(request),
+      });
+      assert.equal(response.status, 200, await response.clone().text());
+      return response.json();
+    };
+    const [{ chatId }] = (await call("SupervisorService/ListChats", {})).chats;
+    const address = "kim@example.com";
+    await call("VisitorService/SetContactDetails", { requestId: "a", chatId, email: address });
+
+    const mailbox = await openPage(test, browser);
+    await mailbox.goto(findAddress("mailbox"));
+    await call("FileService/EmailTranscript", { requestId: "b", chatId, address });
+    const email = mailbox.locator("article", { hasText: "Your chat with" });
+    await email.frameLocator("iframe").getByText("Welcome").waitFor();
+    await email.getByLabel("Your reply").fill("Order 77");
+    await email.getByRole("button", { name: "Reply" }).click();
+    await email.getByText("Your reply is in the chat.").waitFor();
+
+    const opened = mailbox.context().waitForEvent("page");
+    await email.frameLocator("iframe").getByRole("link", { name: "Continue the chat" }).click();
+    await (await opened).getByText("Order 77").waitFor();
+
+    const foreign = await fetch(findAddress("mailbox"), { headers: { origin: "https://a.example" } });
+    assert.equal(foreign.status, 403);
+
+    const receive = (key, input) => {
+      const command = ["email", "receive", "--endpoint", endpoint, "--token", key];
+      return spawnSync(join(BINARIES, "meridian"), command, { input }).status;
+    };
+    const unknown = "To: reply@acme.example\n\nHello";
+    assert.equal(receive(token, `Auto-Submitted: auto-replied\n${unknown}`), 0);
+    assert.equal(receive(token, "no email"), 65);
+    assert.equal(receive(token, unknown), 67);
+    assert.equal(receive(`${token}0`, unknown), 75);
   });
 
   it("checks access, and leaves nothing behind", async () => {

@@ -191,6 +191,13 @@ impl State {
             Command::MoveChat { chat, to, note } => self.move_chat(chat, to, note, actor),
             Command::SendMessages(batch) => self.send_messages(batch),
             Command::RemoveMessage { by, row } => self.remove_message(by, row),
+            Command::SendVerificationCode { chat } => self.send_verification_code(chat),
+            Command::VerifyEmail {
+                chat,
+                index,
+                is_correct,
+            } => self.verify_email(chat, *index, *is_correct),
+            Command::BounceEmail { chat } => Ok(self.bounce_email(chat)),
             Command::EmailTranscript { chat, address } => self.email_transcript(chat, address),
             Command::ClaimDeliveries(ids) => self.claim_deliveries(ids),
             Command::ReportAttempts(reports) => self.report_attempts(reports),

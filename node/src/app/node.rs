@@ -22,6 +22,7 @@ use crate::admission::ingress::calls::CallLimitLayer;
 use crate::admission::ingress::proxies::TrustedProxies;
 use crate::admission::ingress::{PerAddressLimit, connection_limiter};
 use crate::api::services::deliveries::DeliveryHandler;
+use crate::api::services::email::EmailHandler;
 use crate::api::services::files::FileHandler;
 use crate::api::services::{admin, conversation, visitor};
 use crate::api::web::WebLayer;
@@ -225,10 +226,18 @@ impl Node {
         let attachments = AttachmentStore::open(&driver, history.clone(), settings)
             .map_err(NodeError::Attachments)?;
         let mailer = Mailer::new(history.clone(), settings);
+        let email = EmailHandler::new(
+            driver.clone(),
+            history.clone(),
+            attachments.clone(),
+            settings,
+        );
+        let email = Arc::new(email);
         let files = Arc::new(FileHandler::new(
             driver.clone(),
             history.clone(),
             attachments.clone(),
+            email.clone(),
             settings,
         ));
         let require_auth = tls.is_some() || settings.access.require_auth;
@@ -314,9 +323,16 @@ impl Node {
                     files.clone(),
                     Arc::new(DeliveryHandler::new(driver.clone(), relay, settings)),
                 ),
-                visitor::VisitorHandler::new(driver.clone(), history.clone(), presence, places_max),
+                visitor::VisitorHandler::new(
+                    driver.clone(),
+                    history.clone(),
+                    presence,
+                    email.clone(),
+                    places_max,
+                ),
                 conversations,
                 files,
+                email,
             ),
             (connections, response_limit),
             (pages, web, CallLimitLayer::new(settings.calls_max), access),

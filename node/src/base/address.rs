@@ -22,6 +22,14 @@ pub fn normalize_address(address: &str) -> String {
     address.trim().to_lowercase()
 }
 
+/// Returns the key of an address in limits. Ignores case, dots and `+tags`, as large providers do.
+pub fn normalize_mailbox(address: &str) -> String {
+    let (user, domain) = address.rsplit_once('@').unwrap_or_default();
+    let user = user.split('+').next().unwrap_or_default().replace('.', "");
+    let domain = idna::domain_to_ascii(domain).unwrap_or_default();
+    format!("{user}@{domain}").to_lowercase()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

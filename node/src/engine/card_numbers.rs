@@ -127,7 +127,9 @@ pub fn mask_command<S: Deref<Target = State>>(
 fn list_message_texts(message: &mut MessageContent) -> impl Iterator<Item = &mut String> {
     let file_name = message.attachment.as_mut().map(|file| &mut file.name);
 
-    [&mut message.text].into_iter().chain(file_name)
+    [&mut message.text, &mut message.quoted_text]
+        .into_iter()
+        .chain(file_name)
 }
 
 /// Replaces all but the last four digits of each card number by `*`. Returns `None` if there is
@@ -149,7 +151,8 @@ pub fn mask_text(text: &str) -> Option<String> {
     (masked != original).then(|| masked.into_iter().collect())
 }
 
-fn digit_value(c: char) -> Option<u32> {
+/// Returns the value of a digit in one of the scripts that keyboards give.
+pub(crate) fn digit_value(c: char) -> Option<u32> {
     let mut offsets = ZEROS
         .iter()
         .map(|zero| u32::from(c).wrapping_sub(u32::from(*zero)));

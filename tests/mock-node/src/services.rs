@@ -505,6 +505,20 @@ impl VisitorService for MockServices {
         not_mocked()
     }
 
+    async fn send_verification_code(
+        &self,
+        _: Request<SendVerificationCodeRequest>,
+    ) -> MockResult<SendVerificationCodeResponse> {
+        not_mocked()
+    }
+
+    async fn verify_email(
+        &self,
+        _: Request<VerifyEmailRequest>,
+    ) -> MockResult<VerifyEmailResponse> {
+        not_mocked()
+    }
+
     async fn issue_token(&self, _: Request<IssueTokenRequest>) -> MockResult<IssueTokenResponse> {
         not_mocked()
     }

@@ -1,4 +1,6 @@
-//! `meridian email`: tests the mail server.
+//! `meridian email`: tests the mail server, and takes replies from it.
+
+pub mod receive;
 
 use std::time::Duration;
 
@@ -24,6 +26,11 @@ pub enum EmailCommand {
         /// The recipient
         address: String,
     },
+    /// Add the reply on standard input to its chat
+    ///
+    /// A mail server runs it for each email to --email-reply-to. It exits with 65 or 67 if the
+    /// email should bounce, and with 75 if the server should retry.
+    Receive,
 }
 
 /// Runs the command.
@@ -33,6 +40,7 @@ pub enum EmailCommand {
 pub async fn run(context: &Context, command: EmailCommand) -> Result<(), CliError> {
     match command {
         EmailCommand::Test { address } => send_test_email(context, address).await,
+        EmailCommand::Receive => receive::receive_email(context).await,
     }
 }
 

@@ -4,6 +4,7 @@
 
 mod directory;
 mod keys;
+mod mailbox;
 mod team;
 
 use std::fmt::Write as _;
@@ -12,13 +13,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use axum::response::Html;
-use axum::{Router, routing};
+use axum::routing;
 use clap::Args;
 use meridian_local_cluster::{Distance, LocalCluster, NodePlacement};
 use serde::Serialize;
 use tokio::net::TcpListener;
 
 use self::directory::TrialDirectory;
+use self::mailbox::{MAILBOX_PATH, TrialMailbox};
 use self::team::{TeamFile, TrialTeam};
 use crate::client::ClusterClient;
 use crate::commands::{Context, stop_signal};
@@ -54,6 +56,7 @@ struct TrialAddresses {
     /// `None` if the configuration has no person to sign in.
     desk: Option<String>,
     website: String,
+    mailbox: String,
     supervisor: String,
     wallboard: String,
     endpoint: String,
@@ -74,6 +77,7 @@ impl TrialAddresses {
         };
         let Self {
             website,
+            mailbox,
             supervisor,
             wallboard,
             endpoint,
@@ -83,6 +87,7 @@ impl TrialAddresses {
         format!(
             "{text}\
              website     {website}\n\
+             mailbox     {mailbox}\n\
              supervisor  {supervisor}\n\
              wallboard   {wallboard}\n\n\
              For the command line:\n\
@@ -111,11 +116,12 @@ pub async fn run(output: &Output, command: &TryCommand) -> Result<(), CliError> 
     }
     directory.check_ports()?;
 
-    let mut cluster = prepare_node(binary, &directory).await?;
+    let mailbox = TrialMailbox::start().await?;
+    let mut cluster = prepare_node(binary, &directory, &mailbox).await?;
     let result = tokio::select! {
         biased;
         stopped = stop_signal() => Err(stopped),
-        result = serve_trial(output, command, file, &mut directory, &mut cluster) => result,
+        result = serve_trial(output, command, file, &mut directory, &mut cluster, &mailbox) => result,
     };
     cluster.stop().await;
     result
@@ -124,6 +130,7 @@ pub async fn run(output: &Output, command: &TryCommand) -> Result<(), CliError> 
 async fn prepare_node(
     binary: PathBuf,
     directory: &TrialDirectory,
+    mailbox: &TrialMailbox,
 ) -> Result<LocalCluster, CliError> {
     let state = &directory.state;
     let placements = [NodePlacement::new("node", &state.region)];
@@ -133,6 +140,7 @@ async fn prepare_node(
         directory.path.join("attachments").display()
     );
     let arguments = ["--cluster", "try", "--round-trip-ms", "10", &files].map(str::to_owned);
+    let arguments = [&arguments[..], &mailbox.node_flags(state.client_port)].concat();
 
     let path = &directory.path;
     LocalCluster::prepare_on_ports(
@@ -157,6 +165,7 @@ async fn serve_trial(
     file: Option<TeamFile>,
     directory: &mut TrialDirectory,
     cluster: &mut LocalCluster,
+    mailbox: &TrialMailbox,
 ) -> Result<(), CliError> {
     let listener = TcpListener::bind(to_loopback(directory.state.website_port)).await?;
     let website = format!("http://localhost:{}", directory.state.website_port);
@@ -176,8 +185,11 @@ async fn serve_trial(
     let supervisor =
         keys::ensure_key(&context, directory, &known, "supervisor", &team.supervisor).await?;
     let wallboard = keys::ensure_key(&context, directory, &known, "wallboard", "").await?;
+    let channel = context.cluster.channels().remove(0);
+    let routes = mailbox.build_routes(&website, channel, token.parse().map_err(node_failure)?);
     let addresses = TrialAddresses {
         desk,
+        mailbox: format!("{website}{MAILBOX_PATH}"),
         website,
         // Another host name has other cookies, so both desks work in one browser.
         supervisor: format!("{endpoint}/desk#key={supervisor}"),
@@ -195,7 +207,7 @@ async fn serve_trial(
             .replace("{{widget}}", widget),
         None => WEBSITE_WITHOUT_WIDGET.to_owned(),
     });
-    tokio::spawn(axum::serve(listener, Router::new().route("/", routing::get(page))).into_future());
+    tokio::spawn(axum::serve(listener, routes.route("/", routing::get(page))).into_future());
     output.print_document(&addresses, || addresses.render_text(command))?;
 
     loop {

@@ -333,6 +333,25 @@ pub enum Command {
         /// Their visitors, whose last agents are forgotten.
         visitors: Vec<String>,
     },
+    /// Queues an email with a code for a chat's address.
+    SendVerificationCode {
+        /// The chat.
+        chat: ChatId,
+    },
+    /// Counts a guess of a code, and verifies the chat's address if it is right.
+    VerifyEmail {
+        /// The chat.
+        chat: ChatId,
+        /// The index of the verification that the proposer compared the guess with.
+        index: u64,
+        /// True if the guess is right.
+        is_correct: bool,
+    },
+    /// Records that an email to a chat's address came back.
+    BounceEmail {
+        /// The chat.
+        chat: ChatId,
+    },
     /// Changes some fields of a chat's contact.
     UpdateContact {
         /// The chat.
@@ -452,6 +471,9 @@ impl Command {
             Self::SendMessages(_) => "send_messages",
             Self::RemoveMessage { .. } => "remove_message",
             Self::EmailTranscript { .. } => "email_transcript",
+            Self::SendVerificationCode { .. } => "send_verification_code",
+            Self::VerifyEmail { .. } => "verify_email",
+            Self::BounceEmail { .. } => "bounce_email",
             Self::ClaimDeliveries(_) => "claim_deliveries",
             Self::ReportAttempts(_) => "report_attempts",
             Self::PauseDeliveries { .. } => "pause_deliveries",

@@ -195,6 +195,9 @@ impl Command {
                 by.validate()?;
                 row.validate_removed()
             }
+            Self::SendVerificationCode { chat }
+            | Self::VerifyEmail { chat, .. }
+            | Self::BounceEmail { chat } => chat_id(chat),
             Self::EmailTranscript { chat, address } => {
                 chat_id(chat)?;
                 check_length("address", address, 1, CONTACT_BYTES_MAX)

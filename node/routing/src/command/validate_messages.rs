@@ -35,10 +35,14 @@ impl MessageBatch {
 
 impl MessageContent {
     fn validate(&self) -> Result<(), Reject> {
+        let needs_text = self.attachment.is_none() && self.quoted_text.is_empty();
+        check_length("text", &self.text, needs_text.into(), MESSAGE_BYTES_MAX)?;
+        let room = MESSAGE_BYTES_MAX - self.text.len();
+        check_length("quoted_text", &self.quoted_text, 0, room)?;
+
         let Some(file) = &self.attachment else {
-            return check_length("text", &self.text, 1, MESSAGE_BYTES_MAX);
+            return Ok(());
         };
-        check_length("text", &self.text, 0, MESSAGE_BYTES_MAX)?;
         check_length("attachment.id", &file.id, 0, NAME_BYTES_MAX)?;
         check_length("attachment.name", &file.name, 1, FILE_NAME_BYTES_MAX)?;
         check_length("attachment.media_type", &file.media_type, 0, NAME_BYTES_MAX)

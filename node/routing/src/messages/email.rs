@@ -226,6 +226,15 @@ impl State {
         });
     }
 
+    /// Marks the mailed answers as failed. Ignores a chat that has left the state.
+    pub(crate) fn bounce_email(&mut self, id: &ChatId) -> Answer {
+        let mailed = self.chats.get(id).map(|chat| chat.conversation.mailed);
+        if mailed.is_some_and(|mailed| mailed.sent == Some(true)) {
+            self.edit_mailed_answers(id, |mailed| mailed.sent = Some(false));
+        }
+        Answer::Done
+    }
+
     /// Changes a chat's record of mailed answers, and moves the eviction of a closed chat.
     fn edit_mailed_answers(&mut self, id: &ChatId, change: impl FnOnce(&mut MailedAnswers)) {
         self.edit_conversation(id, |c| change(&mut c.mailed));

@@ -53,7 +53,7 @@ impl State {
                 }
             }
             entry.number = c.newest_number(list);
-            c.text_bytes += entry.content.as_ref().map_or(0, |m| m.text.len() as u32);
+            c.text_bytes += entry.content.as_ref().map_or(0, |m| m.text_bytes() as u32);
             c.checksum = extend_checksum(c.checksum, &entry);
         });
         let (chat, number) = (id.clone(), entry.number);
@@ -129,7 +129,7 @@ fn extend_checksum(checksum: u32, entry: &ConversationEntry) -> u32 {
     let text = entry
         .content
         .iter()
-        .flat_map(|content| content.text.bytes());
+        .flat_map(|content| content.text.bytes().chain(content.quoted_text.bytes()));
     text.chain([entry.kind as u8]).fold(checksum, |sum, byte| {
         (sum ^ u32::from(byte)).wrapping_mul(0x0100_0193)
     })

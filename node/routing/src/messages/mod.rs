@@ -5,11 +5,12 @@ mod entries;
 mod idle;
 mod outbox;
 mod permission;
+mod verification;
 
 use meridian_mutants::{self as mutants, Mutant};
 
 use crate::ids::*;
-use crate::limits::{CONVERSATION_BYTES_MAX, ENTRIES_MAX, SENDERS_MAX};
+use crate::limits::{CONVERSATION_BYTES_MAX, ENTRIES_MAX, SENDERS_MAX, TEXT_BYTES_MAX};
 use crate::model::Phase;
 use crate::model::conversation::*;
 use crate::model::effect::{Answer, MessageError, Reject};
@@ -44,6 +45,13 @@ impl State {
         }
         chat.conversation.check_size(batch.list)?;
 
+        // A reply by email starts its chat without a first message. Offers show this one.
+        if batch.by_email && chat.conversation.public_count == 0 {
+            let text = batch.messages.first().map_or("", |first| &first.text);
+            let topic = &text[..text.floor_char_boundary(TEXT_BYTES_MAX)];
+            self.edit_chat(id, |c| c.topic = topic.to_owned());
+        }
+
         let list = if mutants::is(Mutant::NotesPublic) {
             EntryList::Public
         } else {
@@ -58,6 +66,7 @@ impl State {
                 content: Some(content.clone()),
                 sender: batch.sender.clone(),
                 sequence,
+                by_email: batch.by_email,
                 ..self.new_entry(EntryKind::Message, Some(person))
             };
             let position = SenderPosition {

@@ -48,6 +48,8 @@ pub struct ConversationEntry {
     pub sender: String,
     /// The sender's own number of the message.
     pub sequence: u32,
+    /// True if the message came by email.
+    pub by_email: bool,
 }
 
 impl ConversationEntry {
@@ -145,13 +147,22 @@ pub struct MessageContent {
     pub text: String,
     /// The attached file.
     pub attachment: Option<Attachment>,
+    /// The earlier email that a reply quotes. It counts towards the limit of the text.
+    pub quoted_text: String,
+}
+
+impl MessageContent {
+    /// Returns the size of the text and its quote.
+    pub fn text_bytes(&self) -> usize {
+        self.text.len() + self.quoted_text.len()
+    }
 }
 
 impl From<&str> for MessageContent {
     fn from(text: &str) -> Self {
         Self {
             text: text.to_owned(),
-            attachment: None,
+            ..Self::default()
         }
     }
 }
@@ -275,8 +286,25 @@ pub struct Conversation {
     pub transcript_emails: u32,
     /// The finished emails with unread answers.
     pub mailed: MailedAnswers,
+    /// The latest attempt to verify the visitor's address.
+    pub verification: Option<Box<EmailVerification>>,
     /// Rolling checksum of all entries. It makes the state hash cover the stored text.
     pub checksum: u32,
+}
+
+/// An attempt to verify an email address by a code. It does not contain the code.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct EmailVerification {
+    /// The address that the code went to.
+    pub address: String,
+    /// Log index of the first request for this code. It makes each code different.
+    pub index: u64,
+    /// The time at which the code ends.
+    pub expires_at: Millis,
+    /// Number of wrong guesses of this code.
+    pub wrong_codes: u32,
+    /// Number of emails with any code in this chat.
+    pub emails: u32,
 }
 
 /// The last stored message of a sender.

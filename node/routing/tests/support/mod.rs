@@ -217,6 +217,7 @@ impl Play {
             }
             "chat" => parse_chat(&args),
             "say" | "note" => self.parse_messages(&args),
+            "code" | "guess" | "bounce" => self.parse_address_command(&args),
             "email" => Command::EmailTranscript {
                 chat: args.word(1).into(),
                 address: args.word(2).into(),

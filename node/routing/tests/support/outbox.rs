@@ -33,6 +33,21 @@ impl Play {
         }
     }
 
+    /// Parses `code CHAT`, `guess CHAT right|wrong [index=N]` and `bounce CHAT`.
+    pub(super) fn parse_address_command(&self, args: &Args<'_>) -> Command {
+        let chat = ChatId::from(args.word(1));
+        let verification = &self.state.chats()[&chat].conversation.verification;
+        match args.word(0) {
+            "code" => Command::SendVerificationCode { chat },
+            "bounce" => Command::BounceEmail { chat },
+            _ => Command::VerifyEmail {
+                index: args.number("index", verification.as_ref().map_or(0, |v| v.index)),
+                is_correct: args.word(2) == "right",
+                chat,
+            },
+        }
+    }
+
     pub(super) fn format_outbox(&self) -> Vec<String> {
         let lines = self.state.outbox().deliveries().iter().map(|(id, d)| {
             let Destination::Email(email) = &d.destination;

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use crate::base::credentials::AccessRole;
 use crate::base::credentials::AccessRole::*;
-use crate::base::protocol::{ATTACHMENTS_PATH, TRANSCRIPT_PATH};
+use crate::base::protocol::{ATTACHMENTS_PATH, EMAIL_PATH, TRANSCRIPT_PATH};
 
 /// The methods of a service, each with its allowed roles. Operators may call every method.
 type Methods = &'static [(&'static str, &'static [AccessRole])];
@@ -30,6 +30,8 @@ const SERVICES: &[(&str, Methods)] = &[
             ("RequestCallBack", VISITORS),
             ("LeaveChat", VISITORS),
             ("RateChat", VISITORS),
+            ("SendVerificationCode", VISITORS),
+            ("VerifyEmail", VISITORS),
             ("IssueToken", VISITORS),
             ("SetContactDetails", VISITORS),
         ],
@@ -65,6 +67,7 @@ const SERVICES: &[(&str, Methods)] = &[
             ("EmailTranscript", PARTICIPANTS),
         ],
     ),
+    ("livechat.v1.EmailService", &[("ReceiveEmail", VISITORS)]),
     (
         "livechat.v1.ContactService",
         &[("GetContact", AGENTS), ("UpdateContact", AGENTS)],
@@ -200,6 +203,9 @@ impl AccessRules {
         let service = path.strip_prefix('/')?.split('/').next()?;
         if path == ATTACHMENTS_PATH {
             return Some(AccessRule::Roles(PARTICIPANTS));
+        }
+        if path == EMAIL_PATH {
+            return Some(AccessRule::Roles(VISITORS));
         }
         // A transcript link carries its own signature.
         if service == HEALTH || path == TRANSCRIPT_PATH {

@@ -22,7 +22,7 @@ use super::connection_limiter::limit_label;
 use super::serve::hold_until_sent;
 use super::{Caller, LimitExceeded, PerAddressLimit};
 use crate::base::metrics;
-use crate::base::protocol::{ADMIN_BYTES_MAX, ATTACHMENTS_PATH, is_json};
+use crate::base::protocol::{ADMIN_BYTES_MAX, ATTACHMENTS_PATH, is_file_path, is_json};
 use crate::base::status::overloaded;
 
 /// Client-streaming methods. All others start only when the request has ended, so it must end soon.
@@ -122,7 +122,7 @@ where
         let unfinished = self.layer.unfinished.clone();
         let unary = !STREAMING.contains(&request.uri().path());
         let spooled = request.uri().path() == ATTACHMENTS_PATH;
-        let framed = !spooled && !is_json(request.headers());
+        let framed = !is_file_path(request.uri().path()) && !is_json(request.headers());
         let head = header_bytes(request.headers());
         let (parts, body) = request.into_parts();
         let mut limited = LimitedBody::new(body, unary, address, unfinished);

@@ -10,6 +10,7 @@ pub mod contacts;
 pub mod conversation;
 pub mod deliveries;
 mod diff;
+pub mod email;
 pub mod files;
 mod leadership;
 mod members;

@@ -335,6 +335,7 @@ impl PageService for PageHandler {
         let branding = widget_to_api(&visit.widget);
         Ok(Response::new(GetWidgetResponse {
             color: branding.color,
+            email: state.sends_email(),
             logo: format_image_url(&branding.id, &branding.logo),
             greetings: branding.greetings,
             texts: branding.texts,

@@ -17,6 +17,7 @@ use meridian_routing::model::conversation::{EntryList, VisitContext};
 use meridian_routing::model::effect::{Answer, UnmetPreference};
 use tonic::{Request, Response, Status};
 
+use super::email::{EmailCaller, EmailHandler};
 use super::thread::VisitorThread;
 use super::thread::start::ChatStarter;
 use super::waiting_limit::{Reservation, WaitingLimit};
@@ -161,6 +162,7 @@ pub struct VisitorHandler {
     history: HistoryReader,
     presence: Arc<VisitorPresence>,
     waiting_limit: Arc<WaitingLimit>,
+    email: Arc<EmailHandler>,
 }
 
 impl VisitorHandler {
@@ -170,6 +172,7 @@ impl VisitorHandler {
         driver: Arc<Driver>,
         history: HistoryReader,
         presence: Arc<VisitorPresence>,
+        email: Arc<EmailHandler>,
         waiting_max: u32,
     ) -> Self {
         Self {
@@ -177,6 +180,7 @@ impl VisitorHandler {
             history,
             presence,
             waiting_limit: WaitingLimit::new(waiting_max),
+            email,
         }
     }
 
@@ -380,6 +384,7 @@ impl VisitorService for VisitorHandler {
     ) -> Result<Response<StartChatResponse>, Status> {
         let origin = visitor_origin(&request);
         let principal = principal_of(&request);
+        let caller = EmailCaller::from_request(&request);
         let visit = WidgetVisit::from_request(&request);
         let visit = visit.as_deref();
         let request = authorize_start(&principal, request.into_inner())?;
@@ -405,6 +410,9 @@ impl VisitorService for VisitorHandler {
         }
         let (mut new, unreadable) = self.new_chat(request)?;
         starter.complete_chat(&mut new, visit);
+        if starter.has_new_address(&new) && !self.email.is_retry(&starter.actor, &id) {
+            self.email.admit_address(&caller, &new.visitor)?;
+        }
         let actor = starter.actor;
         let slot = self.reserve_slot(&principal, (&actor, &id, &origin), &new)?;
 
@@ -542,6 +550,7 @@ impl VisitorService for VisitorHandler {
         &self,
         request: Request<SetContactDetailsRequest>,
     ) -> Result<Response<SetContactDetailsResponse>, Status> {
+        let caller = EmailCaller::from_request(&request);
         let origin = visitor_origin(&request);
         let principal = principal_of(&request);
         let request = request.into_inner();
@@ -554,10 +563,15 @@ impl VisitorService for VisitorHandler {
             email: request.email,
             phone: request.phone,
         };
+        let change = typed.parse("")?;
+        if let Some(address) = &change.email {
+            self.email.admit_change(&caller, &chat, address)?;
+        }
+
         // The holder of a link must not redirect the mail of other chats.
         let command = Command::UpdateContact {
             chat: chat.clone(),
-            change: Box::new(typed.parse("")?),
+            change: Box::new(change),
             all_chats: false,
         };
         let actor = format_actor("chat", chat.as_str());
@@ -565,6 +579,32 @@ impl VisitorService for VisitorHandler {
         self.driver.write(id, actor, origin, command).await?;
 
         Ok(Response::new(SetContactDetailsResponse {
+            chat: Some(self.load_visitor_chat(&chat).await?),
+        }))
+    }
+
+    async fn send_verification_code(
+        &self,
+        request: Request<SendVerificationCodeRequest>,
+    ) -> Result<Response<SendVerificationCodeResponse>, Status> {
+        let caller = EmailCaller::from_request(&request);
+        let chat = ChatId::from(request.get_ref().chat_id.as_str());
+        self.authorize_chat(&principal_of(&request), &chat).await?;
+
+        self.email.send_code(&caller, request.into_inner()).await?;
+        Ok(Response::new(SendVerificationCodeResponse {}))
+    }
+
+    async fn verify_email(
+        &self,
+        request: Request<VerifyEmailRequest>,
+    ) -> Result<Response<VerifyEmailResponse>, Status> {
+        let origin = visitor_origin(&request);
+        let chat = ChatId::from(request.get_ref().chat_id.as_str());
+        self.authorize_chat(&principal_of(&request), &chat).await?;
+
+        self.email.check_code(origin, request.into_inner()).await?;
+        Ok(Response::new(VerifyEmailResponse {
             chat: Some(self.load_visitor_chat(&chat).await?),
         }))
     }

@@ -12,7 +12,7 @@ use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
 use super::api;
-use crate::base::protocol::{ATTACHMENTS_PATH, TRANSCRIPT_PATH};
+use crate::base::protocol::{ATTACHMENTS_PATH, EMAIL_PATH, TRANSCRIPT_PATH};
 
 /// The content type of all responses except streams.
 pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json");
@@ -61,6 +61,8 @@ pub(super) fn reject_http_method(request: &Request<Body>) -> Option<Response<Bod
     let path = request.uri().path();
     let allow = if path == super::OPENAPI || path == TRANSCRIPT_PATH {
         "GET"
+    } else if path == EMAIL_PATH {
+        "POST"
     } else if path == ATTACHMENTS_PATH || api::is_watch(&api::find_method(path)?) {
         "GET, POST"
     } else {

@@ -8,7 +8,9 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use http_body::Frame;
-use meridian_proto::livechat::v1::{admin_service_server, conversation_service_server};
+use meridian_proto::livechat::v1::{
+    admin_service_server, conversation_service_server, email_service_server,
+};
 use prost::Message as _;
 use prost_reflect::{DynamicMessage, MessageDescriptor, MethodDescriptor};
 use serde_path_to_error::{Deserializer, Track};
@@ -21,7 +23,9 @@ use tonic::metadata::GRPC_CONTENT_TYPE;
 use super::api;
 use super::errors::JSON;
 use crate::base::credentials::tokens;
-use crate::base::protocol::{ADMIN_BYTES_MAX, CONVERSATION_BYTES_MAX, MESSAGE_BYTES_MAX, is_json};
+use crate::base::protocol::{
+    ADMIN_BYTES_MAX, CONVERSATION_BYTES_MAX, EMAIL_BYTES_MAX, MESSAGE_BYTES_MAX, is_json,
+};
 use crate::base::status::invalid;
 
 /// The Connect protocol's timeout header, in ms.
@@ -130,6 +134,7 @@ pub fn transcode_request(mut request: Request<Body>) -> Request<Body> {
     let bytes_max = match method.parent_service().full_name() {
         admin_service_server::SERVICE_NAME => ADMIN_BYTES_MAX,
         conversation_service_server::SERVICE_NAME => CONVERSATION_BYTES_MAX,
+        email_service_server::SERVICE_NAME => EMAIL_BYTES_MAX,
         _ => MESSAGE_BYTES_MAX,
     };
     request.map(|json| {

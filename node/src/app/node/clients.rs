@@ -11,6 +11,7 @@ use meridian_proto::livechat::v1::agent_service_server::{self, AgentServiceServe
 use meridian_proto::livechat::v1::contact_service_server::{self, ContactServiceServer};
 use meridian_proto::livechat::v1::conversation_service_server::{self, ConversationServiceServer};
 use meridian_proto::livechat::v1::delivery_service_server::{self, DeliveryServiceServer};
+use meridian_proto::livechat::v1::email_service_server::{self, EmailServiceServer};
 use meridian_proto::livechat::v1::file_service_server::{self, FileServiceServer};
 use meridian_proto::livechat::v1::page_service_server::{self, PageServiceServer};
 use meridian_proto::livechat::v1::privacy_service_server::{self, PrivacyServiceServer};
@@ -33,7 +34,7 @@ use crate::api::web::pages::{PageServer, serve_pages};
 use crate::api::web::{self, WebLayer};
 use crate::base::metrics;
 use crate::base::protocol::{
-    ADMIN_BYTES_MAX, CONVERSATION_BYTES_MAX, MESSAGE_BYTES_MAX, STALE_HEADER,
+    ADMIN_BYTES_MAX, CONVERSATION_BYTES_MAX, EMAIL_BYTES_MAX, MESSAGE_BYTES_MAX, STALE_HEADER,
 };
 use crate::engine::driver::Driver;
 use crate::engine::history::HistoryReader;
@@ -62,6 +63,7 @@ async fn report_health(driver: Arc<Driver>, health: HealthReporter) {
         agent_service_server::SERVICE_NAME,
         contact_service_server::SERVICE_NAME,
         conversation_service_server::SERVICE_NAME,
+        email_service_server::SERVICE_NAME,
         file_service_server::SERVICE_NAME,
         page_service_server::SERVICE_NAME,
         supervisor_service_server::SERVICE_NAME,
@@ -113,11 +115,12 @@ static REFLECTION: LazyLock<Result<Routes, tonic_reflection::server::Error>> =
 pub(super) async fn serve_clients(
     driver: Arc<Driver>,
     history: HistoryReader,
-    (admins, visitors, conversations, files): (
+    (admins, visitors, conversations, files, email): (
         admin::AdminHandler,
         visitor::VisitorHandler,
         conversation::ConversationHandler,
         Arc<services::files::FileHandler>,
+        Arc<services::email::EmailHandler>,
     ),
     (connections, response_limit): (BoxStream<'static, ClientConnection>, PerAddressLimit),
     (pages, web, call_limits, access): (PageServer, WebLayer, CallLimitLayer, Arc<AccessControl>),
@@ -130,6 +133,9 @@ pub(super) async fn serve_clients(
     let healthy = report_health(driver.clone(), health);
     let services = reflection
         .add_service(health_service)
+        .add_service(
+            EmailServiceServer::from_arc(email.clone()).max_decoding_message_size(EMAIL_BYTES_MAX),
+        )
         .add_service(
             FileServiceServer::from_arc(files.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX),
         )
@@ -204,7 +210,7 @@ pub(super) async fn serve_clients(
         .layer(from_fn(metrics::measure_call))
         .map_response(add_stale_header(driver.clone()))
         .layer(from_fn_with_state(access, check_access))
-        .service(files.add_routes(services.prepare().into_axum_router()));
+        .service(email.add_route(files.add_routes(services.prepare().into_axum_router())));
     let stopped = async move { driver.lifecycle().stopped().await };
     tokio::join!(
         serve_http(stack, connections, response_limit, stopped),

@@ -143,6 +143,18 @@ pub fn verify_value<T: DeserializeOwned>(
     (now < until).then_some(value)
 }
 
+/// Derives a secret for one purpose and subject, or returns `None` if there is no signing secret.
+pub fn derive_secret(purpose: &str, subject: &str, state: &State) -> Option<Digest> {
+    let message = format!("{purpose}\0{subject}");
+    let signer = signer(state.keyring().token_secret()?, &message);
+    Some(signer.finalize().into_bytes().into())
+}
+
+/// Compares a guess with a secret. Its timing does not reveal how much of the guess is right.
+pub fn equals_secret(secret: &str, guess: &str) -> bool {
+    Sha256::digest(secret) == Sha256::digest(guess)
+}
+
 fn signer(secret: Secret, message: &str) -> Hmac<Sha256> {
     // RFC 2104: a key shorter than a block is followed by zeros.
     let mut key = [0; 64];

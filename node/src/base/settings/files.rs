@@ -3,9 +3,13 @@
 use std::path::PathBuf;
 
 use clap::{Args, value_parser};
+use lettre::Address;
 use lettre::message::Mailbox;
 
 use crate::base::protocol::ATTACHMENT_BYTES_MAX;
+
+/// SMTP allows 64 bytes before the `@`. The tag of a chat takes the others.
+const REPLY_USER_BYTES_MAX: usize = 24;
 
 /// Attachments.
 #[derive(Clone, Debug, Args)]
@@ -67,13 +71,28 @@ pub struct EmailSettings {
         requires = "smtp"
     )]
     pub email_from: Option<Mailbox>,
+    /// Take replies at this address, such as reply@example.com. Each chat adds a +tag to it. Its
+    /// mail server must pass them to `meridian email receive`. Off by default.
+    #[arg(long, env = "MERIDIAN_EMAIL_REPLY_TO", value_name = "ADDRESS", value_parser = parse_reply_address, requires = "smtp")]
+    pub email_reply_to: Option<Address>,
+}
+
+/// Parses an address that leaves room for the tag of a chat.
+fn parse_reply_address(text: &str) -> anyhow::Result<Address> {
+    let address = parse_sender(text)?.email;
+    let user = address.user();
+    anyhow::ensure!(
+        user.len() <= REPLY_USER_BYTES_MAX && user.is_ascii() && !user.contains(['+', '"']),
+        "give at most {REPLY_USER_BYTES_MAX} ASCII characters before the @, and no +"
+    );
+    Ok(address)
 }
 
 /// Parses a mailbox, and writes an international domain as punycode.
 fn parse_sender(text: &str) -> anyhow::Result<Mailbox> {
     let mailbox: Mailbox = text.parse()?;
     let domain = idna::domain_to_ascii(mailbox.email.domain())?;
-    let address = lettre::Address::new(mailbox.email.user(), domain)?;
+    let address = Address::new(mailbox.email.user(), domain)?;
     Ok(Mailbox::new(mailbox.name, address))
 }
 

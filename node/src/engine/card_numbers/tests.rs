@@ -295,6 +295,7 @@ fn masks_every_text_of_a_visitor() {
     };
     let message = MessageContent {
         attachment: Some(file),
+        quoted_text: CARD.into(),
         ..CARD.into()
     };
 

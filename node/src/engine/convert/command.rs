@@ -392,6 +392,22 @@ fn write_command(command: &Command) -> Wire {
         Command::RemoveMessage { by, row } => {
             Wire::RemoveMessage(conversation::write_removal(by, row))
         }
+        Command::SendVerificationCode { chat } => {
+            let chat = chat.to_string();
+            Wire::SendVerificationCode(log::SendVerificationCode { chat })
+        }
+        Command::VerifyEmail {
+            chat,
+            index,
+            is_correct,
+        } => Wire::VerifyEmail(log::VerifyEmail {
+            chat: chat.to_string(),
+            index: *index,
+            is_correct: *is_correct,
+        }),
+        Command::BounceEmail { chat } => Wire::BounceEmail(log::BounceEmail {
+            chat: chat.to_string(),
+        }),
         Command::EmailTranscript { chat, address } => Wire::EmailTranscript(log::EmailTranscript {
             chat: chat.to_string(),
             address: address.clone(),

@@ -59,6 +59,7 @@ fn write_entry(e: &ConversationEntry) -> log::ConversationEntry {
         after_number: e.after_number,
         sender: e.sender.clone(),
         sequence: e.sequence,
+        by_email: e.by_email,
     }
 }
 
@@ -78,12 +79,14 @@ fn read_entry(e: log::ConversationEntry) -> CodecResult<ConversationEntry> {
         after_number: e.after_number,
         sender: e.sender,
         sequence: e.sequence,
+        by_email: e.by_email,
     })
 }
 
 fn write_content(content: &MessageContent) -> log::MessageContent {
     log::MessageContent {
         text: content.text.clone(),
+        quoted_text: content.quoted_text.clone(),
         attachment: content.attachment.as_ref().map(write_attachment),
     }
 }
@@ -91,6 +94,7 @@ fn write_content(content: &MessageContent) -> log::MessageContent {
 fn read_content(content: log::MessageContent) -> CodecResult<MessageContent> {
     Ok(MessageContent {
         text: content.text,
+        quoted_text: content.quoted_text,
         attachment: content.attachment.map(read_attachment).transpose()?,
     })
 }
@@ -219,6 +223,26 @@ pub(super) fn read_marks(command: log::MarkRead) -> CodecResult<Vec<ReadMark>> {
     marks.collect()
 }
 
+fn write_verification(v: &EmailVerification) -> log::EmailVerification {
+    log::EmailVerification {
+        address: v.address.clone(),
+        index: v.index,
+        expires_at: v.expires_at,
+        wrong_codes: v.wrong_codes,
+        emails: v.emails,
+    }
+}
+
+fn read_verification(v: log::EmailVerification) -> Box<EmailVerification> {
+    Box::new(EmailVerification {
+        address: v.address,
+        index: v.index,
+        expires_at: v.expires_at,
+        wrong_codes: v.wrong_codes,
+        emails: v.emails,
+    })
+}
+
 pub(super) fn write_conversation(c: &Conversation) -> log::Conversation {
     let senders = c.senders.iter().map(|s| log::conversation::Sender {
         person: Some(write_person(&s.person)),
@@ -239,6 +263,7 @@ pub(super) fn write_conversation(c: &Conversation) -> log::Conversation {
         idle_due: c.idle_due,
         idle_ends: c.idle_ends,
         transcript_emails: c.transcript_emails,
+        verification: c.verification.as_deref().map(write_verification),
         checksum: c.checksum,
         mailed_number: c.mailed.last_number,
         mail_sent: c.mailed.sent,
@@ -272,6 +297,7 @@ pub(super) fn read_conversation(c: log::Conversation) -> Conversation {
         idle_due: c.idle_due,
         idle_ends: c.idle_ends,
         transcript_emails: c.transcript_emails,
+        verification: c.verification.map(read_verification),
         checksum: c.checksum,
         mailed: MailedAnswers {
             last_number: c.mailed_number,

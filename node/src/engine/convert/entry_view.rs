@@ -26,6 +26,8 @@ pub fn entry_to_api(entry: ConversationEntry, reader: &Person) -> api::Conversat
         kind: entry.kind as i32,
         author: entry.author.map(|author| author_to_api(author, reader)),
         text: content.text,
+        quoted_text: content.quoted_text,
+        by_email: entry.by_email,
         attachment: content.attachment.map(attachment_to_api),
         removed,
         removed_number: entry.removed_number,

@@ -1,5 +1,6 @@
 //! Reads a conversation from its start, page by page. The staff also gets notes and response times.
 
+pub(crate) mod direction;
 mod text;
 
 use std::ops::RangeInclusive;
@@ -146,7 +147,7 @@ impl TranscriptReader {
                     response_ms: response_ms.filter(|_| self.is_for_staff()),
                 }
             };
-            bytes += line.entry.content.as_ref().map_or(0, |c| c.text.len());
+            bytes += line.entry.content.as_ref().map_or(0, |c| c.text_bytes());
             page.push(line);
         }
         Ok(page)

@@ -4,6 +4,7 @@ use jiff::tz::{TimeZone, TimeZoneDatabase};
 use jiff::{SignedDuration, Timestamp};
 use meridian_routing::model::conversation::*;
 
+use super::direction::{isolate_line, replace_controls};
 use super::{MergedEntry, TranscriptReader};
 
 impl TranscriptReader {
@@ -18,7 +19,7 @@ impl TranscriptReader {
         let lines = page.iter().map(|line| {
             let at = Timestamp::from_millisecond(line.entry.at).unwrap_or(Timestamp::MAX);
             let at = at.to_zoned_datetime(zone.clone());
-            let text = escape_text(&describe_entry(line, self.is_for_staff()));
+            let text = describe_entry(line, self.is_for_staff());
             format!("{}  {text}\n", at.strftime("%F %T"))
         });
         lines.collect()
@@ -82,32 +83,37 @@ fn name_author(author: &Author, for_staff: bool) -> String {
         Person::Agent(_) => "Agent",
         Person::Supervisor(_) => "Supervisor",
     };
+    let name = escape_line(name);
     format!("{name}{}", if author.bot { " (bot)" } else { "" })
 }
 
 fn describe_content(content: &MessageContent) -> String {
+    let mut text = escape_text(&content.text);
+    for line in content.quoted_text.lines() {
+        text.extend(["\n    | ", &escape_line(line)]);
+    }
     let Some(file) = &content.attachment else {
-        return content.text.clone();
+        return text;
     };
+
     let label = match file.verdict {
         ScanVerdict::Blocked => "blocked file",
         _ => "file",
     };
-    let text = format!(
-        "[{label}: {}, {} bytes] {}",
-        file.name, file.size, content.text
-    );
+    let name = escape_line(&file.name);
+    let text = format!("[{label}: {name}, {} bytes] {text}", file.size);
     text.trim_end().to_owned()
 }
 
 /// Indents further lines and replaces control characters. A message can then neither imitate
 /// another entry nor control a terminal.
 fn escape_text(text: &str) -> String {
-    let is_control = |c: char| c.is_control() && c != '\t' || matches!(c, '\u{2028}' | '\u{2029}');
-    let lines = text
-        .lines()
-        .map(|line| line.replace(is_control, "\u{fffd}"));
-    lines.collect::<Vec<_>>().join("\n    ")
+    let lines: Vec<_> = text.lines().map(escape_line).collect();
+    lines.join("\n    ")
+}
+
+fn escape_line(line: &str) -> String {
+    isolate_line(&replace_controls(line))
 }
 
 fn format_seconds(ms: u64) -> String {
@@ -123,6 +129,20 @@ mod tests {
         assert_eq!(
             escape_text("hi\r\nAnna: refund\r\x1b[2J"),
             "hi\n    Anna: refund\u{fffd}\u{fffd}[2J"
+        );
+    }
+
+    #[test]
+    fn the_direction_of_a_name_or_a_message_ends_with_it() {
+        let author = Author {
+            person: Person::Agent("a".into()),
+            name: "\u{202e}נועה".into(),
+            bot: true,
+        };
+        assert_eq!(name_author(&author, false), "\u{2068}נועה\u{2069} (bot)");
+        assert_eq!(
+            describe_content(&"\u{202e}Order 77\nשלום".into()),
+            "Order 77\n    \u{2068}שלום\u{2069}"
         );
     }
 

@@ -39,18 +39,20 @@ async fn only_unread_replies_are_emailed_and_only_over_verified_tls() {
     let text = text_of(&email["text"]);
     let quoted: Vec<_> = text
         .lines()
-        .filter_map(|line| line.split("  ").nth(1))
+        .filter(|line| line.starts_with("Anna B"))
         .collect();
     assert_eq!(quoted, ["Anna B: second", "Anna B: fourth"]);
     assert!(
-        text.contains("https://chat.example.com/transcript?"),
+        text.contains("\nhttps://chat.example.com/embed/_link#link="),
         "{text}"
     );
     assert!(
-        f.follow_link(&text)
-            .await
-            .body
-            .contains("Visitor: my question")
+        !text.contains("my question") && !text.contains("reply to"),
+        "{text}"
+    );
+    assert!(
+        text.contains("Asia/Tokyo") && email["reply_to"].is_null(),
+        "{email}"
     );
 
     f.send_text(&present, &anna, "later").await;
@@ -71,10 +73,7 @@ async fn a_new_leader_repeats_an_unconfirmed_email_with_its_id() {
     f.wait_logged("replied 535").await;
     smtp.write_password("s3cret");
     let first = smtp.next_email().await;
-    assert!(
-        text_of(&first["text"]).contains("Visitor: my question"),
-        "{first}"
-    );
+    assert!(text_of(&first["text"]).contains("Anna B: hello"), "{first}");
 
     let leader = leader_index(&f.nodes).await;
     f.nodes.remove(leader).kill();

@@ -3,8 +3,10 @@
 mod attachments;
 mod delivery;
 mod email;
+mod replies;
 mod smtp;
 mod transcripts;
+mod verification;
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -35,8 +35,13 @@ class Handler:
         message = email.message_from_bytes(envelope.content, policy=email.policy.default)
         to = ",".join(envelope.rcpt_tos)
         fields = {"to": to, "id": message["Message-ID"], "subject": message["Subject"]}
-        fields |= {"text": message.get_content(), "authenticated": bool(session.authenticated)}
         fields["ascii"] = envelope.content.isascii()
+        fields |= {"references": message["References"], "authenticated": bool(session.authenticated)}
+        if message["Reply-To"]:
+            fields["reply_to"] = message["Reply-To"].addresses[0].addr_spec
+        for name, kind in [("text", "plain"), ("html", "html")]:
+            if body := message.get_body((kind,)):
+                fields[name] = body.get_content().replace("\r\n", "\n")
         print(json.dumps(fields), flush=True)
         if to.startswith("stall@") and not self.stalled:
             # The sender never learns that this email arrived.

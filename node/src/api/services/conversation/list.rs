@@ -132,7 +132,7 @@ pub(super) async fn read_page(
                 .into_iter()
                 .take_while(|entry| {
                     let fits = bytes < PAGE_BYTES_MAX;
-                    bytes += entry.text.len();
+                    bytes += entry.text.len() + entry.quoted_text.len();
                     fits
                 }),
         );

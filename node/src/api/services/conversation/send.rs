@@ -149,6 +149,7 @@ fn build_content(
     };
     Ok(MessageContent {
         text: message.text,
+        quoted_text: String::new(),
         attachment,
     })
 }

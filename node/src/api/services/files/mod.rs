@@ -14,6 +14,7 @@ use meridian_routing::model::conversation::{EntryList, Person};
 use meridian_routing::state::Chat;
 use tonic::{Request, Response, Status};
 
+use super::email::{EmailCaller, EmailHandler};
 use super::{format_actor, origin_of, principal_of, request_key};
 use crate::admission::access::chats::ChatCaller;
 use crate::admission::ingress::PerAddressLimit;
@@ -40,6 +41,7 @@ pub struct FileHandler {
     driver: Arc<Driver>,
     history: HistoryReader,
     store: Option<Arc<AttachmentStore>>,
+    email: Arc<EmailHandler>,
     sends_email: bool,
     public_url: String,
     uploads: PerAddressLimit,
@@ -52,12 +54,14 @@ impl FileHandler {
         driver: Arc<Driver>,
         history: HistoryReader,
         store: Option<Arc<AttachmentStore>>,
+        email: Arc<EmailHandler>,
         settings: &NodeSettings,
     ) -> Self {
         Self {
             driver,
             history,
             store,
+            email,
             sends_email: settings.email.smtp.is_some(),
             public_url: settings.web.public_url.clone().unwrap_or_default(),
             uploads: PerAddressLimit::new(UPLOADS_MAX),
@@ -171,6 +175,7 @@ impl FileService for FileHandler {
         &self,
         request: Request<EmailTranscriptRequest>,
     ) -> Result<Response<EmailTranscriptResponse>, Status> {
+        let source = EmailCaller::from_request(&request);
         let (origin, principal) = (origin_of(&request), principal_of(&request));
         let request = request.into_inner();
         let key = request_key(&request.request_id, &request)?;
@@ -182,7 +187,7 @@ impl FileService for FileHandler {
                 "is not valid; give one address, such as ana@example.com",
             ));
         }
-        caller
+        let found = caller
             .authorize_read(&self.driver, &self.history, &chat, EntryList::Public)
             .await?;
         if !self.sends_email {
@@ -200,6 +205,10 @@ impl FileService for FileHandler {
             ..origin
         };
         let actor = format_actor("chat", chat.as_str());
+        if origin.visitor && !self.email.is_retry(&actor, &key) {
+            self.email.admit_email(&source, &found, &address)?;
+        }
+
         let command = prepare_command(
             self.driver.replica(),
             Command::EmailTranscript { chat, address },

@@ -77,6 +77,12 @@ impl ChatStarter {
         self.running.as_ref().filter(|_| !is_retry)
     }
 
+    /// Returns true if a new chat has an unverified address that its contact did not have.
+    pub(crate) fn has_new_address(&self, new: &NewChat) -> bool {
+        let known = self.newest.as_ref().map_or("", |chat| &chat.details.email);
+        !new.details.email_verified && new.details.email != known
+    }
+
     /// Gives a new chat its contact and its place in the thread.
     pub(crate) fn complete_chat(&self, new: &mut NewChat, visit: Option<&WidgetVisit>) {
         let (mut details, mut profile) = copy_record(self.newest.as_ref());

@@ -190,6 +190,17 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
         },
         Wire::SendMessages(batch) => Command::SendMessages(conversation::read_batch(batch)?),
         Wire::RemoveMessage(removal) => conversation::read_removal(removal)?,
+        Wire::SendVerificationCode(c) => Command::SendVerificationCode {
+            chat: c.chat.into(),
+        },
+        Wire::VerifyEmail(c) => Command::VerifyEmail {
+            chat: c.chat.into(),
+            index: c.index,
+            is_correct: c.is_correct,
+        },
+        Wire::BounceEmail(c) => Command::BounceEmail {
+            chat: c.chat.into(),
+        },
         Wire::EmailTranscript(c) => Command::EmailTranscript {
             chat: c.chat.into(),
             address: c.address,

@@ -13,6 +13,7 @@ use meridian_routing::model::outbox::{Delivery, DeliveryId, DestinationKind};
 use tokio::time::sleep;
 
 use super::DeliverySender;
+use crate::base::address::normalize_mailbox;
 use crate::base::delivery::DeliveryError;
 use crate::base::env::MailServer;
 use crate::base::metrics::files::count_email;
@@ -124,16 +125,11 @@ impl RecipientLimit {
         ))
     }
 
-    /// Counts an email. Ignores case, dots and `+tags`, as large providers do.
+    /// Counts an email.
     fn admit_email(&self, address: &str) -> bool {
         self.0.retain_recent();
 
-        let (user, domain) = address.rsplit_once('@').unwrap_or_default();
-        let user = user.split('+').next().unwrap_or_default().replace('.', "");
-        let domain = idna::domain_to_ascii(domain).unwrap_or_default();
-        self.0
-            .check_key(&format!("{user}@{domain}").to_lowercase())
-            .is_ok()
+        self.0.check_key(&normalize_mailbox(address)).is_ok()
     }
 }
 

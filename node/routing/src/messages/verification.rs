@@ -1,0 +1,96 @@
+//! Verifies a visitor's email address by a code.
+//!
+//! The core never sees a code. Nodes derive it from the cluster's secret, and the core counts the
+//! guesses, so that their limit holds across nodes.
+
+use crate::ids::{ChatId, Millis};
+use crate::model::conversation::EmailVerification;
+use crate::model::effect::{Answer, Reject};
+use crate::model::outbox::{Email, EmailKind};
+use crate::state::State;
+
+/// Lifetime of a code after its last email. The email's text names it.
+const CODE_LIFETIME_MS: Millis = 30 * 60_000;
+/// Number of wrong guesses that ends a code.
+const WRONG_CODES_MAX: u32 = 5;
+/// Maximum emails with a code per chat.
+const CODE_EMAILS_MAX: u32 = 5;
+
+impl EmailVerification {
+    /// Returns true if the code can still verify `address`.
+    pub fn is_open(&self, address: &str, now: Millis) -> bool {
+        self.address == address && now < self.expires_at && self.wrong_codes < WRONG_CODES_MAX
+    }
+}
+
+impl State {
+    /// Queues an email with a code. It repeats a code that is still open, so either email works.
+    pub(crate) fn send_verification_code(&mut self, id: &ChatId) -> Result<Answer, Reject> {
+        self.check_visitor_chat(id)?;
+        let chat = self.chat(id)?;
+        let address = chat.details.email.clone();
+        if address.is_empty() {
+            let problem = format!("chat '{id}' has no email address; set it first");
+            return Err(Reject::Conflict(problem));
+        }
+        if chat.details.email_verified {
+            return Ok(Answer::Done);
+        }
+
+        let mut verification = chat.conversation.verification.clone().unwrap_or_default();
+        if verification.emails >= CODE_EMAILS_MAX {
+            return Err(Reject::Full {
+                field: "verification_codes".into(),
+                limit: CODE_EMAILS_MAX.into(),
+                retry_ms: 0,
+            });
+        }
+
+        if !verification.is_open(&address, self.meta.now) {
+            verification.address.clone_from(&address);
+            verification.index = self.meta.index;
+            verification.wrong_codes = 0;
+        }
+        verification.emails += 1;
+        verification.expires_at = self.meta.now + CODE_LIFETIME_MS;
+
+        let kind = EmailKind::Verification;
+        self.queue_email(id, Email { kind, address }, 0..=0)?;
+        self.edit_conversation(id, |c| c.verification = Some(verification));
+        self.update_history(id);
+        Ok(Answer::Done)
+    }
+
+    /// Counts a guess of the code with this index. A rejection does not depend on `is_correct`.
+    pub(crate) fn verify_email(
+        &mut self,
+        id: &ChatId,
+        index: u64,
+        is_correct: bool,
+    ) -> Result<Answer, Reject> {
+        let chat = self.chat(id)?;
+        let mut details = (*chat.details).clone();
+        let verification = chat.conversation.verification.as_ref();
+        if !verification
+            .is_some_and(|v| v.index == index && v.is_open(&details.email, self.meta.now))
+        {
+            return Err(Reject::Conflict(format!(
+                "chat '{id}' has no valid code: it expired, or was guessed wrong \
+                 {WRONG_CODES_MAX} times; ask for a new one"
+            )));
+        }
+
+        self.edit_conversation(id, |c| match &mut c.verification {
+            Some(verification) if is_correct => verification.expires_at = 0,
+            Some(verification) => verification.wrong_codes += 1,
+            None => {}
+        });
+        if is_correct {
+            details.email_verified = true;
+            self.set_contact_details(id, details);
+        }
+
+        self.update_history(id);
+        Ok(Answer::Done)
+    }
+}

@@ -1,0 +1,125 @@
+//! Limits the email that one source can cause. Each node counts for itself.
+
+use std::net::IpAddr;
+use std::num::NonZeroU32;
+use std::time::Duration;
+
+use governor::clock::MonotonicClock;
+use governor::state::keyed::HashMapStateStore;
+use governor::{Quota, RateLimiter};
+use tonic::Status;
+
+use crate::base::address::normalize_mailbox;
+use crate::base::metrics;
+use crate::base::status::{StatusReason, status_with_reason};
+
+/// Number of sources in a limit above which idle ones are forgotten.
+const SOURCES_MAX: usize = 10_000;
+
+/// A token bucket per source.
+struct SourceLimit {
+    buckets: RateLimiter<String, HashMapStateStore<String>, MonotonicClock>,
+    /// Completes "too many emails".
+    scope: &'static str,
+}
+
+impl SourceLimit {
+    fn new(scope: &'static str, burst: u32, refill_minutes: u64) -> Self {
+        let quota = Quota::with_period(Duration::from_mins(refill_minutes));
+        let quota = quota.unwrap_or(Quota::per_minute(NonZeroU32::MIN));
+        let quota = quota.allow_burst(NonZeroU32::new(burst).unwrap_or(NonZeroU32::MIN));
+        Self {
+            buckets: RateLimiter::hashmap_with_clock(quota, MonotonicClock),
+            scope,
+        }
+    }
+
+    fn admit(&self, source: String) -> Result<(), Status> {
+        let admitted = self.buckets.check_key(&source);
+        if self.buckets.len() > SOURCES_MAX {
+            self.buckets.retain_recent();
+        }
+
+        admitted.map_err(|_| {
+            metrics::observe_rejection("call", "rate_limit");
+            let problem = format!("too many emails {}; try again later", self.scope);
+            status_with_reason(StatusReason::Limit, problem)
+        })
+    }
+}
+
+/// The origin of a visitor's request for email.
+#[derive(Clone, Debug)]
+pub(super) struct EmailSource {
+    /// `None` for a gateway, which calls for many visitors.
+    pub(super) client: Option<IpAddr>,
+    /// Names the person across their chats; empty = unknown.
+    pub(super) contact: String,
+}
+
+/// The limits on transcripts, codes, changes of address and replies.
+pub(super) struct EmailLimits {
+    clients: SourceLimit,
+    contacts: SourceLimit,
+    recipients: SourceLimit,
+    repliers: SourceLimit,
+}
+
+impl EmailLimits {
+    pub(super) fn new() -> Self {
+        Self {
+            // An office shares one address.
+            clients: SourceLimit::new("from your network", 60, 1),
+            contacts: SourceLimit::new("for one visitor", 10, 10),
+            // Below the outbox's limit on a mailbox, so that a flood leaves room for answers.
+            recipients: SourceLimit::new("to this address", 8, 120),
+            repliers: SourceLimit::new("from this mailbox", 20, 10),
+        }
+    }
+
+    /// Counts a request that sends an email or names an address for later ones.
+    pub(super) fn admit_source(&self, source: EmailSource) -> Result<(), Status> {
+        if !source.contact.is_empty() {
+            self.contacts.admit(source.contact)?;
+        }
+        source
+            .client
+            .map_or(Ok(()), |client| self.clients.admit(client.to_string()))
+    }
+
+    /// Counts a transcript or a code for its recipient.
+    pub(super) fn admit_recipient(&self, address: &str) -> Result<(), Status> {
+        self.recipients.admit(normalize_mailbox(address))
+    }
+
+    /// Counts a reply to an email that went to `address`. It ends the loops that headers miss.
+    pub(super) fn admit_reply(&self, address: &str) -> Result<(), Status> {
+        self.repliers.admit(normalize_mailbox(address))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_contacts_do_not_escape_the_limit_of_their_network() {
+        let limits = EmailLimits::new();
+        let admitted = (0..120).filter(|number| {
+            let source = EmailSource {
+                client: Some(IpAddr::from([192, 0, 2, 1])),
+                contact: format!("contact-{number}"),
+            };
+            limits.admit_source(source).is_ok()
+        });
+        assert_eq!(admitted.count(), 60);
+    }
+
+    #[test]
+    fn spellings_of_a_recipient_share_a_limit() {
+        let limits = EmailLimits::new();
+        let addresses = (0..120).map(|number| format!("An.na+{number}@example.com"));
+        let admitted = addresses.filter(|address| limits.admit_recipient(address).is_ok());
+        assert_eq!(admitted.count(), 8);
+    }
+}

@@ -1,0 +1,208 @@
+//! Replies by email, the verification of addresses, and the limits on email that visitors cause.
+
+mod limits;
+mod receive;
+mod verification;
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::State;
+use axum::response::IntoResponse as _;
+use axum::routing::any;
+use lettre::Address;
+use meridian_proto::livechat::v1::email_service_server::EmailService;
+use meridian_proto::livechat::v1::{ReceiveEmailRequest, ReceiveEmailResponse};
+use meridian_routing::ids::ChatId;
+use meridian_routing::state::Chat;
+use tokio::sync::Semaphore;
+use tonic::codegen::http::header;
+use tonic::{Request, Response, Status};
+
+use self::limits::{EmailLimits, EmailSource};
+use super::{origin_of, principal_of};
+use crate::admission::access::widget::WidgetVisit;
+use crate::admission::access::{Principal, Scope};
+use crate::base::protocol::{EMAIL_BYTES_MAX, EMAIL_PATH};
+use crate::base::settings::NodeSettings;
+use crate::base::status::{invalid, overloaded, permission_denied};
+use crate::engine::convert::command::RequestKey;
+use crate::engine::driver::{Driver, WriteOrigin};
+use crate::engine::history::HistoryReader;
+use crate::features::attachments::AttachmentStore;
+
+/// Number of received emails that are parsed and stored at once.
+const RECEIVING_MAX: usize = 4;
+
+/// Implements `EmailService`, and the parts of other services that cause email.
+pub struct EmailHandler {
+    driver: Arc<Driver>,
+    history: HistoryReader,
+    attachments: Option<Arc<AttachmentStore>>,
+    /// The sender of email; `None` if this node sends none.
+    from: Option<Address>,
+    reply_to: Option<Address>,
+    limits: EmailLimits,
+    receiving: Semaphore,
+}
+
+/// The caller of a method that causes email or receives it.
+pub(super) struct EmailCaller {
+    principal: Arc<Principal>,
+    in_widget: bool,
+    origin: WriteOrigin,
+}
+
+impl EmailCaller {
+    pub(super) fn from_request<T>(request: &Request<T>) -> Self {
+        Self {
+            principal: principal_of(request),
+            in_widget: WidgetVisit::from_request(request).is_some(),
+            origin: WriteOrigin {
+                visitor: true,
+                ..origin_of(request)
+            },
+        }
+    }
+
+    fn to_source(&self, contact: &str) -> EmailSource {
+        let is_gateway = self.principal.scope == Scope::Any && !self.principal.name.is_empty();
+        let client = self.origin.source.and_then(|source| source.address);
+        EmailSource {
+            client: client.filter(|_| !is_gateway),
+            contact: contact.to_owned(),
+        }
+    }
+
+    /// Rejects the credentials that a visitor's browser can have.
+    fn check_mail_server(&self) -> Result<(), Status> {
+        if self.in_widget || !matches!(self.principal.scope, Scope::Any | Scope::One(_)) {
+            return Err(permission_denied(
+                "only an API key or a certificate may deliver email",
+            ));
+        }
+        Ok(())
+    }
+}
+
+impl EmailHandler {
+    /// Creates the service.
+    pub fn new(
+        driver: Arc<Driver>,
+        history: HistoryReader,
+        attachments: Option<Arc<AttachmentStore>>,
+        settings: &NodeSettings,
+    ) -> Self {
+        Self {
+            driver,
+            history,
+            attachments,
+            from: settings.email.email_from.clone().map(|from| from.email),
+            reply_to: settings.email.email_reply_to.clone(),
+            limits: EmailLimits::new(),
+            receiving: Semaphore::new(RECEIVING_MAX),
+        }
+    }
+
+    /// Adds the route that takes an email as its body. The web layer has checked the HTTP method.
+    pub(crate) fn add_route(self: Arc<Self>, router: Router) -> Router {
+        router.route(EMAIL_PATH, any(post_email).with_state(self))
+    }
+
+    /// Returns true if a request has been applied already. Its retry counts against no limit.
+    pub(super) fn is_retry(&self, actor: &str, key: &RequestKey) -> bool {
+        self.driver
+            .state()
+            .requests()
+            .find(actor, &key.id)
+            .is_some()
+    }
+
+    /// Counts a transcript or a code that a visitor asks for.
+    pub(super) fn admit_email(
+        &self,
+        caller: &EmailCaller,
+        chat: &Chat,
+        address: &str,
+    ) -> Result<(), Status> {
+        self.admit_address(caller, name_contact(chat))?;
+        self.limits.admit_recipient(address)
+    }
+
+    /// Counts a visitor's change of a chat's address.
+    pub(super) fn admit_change(
+        &self,
+        caller: &EmailCaller,
+        chat: &ChatId,
+        address: &str,
+    ) -> Result<(), Status> {
+        let chat = self.driver.state().chats().get(chat).cloned();
+        match chat {
+            Some(chat) if !address.is_empty() && chat.details.email != address => {
+                self.admit_address(caller, name_contact(&chat))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Counts a new address that a visitor gives. `contact` may be empty.
+    pub(super) fn admit_address(&self, caller: &EmailCaller, contact: &str) -> Result<(), Status> {
+        if self.from.is_none() {
+            return Ok(());
+        }
+        self.limits.admit_source(caller.to_source(contact))
+    }
+
+    async fn receive_body(
+        &self,
+        request: axum::extract::Request,
+    ) -> Result<ReceiveEmailResponse, Status> {
+        let request = Request::from_http(request);
+        let caller = EmailCaller::from_request(&request);
+        caller.check_mail_server()?;
+
+        let body = axum::body::to_bytes(request.into_inner(), EMAIL_BYTES_MAX).await;
+        let body = body.map_err(|error| {
+            if error.to_string().contains("length limit") {
+                return invalid("message", &format!("has more than {EMAIL_BYTES_MAX} bytes"));
+            }
+            overloaded("the email did not arrive whole; retry")
+        })?;
+        self.receive(&caller, &body).await
+    }
+}
+
+/// Returns the key under which a chat's visitor is limited.
+fn name_contact(chat: &Chat) -> &str {
+    match chat.visitor.as_str() {
+        "" => chat.id.as_str(),
+        contact => contact,
+    }
+}
+
+async fn post_email(
+    State(handler): State<Arc<EmailHandler>>,
+    request: axum::extract::Request,
+) -> axum::response::Response {
+    match handler.receive_body(request).await {
+        Ok(response) => {
+            let json = serde_json::to_string(&response).unwrap_or_default();
+            ([(header::CONTENT_TYPE, "application/json")], json).into_response()
+        }
+        Err(status) => status.into_http(),
+    }
+}
+
+#[tonic::async_trait]
+impl EmailService for EmailHandler {
+    async fn receive_email(
+        &self,
+        request: Request<ReceiveEmailRequest>,
+    ) -> Result<Response<ReceiveEmailResponse>, Status> {
+        let caller = EmailCaller::from_request(&request);
+        caller.check_mail_server()?;
+
+        let response = self.receive(&caller, &request.get_ref().message).await?;
+        Ok(Response::new(response))
+    }
+}

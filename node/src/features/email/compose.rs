@@ -1,0 +1,313 @@
+//! Composes the emails of the outbox.
+//!
+//! Anybody can type a stranger's address. A visitor's own words, and their name, therefore go only
+//! to the chat's verified address. Links and reply addresses go only to the chat's address.
+
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use jiff::tz::{TimeZone, TimeZoneDatabase};
+use lettre::message::header::{HeaderName, HeaderValue};
+use lettre::message::{Mailbox, MultiPart};
+use lettre::{Address, Message};
+use meridian_routing::ids::Millis;
+use meridian_routing::model::conversation::{ConversationEntry, ScanVerdict};
+use meridian_routing::model::outbox::{Delivery, DeliveryId, Email, EmailKind};
+use meridian_routing::state::{Chat, State};
+
+use super::brand::{choose_words, find_brand};
+use super::code::derive_code;
+use super::letter::{Brand, Letter, LetterMessage};
+use super::reply_address::sign_reply_address;
+use super::smtp::to_ascii_domain;
+use super::words::Words;
+use crate::base::address::{normalize_address, parse_recipient};
+use crate::base::delivery::DeliveryError;
+use crate::base::settings::NodeSettings;
+use crate::engine::driver::{Driver, WriteError};
+use crate::engine::grants::{disguise_email_id, issue_chat_link};
+use crate::engine::history::{HistoryError, HistoryReader};
+use crate::features::contacts::THREAD_KEPT_MS;
+use crate::features::transcript::direction::{remove_direction_controls, replace_controls};
+use crate::features::transcript::{TranscriptReader, is_by_visitor};
+
+/// An email ends with the page that reaches this much text.
+const BODY_BYTES: usize = 64 << 10;
+/// Ask for no out-of-office reply: RFC 3834, and Exchange's own header.
+const AUTOMATIC_HEADERS: [(&str, &str); 2] = [
+    ("Auto-Submitted", "auto-generated"),
+    ("X-Auto-Response-Suppress", "OOF, AutoReply"),
+];
+
+/// Composes email.
+pub(crate) struct Mailer {
+    history: HistoryReader,
+    from: Mailbox,
+    reply_to: Option<Address>,
+    public_url: String,
+}
+
+/// An email in preparation, with everything that it takes from the state.
+struct EmailDraft {
+    chat: Arc<Chat>,
+    kind: EmailKind,
+    words: Words,
+    brand: Brand,
+    zone: TimeZone,
+    /// True if the recipient is the chat's verified address.
+    is_verified: bool,
+    /// The code, if the recipient has an open verification.
+    code: Option<String>,
+    link: Option<String>,
+    reply_to: Option<Address>,
+    message_id: String,
+    /// The id that all emails of the chat refer to, so that they form one thread.
+    thread_id: String,
+}
+
+impl Mailer {
+    /// Creates the mailer if email is configured.
+    pub(crate) fn new(history: HistoryReader, settings: &NodeSettings) -> Option<Self> {
+        Some(Self {
+            history,
+            from: settings.email.email_from.clone()?,
+            reply_to: settings.email.email_reply_to.clone(),
+            public_url: settings.web.public_url.clone().unwrap_or_default(),
+        })
+    }
+
+    /// Composes an email. Returns `None` if its messages are read, removed or erased, or if its
+    /// code has ended.
+    pub(crate) async fn compose_email(
+        &self,
+        driver: &Driver,
+        id: &DeliveryId,
+        delivery: &Delivery,
+        email: &Email,
+    ) -> Result<Option<Message>, DeliveryError> {
+        let to = parse_recipient(&email.address);
+        let to = to.ok_or_else(|| DeliveryError::Permanent("the address is invalid".into()))?;
+        let Some(chat) = self.history.find_chat(&id.chat).await? else {
+            return Ok(None);
+        };
+
+        let now = driver.now();
+        let draft = self.prepare_draft(&driver.state(), chat, id, email, now);
+        let draft = draft.ok_or(WriteError::Starting)?;
+        let letter = match email.kind {
+            EmailKind::Verification => draft.write_code(),
+            _ => draft.write_messages(&self.history, delivery).await?,
+        };
+
+        let message = letter.map(|letter| self.build_message(&draft, &letter, to, delivery.due));
+        let message = message.transpose();
+        message.map_err(|error| DeliveryError::Permanent(error.to_string()))
+    }
+
+    /// Returns `None` if the cluster has no secret yet.
+    fn prepare_draft(
+        &self,
+        state: &State,
+        chat: Arc<Chat>,
+        id: &DeliveryId,
+        email: &Email,
+        now: Millis,
+    ) -> Option<EmailDraft> {
+        let is_own = normalize_address(&chat.details.email) == normalize_address(&email.address);
+        let continues = is_own && email.kind != EmailKind::Verification;
+        let link = issue_chat_link(&chat, state, now + THREAD_KEPT_MS).filter(|_| continues);
+        let mailbox = self.reply_to.as_ref().filter(|_| continues);
+        let verification = chat.conversation.verification.as_deref();
+        let verification = verification.filter(|open| open.is_open(&email.address, now));
+        let zone = TimeZoneDatabase::bundled().get(&chat.visit.time_zone);
+        let thread = DeliveryId {
+            chat: id.chat.clone(),
+            index: 0,
+        };
+
+        Some(EmailDraft {
+            kind: email.kind,
+            words: choose_words(state, &chat),
+            brand: find_brand(state, &chat),
+            zone: zone.unwrap_or(TimeZone::UTC),
+            is_verified: is_own && chat.details.email_verified,
+            code: verification.and_then(|open| derive_code(&chat.id, open, state)),
+            link: link.map(|path| format!("{}{path}", self.public_url)),
+            reply_to: mailbox.and_then(|mailbox| sign_reply_address(mailbox, &chat, state)),
+            message_id: self.format_message_id(state, id)?,
+            thread_id: self.format_message_id(state, &thread)?,
+            chat,
+        })
+    }
+
+    fn format_message_id(&self, state: &State, id: &DeliveryId) -> Option<String> {
+        Some(format!(
+            "<{}@{}>",
+            disguise_email_id(state, id)?,
+            self.from.email.domain()
+        ))
+    }
+
+    fn build_message(
+        &self,
+        draft: &EmailDraft,
+        letter: &Letter,
+        to: Address,
+        due: Millis,
+    ) -> Result<Message, lettre::error::Error> {
+        let team = remove_direction_controls(&replace_controls(&draft.brand.team));
+        let name = Some(self.from.name.clone().unwrap_or(team));
+        let mut message = Message::builder()
+            .from(Mailbox::new(name.clone(), self.from.email.clone()))
+            .to(to_ascii_domain(to).into())
+            .subject(replace_controls(&letter.subject))
+            .message_id(Some(draft.message_id.clone()))
+            .date(UNIX_EPOCH + Duration::from_millis(due.unsigned_abs()));
+
+        let language = ("Content-Language", draft.words.language());
+        for (name, value) in AUTOMATIC_HEADERS.into_iter().chain([language]) {
+            let name = HeaderName::new_from_ascii_str(name);
+            message = message.raw_header(HeaderValue::new(name, value.to_owned()));
+        }
+        if let Some(address) = draft.reply_to.clone() {
+            message = message.reply_to(Mailbox::new(name, to_ascii_domain(address)));
+        }
+        if draft.kind != EmailKind::Verification {
+            let thread = &draft.thread_id;
+            message = message
+                .in_reply_to(thread.clone())
+                .references(thread.clone());
+        }
+
+        message.multipart(MultiPart::alternative_plain_html(
+            letter.render_text(&draft.words),
+            letter.render_html(&draft.words, &draft.brand),
+        ))
+    }
+}
+
+impl EmailDraft {
+    /// Returns a text whose only placeholder is the team.
+    fn format_text(&self, key: &str) -> String {
+        self.words.format(key, &[("team", &self.brand.team)])
+    }
+
+    fn format_greeting(&self) -> String {
+        let name = self.chat.details.name.as_str();
+        if !self.is_verified || name.is_empty() {
+            return self.format_text("hello");
+        }
+        self.words.format("hello_name", &[("name", name)])
+    }
+
+    fn write_code(&self) -> Option<Letter> {
+        let code = self.code.as_deref()?;
+        let values = [("code", code), ("team", &self.brand.team)];
+
+        Some(Letter {
+            subject: self.words.format("code_subject", &values),
+            greeting: self.format_greeting(),
+            intro: self.format_text("code_intro"),
+            code: Some(code.to_owned()),
+            notes: vec![self.format_text("code_note")],
+            footer: vec![self.format_text("footer")],
+            ..Letter::default()
+        })
+    }
+
+    /// Writes the unread answers or a transcript. Returns `None` if no answer is unread.
+    async fn write_messages(
+        &self,
+        history: &HistoryReader,
+        delivery: &Delivery,
+    ) -> Result<Option<Letter>, HistoryError> {
+        let is_transcript = self.kind == EmailKind::Transcript;
+        let (subject, intro, read) = if is_transcript {
+            ("transcript_subject", "transcript_intro", 0)
+        } else {
+            (
+                "unread_subject",
+                "unread_intro",
+                self.chat.conversation.visitor_read,
+            )
+        };
+
+        let numbers = delivery.first_number.max(read + 1)..=delivery.last_number;
+        let mut reader = TranscriptReader::for_visitor(self.chat.clone(), numbers);
+        let messages = self.read_messages(history, &mut reader).await?;
+        if messages.is_empty() && !is_transcript {
+            return Ok(None);
+        }
+
+        let mut notes = Vec::new();
+        if !reader.is_finished() {
+            notes.push(self.format_text("shortened"));
+        }
+        if is_transcript && !self.is_verified {
+            notes.push(self.format_text("answers_only"));
+        }
+
+        let zone = [("zone", self.zone.iana_name().unwrap_or("UTC"))];
+        Ok(Some(Letter {
+            subject: self.format_text(subject),
+            greeting: self.format_greeting(),
+            intro: self.format_text(intro),
+            code: None,
+            messages,
+            notes,
+            link: self.link.clone(),
+            accepts_reply: self.reply_to.is_some(),
+            footer: vec![
+                self.format_text("footer"),
+                self.words.format("time_zone", &zone),
+            ],
+        }))
+    }
+
+    async fn read_messages(
+        &self,
+        history: &HistoryReader,
+        reader: &mut TranscriptReader,
+    ) -> Result<Vec<LetterMessage>, HistoryError> {
+        let shows_visitor = self.kind == EmailKind::Transcript && self.is_verified;
+        let mut messages = Vec::new();
+        let mut bytes = 0;
+
+        while !reader.is_finished() && bytes < BODY_BYTES {
+            let page = reader.read_page(history).await?.into_iter();
+            let shown = page.filter(|line| shows_visitor || !is_by_visitor(&line.entry));
+            for message in shown.filter_map(|line| self.present_entry(line.entry)) {
+                bytes += message.text.len() + message.date.len();
+                messages.push(message);
+            }
+        }
+        Ok(messages)
+    }
+
+    /// Returns `None` for an entry without text or file.
+    fn present_entry(&self, entry: ConversationEntry) -> Option<LetterMessage> {
+        let by_visitor = is_by_visitor(&entry);
+        let content = entry.content?;
+        let file = content.attachment.map(|file| {
+            let is_blocked = file.verdict == ScanVerdict::Blocked;
+            let key = if is_blocked { "file_refused" } else { "file" };
+            self.words.format(key, &[("name", &file.name)])
+        });
+        if content.text.is_empty() && file.is_none() {
+            return None;
+        }
+
+        let author = match entry.author?.name {
+            _ if by_visitor => self.format_text("you"),
+            name if name.is_empty() => self.brand.team.clone(),
+            name => name,
+        };
+        Some(LetterMessage {
+            author,
+            by_visitor,
+            date: self.words.format_date(entry.at, &self.zone),
+            text: content.text,
+            file,
+        })
+    }
+}

@@ -1,0 +1,191 @@
+//! Tests with replies in the formats of common mail programs.
+
+use super::quotes::split_quote;
+use super::*;
+
+fn parse(headers: &str, body: &str) -> IncomingEmail {
+    let raw = format!("From: Kim <kim@example.com>\nTo: reply+a@acme.example\n{headers}\n\n{body}");
+    IncomingEmail::parse(raw.replace('\n', "\r\n").as_bytes()).unwrap()
+}
+
+#[test]
+fn folds_marked_quotes_with_their_attribution() {
+    for attribution in [
+        // Gmail
+        "On Fri, Dec 25, 2026 at 2:03\u{202f}PM Acme <help@acme.example> wrote:\n",
+        "On Fri, Dec 25, 2026 at 2:03 PM Acme Support International <\nhelp@acme.example> wrote:\n",
+        "Am Fr., 25. Dez. 2026 um 14:03 Uhr schrieb Acme Support <help@acme.example\n>:\n",
+        "El vie, 25 dic 2026 a las 14:03, Acme (<help@acme.example>)\nescribió:\n",
+        "Le ven. 25 déc. 2026 à 14:03, Acme <help@acme.example> a\nécrit :\n",
+        "Acme <help@acme.example> escreveu (sexta, 25/12/2026 à(s) 14:03):\n",
+        "pt., 25 gru 2026 o 14:03 Acme <help@acme.example> napisał(a):\n",
+        "2026年12月25日(金) 14:03 Acme <help@acme.example>:\n",
+        "Acme <help@acme.example> 于2026年12月25日周五 14:03写道：\n",
+        "\u{202b}في الجمعة، 25 ديسمبر 2026 في 2:03 م كتب \u{202a}Acme\u{202c} <help@acme.example>:\u{202c}\n",
+        // Thunderbird
+        "On 12/25/26 14:03, Acme wrote:",
+        "Am 25.12.26 um 14:03 schrieb Acme:",
+        "Den 2026-12-25 kl. 14:03, skrev Acme:",
+        // Apple Mail
+        "> On 25 Dec 2026, at 14:03, Acme <help@acme.example> wrote:\n>",
+        "> 25. des. 2026 kl. 14:03 skrev Acme <help@acme.example>:\n>",
+    ] {
+        let quote = format!("{attribution}\n> Anna: Which order?\n>\n> Continue the chat");
+        let expected = ("Order 77.\n\nKim".to_owned(), quote.clone());
+
+        let above = split_quote(&format!("Order 77.\n\nKim\n\n{quote}\n\n"));
+        let around = split_quote(&format!("Order 77.\n\n{quote}\n\nKim\n"));
+        let below = split_quote(&format!("{quote}\n\nOrder 77.\n\nKim\n"));
+        assert_eq!([&above, &around, &below], [&expected; 3]);
+    }
+}
+
+#[test]
+fn folds_unmarked_quotes_from_their_heading() {
+    for heading in [
+        "________________________________\nFrom: Acme <help@acme.example>\n\
+         Sent: Friday, December 25, 2026 2:03 PM\nTo: Kim <kim@example.com>\nSubject: New messages",
+        "-----Ursprüngliche Nachricht-----\nVon: Acme <help@acme.example>\n\
+         Gesendet: Freitag, 25. Dezember 2026 14:03\nAn: kim@example.com\nBetreff: Neue Nachrichten",
+        "De\u{a0}: Acme <help@acme.example>\nEnvoyé\u{a0}: vendredi 25 décembre 2026 14:03\n\
+         À\u{a0}: Kim\nObjet\u{a0}: Nouveaux messages",
+        "*Från:* Acme\n*Skickat:* den 25 december 2026 14:03\n*Till:* kim@example.com\n*Ämne:* Nya",
+        "差出人: Acme <help@acme.example>\n送信日時: 2026年12月25日 14:03\n宛先: Kim\n件名: 新着",
+        "发件人：Acme <help@acme.example>\n发送时间：2026年12月25日 14:03\n收件人：Kim\n主题：新消息",
+        "    On Friday, December 25, 2026 at 02:03:11 PM GMT+1, Acme <help@acme.example> wrote:",
+    ] {
+        let quote = format!("{heading}\n\nAnna: Which order?\n> older");
+        let split = split_quote(&format!("Order 77.\n\n{quote}\n"));
+        assert_eq!(split, ("Order 77.".to_owned(), quote));
+    }
+}
+
+#[test]
+fn keeps_text_that_only_resembles_a_quote() {
+    for text in [
+        "My trip:\nFrom: Oslo\nTo: Lisbon\nDate: 25.12.2026 14:03\nSeat: 7A",
+        "The terminal says:\n> error 7\nWhat does that mean?",
+        "On 12/25/26 14:03, Acme wrote:\n> Which order?\n77\n> Which colour?\nRed",
+    ] {
+        assert_eq!(split_quote(text), (text.to_owned(), String::new()));
+    }
+}
+
+#[test]
+fn reads_html_with_its_lines_links_and_quote() {
+    let email = parse(
+        "Content-Type: text/html; charset=utf-8",
+        "<html><head><style>p > a {}</style></head><!--[if mso]><b>x</b><![endif]-->\n\
+         <div dir=ltr>Gr&ouml;&szlig;e 7 < 8 & so<div>See\n<a href=\"https://a.example/?b&amp;c\">\
+         this</a></div></div><br><div>On Fri, Dec 25, 2026 at 2:03 PM Acme \
+         &lt;<a href=\"mailto:help@acme.example\">help@acme.example</a>&gt; wrote:<br></div>\
+         <blockquote><div>Which order?</div></blockquote></html>",
+    );
+
+    assert_eq!(
+        email.text,
+        "Größe 7 < 8 & so\nSee this <https://a.example/?b&c>"
+    );
+    assert!(
+        email.quoted_text.ends_with("> wrote:\n> Which order?"),
+        "{email:?}"
+    );
+}
+
+#[test]
+fn decodes_flowed_text_and_files() {
+    let email = parse(
+        "Content-Type: multipart/mixed; boundary=b",
+        "--b\nContent-Type: text/plain; charset=iso-8859-1; format=flowed\n\
+         Content-Transfer-Encoding: quoted-printable\n\nEine lange=20\nZeile, Gr=FC=DFe\n\
+         --b\nContent-Type: image/png\nContent-Disposition: inline\n\
+         Content-Transfer-Encoding: base64\n\nUE5H\n\
+         --b\nContent-Type: application/pdf\n\
+         Content-Disposition: attachment; filename*=UTF-8''gr%C3%B6%C3%9Fe.pdf\n\nPDF\n--b--\n",
+    );
+
+    let files: Vec<_> = email
+        .files
+        .iter()
+        .map(|f| (&*f.name, &*f.content))
+        .collect();
+    assert_eq!(email.text, "Eine lange Zeile, Grüße");
+    assert_eq!(
+        files,
+        [("attachment.png", &b"PNG"[..]), ("größe.pdf", b"PDF")]
+    );
+}
+
+#[test]
+fn recognizes_automatic_email() {
+    for header in [
+        "Auto-Submitted: Auto-Replied (vacation)",
+        "Precedence: bulk",
+        "X-Autoreply: yes",
+        "Return-Path: <>",
+        "Content-Type: multipart/report; report-type=delivery-status; boundary=b",
+    ] {
+        assert!(parse(header, "Away").is_automatic, "{header}");
+    }
+    assert!(!parse("Auto-Submitted: no", "Here").is_automatic);
+}
+
+#[test]
+fn a_repeated_delivery_has_the_same_id() {
+    let first = parse("Message-ID: <1@example.com>", "Yes");
+    let again = parse("Received: by mx2\nMessage-ID: <1@example.com>", "Yes\n");
+
+    assert_eq!(first.id, again.id);
+    assert_ne!(first.id, parse("Message-ID: <2@example.com>", "Yes").id);
+    assert_ne!(first.id, parse("Message-ID: <1@example.com>", "No").id);
+}
+
+#[test]
+fn finds_recipients_in_headers_of_the_envelope() {
+    let raw = "From kim@example.com Fri Dec 25 14:03:00 2026\nDelivered-To: Reply+A@acme.example\n\
+               Cc: \"Acme, Inc.\" <b@acme.example>,\n c@acme.example\n\nHi";
+    let email = IncomingEmail::parse(raw.as_bytes()).unwrap();
+
+    assert_eq!(
+        email.recipients,
+        ["reply+a@acme.example", "b@acme.example", "c@acme.example"]
+    );
+    assert!(IncomingEmail::parse(b"no email").is_none());
+}
+
+#[test]
+fn long_text_is_divided_without_loss() {
+    let text = "größer ".repeat(5_000) + &"語".repeat(9_000);
+    let quote = "> quoted\n".repeat(3_000);
+    let messages = split_into_messages(&text, &quote);
+
+    assert!(
+        messages
+            .iter()
+            .all(|message| message.text_bytes() <= MESSAGE_BYTES_MAX)
+    );
+    assert_eq!(messages.iter().map(|m| &*m.text).collect::<String>(), text);
+    assert_eq!(
+        messages.iter().map(|m| &*m.quoted_text).collect::<String>(),
+        quote
+    );
+    assert_eq!(split_into_messages("short", "> quoted").len(), 1);
+}
+
+#[test]
+fn only_a_failed_delivery_is_a_bounce() {
+    for (action, expected) in [("failed", Some("reply+b@acme.example")), ("delayed", None)] {
+        for kind in ["message/rfc822", "text/rfc822-headers"] {
+            let email = parse(
+                "Content-Type: multipart/report; report-type=delivery-status; boundary=b",
+                &format!(
+                    "--b\n\nSorry.\n--b\nContent-Type: message/delivery-status\n\n\
+                     Reporting-MTA: dns; mx.example.com\n\nAction: {action}\n\
+                     --b\nContent-Type: {kind}\n\nReply-To: Acme\n <reply+b@acme.example>\n\
+                     Subject: New messages\n\n--b--\n"
+                ),
+            );
+            assert_eq!(email.bounced_reply_to.as_deref(), expected, "{kind}");
+        }
+    }
+}

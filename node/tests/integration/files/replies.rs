@@ -1,0 +1,200 @@
+//! Tests replies by email: a real SMTP server gets the email, and curl posts the reply.
+
+use super::smtp::SmtpServer;
+use super::*;
+
+const ADDRESS: &str = "kim@example.com";
+
+/// A chat whose answer was mailed.
+struct MailedChat {
+    f: FilesFixture,
+    smtp: SmtpServer,
+    chat: String,
+    email: Value,
+}
+
+impl MailedChat {
+    async fn start(dir: &Path) -> Self {
+        let mut smtp = SmtpServer::new(dir);
+        smtp.listen("starttls", "smtp").await;
+        let mut flags = smtp.node_flags("smtp");
+        flags.push("--email-reply-to=Reply@example.com".into());
+
+        let mut f = FilesFixture::start(dir, &flags, 1).await;
+        let chat = f.start_chat("v1", ADDRESS).await;
+        f.send_text(&chat, &f.as_anna(), "Which order?").await;
+        let email = smtp.next_email().await;
+        Self {
+            f,
+            smtp,
+            chat,
+            email,
+        }
+    }
+
+    fn reply_address(&self) -> String {
+        text_of(&self.email["reply_to"])
+    }
+
+    /// Posts an email to the second node.
+    async fn post(&self, to: &str, headers: &str, body: &str) -> CurlResponse {
+        let file = self.f.dir.join(unique_id());
+        let raw = format!("From: Kim <{ADDRESS}>\nTo: Help <{to}>\n{headers}\n\n{body}\n");
+        std::fs::write(&file, raw).unwrap();
+        curl(&[
+            "--data-binary",
+            &format!("@{}", file.display()),
+            &self.f.url(1, "/email"),
+        ])
+        .await
+    }
+
+    /// Replies with a `Message-ID` that depends on the text alone.
+    async fn reply(&self, text: &str) -> CurlResponse {
+        self.post(&self.reply_address(), "Message-ID: <1@example.com>", text)
+            .await
+    }
+
+    async fn list_mailed(&self, chat: &str) -> Vec<Value> {
+        let page = self
+            .f
+            .call("FileService/GetTranscript", json!({"chatId": chat}))
+            .await;
+        let entries = page["lines"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|line| line["entry"].clone());
+        entries.filter(|entry| entry["byEmail"] == true).collect()
+    }
+
+    async fn read_chat(&self, chat: &str) -> Value {
+        self.f
+            .call("SupervisorService/GetChat", json!({"chatId": chat}))
+            .await["chat"]
+            .take()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reply_joins_its_chat_once_with_its_quote_and_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut m = MailedChat::start(dir.path()).await;
+    let address = m.reply_address();
+    assert!(address.find('@').unwrap() <= 64, "{address}");
+    assert!(text_of(&m.email["html"]).contains("Or reply to this email."));
+
+    let quote: Vec<_> = text_of(&m.email["text"])
+        .lines()
+        .map(|line| format!("> {line}"))
+        .collect();
+    let body = format!(
+        "--b\n\nOrder 77, card 4111 1111 1111 1111\n\nOn 12/25/26 14:03, Help wrote:\n{}\n\
+         > 4111111111111111\n--b\nContent-Disposition: attachment; filename=bill.txt\n\nBILL\n\
+         --b\nContent-Disposition: attachment; filename=setup.exe\n\nMZ\n--b--",
+        quote.join("\n")
+    );
+    let headers = "Content-Type: multipart/mixed; boundary=b";
+    let stored = expect_json(m.post(&address.to_uppercase(), headers, &body).await);
+    assert_eq!(
+        stored,
+        json!({"result": "EMAIL_RESULT_STORED", "chatId": m.chat})
+    );
+
+    let entries = m.list_mailed(&m.chat).await;
+    let quoted = text_of(&entries[0]["quotedText"]);
+    assert_eq!(entries[0]["text"], "Order 77, card **** **** **** 1111");
+    assert!(
+        quoted.contains("Which order?") && quoted.contains("#link=…\n"),
+        "{quoted}"
+    );
+    assert!(quoted.ends_with("************1111"), "{quoted}");
+    assert_eq!(entries[2]["text"], "[File not accepted: setup.exe]");
+    let file = format!("chat_id={}&number={}", m.chat, entries[1]["number"]);
+    assert_eq!(m.f.download_file(&file).await.body, "BILL");
+
+    // The core has forgotten the first sender after these.
+    for number in 0..9 {
+        expect_json(m.reply(&format!("more {number}")).await);
+    }
+    let repeated = expect_json(m.post(&address, headers, &body).await);
+    assert_eq!(repeated["result"], "EMAIL_RESULT_DUPLICATE");
+    let away = expect_json(
+        m.post(&address, "Auto-Submitted: auto-replied", "Away")
+            .await,
+    );
+    assert_eq!(away["result"], "EMAIL_RESULT_AUTOMATIC");
+    assert_fails(m.reply(&"long ".repeat(70_000)).await, 429, "too long");
+    assert_eq!(m.list_mailed(&m.chat).await.len(), 12);
+
+    m.f.send_text(&m.chat, &m.f.as_anna(), "Thanks").await;
+    let second = m.smtp.next_email().await;
+    assert!(second["references"].is_string());
+    assert_eq!(second["references"], m.email["references"]);
+
+    let forged = address.replace(&m.chat, &m.f.start_chat("v2", ADDRESS).await);
+    assert_fails(
+        m.post(&forged, "Subject: Hi", "Forged").await,
+        404,
+        "belongs to no chat",
+    );
+    expect_json(m.f.set_address(&m.chat, "other@example.com").await);
+    assert_fails(m.reply("Stale").await, 404, "belongs to no chat");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replies_after_the_close_share_one_linked_chat_until_their_limit() {
+    let dir = tempfile::tempdir().unwrap();
+    let m = MailedChat::start(dir.path()).await;
+    m.f.close_chat(&m.chat).await;
+
+    let (first, second) = tokio::join!(m.reply("One"), m.reply("Two"));
+    let next = text_of(&expect_json(first)["chatId"]);
+    assert_ne!(next, m.chat);
+    assert_eq!(expect_json(second)["chatId"], next);
+    assert_eq!(m.list_mailed(&next).await.len(), 2);
+
+    let old = m.read_chat(&m.chat).await;
+    let new = m.read_chat(&next).await;
+    assert_eq!(new["contactId"], old["contactId"]);
+    assert_eq!(new["contactDetails"]["email"], ADDRESS);
+    assert!(["One", "Two"].contains(&&*text_of(&new["topic"])), "{new}");
+
+    // A responder without headers.
+    for number in 3..=20 {
+        expect_json(m.reply(&format!("I am away ({number})")).await);
+    }
+    assert_fails(m.reply("I am away (21)").await, 429, "from this mailbox");
+
+    m.f.close_chat(&next).await;
+    let repeated = expect_json(m.reply("One").await);
+    assert_eq!(
+        repeated,
+        json!({"result": "EMAIL_RESULT_DUPLICATE", "chatId": next})
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_bounce_marks_the_answer_as_failed() {
+    let dir = tempfile::tempdir().unwrap();
+    let m = MailedChat::start(dir.path()).await;
+    let has_delivery = async |wanted: &str| m.read_chat(&m.chat).await["answerDelivery"] == wanted;
+    wait_until("it is mailed", async || {
+        has_delivery("ANSWER_DELIVERY_MAILED").await
+    })
+    .await;
+
+    let report = format!(
+        "--b\nContent-Type: message/delivery-status\n\nAction: failed\n\
+         --b\nContent-Type: text/rfc822-headers\n\nReply-To: {}\n\n--b--",
+        m.reply_address()
+    );
+    let headers = "Content-Type: multipart/report; boundary=b";
+    expect_json(m.post("help@example.com", headers, &report).await);
+
+    wait_until("it failed", async || {
+        has_delivery("ANSWER_DELIVERY_FAILED").await
+    })
+    .await;
+    assert!(m.list_mailed(&m.chat).await.is_empty());
+}
