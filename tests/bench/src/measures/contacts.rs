@@ -167,7 +167,8 @@ impl ContactNode {
             .pid(0)
             .context("the node is not running")?;
         self.memory_mib.push(resident_mib(pid)?);
-        Ok(self.cluster.nodes.kill(0).await?)
+        self.cluster.nodes.kill(0).await?;
+        Ok(())
     }
 
     /// Checks that the node has its pending chats, and recognises a contact who returns.
