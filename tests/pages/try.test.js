@@ -78,7 +78,9 @@ describe("meridian try", () => {
     await email.frameLocator("iframe").getByRole("link", { name: "Continue the chat" }).click();
     await (await opened).getByText("Order 77").waitFor();
 
-    const foreign = await fetch(findAddress("mailbox"), { headers: { origin: "https://a.example" } });
+    const foreign = await fetch(findAddress("mailbox"), {
+      headers: { origin: "https://a.example" },
+    });
     assert.equal(foreign.status, 403);
 
     const receive = (key, input) => {

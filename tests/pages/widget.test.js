@@ -92,7 +92,9 @@ describe("the widget", () => {
     await visitor.frame.waitForSelector("footer textarea:focus");
     await press("a", "Shift+Enter", "b", "Enter");
     await visitor.waitForThread(["a\nb"]);
-    await agent.act({ endChat: { chatId: (await agent.accept()).chatId } });
+    await agent.accept();
+    await agent.say("c");
+    await agent.act({ endChat: { chatId: agent.chatId } });
     await visitor.waitForText("How did we do?");
     await press(...Array(4).fill("Shift+Tab"), "Space", "Enter");
     await visitor.waitForText("Thank you!");

@@ -28,6 +28,7 @@ import {
   details,
   ended,
   isInLine,
+  isMine,
   isRunning,
   isTeamAway,
   outlook,
@@ -151,12 +152,21 @@ async function saveTranscript() {
   Object.assign(document.createElement("a"), { href: url, download: "", target: "_blank" }).click();
 }
 
+/** Returns false if the staff has not written. Such a chat cannot be rated. */
+function isAnswered() {
+  const entries = current.value?.store.messages.entries.value ?? [];
+  const isPartial = Number(entries[0]?.number) > 1;
+  return (
+    isPartial || entries.some((entry) => entry.kind === "ENTRY_KIND_MESSAGE" && !isMine(entry))
+  );
+}
+
 function drawEnded() {
   const { closeReason = "", closedAt, rating } = chat.value;
   const isRecent = !closedAt || readClock() - parseTimestamp(closedAt) < RATING_MS;
   if (/UNANSWERED/.test(closeReason))
     return [p({ class: "aside" }, t("unanswered")), drawOutlook()];
-  if (!isRecent || /ABANDONED|DISMISSED/.test(closeReason))
+  if (!isRecent || !isAnswered() || /ABANDONED|DISMISSED/.test(closeReason))
     return [p({ class: "aside" }, t("startAgain")), drawOutlook()];
 
   return [

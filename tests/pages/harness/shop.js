@@ -117,7 +117,10 @@ export class Shop {
         ...schedules,
       ],
       queues: [{ id: this.queueId, offer_timeout: "5m", ...queue }],
-      agents: [...agents, ...absent.map((other) => ({ region: "eu", queues, ...other }))],
+      agents: [
+        ...agents,
+        ...absent.map((other) => ({ region: "eu", languages, queues, capacity: 1, ...other })),
+      ],
     });
     const signedOn = [];
     for (const { id } of agents) signedOn.push(await ScriptedAgent.signOn(this.cluster, id));
