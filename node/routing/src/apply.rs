@@ -335,6 +335,16 @@ impl State {
             return None;
         }
 
+        // A late copy of a start would bring the erased chat back.
+        if matches!(stamped.command, Command::StartChat(_))
+            && self
+                .requests
+                .is_erased(&stamped.request_id, &stamped.request_digest)
+        {
+            let problem = "the chat of this request was erased; start with a new request id";
+            return Some(Err(Reject::Conflict(problem.into())));
+        }
+
         let request = self.requests.find(&stamped.actor, &stamped.request_id)?;
         if mutants::is(Mutant::LastRequestAlone) {
             let mut newest = self.requests.by_number().values().rev();

@@ -82,10 +82,10 @@ impl State {
             self.set_last_agent(visitor.clone(), None);
         }
 
-        let evicted = self
+        let erased = self
             .requests
-            .evict_matching(|request| concerns_any(request, &chats));
-        self.work.mark_requests_dirty(evicted);
+            .erase_matching(|request| concerns_any(request, &chats));
+        self.work.mark_requests_dirty(erased);
         for chat in &chats {
             self.discard_deliveries(chat, |_| true);
         }

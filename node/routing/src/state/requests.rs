@@ -58,6 +58,12 @@ impl CachedRequest {
     }
 }
 
+/// Returns the actor of an erased request. The digest tells apart callers that chose the same id.
+fn format_erased_actor(digest: &Digest) -> String {
+    let prefix = digest[..8].iter().fold(0, |n, b| (n << 8) | u64::from(*b));
+    format!("erased:{prefix:x}")
+}
+
 /// Recent requests with their answers. Requests are numbered in the order of the log.
 ///
 /// Methods that remove requests return their numbers, for deletion from storage.
@@ -107,13 +113,27 @@ impl RequestCache {
         self.remove_all(expired.map(|(number, _)| *number).collect())
     }
 
-    /// Evicts every request that matches the predicate.
-    pub(crate) fn evict_matching(&mut self, matches: impl Fn(&CachedRequest) -> bool) -> Vec<u64> {
-        let matching = self
-            .by_number
-            .iter()
-            .filter(|(_, request)| matches(request));
-        self.remove_all(matching.map(|(number, _)| *number).collect())
+    /// Removes the caller and the answer of every request that matches the predicate. The rest
+    /// stays until it expires, so that a late copy is recognized.
+    pub(crate) fn erase_matching(&mut self, matches: impl Fn(&CachedRequest) -> bool) -> Vec<u64> {
+        let matching = self.by_number.iter().filter(|(_, r)| matches(r));
+        let matching: Vec<_> = matching.map(|(n, r)| (*n, r.clone())).collect();
+        let mut changed = self.remove_all(matching.iter().map(|(number, _)| *number).collect());
+
+        for (number, request) in matching {
+            let erased = CachedRequest {
+                actor: format_erased_actor(&request.digest).as_str().into(),
+                answer: Answer::Done,
+                ..CachedRequest::clone(&request)
+            };
+            changed.extend(self.insert(number, Arc::new(erased)));
+        }
+        changed
+    }
+
+    /// Returns true if an identical request was erased.
+    pub(crate) fn is_erased(&self, id: &str, digest: &Digest) -> bool {
+        self.find(&format_erased_actor(digest), id).is_some()
     }
 
     fn remove_all(&mut self, numbers: Vec<u64>) -> Vec<u64> {
