@@ -50,6 +50,7 @@ struct BatchTotals {
     runs: u64,
     chats: u64,
     messages: u64,
+    emails: u64,
     faults: BTreeMap<String, u64>,
     lost: u64,
     duplicated: BTreeMap<String, u64>,
@@ -182,6 +183,7 @@ impl BatchTotals {
     fn add_report(&mut self, report: &Value) {
         self.chats += report["chats"].as_u64().unwrap_or(0);
         self.messages += report["messages"].as_u64().unwrap_or(0);
+        self.emails += report["emails"].as_u64().unwrap_or(0);
         self.simulated += report["seconds"].as_u64().unwrap_or(0);
         self.lost += report["lost"].as_u64().unwrap_or(0);
         for (into, from) in [
@@ -258,6 +260,7 @@ pub fn run_batch(first: u64, count: u64, config: &BatchConfig) -> ExitCode {
             "simulated_seconds": sum.simulated,
             "chats": sum.chats,
             "messages": sum.messages,
+            "emails": sum.emails,
             "faults": sum.faults,
             "lost": sum.lost,
             "duplicated": sum.duplicated,

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use meridian_node::app::node::Node;
-use meridian_node::base::env::{ApplyObserver, Environment, Network as _, SeededRandom};
+use meridian_node::base::env::{
+    ApplyObserver, Environment, MailServer, Network as _, SeededRandom,
+};
 use meridian_node::base::settings::NodeSettings;
 use meridian_node::base::settings::join::JoinSettings;
 use meridian_proto::livechat::v1::*;
@@ -48,6 +50,8 @@ pub struct SimEnvironment {
     pub dir: PathBuf,
     /// The settings common to all nodes.
     pub settings: NodeSettings,
+    /// Takes the nodes' email; `None` = email is off.
+    pub mail_server: Option<Arc<dyn MailServer>>,
     /// Observes applied commands. Optional because it slows down every command.
     pub checker: Option<Arc<HistoryChecker>>,
 }
@@ -198,7 +202,7 @@ impl SimNode {
             )),
             network: Arc::new(self.environment.net.attach_host(self.id, self.region)),
             storage: Arc::new(self.disk.clone()),
-            mail_server: None,
+            mail_server: self.environment.mail_server.clone(),
             apply_observer: self
                 .environment
                 .checker

@@ -351,6 +351,7 @@ impl SimNemesis {
             }
             // These faults have their own random streams.
             SimFault::MessageFaults
+            | SimFault::MailFaults
             | SimFault::CrashPoint
             | SimFault::Drained
             | SimFault::Invited

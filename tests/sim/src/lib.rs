@@ -7,6 +7,7 @@
 pub mod batch;
 pub mod cluster;
 pub mod faults;
+pub mod mail;
 pub mod message_faults;
 #[cfg(feature = "mutants")]
 pub mod mutation;

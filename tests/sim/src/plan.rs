@@ -64,16 +64,19 @@ pub enum SimFault {
     LogConflict,
     /// One node's clock is hours or days off, from the start or from a later time.
     LargeClockSkew,
+    /// The mail server is down, stalls, loses its responses and rejects some mailboxes.
+    MailFaults,
 }
 
 /// Faults with their own random streams, so that adding one does not change the plan of a seed.
-const INDEPENDENT_FAULTS: [SimFault; 6] = [
+const INDEPENDENT_FAULTS: [SimFault; 7] = [
     SimFault::MessageFaults,
     SimFault::CrashPoint,
     SimFault::Drained,
     SimFault::Invited,
     SimFault::LogConflict,
     SimFault::LargeClockSkew,
+    SimFault::MailFaults,
 ];
 
 /// The parameters of a simulation run.
@@ -132,6 +135,10 @@ pub struct SimReport {
     pub accepted: usize,
     /// Acknowledged messages and notes, each read back from every node.
     pub messages: usize,
+    /// Calls to the mail server.
+    pub emails: usize,
+    /// Erased chats.
+    pub erased: usize,
     /// Injected faults, by kind.
     pub faults: BTreeMap<String, u32>,
     /// Peer requests and responses dropped on open connections.

@@ -11,19 +11,23 @@ use meridian_workload::fixture::{AGENTS, RunCalendar};
 use meridian_workload::harness::{ClientResults, RunPhase, WorkloadHarness};
 use meridian_workload::history_checker::HistoryChecker;
 use meridian_workload::trace::Trace;
-use meridian_workload::{agents, audit, observers, operator, visitors};
+use meridian_workload::{agents, audit, erasure, observers, operator, promises, visitors};
 use parking_lot::Mutex;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::cluster::{ORIGIN_MS, SimEnvironment, SimNode, sim_settings};
 use crate::faults::SimNemesis;
 use crate::faults::clocks::random_large_skew;
+use crate::mail::SimMailServer;
 use crate::message_faults::MessageFaults;
 use crate::net::SimNetwork;
 use crate::plan::{SimFault, SimPlan, SimReport};
+
+/// Time limit for an erasure after the last fault.
+const ERASURE_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Runs one simulation.
 ///
@@ -55,6 +59,11 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
         day_length: plan.duration,
         ends: origin + plan.duration,
     };
+    let mail_faults = plan.fault_rng(SimFault::MailFaults);
+    let mail_server = Arc::new(SimMailServer::new(trace.clone(), mail_faults));
+    let mut settings = sim_settings();
+    settings.email.email_from = Some("help@sim.example".parse()?);
+    settings.web.public_url = Some("https://chat.sim.example".to_owned());
     let environment = SimEnvironment {
         net: net.clone(),
         calendar,
@@ -62,8 +71,9 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
         // Slow disks expose responses that are sent before the fsync.
         settings: NodeSettings {
             fsync_p999_ms: if random.random_bool(0.3) { 500 } else { 30 },
-            ..sim_settings()
+            ..settings
         },
+        mail_server: Some(mail_server.clone()),
         checker: Some(checker.clone()),
     };
     let mut machines: Vec<SimNode> = (1..=nodes)
@@ -126,6 +136,8 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
     let arrivals = visitors::run_arrivals(harness.clone(), random.random(), every);
     let arrivals = tokio::spawn(arrivals);
     clients.extend(observers::spawn_observers(&harness, &mut random));
+    let erasures = tokio::spawn(erasure::run_erasures(harness.clone(), random.random()));
+    let mut auditor = ChaCha8Rng::seed_from_u64(random.random());
 
     let mut nemesis = SimNemesis::new(machines, environment, harness.clone(), random, &plan);
     nemesis.run_until(calendar.ends).await?;
@@ -140,12 +152,19 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
         nemesis.finish_replacement().await?;
     }
     phase.send_replace(RunPhase::Cooldown);
+    promises::check_open_chats_listed(&harness, &mut auditor).await?;
     arrivals.await.context("a visitor panicked")?;
     audit::wait_chats_finished(&harness).await?;
     phase.send_replace(RunPhase::Done);
     for client in clients {
         client.await.context("a client panicked")?;
     }
+    let erasures = timeout(ERASURE_TIMEOUT, erasures).await;
+    erasures.context("an erasure gets no answer after the last fault")??;
+    if mail_server.heal() {
+        nemesis.count_fault(SimFault::MailFaults);
+    }
+    promises::wait_outbox_empty(&harness).await?;
     // A node that is not ready or has an older feature level has not converged.
     let state = |m: &SimNode| {
         m.state_hash()
@@ -164,6 +183,9 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
     audit::check_linearizable(&checker)?;
     let (chats, accepted) = audit::check_timelines(&harness).await?;
     let messages = audit::check_conversations(&harness).await?;
+    let erased = erasure::check_erased_chats(&harness).await?;
+    let emails = mail_server.emails();
+    promises::check_promises(&harness, &emails).await?;
     let unknown = harness.results.lock().unknown;
     Ok(SimReport {
         seed: plan.seed,
@@ -173,6 +195,8 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
         unknown,
         accepted,
         messages,
+        emails: emails.len(),
+        erased,
         faults: nemesis.fault_counts,
         lost: message_faults.as_ref().map_or(0, MessageFaults::lost),
         duplicated: message_faults

@@ -240,6 +240,7 @@ impl SunCluster {
                 ends: origin + plan.duration,
             },
             dir,
+            mail_server: None,
             settings: NodeSettings {
                 round_trip_ms: u64::try_from(farthest.as_millis())? + 1,
                 leadership: if follows {

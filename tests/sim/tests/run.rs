@@ -73,6 +73,9 @@ fn random_seeds_pass() {
             && count("commands") > 20_000
             && report["commands"]["archive_chats"].as_u64() > Some(200)
             && report["messages"].as_u64() > Some(2_000)
+            && report["emails"].as_u64() > Some(200)
+            && report["commands"]["erase_chats"].as_u64() > Some(200)
+            && report["commands"]["set_pending"].as_u64() > Some(50)
             && report["lost"].as_u64() > Some(100),
         "{report}"
     );

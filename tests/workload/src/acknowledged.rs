@@ -16,6 +16,7 @@ pub(crate) struct Acknowledgements {
     /// Log index and result of the first execution of each request.
     requests: BTreeMap<ActorRequest, (u64, Result<Answer, Reject>)>,
     acknowledged: BTreeSet<ActorRequest>,
+    erased: BTreeSet<String>,
 }
 
 impl Acknowledgements {
@@ -40,6 +41,14 @@ impl Acknowledgements {
             return Ok(result.is_ok());
         };
         match (first, result) {
+            (Answer::Chat { chat: one, .. }, Ok(Answer::Chat { chat, .. }))
+                if self.erased.contains(one.as_str()) =>
+            {
+                if chat == one {
+                    return Err(format!("erasure: {key:?} brought '{one}' back at {index}"));
+                }
+                Ok(false)
+            }
             (Answer::Chat { chat: one, .. }, Ok(Answer::Chat { chat, .. })) if chat != one => Err(
                 format!("3: {key:?} created '{one}' at {at} and '{chat}' at {index}"),
             ),
@@ -112,6 +121,16 @@ impl Acknowledgements {
             ),
             _ => Ok(()),
         }
+    }
+
+    /// Records an erasure. It frees the request id of the start for another request.
+    pub(crate) fn record_erased(&mut self, chat: &str) {
+        self.erased.insert(chat.to_owned());
+    }
+
+    /// Returns the chats that the log has erased.
+    pub(crate) fn erased(&self) -> &BTreeSet<String> {
+        &self.erased
     }
 
     /// Returns the number of acknowledged requests.

@@ -1,10 +1,10 @@
-//! Chooses an agent's actions on a chat: usually end it, sometimes transfer, escalate or request an
-//! assist.
+//! Chooses an agent's actions on a chat: usually end it, sometimes transfer, escalate, snooze or
+//! request an assist.
 
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::transfer_chat::To;
 use meridian_proto::livechat::v1::*;
-use meridian_proto::time::to_nonzero_duration;
+use meridian_proto::time::{ToMillis as _, to_nonzero_duration, to_timestamp};
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
@@ -25,8 +25,8 @@ pub(crate) fn next_action(chat: &Chat) -> Option<Action> {
     }
 }
 
-/// Occasionally returns a transfer, assist request or escalation. `agents` is the total number of
-/// agents.
+/// Occasionally returns a transfer, assist request, escalation, wait or snooze. `agents` is the
+/// total number of agents.
 pub(crate) fn optional_action(chat: &Chat, agents: u64, random: &mut ChaCha8Rng) -> Option<Action> {
     // An assisting agent cannot transfer the chat.
     if chat.phase() != ChatPhase::Active || !chat.assist_of.is_empty() {
@@ -65,6 +65,21 @@ pub(crate) fn optional_action(chat: &Chat, agents: u64, random: &mut ChaCha8Rng)
             due_in: to_nonzero_duration(DUE_MS.into()),
             note: String::new(),
         }),
+        5..8 => Action::SetPending(SetPending {
+            chat_id,
+            snooze_until: None,
+        }),
+        8..10 => {
+            // The cluster's time may differ from the agent's, so the chat's own times are the base.
+            let base = chat
+                .waiting_since
+                .to_millis()
+                .max(chat.answered_at.to_millis());
+            Action::SetPending(SetPending {
+                chat_id,
+                snooze_until: to_timestamp(base + random.random_range(3_000..15_000)),
+            })
+        }
         _ => return None,
     })
 }

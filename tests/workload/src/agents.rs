@@ -116,7 +116,7 @@ impl WorkloadAgent {
     /// Starts to talk in an active chat. Writes once more when the chat goes to another agent.
     fn talk_in_chat(&mut self, chat: &Chat) {
         if self.harness.current_phase() > RunPhase::Faults {
-            return;
+            return self.answer_briefly(chat);
         }
         let is_mine = chat.agent_id == self.name;
         if is_mine && chat.phase() == ChatPhase::Active {
@@ -127,6 +127,19 @@ impl WorkloadAgent {
         } else if self.talking.remove(&chat.chat_id) && !is_mine {
             let talker = self.new_talker(conversation_id(chat), self.staff.clone());
             self.talkers.spawn(talker.write_late());
+        }
+    }
+
+    /// Answers some of the remaining chats that have an address. Their visitors read no more.
+    fn answer_briefly(&mut self, chat: &Chat) {
+        if chat.agent_id == self.name
+            && chat.phase() == ChatPhase::Active
+            && chat.contact_details.is_some()
+            && self.talking.insert(chat.chat_id.clone())
+            && self.random.random_bool(0.4)
+        {
+            let talker = self.new_talker(conversation_id(chat), self.staff.clone());
+            self.talkers.spawn(talker.answer());
         }
     }
 
@@ -251,6 +264,16 @@ impl WorkloadAgent {
 
     /// Registers a message with the checker right before it is first sent.
     fn begin_request(&self, message: &AgentAction) -> RequestStart {
+        match &message.action {
+            Some(Action::EndChat(e)) => self
+                .harness
+                .with_journey(&e.chat_id, |j| j.closed_by_staff = true),
+            Some(Action::Escalate(e)) => self
+                .harness
+                .with_journey(&e.chat_id, |j| j.escalated = true),
+            _ => {}
+        }
+
         let name = self.name.clone();
         let (chat, op) = match &message.action {
             Some(Action::AcceptOffer(a)) => (&a.chat_id, ChatOp::Accept(name, a.assignment)),
@@ -258,6 +281,7 @@ impl WorkloadAgent {
             Some(Action::EndChat(e)) => (&e.chat_id, ChatOp::End(name)),
             Some(Action::FinishWrapUp(f)) => (&f.chat_id, ChatOp::Finish(name)),
             Some(Action::TransferChat(t)) => (&t.chat_id, ChatOp::Transfer(name)),
+            Some(Action::SetPending(p)) => (&p.chat_id, ChatOp::Transfer(name)),
             Some(Action::Escalate(e)) => (&e.chat_id, ChatOp::Transfer(name)),
             _ => return self.harness.checker.begin_request(),
         };

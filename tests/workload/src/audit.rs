@@ -4,17 +4,18 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
-use meridian_client::{ChatParticipant, EntryList};
+use meridian_client::{ChatParticipant, EntryList, NodeRotation};
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::*;
 use tokio::time::{Instant, sleep, timeout};
-use tonic::Code;
 use tonic::transport::Channel;
+use tonic::{Code, Status};
 
+use crate::erasure::retry_internal;
 use crate::fixture;
 use crate::harness::{RESPONSE_TIMEOUT, WorkloadHarness};
 use crate::history_checker::HistoryChecker;
-use crate::observers::SUPERVISOR;
+use crate::observers::supervisor_staff;
 use crate::operator::{OPERATOR, failover_bound};
 use crate::trace::Trace;
 
@@ -25,6 +26,8 @@ const RECONNECT_TIME: Duration = Duration::from_secs(2 * (RESPONSE_TIMEOUT.as_se
 const TIME_PER_CHAT: Duration = Duration::from_secs(12);
 /// Time limit for the nodes to converge after the last fault.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time limit for a read after the last fault.
+pub(crate) const AUDIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of timelines requested concurrently.
 const CONCURRENT_READS: usize = 64;
 
@@ -157,6 +160,7 @@ async fn check_timeline(
     };
     let events = match supervisor.explain_chat(ask).await {
         Ok(response) => response.into_inner().events,
+        Err(status) if checker.is_erasure(chat_id, &status) => return Ok(()),
         Err(status) if status.code() == Code::NotFound => {
             checker.record_lost_chat(
                 chat_id,
@@ -183,29 +187,24 @@ async fn check_timeline(
     Ok(())
 }
 
-/// Checks that every node returns all entries that clients sent or saw.
+/// Checks that every node returns all entries that clients sent or saw, except erased ones.
 ///
 /// Returns the number of acknowledged messages and notes.
 ///
 /// # Errors
 /// A conversation is unreadable or violates an invariant.
 pub async fn check_conversations(harness: &WorkloadHarness) -> anyhow::Result<usize> {
-    let chats: Vec<_> = harness
-        .results
-        .lock()
-        .conversations
-        .keys()
-        .cloned()
-        .collect();
-    let supervisor = StaffMember {
-        actor: SUPERVISOR.to_owned(),
-        ..Default::default()
+    let erased = harness.checker.erased_chats();
+    let chats: Vec<_> = {
+        let conversations = &mut harness.results.lock().conversations;
+        conversations.retain(|chat, _| !erased.contains(chat));
+        conversations.keys().cloned().collect()
     };
     let nodes = harness.nodes.lock().clone();
     for node in nodes {
         let rotation = harness.pinned_rotation(OPERATOR, node);
         let checks = chats.iter().map(|chat| {
-            let reader = ChatParticipant::new(rotation.clone(), chat, Some(supervisor.clone()));
+            let reader = ChatParticipant::new(rotation.clone(), chat, Some(supervisor_staff()));
             async move {
                 let checked = check_stored_lists(harness, reader).await;
                 checked.with_context(|| format!("the conversation of {chat} on node {node}"))
@@ -229,12 +228,25 @@ async fn check_stored_lists(
     mut reader: ChatParticipant,
 ) -> anyhow::Result<()> {
     for list in [EntryList::Public, EntryList::Internal] {
-        let entries = timeout(CONVERGENCE_TIMEOUT, reader.list_entries(list, 0, 0)).await??;
+        let entries = timeout(AUDIT_TIMEOUT, reader.list_entries(list, 0, 0)).await??;
         harness.with_conversation(reader.chat_id(), |chat| {
             chat.check_final_list(list, &entries)
         })?;
     }
     Ok(())
+}
+
+/// Reads a chat linearizably, with retries.
+pub(crate) async fn read_chat(nodes: &mut NodeRotation, chat: &str) -> Result<Chat, Status> {
+    let request = GetChatRequest {
+        consistency: Consistency::Linearizable.into(),
+        chat_id: chat.to_owned(),
+    };
+    let response = nodes.call(request, |channel, request| async move {
+        let mut client = SupervisorServiceClient::new(channel);
+        client.get_chat(request).await.map_err(retry_internal)
+    });
+    Ok(response.await?.chat.unwrap_or_default())
 }
 
 /// Formats a timeline on one line.

@@ -110,6 +110,14 @@ impl ChatModel {
         }
     }
 
+    /// Returns the state of a chat that has ended.
+    pub(crate) fn ended() -> Self {
+        Self {
+            over: true,
+            ..Self::default()
+        }
+    }
+
     /// Returns the cluster's own operations that lead from this state to the given one.
     pub(crate) fn ops_to_reach(&self, there: &Self) -> Vec<ChatOp> {
         let owner = |chat: &Self| chat.owner.as_ref().map(|(agent, _)| agent.clone());
@@ -197,12 +205,7 @@ impl SequentialSpec for ChatModel {
             ChatOp::Resumed(agent, number) => {
                 (self.owner, self.over) = (Some((agent.clone(), *number)), false)
             }
-            ChatOp::Ended | ChatOp::End(_) | ChatOp::Leave => {
-                *self = Self {
-                    over: true,
-                    ..Self::default()
-                };
-            }
+            ChatOp::Ended | ChatOp::End(_) | ChatOp::Leave => *self = Self::ended(),
             ChatOp::Finish(_) | ChatOp::Read { .. } => {}
         }
         true

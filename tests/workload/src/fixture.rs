@@ -137,6 +137,7 @@ pub fn test_configuration(calendar: &RunCalendar, agents: u64, handover: bool) -
         wrap_up: to_duration(3_000),
         reoffer_after: to_duration(5_000),
         sticky: to_duration(60_000),
+        pending_timeout: to_duration(10_000),
         vip_priority: 2,
         ..Default::default()
     };
@@ -145,6 +146,7 @@ pub fn test_configuration(calendar: &RunCalendar, agents: u64, handover: bool) -
     Configuration {
         workspace: Some(Workspace {
             name: "sim".to_owned(),
+            email_unread_after: to_duration(2_000),
             ..Default::default()
         }),
         schedules: region_hours

@@ -16,6 +16,7 @@ use tonic::{Response, Status};
 use crate::conversation_checker::ConversationChecker;
 use crate::fixture::RunCalendar;
 use crate::history_checker::HistoryChecker;
+use crate::promises::ChatJourney;
 use crate::trace::Trace;
 
 /// Time limit for one response.
@@ -50,6 +51,8 @@ pub struct ClientResults {
     pub unknown: u64,
     /// The messages that clients sent and saw, by chat.
     pub conversations: BTreeMap<String, ConversationChecker>,
+    /// The requests that decide what each chat's visitor is owed.
+    pub journeys: BTreeMap<String, ChatJourney>,
 }
 
 /// The phase of a run.
@@ -123,6 +126,16 @@ impl WorkloadHarness {
                 .entry(chat.to_owned())
                 .or_default(),
         )
+    }
+
+    /// Gives access to the record of a chat's requests.
+    pub(crate) fn with_journey<T>(
+        &self,
+        chat: &str,
+        access: impl FnOnce(&mut ChatJourney) -> T,
+    ) -> T {
+        let mut results = self.results.lock();
+        access(results.journeys.entry(chat.to_owned()).or_default())
     }
 
     /// Runs a check of a chat's conversation, and records its violation.

@@ -10,11 +10,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_node::base::env::{ApplyEvent, ApplyObserver};
+use meridian_routing::command::Command;
 use meridian_routing::invariants::{self, EntryChecker, TransitionChecker};
-use meridian_routing::model::Phase;
-use meridian_routing::state::{Chat, EntityKey};
+use meridian_routing::state::EntityKey;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
+use tonic::{Code, Status};
 
 use crate::acknowledged::Acknowledgements;
 use crate::chat_model::ChatOp;
@@ -57,8 +58,12 @@ struct CheckerState {
     lost: BTreeSet<String>,
     /// Chats whose timeline shows two owners at once.
     double_owned: BTreeSet<String>,
-    /// Chats that agents still have to serve, in the newest state.
+    /// Open chats in the newest state.
     open: Vec<String>,
+    /// The size of the outbox in the newest state.
+    deliveries: usize,
+    /// The time of each chat's last claim of a delivery, before any erasure.
+    claims: BTreeMap<String, Instant>,
     /// Commands by kind.
     kinds: BTreeMap<&'static str, u64>,
     /// The independent check that ignores the log order.
@@ -310,6 +315,27 @@ impl HistoryChecker {
     pub fn open_chats(&self) -> Vec<String> {
         self.state.lock().open.clone()
     }
+
+    /// Returns the size of the outbox in the newest state.
+    pub fn count_deliveries(&self) -> usize {
+        self.state.lock().deliveries
+    }
+
+    /// Returns the time of a chat's last claim of a delivery, before any erasure.
+    pub fn last_claim(&self, chat: &str) -> Option<Instant> {
+        self.state.lock().claims.get(chat).copied()
+    }
+
+    /// Returns the chats that the log has erased.
+    pub fn erased_chats(&self) -> BTreeSet<String> {
+        self.lock_caught_up().acknowledged.erased().clone()
+    }
+
+    /// Returns true if an erasure explains the failure of a call about a chat.
+    pub fn is_erasure(&self, chat: &str, status: &Status) -> bool {
+        status.code() == Code::NotFound
+            && self.lock_caught_up().acknowledged.erased().contains(chat)
+    }
 }
 
 impl CheckerState {
@@ -349,6 +375,26 @@ impl CheckerState {
             invariants::check_command_fencing(command, event.state)?;
         }
         entries
+    }
+
+    /// Records the erasures and claims of a successful command.
+    fn record_erasures_and_claims(&mut self, event: &ApplyEvent<'_>) {
+        match &event.command.command {
+            Command::EraseChats { chats, .. } => {
+                for chat in chats {
+                    self.acknowledged.record_erased(chat.as_str());
+                    self.linearizability
+                        .record_erased(chat.as_str(), event.command.index);
+                }
+            }
+            Command::ClaimDeliveries(ids) => {
+                let chats = ids.iter().map(|id| id.chat.to_string());
+                for chat in chats.filter(|chat| !self.acknowledged.erased().contains(chat)) {
+                    self.claims.insert(chat, Instant::now());
+                }
+            }
+            _ => {}
+        }
     }
 
     /// Checks the state after a command, alone and against the previous one.
@@ -399,11 +445,15 @@ impl ApplyObserver for HistoryChecker {
         state
             .linearizability
             .record_applied(command, succeeded, event.state);
+        if succeeded {
+            state.record_erasures_and_claims(&event);
+        }
+        state.deliveries = event.state.outbox().deliveries().len();
         let open = event
             .state
             .chats()
             .values()
-            .filter(|chat| needs_agent(chat));
+            .filter(|chat| !chat.is_closed());
         state.open = open.map(|chat| chat.id.to_string()).collect();
 
         if let Err(violation) = state.check_invariants(&event) {
@@ -413,9 +463,4 @@ impl ApplyObserver for HistoryChecker {
         }
         Ok(())
     }
-}
-
-/// Returns true if agents still have to serve the chat.
-fn needs_agent(chat: &Chat) -> bool {
-    !matches!(chat.phase, Phase::Pending { .. } | Phase::Closed(_))
 }

@@ -149,6 +149,11 @@ impl LinearizabilityChecker {
         }
     }
 
+    /// Ends an erased chat, which leaves the state without being seen closed.
+    pub fn record_erased(&mut self, chat: &str, index: u64) {
+        self.update_chat(chat, index, None, ChatModel::ended());
+    }
+
     fn update_chat(&mut self, id: &str, index: u64, asked: Option<&ChatOp>, there: ChatModel) {
         let here = self.current.get(id);
         // A command leaves most chats unchanged. So does a retried end of a resumed chat.

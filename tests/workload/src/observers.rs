@@ -1,7 +1,7 @@
 //! Clients that observe chats.
 //!
-//! A supervisor reads chats, moves some and closes escalated ones. Visitor pages each watch a chat
-//! until it closes.
+//! A supervisor reads chats, moves some and closes escalated or pending ones. Visitor pages each
+//! watch a chat until it closes.
 
 use std::time::Duration;
 
@@ -29,6 +29,14 @@ const PAGES: u64 = 4;
 const NOTIFICATION_TIMEOUT: Duration = Duration::from_secs(2 * RESPONSE_TIMEOUT.as_secs());
 /// The supervisor's id. A client certificate must carry the same name, because it takes precedence.
 pub const SUPERVISOR: &str = "boss";
+
+/// Returns the supervisor's identity in a conversation.
+pub(crate) fn supervisor_staff() -> StaffMember {
+    StaffMember {
+        actor: SUPERVISOR.to_owned(),
+        ..Default::default()
+    }
+}
 
 /// Spawns the supervisor and the pages. They stop when the run ends.
 pub fn spawn_observers(harness: &WorkloadHarness, random: &mut ChaCha8Rng) -> Vec<JoinHandle<()>> {
@@ -99,7 +107,7 @@ pub(crate) async fn watch_until_closed(
     }
 }
 
-/// Watches a chat until the page reloads. Returns true if the chat closed first.
+/// Watches a chat until the page reloads. Returns true if the chat closed or was erased first.
 ///
 /// Pages stop reloading after the last fault, because a reload would hide a missed notification.
 async fn watch_once(
@@ -128,8 +136,9 @@ async fn watch_once(
             () = &mut ends => return false,
             state = watcher.next_state() => state,
         };
-        let Ok(response) = response else {
-            return false;
+        let response = match response {
+            Ok(response) => response,
+            Err(status) => return harness.checker.is_erasure(chat, &status),
         };
         harness
             .checker
@@ -172,6 +181,7 @@ async fn run_supervisor(harness: WorkloadHarness, seed: u64) {
         // Close rarely during faults, so that some escalations become overdue and are requeued.
         if harness.current_phase() > RunPhase::Faults || supervisor.random.random_bool(0.05) {
             supervisor.resolve_escalation().await;
+            supervisor.close_pending().await;
         }
         let Some(chat) = harness.random_recent_chat(&mut supervisor.random) else {
             continue;
@@ -204,6 +214,7 @@ impl WorkloadSupervisor {
                 checker.check_chat_at(&chat_id, chat.log_index, &read_op(&chat));
                 checker.complete_chat_read(&look, response.log_index, read_op(&chat));
             }
+            Err(status) if checker.is_erasure(&chat_id, &status) => {}
             Err(status) if status.code() == Code::NotFound => {
                 checker.record_violation(format!(
                     "3: node {node} does not know the admitted chat {chat_id}"
@@ -230,17 +241,54 @@ impl WorkloadSupervisor {
         }
     }
 
-    /// Closes all escalated chats.
-    async fn resolve_escalation(&mut self) {
+    /// Lists the chats in a phase, and records that the supervisor means to close them.
+    async fn select_for_closing(
+        &self,
+        client: &mut SupervisorServiceClient<Channel>,
+        phase: ChatPhase,
+    ) -> Vec<Chat> {
         let request = ListChatsRequest {
-            phase: ChatPhase::Escalated.into(),
+            phase: phase.into(),
             ..Default::default()
         };
+        let response = await_response(client.list_chats(request)).await;
+        let chats = response.unwrap_or_default().chats;
+
+        for chat in &chats {
+            self.harness
+                .with_journey(&chat.chat_id, |journey| journey.closed_by_staff = true);
+        }
+        chats
+    }
+
+    /// Closes all pending chats.
+    async fn close_pending(&mut self) {
         let (_, mut client) = self.connect_to_random_node();
-        let Ok(response) = await_response(client.list_chats(request)).await else {
-            return;
-        };
-        for chat in response.chats {
+        for chat in self
+            .select_for_closing(&mut client, ChatPhase::Pending)
+            .await
+        {
+            let request_id = self.next_request();
+            let started = self.harness.checker.begin_request();
+            let request = CloseChatRequest {
+                request_id: request_id.clone(),
+                supervisor_id: SUPERVISOR.to_owned(),
+                chat_id: chat.chat_id,
+                reason: "solved".to_owned(),
+            };
+            if await_response(client.close_chat(request)).await.is_ok() {
+                self.check_acknowledgement(&request_id, started);
+            }
+        }
+    }
+
+    /// Closes all escalated chats.
+    async fn resolve_escalation(&mut self) {
+        let (_, mut client) = self.connect_to_random_node();
+        for chat in self
+            .select_for_closing(&mut client, ChatPhase::Escalated)
+            .await
+        {
             let request_id = self.next_request();
             let started = self.harness.checker.begin_request();
             let request = ResolveEscalationRequest {

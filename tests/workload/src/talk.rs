@@ -81,6 +81,11 @@ impl WorkloadTalker {
         }
     }
 
+    /// Writes one answer at once.
+    pub(crate) async fn answer(mut self) {
+        self.write_in_time(EntryList::Public).await;
+    }
+
     /// Writes to a chat that the agent does not have, at once and when another agent may have it.
     pub(crate) async fn write_late(mut self) {
         self.write_in_time(EntryList::Public).await;
@@ -129,7 +134,7 @@ impl WorkloadTalker {
             "NOT_PARTICIPANT" | "SESSION_FENCED" | "PERMISSION_DENIED" => {
                 self.sender.participant.staff.is_some()
             }
-            _ => false,
+            _ => harness.checker.is_erasure(chat, &status),
         };
         match expected {
             true => harness
@@ -191,6 +196,7 @@ async fn check_updates(harness: &WorkloadHarness, reader: ChatParticipant, ended
         let update = match follower.next_update().await {
             Ok(Some(update)) => update,
             Ok(None) => return,
+            Err(status) if harness.checker.is_erasure(&id, &status) => return,
             Err(status) => break status,
         };
         harness.check_conversation(&id, |chat| {

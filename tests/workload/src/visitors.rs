@@ -1,10 +1,11 @@
 //! Simulated visitors that retry until admitted. Most wait for an agent; some leave, or close their
-//! page.
+//! page. Some give an email address, and most answers stay unread.
 
 use std::time::Duration;
 
 use anyhow::Context as _;
-use futures::future::{join_all, try_join_all};
+use futures::future::{join, join_all, try_join_all};
+use meridian_client::{ChatParticipant, EntryList};
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::to_duration;
@@ -15,10 +16,14 @@ use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
 use crate::chat_model::ChatOp;
+use crate::erasure::retry_internal;
 use crate::fixture::{LANGUAGES, QUEUES, VISITOR_LANGUAGES};
-use crate::harness::{ClientHost, RunPhase, WorkloadHarness, await_response, random_delay};
+use crate::harness::{
+    ClientHost, RESPONSE_TIMEOUT, RunPhase, WorkloadHarness, await_response, random_delay,
+};
 use crate::observers::watch_until_closed;
 use crate::operator::failover_bound;
+use crate::promises::format_address;
 use crate::talk::WorkloadTalker;
 
 /// Time after which a visitor stops retrying.
@@ -49,18 +54,21 @@ async fn run_visitor(harness: WorkloadHarness, number: u64, seed: u64) {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let region = random.random_range(0..3);
     let host = ClientHost { number, region };
+    let gives_address = random.random_bool(0.5);
     // An anonymous visitor is identified by an unguessable request id.
     let (request, visitor) = match random.random_bool(0.3) {
         true => (format!("{:032x}", random.random::<u128>()), String::new()),
-        false => (format!("visit-{number}"), format!("v{}", number % 17)),
+        // A contact's next chat would inherit the address.
+        false if gives_address => (format!("visit-{number}"), format!("p{number}")),
+        false => (format!("visit-{number}"), format!("v{}", number % 7)),
     };
     let actor = match visitor.as_str() {
         "" => "visitor".to_owned(),
         name => format!("visitor:{name}"),
     };
-    let has_page = random.random_bool(0.2);
+    let has_page = random.random_bool(0.3);
     // A question outlives its page, in the backlog.
-    let has_question = has_page && random.random_bool(0.5);
+    let has_question = has_page && random.random_bool(0.65);
     let ask = StartChatRequest {
         topic: if has_question { "help" } else { "" }.to_owned(),
         request_id: request.clone(),
@@ -95,29 +103,132 @@ async fn run_visitor(harness: WorkloadHarness, number: u64, seed: u64) {
     if visitor.is_empty() && random.random_bool(0.5) {
         reuse_request_id(&harness, &mut random, &ask, &id).await;
     }
-    if ask.reconnect_timeout.is_some() {
-        // The visitor is present while the page is open: for a random time, or until the cooldown.
-        let enough = random_delay(&mut random, 1_000, 60_000);
-        let mut page = ChaCha8Rng::seed_from_u64(random.random());
-        tokio::select! {
-            biased;
-            _ = harness.sleep_or_phase(enough, RunPhase::Cooldown) => {}
-            () = watch_until_closed(&harness, &mut page, host, &id) => {}
+
+    let contact = Some(visitor).filter(|visitor| gives_address && !visitor.is_empty());
+    harness.with_journey(&id, |journey| journey.contact = contact);
+    let mut form = ChaCha8Rng::seed_from_u64(random.random());
+    let giving = async {
+        if gives_address {
+            give_address(&harness, &mut form, host, &id).await;
         }
-    } else if random.random_bool(0.15) {
-        let pause = random_delay(&mut random, 100, 20_000);
-        harness.sleep_or_phase(pause, RunPhase::Cooldown).await;
-        let node = harness.random_node(&mut random);
-        let mut client = VisitorServiceClient::new(harness.channels.channel(host, node));
-        let acknowledged = leave_chat(&harness, &mut client, &id).await;
+    };
+    let staying = async {
+        if has_page {
+            visit_page(&harness, &mut random, host, &id, has_question).await;
+        } else {
+            use_api(&harness, &mut random, host, &id).await;
+        }
+    };
+    join(giving, staying).await;
+}
+
+/// Keeps a page open for a while. Some visitors with a question leave soon, and may come back.
+async fn visit_page(
+    harness: &WorkloadHarness,
+    random: &mut ChaCha8Rng,
+    host: ClientHost,
+    chat: &str,
+    has_question: bool,
+) {
+    let stay = random_delay(random, 500, if has_question { 6_000 } else { 60_000 });
+    tokio::select! {
+        biased;
+        _ = harness.sleep_or_phase(stay, RunPhase::Cooldown) => {}
+        () = watch_until_closed(harness, random, host, chat) => {}
+    }
+    if !has_question || random.random_bool(0.5) {
+        return;
+    }
+
+    let absence = random_delay(random, 3_000, 15_000);
+    if !harness.sleep_or_phase(absence, RunPhase::Cooldown).await {
         harness
             .trace
-            .log_event(format!("{request} leaves, acknowledged: {acknowledged}"));
-    } else if random.random_bool(0.5) {
-        WorkloadTalker::new(&harness, host, &id, None, &mut random)
+            .log_event(format!("the visitor of {chat} returns"));
+        read_answers(harness, random, host, chat).await;
+        WorkloadTalker::new(harness, host, chat, None, random)
             .talk()
             .await;
     }
+}
+
+/// Acts as a visitor who always counts as present: leaves, talks or only waits.
+async fn use_api(harness: &WorkloadHarness, random: &mut ChaCha8Rng, host: ClientHost, chat: &str) {
+    if random.random_bool(0.15) {
+        let pause = random_delay(random, 100, 20_000);
+        harness.sleep_or_phase(pause, RunPhase::Cooldown).await;
+
+        let node = harness.random_node(random);
+        let mut client = VisitorServiceClient::new(harness.channels.channel(host, node));
+        let acknowledged = leave_chat(harness, &mut client, chat).await;
+        harness.trace.log_event(format!(
+            "the visitor of {chat} leaves, acknowledged: {acknowledged}"
+        ));
+    } else if random.random_bool(0.55) {
+        WorkloadTalker::new(harness, host, chat, None, random)
+            .talk()
+            .await;
+        if random.random_bool(0.3) {
+            read_answers(harness, random, host, chat).await;
+        }
+    }
+}
+
+/// Gives an email address, before or after the first answers.
+async fn give_address(
+    harness: &WorkloadHarness,
+    random: &mut ChaCha8Rng,
+    host: ClientHost,
+    chat: &str,
+) {
+    let pause = random_delay(random, 0, 6_000);
+    harness.sleep_or_phase(pause, RunPhase::Cooldown).await;
+
+    let address = format_address(chat);
+    let request = SetContactDetailsRequest {
+        request_id: "address".to_owned(),
+        chat_id: chat.to_owned(),
+        email: Some(address.clone()),
+        ..Default::default()
+    };
+    let mut nodes = harness.random_rotation(host, random);
+    let call = nodes.call(request, |channel, request| async move {
+        let mut client = VisitorServiceClient::new(channel);
+        client
+            .set_contact_details(request)
+            .await
+            .map_err(retry_internal)
+    });
+
+    match timeout(PATIENCE, call).await {
+        Ok(Ok(_)) => harness.with_journey(chat, |journey| journey.address = Some(address)),
+        Ok(Err(status)) if !harness.checker.is_erasure(chat, &status) => {
+            let violation = format!("17: {chat} takes no address: {status}");
+            harness.checker.record_violation(violation);
+        }
+        _ => {}
+    }
+}
+
+/// Reads the conversation so far, and marks it as read. A failure leaves it unread.
+async fn read_answers(
+    harness: &WorkloadHarness,
+    random: &mut ChaCha8Rng,
+    host: ClientHost,
+    chat: &str,
+) {
+    let mut reader = ChatParticipant::new(harness.random_rotation(host, random), chat, None);
+    let reading = async {
+        let entries = reader.list_entries(EntryList::Public, 0, 0).await?;
+        let number = entries.last().map_or(0, |entry| entry.number);
+        harness.with_journey(chat, |journey| journey.read = journey.read.max(number));
+        reader.mark_read(number).await
+    };
+
+    let read = matches!(timeout(RESPONSE_TIMEOUT, reading).await, Ok(Ok(())));
+    harness
+        .trace
+        .log_event(format!("the visitor of {chat} reads, acknowledged: {read}"));
 }
 
 /// Retries a start until it is admitted or invalid. Some attempts go to two nodes at once.
@@ -183,7 +294,10 @@ async fn reuse_request_id(
         ..first.clone()
     };
     let node = harness.random_node(random);
-    if let Ok(given) = start_chat(harness.channels.channel(stranger, node), request).await {
+    // An erasure frees the request id.
+    if let Ok(given) = start_chat(harness.channels.channel(stranger, node), request).await
+        && !harness.checker.erased_chats().contains(chat)
+    {
         harness.checker.record_violation(format!(
             "13: another client reused the request id of {chat} and received {}",
             given.chat_id
@@ -203,6 +317,7 @@ pub async fn leave_chat(
         chat_id: chat.to_owned(),
     };
     let actor = format!("chat:{chat}");
+    harness.with_journey(chat, |journey| journey.left = true);
     let started = harness
         .checker
         .begin_chat_op(&actor, &request, chat, ChatOp::Leave);

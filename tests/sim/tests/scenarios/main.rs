@@ -73,6 +73,7 @@ impl ThreeRegionCluster {
             calendar,
             dir: dir.path().to_owned(),
             settings: node_settings,
+            mail_server: None,
             checker: Some(Arc::new(HistoryChecker::new(Trace::new(false)))),
         };
         let mut machines = Vec::new();
