@@ -60,7 +60,7 @@ describe("text at the desk", () => {
     await visitor.say(`\u202e${disguised}`);
     await visitor.say("See https://shop.example/größen, (https://shop.example/Router_(model)).");
     await visitor.say("https://shop.example@evil.example/pay or https://ѕhop.example/ readme.md");
-    await visitor.say("www.shop.example/help javascript:alert(1)");
+    await visitor.say("www.example.com/help www.shop.example javascript:alert(1)");
     await visitor.say("Order 77\nאיפה ההזמנה שלי?");
 
     await eventually(async () => {
@@ -73,7 +73,7 @@ describe("text at the desk", () => {
         ["https://shop.example/Router_(model)", "https://shop.example/Router_(model)"],
         ["https://evil.example/pay", "https://evil.example/pay"],
         ["https://xn--hop-ehd.example/", "https://xn--hop-ehd.example/"],
-        ["www.shop.example/help", "https://www.shop.example/help"],
+        ["www.example.com/help", "https://www.example.com/help"],
       ]);
     });
     const [host, fragment] = await locateWords(log, ["evil", "elpmaxe"]);

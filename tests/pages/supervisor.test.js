@@ -56,7 +56,7 @@ describe("the supervisor's desk", () => {
   });
 
   it("answers, assigns and closes what waits", async (test) => {
-    const [agent] = await office.hire("weekend", ["Mei Tanaka"]);
+    const [agent] = await office.hire("weekend", ["Noor Haddad"]);
     const contactDetails = { name: "Ana Lima" };
     const [invoice, spam] = await Promise.all([
       office.addBacklogChat("Can I get an invoice?", { contactDetails }),
@@ -84,12 +84,12 @@ describe("the supervisor's desk", () => {
     await desk.waitForText("Ana Lima", findList("Pending"));
     await inspect(desk.page, "supervisor-backlog");
 
-    const mei = await ScriptedAgent.signOn(office.cluster, agent);
+    const noor = await ScriptedAgent.signOn(office.cluster, agent);
     await desk.click("Can I get an invoice?", findList("Pending"));
     await desk.click("Assign");
-    await desk.pick("Mei Tanaka");
+    await desk.pick("Noor Haddad");
     await desk.submit();
-    await eventually(async () => assert.equal((await mei.accept()).chatId, invoice.chatId));
+    await eventually(async () => assert.equal((await noor.accept()).chatId, invoice.chatId));
   });
 
   it("closes and reopens a queue, and marks stale figures", async (test) => {

@@ -51,9 +51,11 @@ function findLinks(text) {
     () => (loading = undefined),
   );
   const links = linkify.value?.find(text, "url", { defaultProtocol: "https" }) ?? [];
-  return links.filter(
-    ({ value, href }) => /^(https?:\/\/|www\.)/i.test(value) && URL.canParse(href),
-  );
+  return links.filter(({ value, href, end }) => {
+    // Without a scheme, the library ends a host at the last top-level domain that it knows.
+    const isWhole = !/^\.\p{L}/u.test(text.slice(end, end + 2));
+    return isWhole && /^(https?:\/\/|www\.)/i.test(value) && URL.canParse(href);
+  });
 }
 
 /** Shows the real host if a user name or look-alike letters disguise it. */
