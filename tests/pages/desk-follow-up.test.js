@@ -132,6 +132,15 @@ describe("conversations that go on for days", () => {
     await desk.say("We do.");
     await desk.waitForText("no address to email");
     await inspect(desk.page, "desk-no-address");
+    await desk.click("Wait for customer");
+    await desk.click(/to Peru\? Waiting for customer .* no address to email/);
+    await desk.click("Add tag");
+    await desk.page.keyboard.type("shipping\n");
+    await desk.waitForText("shipping", desk.page.getByRole("complementary"));
+    await desk.click("Edit customer");
+    await desk.dialog.getByLabel("Email").fill("luis@shop.example");
+    await desk.submit();
+    await desk.page.getByRole("heading", { name: "luis@shop.example" }).waitFor();
   });
 
   it("escalates, resolves, and transfers by skill", async (test) => {

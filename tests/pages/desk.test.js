@@ -33,7 +33,7 @@ describe("the desk", () => {
     await inspect(page, "desk-start");
     await desk.startWork();
     await inspect(page, "desk-empty");
-    await checkBudget(test, { kilobytes: 110, requests: 35 });
+    await checkBudget(test, { kilobytes: 125, requests: 45 });
 
     const visitor = await office.visit(test);
     const [question, answer, note] = ["Is <b>this</b> on?", "It is.", "A regular customer"];

@@ -74,7 +74,7 @@ export function listMoreCommands(chat) {
 
 /** @param {DeskChat} chat @returns {Command[]} */
 export function listContactCommands(chat) {
-  const mayEdit = chat.isHeld && !chat.state.value.assistOf;
+  const mayEdit = !chat.gone.value && !chat.state.value.assistOf;
   return mayEdit ? [{ label: t("editContact"), key: "I", run: () => openContact(chat) }] : [];
 }
 

@@ -93,8 +93,10 @@ export function openResolve(chat) {
 }
 
 /** @param {DeskChat} chat @param {string[]} tags */
-export function setTags(chat, tags) {
-  return perform({ setTags: { chatId: chat.id, tags } });
+export async function setTags(chat, tags) {
+  await perform({ setTags: { chatId: chat.id, tags } });
+  // The session's stream reports only the chats that the agent holds.
+  if (!chat.isHeld) chat.state.value = { ...chat.state.value, tags };
 }
 
 /** Offers the workspace's tags, and the typed text as a new one. @param {DeskChat} chat */

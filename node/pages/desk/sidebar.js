@@ -20,6 +20,7 @@ import { renderButton } from "./controls.js";
 import { LocalTime } from "./details.js";
 import { announcement, findQueue, isSupervisor } from "./state.js";
 import { formatLanguage, formatMoment, formatNumber, joinParts, t, translateName } from "./text.js";
+import { describeDelivery } from "./thread.js";
 import { offers, openPendingChat, pendingChats } from "./work.js";
 
 /** @import { DeskChat } from "./chats.js" */
@@ -142,6 +143,7 @@ function renderPendingItem(state) {
     strong({ class: "clipped" }, bdi({}, nameVisitor(state))),
     bdi({ class: "soft clipped" }, stripDirection(topic)),
     span({ class: "soft due" }, joinParts(namePhase(state), until)),
+    span({ class: "due" }, describeDelivery(state.answerDelivery)),
   );
 }
 

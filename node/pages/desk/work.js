@@ -202,6 +202,10 @@ function handleState(state) {
   if (presence === "PRESENCE_NOT_RESPONDING" && agent.value.presence !== presence) {
     notify(t("notResponding"));
   }
+  // The schedule may have changed.
+  if (agent.value.presence && state.shiftChangesAt !== agent.value.shiftChangesAt) {
+    refreshDirectory();
+  }
   agent.value = state;
   wantedPresence = /AVAILABLE|DRAINING/.test(presence) ? { presence, overtime } : undefined;
 }
