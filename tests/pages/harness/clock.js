@@ -52,7 +52,8 @@ export class MovableClock {
     // A new leader follows its voters' clocks at once. An old one would wait for half a minute.
     const leader = await cluster.findLeader();
     const nodeId = cluster.nodes.find((node) => node !== leader).id;
-    await cluster.call("AdminService/TransferLeader", { nodeId });
+    // On a busy machine, the node's round trip may be too long for a moment.
+    await eventually(() => cluster.call("AdminService/TransferLeader", { nodeId }));
 
     await eventually(async () => {
       const { clusterTime } = await cluster.call("PageService/WhoAmI");
