@@ -410,7 +410,7 @@ impl VisitorService for VisitorHandler {
         }
         let (mut new, unreadable) = self.new_chat(request)?;
         starter.complete_chat(&mut new, visit);
-        if starter.has_new_address(&new) && !self.email.is_retry(&starter.actor, &id) {
+        if starter.has_new_address(&new) && !self.email.is_retry(&starter.actor, &id).await? {
             self.email.admit_address(&caller, &new.visitor)?;
         }
         let actor = starter.actor;
@@ -564,7 +564,10 @@ impl VisitorService for VisitorHandler {
             phone: request.phone,
         };
         let change = typed.parse("")?;
-        if let Some(address) = &change.email {
+        let actor = format_actor("chat", chat.as_str());
+        if let Some(address) = &change.email
+            && !self.email.is_retry(&actor, &id).await?
+        {
             self.email.admit_change(&caller, &chat, address)?;
         }
 
@@ -574,7 +577,6 @@ impl VisitorService for VisitorHandler {
             change: Box::new(change),
             all_chats: false,
         };
-        let actor = format_actor("chat", chat.as_str());
         let command = prepare_command(self.driver.replica(), command);
         self.driver.write(id, actor, origin, command).await?;
 

@@ -110,12 +110,15 @@ impl EmailHandler {
     }
 
     /// Returns true if a request has been applied already. Its retry counts against no limit.
-    pub(super) fn is_retry(&self, actor: &str, key: &RequestKey) -> bool {
-        self.driver
-            .state()
-            .requests()
-            .find(actor, &key.id)
-            .is_some()
+    ///
+    /// Fails without a leader, so that the retries during an outage use up no limit either.
+    pub(super) async fn is_retry(&self, actor: &str, key: &RequestKey) -> Result<bool, Status> {
+        if self.from.is_some() {
+            self.driver.wait_linearizable().await?;
+        }
+
+        let state = self.driver.state();
+        Ok(state.requests().find(actor, &key.id).is_some())
     }
 
     /// Counts a transcript or a code that a visitor asks for.

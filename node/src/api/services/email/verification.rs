@@ -33,7 +33,10 @@ impl EmailHandler {
 
         let actor = format_actor("chat", chat.id.as_str());
         let details = &chat.details;
-        if !details.email.is_empty() && !details.email_verified && !self.is_retry(&actor, &key) {
+        if !details.email.is_empty()
+            && !details.email_verified
+            && !self.is_retry(&actor, &key).await?
+        {
             self.admit_email(caller, &chat, &details.email)?;
         }
 

@@ -205,7 +205,7 @@ impl FileService for FileHandler {
             ..origin
         };
         let actor = format_actor("chat", chat.as_str());
-        if origin.visitor && !self.email.is_retry(&actor, &key) {
+        if origin.visitor && !self.email.is_retry(&actor, &key).await? {
             self.email.admit_email(&source, &found, &address)?;
         }
 
