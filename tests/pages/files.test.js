@@ -1,15 +1,17 @@
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { describe, it } from "node:test";
 import { NETWORK_ERRORS, inspect } from "./harness/browser.js";
 import { Shop } from "./harness/shop.js";
 
+/** Picks a file, given by its path or by its name and content. */
 async function choose(visitor, name, content) {
   const [chooser] = await Promise.all([
     visitor.page.waitForEvent("filechooser"),
     visitor.click("Attach a file"),
   ]);
-  await chooser.setFiles({ name, mimeType: "", buffer: Buffer.from(content) });
+  await chooser.setFiles(content ? { name, mimeType: "", buffer: Buffer.from(content) } : name);
 }
 
 async function attach(visitor, name, content) {
@@ -84,7 +86,9 @@ describe("files in the widget", () => {
     await visitor.frame.getByRole("link", { name: "photo.heif" }).waitFor();
     await choose(visitor, "setup.exe", "A program");
     await visitor.waitForText(/We cannot take setup.exe. These types work: .*\.pdf/);
-    await choose(visitor, "film.mov", new Uint8Array(21_000_000));
+    const film = join(shop.cluster.directory, "film.mov");
+    writeFileSync(film, new Uint8Array(21_000_000));
+    await choose(visitor, film);
     await visitor.waitForText(/film.mov is too large. The limit is 20(\.\d)? MB/);
     await inspect(visitor.frame, "widget-file-refused");
   });
