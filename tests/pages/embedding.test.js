@@ -28,7 +28,7 @@ describe("the widget on a website", () => {
     const visitor = await Visitor.openWidget(page);
     await visitor.waitForText("How can we help?");
     await checkLoader(test, { kilobytes: 5, requests: 2 });
-    await checkWidget(test, { kilobytes: 58, requests: 25 });
+    await checkWidget(test, { kilobytes: 58, requests: 24 });
     assert.deepEqual(await page.context().storageState({ indexedDB: true }), {
       cookies: [],
       origins: [],

@@ -110,8 +110,9 @@ function drawLine({ entry, item, ms }, next) {
 function drawFailure(unsent, store) {
   const { file, error } = unsent;
   const refusal = file && draft.explainRefusal(file.name, error?.reason ?? "");
+  const cause = explain(error) === t("failed") ? "" : explain(error);
   return [
-    small({ role: "alert", class: "problem" }, refusal || `${t("notSent")} ${explain(error)}`),
+    small({ role: "alert", class: "problem" }, refusal || `${t("notSent")} ${cause}`),
     div(
       { class: "links" },
       !refusal && button({ class: "plain", onClick: () => store.resend(unsent) }, t("resend")),
