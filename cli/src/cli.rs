@@ -54,7 +54,7 @@ pub enum CliCommand {
     /// Create, list and restore backups
     #[command(subcommand)]
     Backup(backup::BackupCommand),
-    /// Test the cluster's email
+    /// Test the mail server, and take replies from it
     #[command(subcommand)]
     Email(email::EmailCommand),
     /// Pause or resume outgoing email
