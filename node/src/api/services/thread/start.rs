@@ -98,6 +98,8 @@ impl ChatStarter {
             let previous = self.previous.as_ref();
             new.visit.widget.clone_from(&visit.widget.id);
             new.visit.previous_chat = previous.map(|c| c.id.to_string()).unwrap_or_default();
+            // A link may continue the chat of a revoked browser, which stays without access.
+            new.visit.signed_out = previous.is_some_and(|chat| chat.visit.signed_out);
             new.last_agent = previous.and_then(|chat| chat.answered_by.clone());
         }
     }

@@ -70,3 +70,21 @@ async fn the_link_of_a_closed_api_chat_continues_it_for_the_same_contact() {
     assert_eq!(without_link["code"], "unauthenticated");
     site.fixture.node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_revoked_cookie_does_not_open_the_chat_that_a_link_starts() {
+    let site = Website::start(&[]).await;
+    let mut computer = site.open_browser();
+    let chat = play_chat(&mut computer, json!({"email": "alice@example.com"})).await;
+    let mut copy = computer.clone();
+    let (_, mut phone) = site.open_link(&chat, DAY_MS);
+    let signed_out = computer.post("/embed/shop/sign-out", "").await;
+    assert_eq!(signed_out.status(), 204);
+
+    let next = start_chat(&mut phone, json!({})).await;
+
+    assert!(can_open(&site.open_link(&next, DAY_MS).1, SHOP, &next).await);
+    assert!(!can_open(&copy, SHOP, &next).await);
+    assert_eq!(list_thread(&mut copy, SHOP).await, json!([]));
+    site.fixture.node.stop().await;
+}
