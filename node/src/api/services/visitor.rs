@@ -23,7 +23,7 @@ use super::thread::start::ChatStarter;
 use super::waiting_limit::{Reservation, WaitingLimit};
 use super::{chat_stream, format_actor, principal_of, request_key};
 use crate::admission::access::chats::{ChatCaller, foreign_chat};
-use crate::admission::access::widget::WidgetVisit;
+use crate::admission::access::widget::{VisitorAccess, WidgetVisit};
 use crate::admission::access::{Principal, Scope};
 use crate::base::credentials::{AccessRole, tokens};
 use crate::base::metrics;
@@ -96,6 +96,19 @@ fn check_anonymous_fields(request: &StartChatRequest) -> Result<(), Status> {
         )),
         None => Ok(()),
     }
+}
+
+/// Rejects a new address from the holder of a link. The contact's next chat would inherit it.
+fn check_link_address(principal: &Principal, address: &str) -> Result<(), Status> {
+    if let Scope::Widget(access) = &principal.scope
+        && let VisitorAccess::Link(link) = &**access
+        && !link.was_sent_to(address)
+    {
+        return Err(permission_denied(
+            "a link cannot change the email address; open the chat on the website",
+        ));
+    }
+    Ok(())
 }
 
 /// Validates the request id of a visitor without an id.
@@ -564,6 +577,10 @@ impl VisitorService for VisitorHandler {
             phone: request.phone,
         };
         let change = typed.parse("")?;
+        if let Some(address) = &change.email {
+            check_link_address(&principal, address)?;
+        }
+
         let actor = format_actor("chat", chat.as_str());
         if let Some(address) = &change.email
             && !self.email.is_retry(&actor, &id).await?

@@ -88,3 +88,20 @@ async fn a_revoked_cookie_does_not_open_the_chat_that_a_link_starts() {
     assert_eq!(list_thread(&mut copy, SHOP).await, json!([]));
     site.fixture.node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_link_cannot_redirect_the_mail_of_later_chats() {
+    let site = Website::start(&[]).await;
+    let mut alice = site.sign_in(&site.open_browser(), json!({"sub": "alice"}));
+    let chat = play_chat(&mut alice, json!({"email": "alice@example.com"})).await;
+    let (_, mut stranger) = site.open_link(&chat, DAY_MS);
+
+    let request = about(&chat, json!({"email": "stranger@example.com"}));
+    let changed = stranger.call(SHOP, SET_DETAILS, request).await;
+
+    assert_eq!(changed["code"], "permission_denied");
+    let next = start_chat(&mut alice, json!({})).await;
+    let contact = site.get_contact(&next).await;
+    assert_eq!(contact["details"]["email"], "alice@example.com");
+    site.fixture.node.stop().await;
+}
