@@ -53,6 +53,9 @@ impl Chat {
         if let Some(awaited) = &mut self.language.awaited {
             awaited.until = shift_time(awaited.until, by);
         }
+        if let Some(verification) = &mut self.conversation.verification {
+            verification.expires_at = shift_time(verification.expires_at, by);
+        }
         if let PageState::Disconnected(until) = &mut self.page {
             *until = shift_time(*until, by);
         }
