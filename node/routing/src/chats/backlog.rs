@@ -6,6 +6,7 @@
 
 use crate::ids::*;
 use crate::limits::BACKLOG_MAX;
+use crate::matching::staffing::add_staffed_time;
 use crate::model::effect::Reject;
 use crate::model::service_level::StatsEvent;
 use crate::model::*;
@@ -47,14 +48,19 @@ impl State {
 
     /// Returns the time until which an absent visitor's chat yields; 0 = it does not.
     ///
-    /// A call-back does not yield, because its visitor waits by the phone.
+    /// A call-back does not yield, because its visitor waits by the phone. A chat that awaits a
+    /// language counts only the hours of its speakers.
     pub(crate) fn backlog_due(&self, chat: &Chat) -> Millis {
         let Some(queue) = self.queues.get(&chat.queue).filter(|_| chat.call_back == 0) else {
             return 0;
         };
 
         let target = Millis::from(queue.backlog_target_ms);
-        let due = self.add_staffed_time(queue, chat.waiting_since, target);
+        let due = self.add_speakers_time(chat, target).unwrap_or_else(|| {
+            add_staffed_time(chat.waiting_since, target, |window| {
+                self.staffed_spans(queue, window)
+            })
+        });
         if due > self.meta.now { due } else { 0 }
     }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::default_language::spoken_at;
 use super::relaxation::widest_step;
-use super::staffing::Shift;
+use super::staffing::{Shift, add_staffed_time};
 use crate::command::NewChat;
 use crate::ids::*;
 use crate::limits::{LANGUAGE_HORIZON_MS, LANGUAGE_OVERDUE_MS, LANGUAGE_WAIT_MS};
@@ -203,6 +203,18 @@ impl State {
             language: language.clone(),
             until,
         })
+    }
+
+    /// Returns the time at which the speakers of a chat's awaited language have been scheduled for
+    /// `length` ms of its wait. Returns `None` if it awaits no speaker.
+    pub(crate) fn add_speakers_time(&self, chat: &Chat, length: Millis) -> Option<Millis> {
+        let awaited = chat.language.awaited.as_ref()?;
+        let all = self.list_speakers(chat, &[]);
+        let speakers = self.find_speakers(&all, &[], &awaited.language)?;
+
+        Some(add_staffed_time(chat.waiting_since, length, |window| {
+            self.spans_of_shifts(&chat.queue, &speakers.shifts, window)
+        }))
     }
 
     /// Returns the chat's group key with all of the visitor's languages, even if it waits for one.

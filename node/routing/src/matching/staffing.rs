@@ -36,27 +36,6 @@ impl State {
         !self.staffed_spans(queue, instant).is_empty()
     }
 
-    /// Returns the time at which a queue has been staffed for `length` ms since `from`. Counts all
-    /// hours after the last shift that begins before a waiting chat expires.
-    pub(crate) fn add_staffed_time(&self, queue: &Queue, from: Millis, length: Millis) -> Millis {
-        let day = Millis::from(DAY_MS);
-        let mut left = length;
-        let mut counted_until = from;
-
-        // The first day usually suffices, and a queue may have thousands of schedules.
-        for start in (0..CHAT_AGE_MS_MAX / day).map(|n| from + n * day) {
-            let end = start + day;
-            for span in self.staffed_spans(queue, Span { start, end }) {
-                if left <= span.end - span.start {
-                    return span.start + left;
-                }
-                left -= span.end - span.start;
-                counted_until = span.end;
-            }
-        }
-        counted_until + left
-    }
-
     /// Returns the agent groups that serve a queue and have members, by group key.
     pub(crate) fn agent_groups_of(
         &self,
@@ -150,6 +129,31 @@ impl AgentGroupRows {
         let schedules = self.schedules.keys();
         schedules.map(|schedule| (schedule.as_ref(), &self.key.region))
     }
+}
+
+/// Returns the time at which `length` ms of staffed hours have passed since `from`. Counts all
+/// hours after the last shift that begins before a waiting chat expires.
+pub(crate) fn add_staffed_time(
+    from: Millis,
+    length: Millis,
+    staffed_spans: impl Fn(Span) -> Vec<Span>,
+) -> Millis {
+    let day = Millis::from(DAY_MS);
+    let mut left = length;
+    let mut counted_until = from;
+
+    // The first day usually suffices, and a queue may have thousands of schedules.
+    for start in (0..CHAT_AGE_MS_MAX / day).map(|n| from + n * day) {
+        let end = start + day;
+        for span in staffed_spans(Span { start, end }) {
+            if left <= span.end - span.start {
+                return span.start + left;
+            }
+            left -= span.end - span.start;
+            counted_until = span.end;
+        }
+    }
+    counted_until + left
 }
 
 /// Sorts spans, and joins those that overlap or touch.
