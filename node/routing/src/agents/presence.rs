@@ -162,7 +162,7 @@ impl State {
                 _ if let Some((assist, agent)) = self.joined_agent(&chat) => {
                     self.take_over(&chat, &assist, &agent)
                 }
-                _ if held.conversation.awaits_visitor && !held.visitor_present() => {
+                _ if held.awaits_absent_visitor() => {
                     self.await_visitor(&chat, &Person::Agent(id.clone()), detail)
                 }
                 _ => {

@@ -15,6 +15,8 @@ use crate::state::{Chat, State};
 impl State {
     /// Hands over the active chats of a schedule's agents if its working day has ended at or after
     /// `since`. Does nothing if the schedule disables handover.
+    ///
+    /// A chat whose absent visitor has their answer needs no other agent, and becomes pending.
     pub(crate) fn start_shift_handovers(&mut self, schedule: &ScheduleId, since: Millis) {
         let Some(hours) = self.schedules.get(schedule) else {
             return;
@@ -36,7 +38,9 @@ impl State {
                 .map(|c| c.id.clone())
                 .collect();
             for chat in held {
-                if !self.handover_pending(&chat) {
+                if self.chats[&chat].awaits_absent_visitor() {
+                    self.await_visitor(&chat, &Person::Agent(agent.clone()), "the shift ended");
+                } else if !self.handover_pending(&chat) {
                     self.request_shift_handover(&agent, &chat, patience_ms);
                 }
             }
@@ -145,6 +149,13 @@ impl State {
         });
         self.reset_idle_time(Some(owner));
         self.enqueue_or_defer(id, self.nearest_open_queue_id(&self.chats[id].queue));
+    }
+}
+
+impl Chat {
+    /// Returns true if the chat's agent wrote last, and its visitor is absent.
+    pub(crate) fn awaits_absent_visitor(&self) -> bool {
+        self.conversation.awaits_visitor && !self.visitor_present()
     }
 }
 
