@@ -91,7 +91,8 @@ impl State {
                 chat.phase,
                 Phase::Offered { .. } | Phase::Pending { snoozed: false, .. }
             );
-        if !is_answer {
+        let awaits_call = chat.call_back != 0 && !matches!(chat.phase, Phase::Pending { .. });
+        if !is_answer || awaits_call {
             return;
         }
 
