@@ -199,7 +199,7 @@ impl State {
         let chat = &self.chats[id];
         // A repeated deferral for the same reason only moves the due time.
         let already_deferred = chat.deferred() == Some(why);
-        if self.meta.now - chat.waiting_since > CHAT_AGE_MS_MAX {
+        if self.meta.now > chat.expires_at() {
             return self.expire_chat(id, detail);
         }
         let times = Millis::from((chat.deferrals + 1).min(DEFER_BUSY_TIMES_MAX));
@@ -422,5 +422,12 @@ impl State {
         for (id, phase) in sooner {
             self.edit_chat(&id, |c| c.phase = phase);
         }
+    }
+}
+
+impl Chat {
+    /// Returns the time at which a waiting chat is too old. A call-back ages from its time.
+    pub(crate) fn expires_at(&self) -> Millis {
+        self.waiting_since.max(self.call_back) + CHAT_AGE_MS_MAX
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::ids::*;
-use crate::limits::{CHAT_AGE_MS_MAX, CHAT_GROUPS_MAX};
+use crate::limits::CHAT_GROUPS_MAX;
 use crate::model::Phase;
 use crate::model::eligibility::{AgentGroup, ChatGroup, HoldScope, HoldTarget, ResolvedStep};
 use crate::state::index::{AgentGroupId, ChatGroupId, ChatGroupRows, Deadline, EligibleGroup};
@@ -89,7 +89,7 @@ impl State {
         if chat.visitor_present() {
             return deadline;
         }
-        deadline.max(chat.waiting_since + CHAT_AGE_MS_MAX)
+        deadline.max(chat.expires_at())
     }
 
     /// Adds a chat to its group at the step for its waiting time, and appends its deadlines.
