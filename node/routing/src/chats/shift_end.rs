@@ -16,7 +16,7 @@ impl State {
     /// Hands over the active chats of a schedule's agents if its working day has ended at or after
     /// `since`. Does nothing if the schedule disables handover.
     ///
-    /// A chat whose absent visitor has their answer needs no other agent, and becomes pending.
+    /// An absent visitor's chat is released instead, so that it does not compete as a live one.
     pub(crate) fn start_shift_handovers(&mut self, schedule: &ScheduleId, since: Millis) {
         let Some(hours) = self.schedules.get(schedule) else {
             return;
@@ -38,13 +38,34 @@ impl State {
                 .map(|c| c.id.clone())
                 .collect();
             for chat in held {
-                if self.chats[&chat].awaits_absent_visitor() {
-                    self.await_visitor(&chat, &Person::Agent(agent.clone()), "the shift ended");
+                if !self.chats[&chat].visitor_present() {
+                    self.release_absent_chat(&chat, &agent);
                 } else if !self.handover_pending(&chat) {
                     self.request_shift_handover(&agent, &chat, patience_ms);
                 }
             }
         }
+    }
+
+    /// Takes an absent visitor's chat from an owner whose day is over. It becomes pending if the
+    /// staff wrote last. Otherwise it joins the backlog, and waits for its language.
+    pub(super) fn release_absent_chat(&mut self, id: &ChatId, owner: &AgentId) {
+        let detail = "the shift ended";
+        if self.chats[id].awaits_absent_visitor() {
+            return self.await_visitor(id, &Person::Agent(owner.clone()), detail);
+        }
+
+        self.await_served_language(id);
+        self.release_owner(id, owner, EventKind::ShiftOver, detail);
+    }
+
+    /// Makes a chat wait for its current language once it leaves its owner.
+    fn await_served_language(&mut self, id: &ChatId) {
+        let chat = &self.chats[id];
+        let served = chat.language.served.as_ref();
+        let awaited = served.and_then(|language| self.plan_language_wait(chat, &[], language));
+
+        self.edit_chat(id, |c| c.language.awaited = awaited);
     }
 
     /// Requests an agent who speaks the chat's language. Tells both sides at once if none is at
@@ -92,15 +113,10 @@ impl State {
     /// Tells both sides that no agent can take over. The chat waits for its language once it leaves
     /// its owner.
     fn announce_shift_end(&mut self, id: &ChatId, agent: &AgentId) {
-        let chat = &self.chats[id];
-        let is_announced = chat.language.shift_ended;
-        let served = chat.language.served.as_ref();
-        let awaited = served.and_then(|language| self.plan_language_wait(chat, &[], language));
+        let is_announced = self.chats[id].language.shift_ended;
 
-        self.edit_chat(id, |c| {
-            c.language.shift_ended = true;
-            c.language.awaited = awaited;
-        });
+        self.await_served_language(id);
+        self.edit_chat(id, |c| c.language.shift_ended = true);
         if !is_announced {
             let author = Person::Agent(agent.clone());
             self.announce(id, EntryKind::ShiftEnded, Some(author));
