@@ -1,7 +1,8 @@
 //! Hands chats over at the end of a working day.
 //!
 //! A handover keeps the chat's language. If no agent can take over, both sides are told, and the
-//! owner keeps the chat until the visitor chooses a language or the owner releases it.
+//! owner keeps the chat until the visitor chooses a language or becomes absent, or the owner
+//! releases it.
 
 use crate::chats::assist::AssistParams;
 use crate::chats::transfer::ResolvedTarget;
@@ -140,6 +141,14 @@ impl State {
                 "no agent took over in time",
             );
         }
+    }
+
+    /// Returns true if the agent's working day is over, and their schedule hands chats over.
+    /// Overtime extends the day.
+    pub(super) fn is_day_over(&self, id: &AgentId) -> bool {
+        let agent = self.agents.get(id).filter(|a| !a.overtime);
+        let schedule = agent.and_then(|a| self.schedules.get(a.config.schedule.as_ref()?));
+        schedule.is_some_and(|s| s.handover_ms > 0 && s.day_ended(Millis::MIN, self.meta.now))
     }
 
     /// Returns true if the owner's working day is over and the chat still needs another agent.

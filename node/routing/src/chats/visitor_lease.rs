@@ -3,6 +3,7 @@
 //! | the chat | if its visitor becomes absent |
 //! |---|---|
 //! | waits for an agent | joins the backlog; closes if the visitor asked nothing |
+//! | is active after its agent's day | joins the backlog; becomes pending if the staff wrote last |
 //! | is active, and the staff wrote last | becomes pending after a grace |
 //! | is active otherwise | stays with its agent; ends if the visitor asked nothing |
 
@@ -89,6 +90,11 @@ impl State {
         let chat = &self.chats[id];
         let has_asked = (chat.conversation.last_visitor_number > 0 || chat.call_back != 0)
             && !mutants::is(Mutant::QuestionDropped);
+        let leaving_owner = chat.active_agent().filter(|a| self.is_day_over(a));
+        if has_asked && let Some(owner) = leaving_owner.cloned() {
+            return self.release_absent_chat(id, &owner);
+        }
+
         match chat.phase {
             Phase::Active { .. } if chat.conversation.awaits_visitor => self.restart_idle_time(id),
             Phase::Waiting | Phase::Offered { .. } | Phase::Deferred { .. } if has_asked => {
