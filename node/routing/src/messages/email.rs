@@ -204,6 +204,35 @@ impl State {
         self.mail_unread_answers(id);
     }
 
+    /// Moves the unread answers of a failed email to the chat's next one. Without a next one, marks
+    /// the answers as failed, even if a newer email was sent.
+    pub(super) fn carry_failed_answers(&mut self, id: &ChatId, failed: &Delivery) {
+        if self.chats[id].conversation.visitor_read >= failed.last_number {
+            return;
+        }
+
+        let is_later = |d: &Delivery| d.carries_answers() && d.last_number > failed.last_number;
+        let later = self.outbox.deliveries_of(id).filter(|(_, d)| is_later(d));
+        let next_id = later
+            .min_by_key(|(_, d)| d.last_number)
+            .map(|(id, _)| id.clone());
+        let Some(next) = next_id.and_then(|id| self.remove_delivery(&id)) else {
+            return self.edit_mailed_answers(id, |mailed| mailed.sent = Some(false));
+        };
+
+        // An attempt in flight lacks these answers. The new id keeps its result from counting.
+        let last_number = next.last_number;
+        let longer = Delivery {
+            first_number: failed.first_number.min(next.first_number),
+            attempts: 0,
+            claim: 0,
+            ..next
+        };
+        if self.queue_delivery(id, longer).is_err() {
+            self.record_mailed_answers(id, last_number, AttemptResult::Failed);
+        }
+    }
+
     /// Records the end of an email with the answers up to `last_number`.
     pub(super) fn record_mailed_answers(
         &mut self,

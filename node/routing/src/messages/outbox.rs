@@ -45,6 +45,13 @@ impl State {
         self.work.dirty.push(EntityKey::Delivery(id));
     }
 
+    /// Deletes a delivery without a result, and returns it.
+    pub(super) fn remove_delivery(&mut self, id: &DeliveryId) -> Option<Delivery> {
+        let delivery = self.outbox.remove(id)?;
+        self.work.dirty.push(EntityKey::Delivery(id.clone()));
+        Some(delivery)
+    }
+
     /// Reserves deliveries for one attempt each. Skips those that are gone or not ready.
     pub(crate) fn claim_deliveries(&mut self, ids: &[DeliveryId]) -> Result<Answer, Reject> {
         if self.meta.outbox.paused {
@@ -101,12 +108,14 @@ impl State {
 
     /// Deletes a delivery, and tells its chat the result.
     fn finish_delivery(&mut self, id: &DeliveryId, result: AttemptResult) {
-        let Some(delivery) = self.outbox.remove(id) else {
+        let Some(delivery) = self.remove_delivery(id) else {
             return;
         };
-        self.work.dirty.push(EntityKey::Delivery(id.clone()));
 
         if delivery.carries_answers() {
+            if result == AttemptResult::Failed {
+                self.carry_failed_answers(&id.chat, &delivery);
+            }
             self.record_mailed_answers(&id.chat, delivery.last_number, result);
         }
     }
