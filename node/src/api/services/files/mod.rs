@@ -16,6 +16,7 @@ use tonic::{Request, Response, Status};
 
 use super::email::{EmailCaller, EmailHandler};
 use super::{format_actor, origin_of, principal_of, request_key};
+use crate::admission::access::Scope;
 use crate::admission::access::chats::ChatCaller;
 use crate::admission::ingress::PerAddressLimit;
 use crate::api::diagnostics::FileFacts;
@@ -35,6 +36,8 @@ use crate::features::transcript::{TranscriptCursor, TranscriptReader};
 const UPLOADS_MAX: usize = 32;
 /// Maximum concurrent downloads of attachments and transcripts.
 const DOWNLOADS_MAX: usize = 256;
+/// Maximum lifetime of a transcript link made with a widget's proof. A sign-out cannot revoke it.
+const WIDGET_LINK_LIFETIME_MS: Millis = 5 * 60_000;
 
 /// Implements `FileService` and the routes for files.
 pub struct FileHandler {
@@ -152,6 +155,10 @@ impl FileService for FileHandler {
         request: Request<CreateTranscriptLinkRequest>,
     ) -> Result<Response<CreateTranscriptLinkResponse>, Status> {
         let (principal, request) = (principal_of(&request), request.into_inner());
+        let lifetime_max_ms = match principal.scope {
+            Scope::Widget(_) => WIDGET_LINK_LIFETIME_MS,
+            _ => Millis::from(LINK_LIFETIME_MS),
+        };
         let caller = ChatCaller::identify(principal, request.staff)?;
         let lifetime_ms = read_duration("lifetime", request.lifetime, (1, LINK_LIFETIME_MS))?
             .unwrap_or(LINK_LIFETIME_MS);
@@ -162,7 +169,7 @@ impl FileService for FileHandler {
             chat: chat.id.clone(),
             last_number: chat.conversation.public_count,
         };
-        let expires_ms = self.driver.now() + Millis::from(lifetime_ms);
+        let expires_ms = self.driver.now() + Millis::from(lifetime_ms).min(lifetime_max_ms);
         let url = link.sign_url(&self.driver.state(), &self.public_url, expires_ms);
         let url = url.ok_or(WriteError::Starting)?;
         Ok(Response::new(CreateTranscriptLinkResponse {
