@@ -82,7 +82,12 @@ export class Cluster {
   }
 
   /** Runs the command line as an operator and returns its output. */
-  async run(...words) {
+  run(...words) {
+    return this.runWithInput("", ...words);
+  }
+
+  /** Runs the command line as an operator, writes `input` to it, and returns its output. */
+  async runWithInput(input, ...words) {
     const endpoints = this.nodes.map((node) => `https://127.0.0.1:${node.port}`).join();
     const env = endpoints && {
       MERIDIAN_ENDPOINTS: endpoints,
@@ -92,7 +97,9 @@ export class Cluster {
     };
     const options = { cwd: this.directory, env: { ...env, HOME: this.directory } };
     const all = [...words, `--timeout=${TIMEOUT_MS}ms`];
-    return (await promisify(execFile)(join(BINARIES, "meridian"), all, options)).stdout.trim();
+    const running = promisify(execFile)(join(BINARIES, "meridian"), all, options);
+    running.child.stdin.end(input || undefined);
+    return (await running).stdout.trim();
   }
 
   /** Applies a configuration, given as YAML or as an object. */
