@@ -146,7 +146,7 @@ mod tests {
                 phase: phase.into(),
                 close_reason: closed.into(),
                 arrived_at: to_timestamp(100),
-                answered_at: to_timestamp(600),
+                answered_at: to_timestamp(600).filter(|_| closed == CloseReason::Answered),
                 answered_by: agents[0].id.clone(),
                 ..Default::default()
             };
