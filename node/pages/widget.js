@@ -81,7 +81,8 @@
   function writeFlag(value = "") {
     const labels = location.hostname.split(".");
     const cookie = `${flag}=${value}; path=/; samesite=lax; max-age=${value ? 30 * 86_400 : 0}`;
-    for (let count = 1; count <= labels.length; count++) {
+    // Firefox logs each domain that it rejects, so a top-level domain is not tried.
+    for (let count = Math.min(2, labels.length); count <= labels.length; count++) {
       document.cookie = `${cookie}; domain=${labels.slice(-count).join(".")}`;
       if (value && readFlag() === value) return;
     }

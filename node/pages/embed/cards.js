@@ -17,6 +17,7 @@ import {
   drawChatLanguage,
   drawLanguageView,
   drawOutlookLanguage,
+  findLanguageReturn,
   listLanguages,
 } from "./language.js";
 import { isCookieBlocked, waiting } from "./sending.js";
@@ -183,8 +184,10 @@ function drawWaiting() {
 
   const leaving = small({}, t(isCookieBlocked.value ? "keepOpen" : "mayLeave"));
   if (waitsForTeam.value) {
-    const card = drawCard(drawReturn(opensAt ?? dueAt ?? outlook.value.opensAt), leaving);
-    return [card, drawChatLanguage(), drawAddress(), drawCallLink()];
+    const returnsAt = languageAt ?? opensAt ?? dueAt ?? outlook.value.opensAt;
+    const card = drawCard(drawReturn(returnsAt), leaving);
+    // The times of calls ignore languages.
+    return [card, drawChatLanguage(), drawAddress(), !languageAt && drawCallLink()];
   }
 
   const waited = readClock() - parseTimestamp(arrivedAt);

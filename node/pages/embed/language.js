@@ -37,6 +37,13 @@ function nameLanguage(tag = "en") {
   return languageNames.of(variants.length > 1 ? tag : base) ?? tag;
 }
 
+/** Returns the time at which the language that the chat waits for is spoken again. */
+export function findLanguageReturn() {
+  const { language, languageOptions } = chat.value;
+  const awaited = languageOptions?.find((option) => option.language === language);
+  return awaited?.availableNow ? undefined : awaited?.availableAt;
+}
+
 /** @param {Api.LanguageOption} option */
 function describeOption({ language: tag, availableNow, availableAt }) {
   const language = nameLanguage(tag);
