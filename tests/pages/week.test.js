@@ -170,7 +170,7 @@ describe("the week", () => {
       await marta.say(thread.at(-1));
       await marta.waitForThread(thread);
       await bruno.accept(thread.at(-1));
-      await bruno.waitForThread(thread);
+      await bruno.waitForText("Use SUN10", bruno.page.locator("#thread .earlier"));
       await inspect(marta.frame, "week-thread-widget");
       await inspect(bruno.page, "week-thread-desk");
 
@@ -205,6 +205,7 @@ describe("the week", () => {
 
       await visitors[1].frame.getByRole("button", { name: /português.*seg/i }).click();
       await waitForChat("Posso esperar", { agentId: undefined });
+      await visitors[1].frame.getByRole("heading", { name: /segunda/ }).waitFor();
       await inspect(visitors[1].frame, "week-answer-on-monday");
       await bruno.page.close();
     });
@@ -291,6 +292,9 @@ describe("the week", () => {
       await chie.say("What is your order number?");
       await chie.waitForText("It will be emailed");
       await eventually(async () => assert.equal(await chie.page.getByText("sending").count(), 0));
+      // A timeout that the clock jumps over starts anew, as after an outage.
+      await passMinutes(0.8);
+      await waitForChat("I need my invoice", { phase: "CHAT_PHASE_PENDING" });
       await passMinutes(5);
 
       const email = await mail.waitForEmail("pat@example.com", /order number/);
@@ -354,7 +358,9 @@ describe("the week", () => {
     await step("Wednesday: a reply by email joins the chat, without a loop", async (test) => {
       await carla.say("Shall I resend order 77?");
       await carla.waitForText(/Not read yet/);
-      await passMinutes(11);
+      await carla.click("Wait for customer");
+      await waitForChat("I need my invoice", { phase: "CHAT_PHASE_PENDING" });
+      await passMinutes(5);
       const { headers } = await mail.waitForEmail("pat@example.com", /resend order 77/);
       await carla.page.close();
       await moveClock("Wed", "10:00", LISBON);
@@ -366,7 +372,7 @@ describe("the week", () => {
         return office.cluster.runWithInput(input, "email", "receive");
       }
       await receive(["I am out of the office."], "Auto-Submitted: auto-replied");
-      const quote = "On Tuesday, Acme <help@acme.example> wrote:";
+      const quote = "On Tue, 5 Jan 2027 at 10:06, Acme <help@acme.example> wrote:";
       await receive(["Yes, please.", "", quote, "> Shall I resend order 77?"]);
 
       const { chatId } = await waitForChat("I need my invoice", { phase: "CHAT_PHASE_WAITING" });

@@ -58,6 +58,10 @@ const COMMANDS_TESTED_ELSEWHERE: &[(&str, &str)] = &[
     ("meridian try", "cli/tests/integration/trial.rs"),
     ("meridian drill node", "cli/tests/drill.rs"),
     ("meridian drill region", "cli/tests/drill.rs"),
+    (
+        "meridian email test",
+        "node/tests/integration/files/delivery.rs",
+    ),
     ("meridian load", "cli/tests/integration/load.rs"),
     ("wait; meridian load", "cli/tests/integration/load.rs"),
     (

@@ -231,12 +231,18 @@ async fn removal_and_sweeps_delete_only_unused_files() {
 #[tokio::test(flavor = "multi_thread")]
 async fn doctor_finds_a_separate_or_broken_store_and_a_missing_smtp_server() {
     let dir = tempfile::tempdir().unwrap();
-    let mut f = FilesFixture::start(dir.path(), &[], 1_000).await;
+    let flags = [
+        "3:--smtp=smtp://127.0.0.1:1",
+        "3:--email-from=help@example.com",
+        "3:--public-url=https://chat.example.com",
+    ];
+    let mut f = FilesFixture::start(dir.path(), &flags.map(str::to_owned), 1_000).await;
+    wait_until("doctor reports the nodes without SMTP", async || {
+        f.read_findings().await.contains("no SMTP server")
+    })
+    .await;
     let findings = f.read_findings().await;
-    assert!(
-        findings.contains("no SMTP server") && !findings.contains("not share"),
-        "{findings}"
-    );
+    assert!(!findings.contains("not share"), "{findings}");
     let chat = f.start_chat("v1", "").await;
 
     f.nodes[0].kill();
