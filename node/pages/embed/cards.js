@@ -183,7 +183,8 @@ function drawWaiting() {
     return drawCard(drawReturn(callBackAt, true), p({ dir: "ltr" }, details.value.phone));
 
   const leaving = small({}, t(isCookieBlocked.value ? "keepOpen" : "mayLeave"));
-  if (waitsForTeam.value) {
+  const languageAt = findLanguageReturn();
+  if (waitsForTeam.value || languageAt) {
     const returnsAt = languageAt ?? opensAt ?? dueAt ?? outlook.value.opensAt;
     const card = drawCard(drawReturn(returnsAt), leaving);
     // The times of calls ignore languages.

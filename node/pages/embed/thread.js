@@ -57,7 +57,18 @@ function isShown({ entry: { kind, number }, item }) {
   // The header tells the end of the newest chat, and a warning is obsolete once something follows.
   if (kind === "ENTRY_KIND_CLOSED") return item !== current.value;
   if (kind === "ENTRY_KIND_IDLE_WARNING") return number === item.store.messages.last;
+  if (kind === "ENTRY_KIND_HANDED_OVER") return isTransfer(item, Number(number));
   return String(kind) in EVENTS;
+}
+
+/**
+ * Returns false if an agent let go of a chat that no colleague is about to take.
+ * @param {ThreadChat} item @param {number} number
+ */
+function isTransfer({ store, info }, number) {
+  const previous = store.messages.entries.value.find((entry) => entry.number === number - 1);
+  const isEscalation = number === store.messages.last && info.value.escalationChannel;
+  return previous?.kind !== "ENTRY_KIND_SHIFT_ENDED" && !isEscalation;
 }
 
 /** @param {Line} line @param {Line | undefined} next */
