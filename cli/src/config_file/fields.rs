@@ -39,7 +39,10 @@ fn render_section(path: &str, message: &MessageDescriptor, examples: &[YamlField
             "deploy/examples/policy.yaml lacks {path}"
         );
         let star = if is_required(setting) { r"\*" } else { "" };
-        let about = adapt_comment(&file, setting.field.path());
+        let mut about = adapt_comment(&file, setting.field.path());
+        if setting.is_time() && setting.keeps_zero() {
+            about = about.replace("; omitted = ", "; `0s` = ");
+        }
         let (kind, rules) = (
             describe_type(&path, setting),
             setting.describe_rules(format_duration),

@@ -94,6 +94,9 @@ fn render_message(message: &MessageDescriptor) -> String {
 
 fn render_type(field: &FieldDescriptor) -> String {
     let name = match field.kind() {
+        Kind::Message(entry) if field.is_map() => {
+            format!("map of {}", render_type(&entry.map_entry_value_field()))
+        }
         Kind::Message(message) if message.package_name() != PACKAGE => message.name().to_owned(),
         Kind::Message(message) => link(message.name()),
         Kind::Enum(choices) => link(choices.name()),
