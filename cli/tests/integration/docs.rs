@@ -234,7 +234,7 @@ impl PageHarness {
         ];
         let chat = harness.run_cli(&start).await.trim().to_owned();
         std::fs::copy(test_config_path(), harness.dir.path().join("config.yaml")).unwrap();
-        let holidays = "BEGIN:VCALENDAR\r\nVERSION:2.0\r\nBEGIN:VEVENT\r\nUID:1\r\nDTSTART;VALUE=DATE:20261225\r\nSUMMARY:Natal\r\nEND:VEVENT\r\nEND:VCALENDAR\r\n";
+        let holidays = "BEGIN:VCALENDAR\r\nVERSION:2.0\r\nBEGIN:VEVENT\r\nUID:1\r\nDTSTART;VALUE=DATE:20261225\r\nRRULE:FREQ=YEARLY\r\nSUMMARY:Natal\r\nEND:VEVENT\r\nEND:VCALENDAR\r\n";
         std::fs::write(harness.dir.path().join("holidays.ics"), holidays).unwrap();
         if !extract_commands(text)
             .iter()
