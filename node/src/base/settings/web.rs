@@ -21,6 +21,9 @@ pub struct WebSettings {
     /// origin is always allowed.
     #[arg(long = "web-origins", env = "MERIDIAN_WEB_ORIGINS", value_name = "ORIGIN", value_parser = parse_origin, value_delimiter = ',')]
     pub web_origins: Vec<String>,
+    /// The address at which browsers reach this node, such as https://eu.chat.example.com.
+    #[arg(long, env = "MERIDIAN_NODE_URL", value_name = "URL", value_parser = normalize_origin)]
+    pub node_url: Option<String>,
     /// The address at which browsers reach the nodes, such as https://chat.example.com. Enables
     /// OIDC sign-in at the desk, with --oidc-audience as the client id. Transcript links use it.
     #[arg(long, env = "MERIDIAN_PUBLIC_URL", value_name = "URL", value_parser = normalize_origin)]
