@@ -22,13 +22,17 @@ export class Cluster {
   directory = mkdtempSync(join(tmpdir(), "meridian-pages-"));
   /** The running nodes. New connections go to the first. */
   nodes = [];
+  /** The origins of single nodes, dead or alive. */
+  nodeOrigins = [];
+  #nodeNetworks = [];
 
   /**
    * Starts the nodes. `flags` gets the origin and returns more flags for every node. `environment`
-   * has more variables for them.
+   * has more variables for them. With `nodeUrls`, each node has an `origin` and a `network` of its
+   * own, and the cluster's `origin` is that of the first. `nodeUrls` is true or a list of hosts.
    */
-  static async start({ size = 1, flags = () => [], environment } = {}) {
-    const cluster = Object.assign(new Cluster(), { environment });
+  static async start({ size = 1, flags = () => [], environment, nodeUrls = false } = {}) {
+    const cluster = Object.assign(new Cluster(), { environment, nodeUrls });
     try {
       await cluster.#form(size, flags);
       return cluster;
@@ -46,11 +50,25 @@ export class Cluster {
     for (let id = 1; id <= size; id++) await this.#startNode(id, flags(this.origin));
     await this.run("cluster", "init", ...this.nodes.map((node) => `--member=${node.member}`));
     await this.run("wait", "cluster", "--for", "healthy");
+    this.sharedOrigin = this.origin;
+    this.origin = this.nodeOrigins[0] ?? this.origin;
+  }
+
+  /** Gives a node an origin, and returns the flag that names it. */
+  async #addOrigin(node, host) {
+    node.network = await Forwarder.start(() => node.port);
+    node.origin = `https://${host}:${node.network.port}`;
+    this.#nodeNetworks.push(node.network);
+    this.nodeOrigins.push(node.origin);
+    return `--node-url=${node.origin}`;
   }
 
   async #startNode(id, flags) {
-    await this.run("certs", "node", `${id}`, "--address=127.0.0.1", "--address=chat.test");
     const region = REGIONS[id - 1];
+    const host = this.nodeUrls[id - 1] ?? `${region}.chat.test`;
+    const addresses = ["127.0.0.1", "chat.test", host].map((name) => `--address=${name}`);
+    await this.run("certs", "node", `${id}`, ...addresses);
+    const node = { id, log: "" };
     const settings = [
       ...[`--node-id=${id}`, `--region=${region}`, `--data-dir=data-${id}`, "--log-json"],
       ...["--listen=127.0.0.1:0", "--peer-listen=127.0.0.1:0", "--leadership=stay"],
@@ -58,6 +76,7 @@ export class Cluster {
       // Avoids elections while the browser takes all processors.
       "--fsync-p999-ms=500",
     ];
+    if (this.nodeUrls) settings.push(await this.#addOrigin(node, host));
     const child = spawn(join(BINARIES, "meridian-node"), [...settings, ...flags], {
       cwd: this.directory,
       env: {
@@ -68,7 +87,7 @@ export class Cluster {
       },
     });
     process.once("exit", () => child.kill("SIGKILL"));
-    const node = { id, child, log: "", exited: once(child, "exit") };
+    Object.assign(node, { child, exited: once(child, "exit") });
     this.nodes.push(node);
     for (const output of [child.stdout, child.stderr])
       output.on("data", (data) => (node.log += data));
@@ -167,7 +186,7 @@ export class Cluster {
   }
 
   async stop() {
-    this.network.stop();
+    for (const network of [this.network, ...this.#nodeNetworks]) network.stop();
     await Promise.all(this.nodes.map((node) => this.kill(node)));
     rmSync(this.directory, { recursive: true, force: true });
   }

@@ -3,6 +3,8 @@ import { connect, createServer } from "node:net";
 
 /** A TCP load balancer that injects faults. A browser's offline mode leaves streams running. */
 export class Forwarder {
+  /** The delay in each direction. Set it before the first connection, or data may be reordered. */
+  delayMs = 0;
   #sockets = new Set();
   #mode = "open";
   #server = createServer({ noDelay: true }, (client) => this.#forward(client));
@@ -51,12 +53,17 @@ export class Forwarder {
 
   #relay(from, to) {
     this.#sockets.add(from);
-    from.on("data", (data) => to.write(data));
+    from.on("data", (data) => this.#delay(() => to.write(data)));
     from.on("error", () => to.destroy());
     from.on("close", () => {
       this.#sockets.delete(from);
-      to.end();
+      this.#delay(() => to.end());
     });
     if (this.#mode === "frozen") from.pause();
+  }
+
+  #delay(action) {
+    if (this.delayMs) setTimeout(action, this.delayMs);
+    else action();
   }
 }

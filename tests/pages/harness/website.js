@@ -3,7 +3,7 @@ import { createServer } from "node:https";
 
 /**
  * Serves a shop on another site than the nodes. `publish` adds a page and returns its address.
- * The page embeds the widget with the given `data-` attributes.
+ * The page embeds the widget with the given `data-` attributes, in one tag for each of `origins`.
  */
 export async function startWebsite(cluster) {
   const pages = new Map();
@@ -19,13 +19,16 @@ export async function startWebsite(cluster) {
   await once(server.listen(0, "127.0.0.1"), "listening");
   const origin = `https://shop.test:${server.address().port}`;
 
-  function publish({ data, query = "", head = "", headers, host = "shop.test" } = {}) {
+  function publish({ data, query = "", head = "", headers, host = "shop.test", origins } = {}) {
     const attributes = Object.entries({ widget: "shop", ...data }).flatMap(([name, value]) =>
       value ? `data-${name}="${value}"` : [],
     );
+    const tags = (origins ?? (cluster.nodeUrls ? cluster.nodeOrigins : [cluster.origin])).map(
+      (node) => `<script async src="${node}/widget.js${query}" ${attributes.join(" ")}></script>`,
+    );
     const html = `<!doctype html><html lang="en"><title>Shop</title>
       <meta name="viewport" content="width=device-width">${head}<main><h1>Shop</h1></main>
-      <script async src="${cluster.origin}/widget.js${query}" ${attributes.join(" ")}></script>`;
+      ${tags.join("")}`;
     return serve(html, headers).replace("shop.test", host);
   }
 
