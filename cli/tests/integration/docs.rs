@@ -1,6 +1,8 @@
 //! Runs every command in the documentation. Each page gets its own three-node cluster, with the
 //! documented addresses mapped to loopback.
 
+mod moving;
+
 use std::fmt::Write as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -23,7 +25,7 @@ const DOCUMENTED_PREFIX: &str = "10.0.0.";
 const REGIONS: [&str; 3] = ["eu", "us", "ap"];
 
 /// Pages or sections that other tests cover: path, heading (empty for the whole page) and test.
-const PAGES_TESTED_ELSEWHERE: [(&str, &str, &str); 7] = [
+const PAGES_TESTED_ELSEWHERE: &[(&str, &str, &str)] = &[
     ("docs/start/quickstart.md", "", "make test-deploy"),
     (
         "docs/operate/deployment.md",
@@ -46,6 +48,11 @@ const PAGES_TESTED_ELSEWHERE: [(&str, &str, &str); 7] = [
         "docs/guides/web.md",
         "",
         "node/tests/integration/clients.rs",
+    ),
+    (
+        "docs/operate/moving.md",
+        "",
+        "cli/tests/integration/docs/moving.rs",
     ),
 ];
 /// Marks commands that need Kubernetes. They are not run; the chart and its output are only
@@ -175,7 +182,7 @@ struct PageHarness {
     net: String,
     chat: String,
     dir: tempfile::TempDir,
-    _nodes: Vec<RealNode>,
+    nodes: Vec<RealNode>,
 }
 
 impl PageHarness {
@@ -212,7 +219,7 @@ impl PageHarness {
             net,
             chat: String::new(),
             dir,
-            _nodes: nodes,
+            nodes,
         };
         let mut init = vec!["cluster".to_owned(), "init".to_owned()];
         for (id, region) in (1..).zip(REGIONS) {

@@ -231,7 +231,17 @@ impl RaftGroup {
 
         let route = self.peers.route(*id);
         let request = self.peers.request(pb::ReadIndexRequest { route });
-        Ok(client.read_index(request).await?.into_inner().index)
+        let reply = client.read_index(request).await?.into_inner();
+
+        self.peers
+            .set_reported_lag(*id, reply.lag_ms.map(Duration::from_millis));
+        Ok(reply.index)
+    }
+
+    /// Returns the round trip between this node and its leader, if that link lags.
+    pub fn leader_lag(&self) -> Option<Duration> {
+        let leader = self.status.borrow().leader?;
+        self.peers.lag(leader).max(self.peers.reported_lag(leader))
     }
 
     /// Runs `read` on the replay log, on a blocking thread. Calls are serialized, because a replay

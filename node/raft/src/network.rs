@@ -235,6 +235,7 @@ impl RaftNetworkV2<Config> for Peer {
                 return Err(self.paused_error());
             }
             let stall = option.hard_ttl() * STALL_FACTOR;
+            let stall = self.peers.extend_timeout(self.target, stall);
             // The previous stream must drain before this one sends.
             let drained = self.peers.wait_append_stream_closed(self.target);
             if tokio::time::timeout(stall, drained).await.is_err() {

@@ -1,5 +1,6 @@
 //! Maintains two long-lived connections to each peer.
 
+mod lag;
 mod ping;
 
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint, Server};
 
+use self::lag::LinkLags;
 pub use self::ping::{PingError, PingFailure};
 use crate::clocks::{ClockReading, Millis};
 use crate::progress::{PeerProgress, RoundTrips, in_term};
@@ -133,6 +135,7 @@ struct PeersInner {
     last_pings: Mutex<BTreeMap<NodeId, pb::PingReply>>,
     clocks: Mutex<BTreeMap<NodeId, ClockSample>>,
     campaign_until: Mutex<Option<Instant>>,
+    lags: Mutex<LinkLags>,
 }
 
 impl Peers {
@@ -167,6 +170,7 @@ impl Peers {
             last_pings: Mutex::default(),
             clocks: Mutex::default(),
             campaign_until: Mutex::default(),
+            lags: Mutex::default(),
         })))
     }
 
@@ -405,6 +409,16 @@ impl Peers {
 
     fn open_channel(&self, to: NodeId, uri: &str, lane: Lane) -> Result<Channel, String> {
         let keep_alive = self.0.timing.election_max().max(KEEP_ALIVE_FLOOR);
+        self.open_channel_with(to, uri, lane, self.extend_timeout(to, keep_alive))
+    }
+
+    fn open_channel_with(
+        &self,
+        to: NodeId,
+        uri: &str,
+        lane: Lane,
+        keep_alive: Duration,
+    ) -> Result<Channel, String> {
         let (interval, timeout) = match lane {
             Lane::Bulk => (IDLE_PING, keep_alive.max(BULK_KEEP_ALIVE)),
             Lane::Control => (keep_alive, keep_alive),

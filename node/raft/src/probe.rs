@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio::sync::watch;
+use tokio_util::task::AbortOnDropHandle;
 
-use crate::peers::{Peers, PingFailure};
+use crate::peers::{Peers, PingError, PingFailure};
 use crate::status::{RaftMember, RaftRole, RaftStatus};
 use crate::timing::Timing;
 use crate::types::NodeId;
@@ -27,6 +28,7 @@ pub(crate) async fn probe_members(
 ) {
     let time_limit = timing.election_max().max(PING_FLOOR);
     let (mut failures, mut far) = (BTreeMap::new(), BTreeSet::new());
+    let mut lag_monitors: BTreeMap<NodeId, AbortOnDropHandle<()>> = BTreeMap::new();
     loop {
         let (own, members) = {
             let status = status.borrow_and_update();
@@ -35,10 +37,18 @@ pub(crate) async fn probe_members(
         let others = || members.iter().filter(|(id, _)| **id != own);
         let pings = others().map(|(id, member)| peers.ping(*id, &member.node, time_limit));
         let answers = futures::future::join_all(pings).await;
+        lag_monitors.retain(|_, monitor| !monitor.is_finished());
         for ((&id, member), answer) in others().zip(answers) {
+            if answer.is_err() && !lag_monitors.contains_key(&id) {
+                let monitor = peers
+                    .clone()
+                    .monitor_lag(id, member.node.clone(), time_limit);
+                lag_monitors.insert(id, AbortOnDropHandle::new(tokio::spawn(monitor)));
+            }
+
             let failure = answer.err().map(|error| PingFailure {
                 address: peers.dial_address(id, &member.node),
-                error,
+                error: peers.lag(id).map_or(error, describe_lag),
             });
             log_reachability(id, failure.as_ref(), &mut failures);
             peers.set_ping_failure(id, failure);
@@ -76,6 +86,12 @@ pub(crate) async fn probe_members(
             Err(_) => {}
         }
     }
+}
+
+fn describe_lag(round_trip: Duration) -> PingError {
+    PingError::Unreachable(format!(
+        "the link lags: a round trip takes {round_trip:.1?}"
+    ))
 }
 
 /// Logs that a member stopped answering, or answers again. `failures` counts its failed pings in a

@@ -388,7 +388,8 @@ impl peer_server::Peer for PeerService {
         let message = request.into_inner();
         let from = self.check_route(&identity, message.route.as_ref())?;
         let index = self.handler.read_index(self.peers.group(), from).await?;
-        Ok(Response::new(pb::ReadIndexReply { index }))
+        let lag_ms = self.peers.lag(from).map(|lag| lag.as_millis() as u64);
+        Ok(Response::new(pb::ReadIndexReply { index, lag_ms }))
     }
 
     async fn ping(

@@ -160,7 +160,7 @@ impl Node {
     }
 
     async fn assemble(settings: &NodeSettings, env: Environment) -> Result<Self, NodeError> {
-        let timing = Timing::derive(settings.round_trip_ms, settings.fsync_p999_ms)?;
+        let timing = Timing::derive(settings.worst_round_trip_ms(), settings.fsync_p999_ms)?;
         let tls = Tls::open(settings)?;
         let network = env.network.clone();
         let listeners = [
@@ -363,10 +363,7 @@ impl Node {
             settings.archive_interval_ms,
         ));
         tasks.spawn(archive::execute_runs(driver.clone()));
-        tasks.spawn(isolation::monitor_isolation(
-            driver.clone(),
-            (timing.isolated_after(), timing.disconnect_agents_after()),
-        ));
+        tasks.spawn(isolation::monitor_isolation(driver.clone(), timing.clone()));
         tasks.spawn(promotion::run_promotions(driver.clone()));
         if let Some(join_client) = join_client {
             tasks.spawn(join_client.run(driver.clone()));

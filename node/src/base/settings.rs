@@ -21,6 +21,10 @@ use crate::base::settings::files::{AttachmentSettings, EmailSettings};
 use crate::base::settings::join::JoinSettings;
 use crate::base::settings::web::WebSettings;
 
+/// Default round trip between voters. Too low a value prevents elections, whereas too high a value
+/// only delays them.
+const DEFAULT_ROUND_TRIP_MS: u64 = 250;
+
 /// The leader placement policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum LeadershipMode {
@@ -106,9 +110,10 @@ pub struct NodeSettings {
     #[command(flatten)]
     pub joining: JoinSettings,
     /// Worst round trip between voters, in ms (99.9th percentile, at most 1000). Determines
-    /// heartbeat and election timeouts.
-    #[arg(long, env = "MERIDIAN_ROUND_TRIP_MS", default_value_t = 0)]
-    pub round_trip_ms: u64,
+    /// heartbeat and election timeouts. The default is 250, which spans continents. It is 0 if all
+    /// nodes share one machine: --peer-listen is a loopback address, and no address is overridden.
+    #[arg(long, env = "MERIDIAN_ROUND_TRIP_MS")]
+    pub round_trip_ms: Option<u64>,
     /// Worst fsync time of any voter, in ms (99.9th percentile, at most 1000). Election timeouts
     /// allow for it.
     #[arg(long, env = "MERIDIAN_FSYNC_P999_MS", default_value_t = 50)]
@@ -204,5 +209,35 @@ impl NodeSettings {
     /// Returns the peer addresses that override those in the membership.
     pub fn peer_address_overrides(&self) -> BTreeMap<u64, String> {
         self.peer_address_overrides.iter().cloned().collect()
+    }
+
+    /// Returns the configured round trip between voters, or its default.
+    pub fn worst_round_trip_ms(&self) -> u64 {
+        // An overridden address may be a tunnel to another machine.
+        let is_local =
+            self.peer_listen.ip().is_loopback() && self.peer_address_overrides.is_empty();
+        let default = if is_local { 0 } else { DEFAULT_ROUND_TRIP_MS };
+        self.round_trip_ms.unwrap_or(default)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read_round_trip_ms(flags: &[&str]) -> u64 {
+        let required = ["node", "--node-id=1", "--data-dir=."];
+        NodeSettings::parse_from([&required[..], flags].concat()).worst_round_trip_ms()
+    }
+
+    #[test]
+    fn default_round_trip_spans_continents_unless_peers_are_local() {
+        let public = "--peer-listen=0.0.0.0:7101";
+        let tunnel = "--peer-address-override=2=127.0.0.1:7102";
+
+        assert_eq!(read_round_trip_ms(&[]), 0);
+        assert_eq!(read_round_trip_ms(&[public]), 250);
+        assert_eq!(read_round_trip_ms(&[tunnel]), 250);
+        assert_eq!(read_round_trip_ms(&[public, "--round-trip-ms=0"]), 0);
     }
 }

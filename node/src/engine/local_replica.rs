@@ -22,7 +22,7 @@ const APPLY_TIMEOUT: Duration = Duration::from_secs(15);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReplicaError {
     /// The Raft group has not started yet.
-    #[error("this node is starting or joining the cluster; try again shortly, or another node")]
+    #[error("this node is starting, isolated or lagging; try again shortly, or another node")]
     Starting,
     /// The Raft group has stopped.
     #[error("this node is shutting down; retry on another node with the same request id")]

@@ -19,6 +19,7 @@ mod dashboards;
 mod files;
 mod isolation;
 mod kill;
+mod lag;
 mod languages;
 mod leadership;
 mod lifecycle;

@@ -60,7 +60,7 @@ pub struct SimEnvironment {
 pub fn sim_settings() -> NodeSettings {
     NodeSettings {
         cluster: "sim".to_owned(),
-        round_trip_ms: 200,
+        round_trip_ms: Some(200),
         snapshot_every: 100,
         archive_interval_ms: 8_000,
         replay_retention_mib: 1,

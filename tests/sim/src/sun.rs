@@ -242,7 +242,7 @@ impl SunCluster {
             dir,
             mail_server: None,
             settings: NodeSettings {
-                round_trip_ms: u64::try_from(farthest.as_millis())? + 1,
+                round_trip_ms: Some(u64::try_from(farthest.as_millis())? + 1),
                 leadership: if follows {
                     LeadershipMode::Follow
                 } else {

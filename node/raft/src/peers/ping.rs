@@ -123,7 +123,7 @@ impl Peers {
         Ok(reply)
     }
 
-    async fn send_ping(
+    pub(super) async fn send_ping(
         &self,
         mut client: PeerClient<Channel>,
         id: NodeId,

@@ -80,7 +80,7 @@ impl WallboardFeed {
         board.nodes = list_nodes(driver);
         let stale_ms = driver
             .lifecycle()
-            .isolated_since()
+            .stale_since()
             .map_or(0, |since| since.elapsed().as_millis() as u64);
         board.staleness = to_nonzero_duration(stale_ms);
         latest

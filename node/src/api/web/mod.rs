@@ -14,6 +14,7 @@ mod openapi;
 mod origins;
 pub mod pages;
 mod polling;
+pub mod readiness;
 #[cfg(test)]
 mod reference;
 mod sign_in;

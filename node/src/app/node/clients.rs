@@ -31,6 +31,7 @@ use crate::admission::ingress::connection_limiter::ClientConnection;
 use crate::admission::ingress::serve::serve_http;
 use crate::api::services::{self, admin, agent, conversation, supervisor, visitor};
 use crate::api::web::pages::{PageServer, serve_pages};
+use crate::api::web::readiness::serve_readiness;
 use crate::api::web::{self, WebLayer};
 use crate::base::metrics;
 use crate::base::protocol::{
@@ -39,10 +40,10 @@ use crate::base::protocol::{
 use crate::engine::driver::Driver;
 use crate::engine::history::HistoryReader;
 
-/// Adds [`STALE_HEADER`] to the responses of an isolated node.
+/// Adds [`STALE_HEADER`] to the responses of an isolated or lagging node.
 fn add_stale_header(driver: Arc<Driver>) -> impl Fn(Response) -> Response + Clone {
     move |mut response| {
-        if let Some(since) = driver.lifecycle().isolated_since() {
+        if let Some(since) = driver.lifecycle().stale_since() {
             let ms = u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX);
             response.headers_mut().insert(STALE_HEADER, ms.into());
         }
@@ -199,6 +200,7 @@ pub(super) async fn serve_clients(
     let stack = ServiceBuilder::new()
         .map_request(|request: http::Request<Body>| request.map(axum::body::Body::new))
         .map_response(|response: Response| response.map(Body::new))
+        .layer(from_fn_with_state(driver.clone(), serve_readiness))
         .layer(from_fn_with_state(Arc::new(pages), serve_pages))
         .map_request(|request: axum::extract::Request| request.map(Body::new))
         .layer(web)

@@ -6,7 +6,7 @@ use meridian_proto::peer::v1 as peer;
 use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
 use meridian_raft::{NodeId, RaftNode, RaftRole};
 use prost::Message as _;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::error::{AttemptError, WriteError, retryable};
 use super::{Driver, ISOLATED_TIMEOUT, WRITE_TIMEOUT};
@@ -158,7 +158,14 @@ impl Driver {
             };
 
             if let Some(leader) = leader {
-                match timeout_at(until, attempt(leader)).await {
+                let attempted = async {
+                    tokio::select! {
+                        biased;
+                        done = attempt(leader) => done,
+                        error = self.wait_replaced(leader), if leader != self.node => Err(error),
+                    }
+                };
+                match timeout_at(until, attempted).await {
                     Ok(Ok(done)) => return Ok(done),
                     Ok(Err(AttemptError::NotLeader(next))) => {
                         reason = format!("node {leader} is not the leader");
@@ -191,6 +198,26 @@ impl Driver {
             self.pause_until(next, leader).await?;
             pause = (pause * 2).min(RETRY_PAUSE_MAX);
         }
+    }
+
+    /// Waits until a later leader has replaced `leader`, and then for its last responses. A frozen
+    /// or unreachable leader never responds, and its connection takes longer to time out.
+    async fn wait_replaced(&self, leader: NodeId) -> AttemptError {
+        let group = match self.group() {
+            Ok(group) => group,
+            Err(error) => return retryable(error),
+        };
+        let mut status = group.watch_status();
+        let term = status.borrow().term;
+
+        let replaced = status
+            .wait_for(|status| status.term > term && status.leader.is_some_and(|id| id != leader));
+        if replaced.await.is_err() {
+            return retryable(WriteError::Stopping);
+        }
+
+        sleep(group.timing().round_trip_max()).await;
+        AttemptError::Retryable(format!("node {leader} was replaced before it responded"))
     }
 
     /// Waits until `next`, or until a node other than `leader` leads.

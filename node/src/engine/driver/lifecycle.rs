@@ -1,5 +1,6 @@
-//! Tracks whether this node is ready, isolated or stopping.
+//! Tracks whether this node is ready, isolated, lagging or stopping.
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
@@ -10,6 +11,7 @@ use super::ISOLATED_TIMEOUT;
 pub struct Lifecycle {
     ready: watch::Sender<bool>,
     isolated_since: watch::Sender<Option<Instant>>,
+    lagging_since: Mutex<Option<Instant>>,
     stop: watch::Sender<bool>,
 }
 
@@ -51,6 +53,21 @@ impl Lifecycle {
         // Notify only on a change: this wakes every task that waits for a leader.
         let update = |known: &mut _| std::mem::replace(known, since) != since;
         self.isolated_since.send_if_modified(update);
+    }
+
+    /// Returns true if this node reaches a leader, but gets or applies its entries too late.
+    pub fn is_lagging(&self) -> bool {
+        self.lagging_since.lock().is_some()
+    }
+
+    /// Marks this node as lagging since its state was last current, or clears the mark.
+    pub fn set_lagging_since(&self, since: Option<Instant>) {
+        *self.lagging_since.lock() = since;
+    }
+
+    /// Returns the time at which the state was last current, if this node is isolated or lagging.
+    pub fn stale_since(&self) -> Option<Instant> {
+        self.isolated_since().or(*self.lagging_since.lock())
     }
 
     /// Waits until this node has been isolated for [`ISOLATED_TIMEOUT`] without interruption.

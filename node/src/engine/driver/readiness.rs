@@ -38,6 +38,12 @@ impl Driver {
                 "no leader with a majority has answered it for {s} s"
             ));
         }
+        if self.lifecycle.is_lagging() {
+            return Some(match group.leader_lag() {
+                Some(lag) => format!("its link to the leader lags: a round trip takes {lag:.1?}"),
+                None => "it lags behind the leader: check its peer link and its disk".to_owned(),
+            });
+        }
         Some(match status.leader {
             None => "no leader is known: a majority of the voters must run and reach each other"
                 .to_owned(),

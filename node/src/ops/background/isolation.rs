@@ -1,4 +1,4 @@
-//! Detects that this node cannot reach a leader with a majority.
+//! Detects that this node cannot reach a leader with a majority, or lags behind it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,6 +25,42 @@ impl Freshness {
     }
 }
 
+/// The progress of this replica, compared with the leader's.
+#[derive(Debug, PartialEq, Eq)]
+enum ReplicaPace {
+    /// It applies the leader's entries in time.
+    Current,
+    /// An entry is overdue.
+    Lagging,
+    /// An entry is not applied yet, but not overdue either.
+    Undecided,
+}
+
+/// Measures the time until this replica applies an index that a probe returned.
+#[derive(Default)]
+struct PaceTracker {
+    awaited: Option<(Instant, u64)>,
+}
+
+impl PaceTracker {
+    fn record_probe(&mut self, committed: u64, applied: u64, lag_max: Duration) -> ReplicaPace {
+        let is_in_time = self.awaited.is_some_and(|(at, _)| at.elapsed() < lag_max);
+        if self.awaited.is_some_and(|(_, index)| index > applied) {
+            if is_in_time {
+                return ReplicaPace::Undecided;
+            }
+            return ReplicaPace::Lagging;
+        }
+
+        self.awaited = Some((Instant::now(), committed));
+        if is_in_time || committed <= applied {
+            ReplicaPace::Current
+        } else {
+            ReplicaPace::Undecided
+        }
+    }
+}
+
 /// Returns the interval between the probes of [`monitor_isolation`].
 fn probe_interval(isolated_after: Duration) -> Duration {
     isolated_after / 5
@@ -38,19 +74,22 @@ pub fn isolation_rejection_bound(timing: &Timing) -> Duration {
 
 /// Probes for a leader with a majority. Runs until the node stops.
 ///
-/// After `isolated_after` without one, writes are rejected. After `leave_after`, agent streams end
-/// too, because the other nodes then declare these sessions lost. Agents are accepted again once a
-/// leader responds.
-pub async fn monitor_isolation(
-    driver: Arc<Driver>,
-    (isolated_after, leave_after): (Duration, Duration),
-) {
+/// After [`Timing::isolated_after`] without one, writes are rejected. Later the streams end too,
+/// because the other nodes then declare these sessions lost. They also end if a leader responds,
+/// but this node lags behind it. Clients are accepted again once the cause is gone.
+pub async fn monitor_isolation(driver: Arc<Driver>, timing: Timing) {
+    let isolated_after = timing.isolated_after();
+    let leave_after = timing.disconnect_agents_after();
     let interval = probe_interval(isolated_after);
-    let (mut last_contact, mut freshness) = (Instant::now(), Freshness::default());
+    let lifecycle = driver.lifecycle();
+    let progress = driver.progress();
+
+    let mut last_contact = Instant::now();
+    let mut freshness = Freshness::default();
+    let mut pace_tracker = PaceTracker::default();
     // Time without a response, as of the last probe.
     let mut silence = Duration::ZERO;
-    let mut agents_evicted = false;
-    let applied = driver.progress();
+    let mut clients_evicted = false;
     loop {
         let next = Instant::now() + interval;
         let mut ahead = [isolated_after, leave_after].into_iter();
@@ -58,40 +97,102 @@ pub async fn monitor_isolation(
         let due = due.map(|after| last_contact + after);
         tokio::select! {
             () = sleep_until(due.map_or(next, |due| next.min(due))) => {}
-            () = driver.lifecycle().stopped() => return,
+            () = lifecycle.stopped() => return,
         }
+
         let probed_at = Instant::now();
         // Give a busy leader time, but keep the last probe close to the deadline.
         let left = due.map_or(interval, |due| due.saturating_duration_since(probed_at));
         let probe_timeout = left.clamp(interval, isolated_after / 2);
-        if let Ok(Some(index)) = timeout(probe_timeout, driver.confirm_leader()).await {
+        let confirmed = timeout(probe_timeout, driver.confirm_leader()).await;
+        let applied = progress.borrow().index;
+        // If no probe ever succeeded, the state may be as old as its last command.
+        let current_at = freshness
+            .as_of(applied)
+            .or_else(|| Instant::now().checked_sub(driver.last_command_age()))
+            .unwrap_or(last_contact);
+
+        let is_unfit = if let Ok(Some(index)) = confirmed {
             last_contact = Instant::now();
-            freshness.as_of(applied.borrow().index);
             freshness.next = Some((probed_at, index));
             silence = Duration::ZERO;
-            if std::mem::take(&mut agents_evicted) {
-                tracing::info!("a leader with a majority is reachable again; accepting agents");
-                driver.lifecycle().set_ready();
+
+            let pace = pace_tracker.record_probe(index, applied, timing.node_lost_after());
+            record_pace(&driver, pace, current_at);
+            lifecycle.is_lagging()
+        } else {
+            // No entry arrives during an election, which is not this node's fault.
+            pace_tracker = PaceTracker::default();
+            silence = last_contact.elapsed();
+
+            if silence >= isolated_after {
+                lifecycle.set_isolated_since(Some(current_at));
             }
-            continue;
-        }
-        silence = last_contact.elapsed();
-        if silence < isolated_after {
-            continue;
-        }
-        // If no probe ever succeeded, the state may be as old as its last command.
-        let since = freshness.as_of(applied.borrow().index);
-        let last = || Instant::now().checked_sub(driver.last_command_age());
-        driver
-            .lifecycle()
-            .set_isolated_since(since.or_else(last).or(Some(last_contact)));
-        if silence >= leave_after && !agents_evicted && driver.lifecycle().is_ready() {
-            agents_evicted = true;
+            clients_evicted || silence >= leave_after
+        };
+
+        if is_unfit && lifecycle.is_ready() {
+            clients_evicted = true;
+            lifecycle.set_not_ready();
+            let reason = driver.not_ready_reason().unwrap_or_default();
             tracing::warn!(
-                silence_ms = silence.as_millis() as u64,
-                "no leader with a majority is reachable; sending agents to other nodes"
+                reason,
+                "this node is not ready; sending clients to other nodes"
             );
-            driver.lifecycle().set_not_ready();
+        } else if !is_unfit && std::mem::take(&mut clients_evicted) {
+            tracing::info!("this node follows a leader with a majority again; accepting clients");
+            lifecycle.set_ready();
+        }
+    }
+}
+
+/// Marks this node as lagging, or clears the mark. A leader never lags, because no other node is
+/// ahead of it. A node that is still starting only catches up.
+fn record_pace(driver: &Driver, pace: ReplicaPace, current_at: Instant) {
+    let lifecycle = driver.lifecycle();
+    let link_lags = driver
+        .group()
+        .is_ok_and(|group| group.leader_lag().is_some());
+    let is_lagging = match pace {
+        _ if driver.is_leader() => false,
+        _ if link_lags => true,
+        ReplicaPace::Lagging => lifecycle.is_ready() || lifecycle.is_lagging(),
+        ReplicaPace::Undecided => lifecycle.is_lagging(),
+        ReplicaPace::Current => false,
+    };
+
+    lifecycle.set_lagging_since(is_lagging.then_some(current_at));
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    const LAG_MAX: Duration = Duration::from_secs(3);
+
+    #[tokio::test(start_paused = true)]
+    async fn replica_lags_once_an_index_is_overdue() {
+        let mut tracker = PaceTracker::default();
+        // Each second: the leader's index, the applied index, and the verdict.
+        let probes = [
+            (10, 10, ReplicaPace::Current),
+            // Under load, a replica is always a little behind.
+            (20, 19, ReplicaPace::Current),
+            (30, 29, ReplicaPace::Current),
+            (40, 29, ReplicaPace::Undecided),
+            (50, 29, ReplicaPace::Undecided),
+            (60, 29, ReplicaPace::Lagging),
+            // The overdue index alone is no proof of recovery.
+            (70, 30, ReplicaPace::Undecided),
+            (80, 79, ReplicaPace::Current),
+        ];
+
+        for (committed, applied, pace) in probes {
+            let found = tracker.record_probe(committed, applied, LAG_MAX);
+            assert_eq!(found, pace, "at {committed}");
+            advance(Duration::from_secs(1)).await;
         }
     }
 }

@@ -72,14 +72,14 @@ async fn leadership_follows_writes_without_flapping() {
 /// Regression test: a campaign rejected at the very end of the lease led to split votes.
 #[tokio::test(start_paused = true)]
 async fn the_first_campaign_wins_however_slow_the_disks() {
-    let planet = sim_settings().round_trip_ms;
+    let planet = sim_settings().worst_round_trip_ms();
     let slow = [1, 100, 200, 300, 400, 450, 490].map(|ms| (planet, 500, ms));
     // No network latency, and disks slower than configured, as on a busy machine.
     let busy = [1, 40, 60, 80, 100].map(|ms| (0, 50, ms));
     for (round_trip_ms, slowest_sync_ms, ms) in slow.into_iter().chain(busy) {
         let timing = Timing::derive(round_trip_ms, slowest_sync_ms).expect("it may be so slow");
         let node_settings = NodeSettings {
-            round_trip_ms,
+            round_trip_ms: Some(round_trip_ms),
             fsync_p999_ms: slowest_sync_ms,
             ..sim_settings()
         };

@@ -53,7 +53,7 @@ impl ThreeRegionCluster {
     /// latency.
     async fn start_idle(node_settings: NodeSettings, fsync_latency: Duration) -> Self {
         let net = SimNetwork::new(1);
-        let near = node_settings.round_trip_ms == 0;
+        let near = node_settings.worst_round_trip_ms() == 0;
         for (a, b, ms) in [(EU, US, 40), (US, AP, 75), (EU, AP, 100)] {
             let way = Duration::from_millis(if near { 0 } else { ms });
             net.set_delay(a.0, b.0, way, way.mul_f64(1.02));

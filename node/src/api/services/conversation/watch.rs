@@ -238,7 +238,7 @@ async fn wait_redirect(driver: Arc<Driver>) -> Status {
     let reason = tokio::select! {
         biased;
         () = driver.lifecycle().stopped() => "is stopping",
-        () = driver.lifecycle().wait_not_ready() => "is isolated from the cluster",
+        () = driver.lifecycle().wait_not_ready() => "is isolated or lagging",
         () = drain.wait_due(&driver, false) => "is drained",
     };
     stream_ended(&format!(

@@ -1,0 +1,160 @@
+//! Tests nodes whose peer links are long or lag, with the default timing.
+
+use std::time::{Duration, Instant};
+
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
+use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
+use meridian_proto::livechat::v1::*;
+use meridian_wan_proxy::{LinkId, LinkShape, LinkSpec, Wan};
+use tokio::time::timeout;
+use tonic::Code;
+
+use crate::cluster::desktop::start_chat;
+use crate::cluster::world::{always_open, apply_config, support_agent};
+use crate::cluster::{Process, start_cluster_with, wait_until};
+
+/// Three ready nodes. Each has a proxy in front of its peer port.
+struct LinkedCluster {
+    nodes: Vec<Process>,
+    wan: Wan,
+    _dir: tempfile::TempDir,
+}
+
+fn link_to(node: &Process) -> LinkId {
+    LinkId::new("peers", node.id.to_string())
+}
+
+impl LinkedCluster {
+    async fn start(one_way_ms: u64) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let mut nodes = start_cluster_with(dir.path(), &[]).await;
+        let anna = support_agent("anna", "r1", "en", 1);
+        apply_config(&nodes, always_open(Queue::default(), vec![anna])).await;
+        for node in &nodes {
+            wait_ready(node).await;
+        }
+
+        let links = nodes.iter().map(|node| LinkSpec {
+            id: link_to(node),
+            target: node.peer_listen,
+            shape: LinkShape::delay_ms(one_way_ms),
+        });
+        let wan = Wan::start(links, 1).await.unwrap();
+        let mut overrides = Vec::new();
+        for node in &mut nodes {
+            let address = wan.address(&link_to(node)).unwrap();
+            overrides.push(format!("--peer-address-override={}={address}", node.id));
+            node.kill();
+        }
+
+        for node in &mut nodes {
+            node.arguments.extend(overrides.clone());
+            node.restart();
+        }
+        for node in &nodes {
+            wait_ready(node).await;
+        }
+        Self {
+            nodes,
+            wan,
+            _dir: dir,
+        }
+    }
+
+    /// Returns the leader and one follower.
+    async fn find_roles(&self) -> (&Process, &Process) {
+        let leader = self.nodes[0].status().await.unwrap().leader_id as usize;
+        (&self.nodes[leader - 1], &self.nodes[leader % 3])
+    }
+}
+
+async fn wait_ready(node: &Process) {
+    wait_until("the node is ready", async || {
+        let status = node.status().await;
+        status.is_some_and(|status| status.not_ready.is_empty())
+    })
+    .await;
+}
+
+async fn fetch_not_ready_reason(node: &Process) -> String {
+    let mut admin = AdminServiceClient::new(node.channel.clone());
+    let status = admin.cluster_status(ClusterStatusRequest {}).await;
+    status.unwrap().into_inner().not_ready
+}
+
+async fn list_local_chats(node: &Process) -> tonic::Response<ListChatsResponse> {
+    let mut client = SupervisorServiceClient::new(node.channel.clone());
+    client
+        .list_chats(ListChatsRequest::default())
+        .await
+        .unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lagging_node_sends_clients_away_and_still_gets_entries() {
+    let cluster = LinkedCluster::start(0).await;
+    let (leader, follower) = cluster.find_roles().await;
+    let chat_id = start_chat(follower, "first").await.chat_id;
+    let mut client = VisitorServiceClient::new(follower.channel.clone());
+    let request = WatchChatRequest { chat_id };
+    let mut page = client
+        .watch_chat(request.clone())
+        .await
+        .unwrap()
+        .into_inner();
+
+    // The follower still reaches the leader quickly, so it is not isolated.
+    let link = link_to(follower);
+    cluster
+        .wan
+        .set_delay(&link, Duration::from_secs(1))
+        .unwrap();
+    wait_until("the follower reports the lag", async || {
+        fetch_not_ready_reason(follower).await.contains("lags")
+    })
+    .await;
+
+    let ended = async {
+        while page.message().await?.is_some() {}
+        Ok::<_, tonic::Status>(())
+    };
+    let ended = timeout(Duration::from_secs(10), ended).await.unwrap();
+    assert_eq!(ended.unwrap_err().code(), Code::Unavailable);
+    let refused = client.watch_chat(request).await.unwrap_err();
+    assert_eq!(refused.code(), Code::Unavailable);
+
+    start_chat(leader, "second").await;
+    wait_until("the entry crosses the lagging link", async || {
+        list_local_chats(follower).await.get_ref().chats.len() == 2
+    })
+    .await;
+    wait_until("the follower names the link", async || {
+        let reason = fetch_not_ready_reason(follower).await;
+        reason.contains("its link to the leader lags: a round trip takes 2.")
+    })
+    .await;
+    let listed = list_local_chats(follower).await;
+    assert!(listed.metadata().contains_key("meridian-stale-ms"));
+    assert_eq!(fetch_not_ready_reason(leader).await, "");
+
+    cluster.wan.set_delay(&link, Duration::ZERO).unwrap();
+    wait_ready(follower).await;
+    let listed = list_local_chats(follower).await;
+    assert!(!listed.metadata().contains_key("meridian-stale-ms"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn default_timing_replaces_a_frozen_leader_across_continents() {
+    let cluster = LinkedCluster::start(110).await;
+    let (leader, follower) = cluster.find_roles().await;
+    start_chat(follower, "before").await;
+
+    leader.signal("STOP");
+    let frozen_at = Instant::now();
+    start_chat(follower, "after").await;
+
+    let outage = frozen_at.elapsed();
+    assert!(outage < Duration::from_secs(10), "{outage:?}");
+    assert_eq!(list_local_chats(follower).await.get_ref().chats.len(), 2);
+}
