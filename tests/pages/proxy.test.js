@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { randomInt } from "node:crypto";
+import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
@@ -11,9 +12,9 @@ import { Shop } from "./harness/shop.js";
 import { eventually } from "./harness/wait.js";
 
 const EXAMPLES = new URL("../../deploy/examples/", import.meta.url);
-/** HAProxy's port. The metrics ports and those of nginx follow it. Other tests use higher ports. */
+/** HAProxy's port. Those of nginx follow it. Other tests use higher ports. */
 const PORT = randomInt(10_000, 11_990);
-const NGINX_PORTS = [PORT + 4, PORT + 5];
+const NGINX_PORTS = [PORT + 1, PORT + 2];
 
 /** Runs the example with the cluster's addresses and files. Responses name their node. */
 async function startHaproxy(test, cluster) {
@@ -24,16 +25,19 @@ async function startHaproxy(test, cluster) {
     .replaceAll("/etc/haproxy", folder)
     .replace(":443", `127.0.0.1:${PORT}`);
   for (const { id, port } of cluster.nodes) {
-    text = text.replace(`10.0.0.${id}:7001 port 9101`, `127.0.0.1:${port} port ${PORT + id}`);
+    text = text.replaceAll(`10.0.0.${id}:7001`, `127.0.0.1:${port}`);
   }
   assert.doesNotMatch(text, /10\.0\.0\./);
   const file = join(folder, "haproxy.cfg");
   writeFileSync(file, `${text}    http-response set-header node %[srv_id]\n`);
   const proxy = spawn("haproxy", ["-n", "100", "-f", file]);
-  test.after(() => proxy.kill());
-  const output = await waitForProxy(proxy, PORT);
+  const exited = once(proxy, "exit");
+  test.after(() => {
+    proxy.kill();
+    return exited;
+  });
+  await waitForProxy(proxy, PORT);
   cluster.network.pickPort = () => PORT;
-  return output;
 }
 
 /** Runs the example with the cluster's addresses and files. Responses name their node's address. */
@@ -45,57 +49,104 @@ function startNginxExample(test, cluster) {
     .replaceAll("chat.example.com", "chat.test")
     .replace("listen 443", `add_header node $upstream_addr; listen 127.0.0.1:${NGINX_PORTS[0]}`);
   for (const { id, port } of cluster.nodes) {
-    text = text.replace(`10.0.0.${id}:7001`, `127.0.0.1:${port}`);
+    text = text.replaceAll(`10.0.0.${id}:7001`, `127.0.0.1:${port}`);
   }
   assert.doesNotMatch(text, /10\.0\.0\./);
   return startNginx(test, cluster, NGINX_PORTS[0], text);
 }
 
-describe("the example for HAProxy", () => {
-  let nodes = 0;
-  const flags = () => [
-    `--metrics-listen=127.0.0.1:${PORT + ++nodes}`,
-    "--trusted-proxies=127.0.0.1",
-  ];
-  const shop = new Shop({ size: 3, flags });
+/** The longest time from a node's freeze until messages flow again. */
+const FREEZE_MAX_MS = 10_000;
+const expectedErrors = new RegExp(`${NETWORK_ERRORS.source}|status of 502`);
 
-  it("moves a chat to another node", async (test) => {
-    const proxy = await startHaproxy(test, shop.cluster);
-    const expectedErrors = new RegExp(`${NETWORK_ERRORS.source}|status of 502`);
-    const { visitor, agent } = await shop.startChat(test, { expectedErrors });
-    const id = await visitor.frame.evaluate(async () =>
-      (await fetch("/favicon.ico")).headers.get("node"),
-    );
-    await shop.cluster.kill(shop.cluster.nodes.find((node) => node.id === Number(id)));
+/** Returns the node that serves a visitor. */
+async function findNode(cluster, visitor) {
+  const name = await visitor.frame.evaluate(async () =>
+    (await fetch("/favicon.ico")).headers.get("node"),
+  );
+  return cluster.nodes.find(({ id, port }) => name === `${id}` || name.endsWith(`:${port}`));
+}
+
+/** Tests that a chat goes on after each fault of its node. A killed node does not return. */
+function testFaults(shop, startProxy) {
+  /** Starts a chat whose agent uses another node than its visitor. */
+  async function startChat(test) {
+    const { cluster } = shop;
+    await startProxy(test, cluster);
+    await shop.openQueue({ names: [] });
+    const node = await findNode(cluster, await shop.visit(test, { expectedErrors }));
+    cluster.prefer(cluster.nodes.find((other) => other !== node));
+    return { node, ...(await shop.startChat(test, { expectedErrors })) };
+  }
+
+  async function talk(visitor, agent) {
     await visitor.say("Still there?");
     await visitor.waitForThread(["Hello", "Still there?"]);
     await agent.say("Yes");
     await visitor.waitForThread(["Hello", "Still there?", "Yes"]);
-    await eventually(() => assert.match(proxy.log, /is DOWN.* 2 active/));
+  }
+
+  it("leaves a frozen node within seconds", async (test) => {
+    const { node, visitor, agent } = await startChat(test);
+    // The time of an election is not the proxy's.
+    await shop.cluster.run("cluster", "leader", `--move-to=${shop.cluster.nodes[0].id}`);
+    test.after(async () => {
+      node.child.kill("SIGCONT");
+      await eventually(() => shop.cluster.run("cluster", "ready"));
+    });
+
+    node.child.kill("SIGSTOP");
+    const began = performance.now();
+    await talk(visitor, agent);
+
+    const outageMs = Math.round(performance.now() - began);
+    test.diagnostic(`${outageMs} ms`);
+    assert.ok(outageMs < FREEZE_MAX_MS, `${outageMs} ms`);
   });
+
+  it("leaves a drained node", async (test) => {
+    const { node, visitor, agent } = await startChat(test);
+    test.after(() => shop.cluster.run("cluster", "drain", `${node.id}`, "--undo"));
+
+    const moved = visitor.page.waitForResponse(
+      (response) => response.url().endsWith("/WatchConversation") && response.ok(),
+    );
+    await shop.cluster.run("cluster", "drain", `${node.id}`, "--within=1s");
+    await moved;
+    await talk(visitor, agent);
+  });
+
+  it("leaves a killed node", async (test) => {
+    const { node, visitor, agent } = await startChat(test);
+
+    await shop.cluster.kill(node);
+    await talk(visitor, agent);
+  });
+}
+
+// The nodes have no metrics port, as the package's is out of a proxy's reach.
+describe("the example for HAProxy", () => {
+  const flags = () => ["--trusted-proxies=127.0.0.1"];
+  const shop = new Shop({ size: 3, flags });
+
+  testFaults(shop, startHaproxy);
 });
 
 describe("the example for nginx", () => {
   const flags = () => ["--trusted-proxies=127.0.0.1", "--attachments=files"];
   const shop = new Shop({ size: 3, flags });
 
-  it("takes a large file, and moves a chat to another node", async (test) => {
+  it("takes a large file", async (test) => {
     await startNginxExample(test, shop.cluster);
-    const expectedErrors = new RegExp(`${NETWORK_ERRORS.source}|status of 502`);
     const { visitor, agent } = await shop.startChat(test, { expectedErrors });
-    const upload = await visitor.frame.evaluate(async (chatId) => {
+    const status = await visitor.frame.evaluate(async (chatId) => {
       const url = `${location.pathname}/api/attachments?chat_id=${chatId}&name=a.mov`;
-      const response = await fetch(url, { method: "POST", body: new Uint8Array(20_000_000) });
-      return { status: response.status, node: response.headers.get("node") };
+      return (await fetch(url, { method: "POST", body: new Uint8Array(20_000_000) })).status;
     }, agent.chatId);
-    assert.equal(upload.status, 200);
-
-    await shop.cluster.kill(shop.cluster.nodes.find(({ port }) => upload.node.endsWith(port)));
-    await visitor.say("Still there?");
-    await visitor.waitForThread(["Hello", "Still there?"]);
-    await agent.say("Yes");
-    await visitor.waitForThread(["Hello", "Still there?", "Yes"]);
+    assert.equal(status, 200);
   });
+
+  testFaults(shop, startNginxExample);
 });
 
 describe("nginx with its defaults", () => {
