@@ -46,6 +46,12 @@ test-pages: setup ## test the web pages in Chromium; PAGES=wall.test.js; PROFILE
 	cd tests/pages && timeout --foreground --kill-after=10 30m \
 	node --test --test-concurrency=2 --test-reporter=spec $(or $(PAGES),*.test.js)
 
+test-failover: setup ## time failovers in Chromium across three regions; about 7 minutes; ROUNDS=10 FAULTS="killed frozen dropped"
+	$(BUILD) --profile $(or $(PROFILE),test)
+	@$(INSTALL) system pages browser
+	cd tests/pages && ROUNDS="$(ROUNDS)" FAULTS="$(FAULTS)" unshare --map-root-user --net \
+	node --test --test-reporter=spec outage/rounds.js
+
 test-observe: setup-tests ## test dashboards, alerts and the metrics table with Prometheus; REWRITE=1 updates the table
 	cargo test --workspace --locked --test integration dashboards
 

@@ -27,12 +27,19 @@ export class Cluster {
   #nodeNetworks = [];
 
   /**
-   * Starts the nodes. `flags` gets the origin and returns more flags for every node. `environment`
-   * has more variables for them. With `nodeUrls`, each node has an `origin` and a `network` of its
+   * Starts the nodes. `flags` gets the origin and a node, and returns more flags. `environment` has
+   * more variables for them. With `nodeUrls`, each node has an `origin` and a `network` of its
    * own, and the cluster's `origin` is that of the first. `nodeUrls` is true or a list of hosts.
+   * Unless `tuned`, the nodes keep their default timing and limits.
    */
-  static async start({ size = 1, flags = () => [], environment, nodeUrls = false } = {}) {
-    const cluster = Object.assign(new Cluster(), { environment, nodeUrls });
+  static async start({
+    size = 1,
+    flags = () => [],
+    environment,
+    nodeUrls = false,
+    tuned = true,
+  } = {}) {
+    const cluster = Object.assign(new Cluster(), { environment, nodeUrls, tuned });
     try {
       await cluster.#form(size, flags);
       return cluster;
@@ -47,7 +54,7 @@ export class Cluster {
     this.origin = `https://chat.test:${this.network.port}`;
     await this.run("certs", "init");
     await this.run("certs", "client", "admin", "--role", "operator");
-    for (let id = 1; id <= size; id++) await this.#startNode(id, flags(this.origin));
+    for (let id = 1; id <= size; id++) await this.#startNode(id, flags);
     await this.run("cluster", "init", ...this.nodes.map((node) => `--member=${node.member}`));
     await this.run("wait", "cluster", "--for", "healthy");
     this.sharedOrigin = this.origin;
@@ -68,32 +75,41 @@ export class Cluster {
     const host = this.nodeUrls[id - 1] ?? `${region}.chat.test`;
     const addresses = ["127.0.0.1", "chat.test", host].map((name) => `--address=${name}`);
     await this.run("certs", "node", `${id}`, ...addresses);
-    const node = { id, log: "" };
+    const node = { id, region };
     const settings = [
       ...[`--node-id=${id}`, `--region=${region}`, `--data-dir=data-${id}`, "--log-json"],
-      ...["--listen=127.0.0.1:0", "--peer-listen=127.0.0.1:0", "--leadership=stay"],
+      ...["--listen=127.0.0.1:0", "--peer-listen=127.0.0.1:0"],
       ...[`--cert=certs/node-${id}.pem`, `--key=certs/node-${id}.key`, "--ca=certs/ca.pem"],
-      // Avoids elections while the browser takes all processors.
-      "--fsync-p999-ms=500",
     ];
+    // Avoids elections while the browser takes all processors.
+    if (this.tuned) settings.push("--leadership=stay", "--fsync-p999-ms=500");
     if (this.nodeUrls) settings.push(await this.#addOrigin(node, host));
-    const child = spawn(join(BINARIES, "meridian-node"), [...settings, ...flags], {
+    node.flags = [...settings, ...flags(this.origin, node)];
+    await this.launch(node);
+  }
+
+  /** Starts the process of a new or killed node, on new ports. */
+  async launch(node) {
+    const child = spawn(join(BINARIES, "meridian-node"), node.flags, {
       cwd: this.directory,
       env: {
         ...process.env,
         RUST_LOG: "info",
-        MERIDIAN_CALLS_PER_SECOND: "1000",
+        MERIDIAN_CALLS_PER_SECOND: this.tuned ? "1000" : undefined,
         ...this.environment,
       },
     });
-    process.once("exit", () => child.kill("SIGKILL"));
-    Object.assign(node, { child, exited: once(child, "exit") });
+    const kill = () => child.kill("SIGKILL");
+    process.once("exit", kill);
+    child.once("exit", () => process.off("exit", kill));
+    Object.assign(node, { child, log: "", exited: once(child, "exit") });
     this.nodes.push(node);
     for (const output of [child.stdout, child.stderr])
       output.on("data", (data) => (node.log += data));
     await eventually(() => assert.match(node.log, /node started.*\n/));
     node.port = Number(node.log.match(/"listen":"127.0.0.1:(\d+)"/)[1]);
-    node.member = `${id}=${region}@${node.log.match(/"peers":"(.*?)"/)[1]}`;
+    node.peerPort = Number(node.log.match(/"peers":"127.0.0.1:(\d+)"/)[1]);
+    node.member = `${node.id}=${node.region}@127.0.0.1:${node.peerPort}`;
   }
 
   readCertificateFile(name) {

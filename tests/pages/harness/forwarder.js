@@ -1,5 +1,6 @@
 import { once } from "node:events";
 import { connect, createServer } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 
 /** A TCP load balancer that injects faults. A browser's offline mode leaves streams running. */
 export class Forwarder {
@@ -47,17 +48,19 @@ export class Forwarder {
     const port = this.pickPort();
     if (this.#mode === "refusing" || !port) return client.destroy();
     const node = connect({ port, host: "127.0.0.1", noDelay: true });
-    this.#relay(client, node);
-    this.#relay(node, client);
+    // A client sends nothing until the round trip of its TCP handshake has ended.
+    const opened = this.delayMs ? sleep(2 * this.delayMs) : Promise.resolve();
+    this.#relay(client, node, opened);
+    this.#relay(node, client, opened);
   }
 
-  #relay(from, to) {
+  #relay(from, to, opened) {
     this.#sockets.add(from);
-    from.on("data", (data) => this.#delay(() => to.write(data)));
+    from.on("data", (data) => opened.then(() => this.#delay(() => to.write(data))));
     from.on("error", () => to.destroy());
     from.on("close", () => {
       this.#sockets.delete(from);
-      this.#delay(() => to.end());
+      opened.then(() => this.#delay(() => to.end()));
     });
     if (this.#mode === "frozen") from.pause();
   }
