@@ -58,6 +58,9 @@ test-observe: setup-tests ## test dashboards, alerts and the metrics table with 
 test-openapi: build ## send a node requests that its OpenAPI schema allows; OPENAPI="--examples 500 --seed 2 --only StartChat"
 	@bash tests/openapi/run.sh $(OPENAPI)
 
+test-flood: setup ## attack real nodes beside an honest chat, and check memory and disk; FLOOD_SECONDS=300
+	cargo test --workspace --locked --test hostile flood:: -- --ignored --nocapture
+
 # To use prebuilt binaries: make test-deploy MERIDIAN_BIN=DIRECTORY
 SHIPPED = $(if $(MERIDIAN_BIN),,release)
 

@@ -9,6 +9,8 @@
 //! 5. [`features`] adds attachments, email, transcripts and the presence of visitors.
 //! 6. [`engine`] writes, applies and reads the replicated state.
 //! 7. [`base`] holds settings, the environment, statuses and telemetry.
+// The futures of the write path nest deeper than the default allows.
+#![recursion_limit = "256"]
 
 pub mod admission;
 pub mod api;

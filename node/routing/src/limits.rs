@@ -187,10 +187,16 @@ pub const KEY_QUEUES_MAX: usize = 256;
 pub const MESSAGE_BYTES_MAX: usize = 16 * 1024;
 /// Maximum messages in one call.
 pub const BATCH_MESSAGES_MAX: usize = 20;
-/// Length at which a list of a conversation accepts no more messages.
-pub const ENTRIES_MAX: u32 = 10_000;
-/// Total text at which a conversation accepts no more messages. Packing holds a chat in memory.
-pub const CONVERSATION_BYTES_MAX: u32 = 8 << 20;
+/// Length at which a conversation accepts no more messages from its visitor.
+pub const VISITOR_ENTRIES_MAX: u32 = 10_000;
+/// Length at which a list accepts no more messages from the staff. It leaves them room even after
+/// a visitor has filled the list and removed every message.
+pub const STAFF_ENTRIES_MAX: u32 = 25_000;
+/// Total text at which a conversation accepts no more messages from its visitor.
+pub const VISITOR_TEXT_BYTES_MAX: u32 = 8 << 20;
+/// Total text at which a conversation accepts no more messages from the staff. Packing holds a chat
+/// in memory.
+pub const STAFF_TEXT_BYTES_MAX: u32 = 10 << 20;
 /// Senders per person whose retries a chat recognises.
 pub const SENDERS_MAX: usize = 8;
 /// Maximum read marks in one command.

@@ -223,6 +223,9 @@ impl Node {
             leadership,
             &timing,
         );
+        if let Some(mib) = settings.disk_reserve_mib {
+            driver.set_disk_reserve(mib.saturating_mul(1 << 20));
+        }
         let attachments = AttachmentStore::open(&driver, history.clone(), settings)
             .map_err(NodeError::Attachments)?;
         let mailer = Mailer::new(history.clone(), settings);
@@ -357,6 +360,7 @@ impl Node {
         if let Some(store) = attachments {
             tasks.spawn(store.run_sweeps());
         }
+        tasks.spawn(driver.clone().run_storage_settlements());
         tasks.spawn(orphans::reap_orphans(driver.clone()));
         tasks.spawn(archive::propose_runs(
             driver.clone(),

@@ -1,5 +1,8 @@
 //! Message limits and headers of the client protocol.
 
+use meridian_proto::livechat::v1::{
+    admin_service_server, conversation_service_server, email_service_server,
+};
 use tonic::codegen::http::{HeaderMap, HeaderValue, header};
 
 /// Maximum size of an ordinary request, far above the limits on texts and lists. Larger messages
@@ -20,6 +23,16 @@ pub(crate) const TRANSCRIPT_PATH: &str = "/transcript";
 pub(crate) const EMAIL_PATH: &str = "/email";
 /// Maximum size of a received email. It fits the largest attachment in base64.
 pub(crate) const EMAIL_BYTES_MAX: usize = 30_000_000;
+
+/// Returns the maximum size of a request to the service with this full name.
+pub(crate) fn request_bytes_max(service: &str) -> usize {
+    match service {
+        admin_service_server::SERVICE_NAME => ADMIN_BYTES_MAX,
+        conversation_service_server::SERVICE_NAME => CONVERSATION_BYTES_MAX,
+        email_service_server::SERVICE_NAME => EMAIL_BYTES_MAX,
+        _ => MESSAGE_BYTES_MAX,
+    }
+}
 
 /// Returns true for the paths that transfer files by plain HTTP.
 pub(crate) fn is_file_path(path: &str) -> bool {

@@ -295,6 +295,14 @@ pub(crate) fn rate_limited(message: &str, delay: Duration) -> Status {
     })
 }
 
+/// Returns the error for a limit on `subject` that an answer or free space may lift at any time.
+pub(crate) fn limit_exceeded(subject: &str, message: &str) -> Status {
+    status_with_details(StatusReason::Limit, message, |d| {
+        d.add_quota_failure_violation(subject, message);
+        d.set_retry_info(Some(Duration::from_secs(60)));
+    })
+}
+
 /// Returns a STARTING error for a request that needs data this node lacks so far.
 pub(crate) fn starting_with_message(message: impl Into<String>) -> Status {
     status_with_reason(StatusReason::Starting, message)

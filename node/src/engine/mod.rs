@@ -15,5 +15,6 @@ pub mod prepare;
 pub mod replica;
 pub mod rewrite;
 pub mod sessions;
+pub mod storage_budget;
 pub mod subscriptions;
 pub mod typing;

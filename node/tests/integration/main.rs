@@ -4,7 +4,7 @@
 //! the process to themselves have their own programs.
 
 mod browser;
-#[allow(dead_code)] // Shared with hostile.rs.
+#[allow(dead_code)] // Shared with the hostile tests.
 #[path = "../cluster/mod.rs"]
 mod cluster;
 mod collector;

@@ -96,7 +96,7 @@ pub struct Setting {
     pub default: u32,
     /// Inclusive bounds of a number, a duration in milliseconds, or a text's length in bytes.
     pub range: Option<(u32, u32)>,
-    /// Inclusive bounds of a list's length.
+    /// Inclusive bounds of the length of a list or a map.
     pub entries: Option<(u32, u32)>,
     /// True if a list of scalars rejects duplicates.
     pub unique: bool,
@@ -150,7 +150,8 @@ impl Setting {
         } else {
             ""
         };
-        let entries = bounds("repeated", ["min_items", "max_items"]);
+        let entries = bounds("repeated", ["min_items", "max_items"])
+            .or_else(|| bounds("map", ["min_pairs", "max_pairs"]));
         let required = is_true(rule("required")) || entries.is_some_and(|(min, _)| min > 0);
         Self {
             name: field.name().to_owned(),

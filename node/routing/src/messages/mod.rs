@@ -10,7 +10,7 @@ mod verification;
 use meridian_mutants::{self as mutants, Mutant};
 
 use crate::ids::*;
-use crate::limits::{CONVERSATION_BYTES_MAX, ENTRIES_MAX, SENDERS_MAX, TEXT_BYTES_MAX};
+use crate::limits::*;
 use crate::model::Phase;
 use crate::model::conversation::*;
 use crate::model::effect::{Answer, MessageError, Reject};
@@ -43,7 +43,7 @@ impl State {
             );
             return Err(Reject::Message(MessageError::OutOfOrder, problem));
         }
-        chat.conversation.check_size(batch.list)?;
+        chat.conversation.check_size(person, batch.list)?;
 
         // A reply by email starts its chat without a first message. Offers show this one.
         if batch.by_email && chat.conversation.public_count == 0 {
@@ -216,12 +216,17 @@ impl State {
 }
 
 impl Conversation {
-    /// Rejects further messages once a limit is reached.
-    fn check_size(&self, list: EntryList) -> Result<(), Reject> {
-        let (field, limit) = if self.newest_number(list) >= ENTRIES_MAX {
-            ("messages", ENTRIES_MAX)
-        } else if self.text_bytes >= CONVERSATION_BYTES_MAX {
-            ("messages.text", CONVERSATION_BYTES_MAX)
+    /// Rejects further messages once a limit is reached. A visitor cannot use up the staff's room.
+    fn check_size(&self, person: &Person, list: EntryList) -> Result<(), Reject> {
+        let (entries_max, bytes_max) = match person {
+            Person::Visitor => (VISITOR_ENTRIES_MAX, VISITOR_TEXT_BYTES_MAX),
+            _ => (STAFF_ENTRIES_MAX, STAFF_TEXT_BYTES_MAX),
+        };
+
+        let (field, limit) = if self.newest_number(list) >= entries_max {
+            ("messages", entries_max)
+        } else if self.text_bytes >= bytes_max {
+            ("messages.text", bytes_max)
         } else {
             return Ok(());
         };

@@ -117,3 +117,15 @@ fn the_backlog_and_pending_chats_cause_no_periodic_work() {
     assert_eq!((counts.backlog, counts.pending), (1, 1));
     assert_eq!(play.index, index, "no deadline fires");
 }
+
+#[test]
+fn a_visitor_who_fills_a_chat_leaves_the_agent_room() {
+    let mut play = Play::default();
+    run_script(&mut play, SETUP);
+    let batch = format!("say visitor first{}", " word".repeat(20));
+
+    let is_full = (0..1_000).any(|_| play.line(&batch).concat().contains("limit of 10000"));
+
+    assert!(is_full);
+    run_script(&mut play, "say eve first stop");
+}

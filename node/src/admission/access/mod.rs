@@ -9,6 +9,7 @@ pub mod chats;
 pub mod methods;
 pub mod oidc;
 mod revocation;
+pub mod visitor_calls;
 pub mod widget;
 
 use std::net::IpAddr;
@@ -30,6 +31,7 @@ use tonic::codegen::http::{HeaderValue, header};
 use self::methods::{AccessRule, AccessRules, is_public};
 use self::oidc::{OidcError, OidcProvider};
 use self::revocation::StreamToken;
+use self::visitor_calls::VisitorCallLimits;
 use self::widget::{VisitorAccess, WidgetVisit};
 use crate::base::credentials::AccessRole;
 use crate::base::credentials::tokens::{self, Credential};
@@ -248,6 +250,8 @@ pub struct AccessControl {
     call_limits: [KeyedRateLimiter; 2],
     /// Limits the chats that anonymous visitors start, per address.
     anonymous_chat_limit: KeyedRateLimiter,
+    /// The limits that apply after a call is authorized.
+    pub(crate) visitor_calls: Arc<VisitorCallLimits>,
     log_throttle: LogThrottle,
 }
 
@@ -276,6 +280,7 @@ impl AccessControl {
                 Quota::per_minute,
                 settings.anonymous_chats_per_minute,
             ),
+            visitor_calls: VisitorCallLimits::new(settings),
             log_throttle: LogThrottle::default(),
         }
     }

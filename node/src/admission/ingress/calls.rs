@@ -47,7 +47,7 @@ const SMALL_HEADERS_BYTES: usize = 8 << 10;
 const HEADER_OVERHEAD_BYTES: usize = 200;
 /// Size of the flag and length before each message. See gRPC over HTTP/2,
 /// "Length-Prefixed-Message".
-const PREFIX_BYTES: usize = 5;
+pub(super) const PREFIX_BYTES: usize = 5;
 
 /// A layer that enforces the limits on calls and requests.
 #[derive(Clone)]

@@ -1,7 +1,9 @@
 //! Protects the node from clients that send too much or never finish a request.
 //!
 //! - [`connection_limiter`] limits connections, and [`serve`] the memory of each.
-//! - [`calls`] limits concurrent calls and partly received requests.
+//! - [`calls`] limits concurrent calls and partly received requests, and [`lists`] their entries.
+//! - [`unsent`] limits responses that clients do not read.
+//! - [`transfers`] shares the slots for uploads and downloads.
 //!
 //! Clients are identified by source address, or by `X-Forwarded-For` from a trusted proxy
 //! ([`proxies`]). One address gets at most half of each limit. Clients behind other proxies share
@@ -9,9 +11,12 @@
 
 pub mod calls;
 pub mod connection_limiter;
+pub mod lists;
 pub mod proxies;
 pub mod serve;
+pub mod transfers;
 mod unread;
+pub mod unsent;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -48,9 +53,13 @@ impl Caller {
     }
 }
 
-/// A concurrency limit of which one address gets at most half.
+/// A concurrency limit of which one address gets only a share.
 #[derive(Clone)]
-pub struct PerAddressLimit(Arc<Mutex<PermitCounts>>, usize);
+pub struct PerAddressLimit {
+    counts: Arc<Mutex<PermitCounts>>,
+    max: usize,
+    share: usize,
+}
 
 #[derive(Default)]
 struct PermitCounts {
@@ -74,9 +83,21 @@ pub enum LimitExceeded {
 }
 
 impl PerAddressLimit {
-    /// Creates a limit of `max` permits.
+    /// Creates a limit of `max` permits. One address gets half.
     pub fn new(max: usize) -> Self {
-        Self(Arc::default(), max)
+        Self {
+            counts: Arc::default(),
+            max,
+            share: max.div_ceil(2),
+        }
+    }
+
+    /// Creates a limit of `share` permits for each address.
+    pub fn without_total(share: usize) -> Self {
+        Self {
+            share,
+            ..Self::new(usize::MAX)
+        }
     }
 
     /// Acquires a permit without waiting.
@@ -84,15 +105,13 @@ impl PerAddressLimit {
     /// # Errors
     /// [`LimitExceeded`].
     pub fn try_acquire(&self, address: Option<IpAddr>) -> Result<Permit, LimitExceeded> {
-        let max = self.1;
-        let half = max.div_ceil(2);
-        let mut counts = self.0.lock();
-        if counts.all >= max {
-            return Err(LimitExceeded::All(max));
+        let mut counts = self.counts.lock();
+        if counts.all >= self.max {
+            return Err(LimitExceeded::All(self.max));
         }
         let count = counts.by_address.entry(address).or_default();
-        if *count >= half {
-            return Err(LimitExceeded::Address(half));
+        if *count >= self.share {
+            return Err(LimitExceeded::Address(self.share));
         }
         *count += 1;
         counts.all += 1;
@@ -104,13 +123,13 @@ impl PerAddressLimit {
 
     /// Returns the number of permits in use.
     pub fn in_use(&self) -> usize {
-        self.0.lock().all
+        self.counts.lock().all
     }
 }
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        let mut counts = self.limit.0.lock();
+        let mut counts = self.limit.counts.lock();
         counts.all -= 1;
         if let Some(count) = counts.by_address.get_mut(&self.address) {
             *count -= 1;
@@ -147,6 +166,6 @@ mod tests {
         assert_eq!(limit.in_use(), 4);
         permits.clear();
         assert_eq!(limit.in_use(), 0);
-        assert!(limit.0.lock().by_address.is_empty());
+        assert!(limit.counts.lock().by_address.is_empty());
     }
 }

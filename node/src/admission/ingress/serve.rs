@@ -10,21 +10,24 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures::future::{AbortHandle, Abortable};
 use futures::stream::BoxStream;
 use futures::{FutureExt as _, StreamExt as _};
 use http_body::{Frame, SizeHint};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::server::graceful::GracefulShutdown;
 use hyper_util::service::TowerToHyperService;
+use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 use tonic::body::Body;
-use tonic::codegen::http::{Request, Response, StatusCode};
+use tonic::codegen::http::{HeaderMap, Request, Response, StatusCode};
 use tonic::codegen::{Bytes, StdError};
 use tower::{Service, ServiceExt as _, service_fn};
 
 use super::connection_limiter::{ClientConnection, limit_label};
-use super::{Caller, PerAddressLimit, Permit, unread};
+use super::unsent::{SEND_TIMEOUT, SendBudget, StreamExecutor};
+use super::{Caller, PerAddressLimit, unread};
 use crate::base::metrics;
 
 /// Maximum concurrent streams per HTTP/2 connection. A gateway may multiplex many agents and
@@ -42,6 +45,22 @@ const HEADER_BYTES_MAX: usize = 32 << 10;
 const UNSENT_BYTES_MAX: usize = 64 << 10;
 /// Interval and timeout of HTTP/2 keep-alive pings.
 const PING: Duration = Duration::from_secs(10);
+/// The method whose client stops reading while it uploads to a store.
+const BACKUP: &str = "/livechat.v1.AdminService/Backup";
+/// Time for the client of a backup to take the next chunk.
+const BACKUP_SEND_TIMEOUT: Duration = Duration::from_secs(600);
+/// Maximum size of an error's message in a header. Errors may quote the request.
+const ERROR_BYTES_MAX: usize = 4 << 10;
+/// Size to which a longer message is cut.
+const ERROR_START_BYTES: usize = 200;
+
+/// The limits on the responses of one connection.
+#[derive(Clone)]
+struct ResponseLimits {
+    count: PerAddressLimit,
+    bytes: SendBudget,
+    connection: AbortHandle,
+}
 
 /// Serves `clients` until `stopped`, then waits for their connections to close.
 ///
@@ -58,7 +77,7 @@ pub async fn serve_http<S>(
         + 'static,
     S::Future: Send + 'static,
 {
-    let mut http = Builder::new(TokioExecutor::new());
+    let mut http = Builder::new(StreamExecutor);
     http.http1()
         .timer(TokioTimer::new())
         .max_buf_size(HEADER_BYTES_MAX);
@@ -71,21 +90,31 @@ pub async fn serve_http<S>(
         .max_send_buf_size(UNSENT_BYTES_MAX)
         .keep_alive_interval(PING)
         .keep_alive_timeout(PING);
+
+    let budget = SendBudget::default();
+    let _sweeps = AbortOnDropHandle::new(tokio::spawn(budget.clone().run_sweeps()));
     let connections = GracefulShutdown::new();
     {
         // Dropped at the end of this block, which closes the listener.
         let mut clients = pin!(clients.take_until(stopped));
         while let Some(client) = clients.next().await {
-            let (service, caller, limit) =
-                (service.clone(), client.caller(), response_limit.clone());
+            let (abort, aborted) = AbortHandle::new_pair();
+            let limits = ResponseLimits {
+                count: response_limit.clone(),
+                bytes: budget.clone(),
+                connection: abort,
+            };
+            let service = service.clone();
+            let caller = client.caller();
             let handler = TowerToHyperService::new(service_fn(move |request| {
                 // Boxed, so that an open stream does not retain the future's memory.
-                serve_request(service.clone(), caller.clone(), limit.clone(), request).boxed()
+                serve_request(service.clone(), caller.clone(), limits.clone(), request).boxed()
             }));
+
             let connection = http.serve_connection(TokioIo::new(client), handler);
             let connection = connections.watch(connection.into_owned());
             tokio::spawn(async move {
-                if let Err(error) = connection.await {
+                if let Ok(Err(error)) = Abortable::new(connection, aborted).await {
                     tracing::debug!(%error, "a connection failed");
                 }
             });
@@ -94,11 +123,11 @@ pub async fn serve_http<S>(
     connections.shutdown().await;
 }
 
-/// Serves one request within the limit on responses in flight.
+/// Serves one request within the limits on responses.
 async fn serve_request<S, B>(
     service: S,
     caller: Caller,
-    response_limit: PerAddressLimit,
+    limits: ResponseLimits,
     request: Request<B>,
 ) -> Result<Response<Body>, Infallible>
 where
@@ -107,7 +136,8 @@ where
     B::Error: Into<StdError>,
 {
     let caller = caller.for_request(request.headers());
-    let permit = match response_limit.try_acquire(caller.source.address) {
+    let address = caller.source.address;
+    let permit = match limits.count.try_acquire(address) {
         Ok(permit) => permit,
         Err(full) => {
             metrics::observe_rejection("call", limit_label(full));
@@ -116,31 +146,59 @@ where
             return Ok(response);
         }
     };
+
+    let timeout = match request.uri().path() {
+        BACKUP => BACKUP_SEND_TIMEOUT,
+        _ => SEND_TIMEOUT,
+    };
+    let exchange = limits
+        .bytes
+        .open_exchange(address, limits.connection, timeout);
     let (head, body) = request.into_parts();
     let (body, unread) = unread::track_body(body);
     let mut request = Request::from_parts(head, Body::new(body));
     request.extensions_mut().insert(caller);
-    let response = service.oneshot(request).await?;
+    request.extensions_mut().insert(exchange.cancel_handle());
+
+    let mut response = service.oneshot(request).await?;
     unread.discard_rest().await;
-    Ok(response.map(|body| hold_until_sent(permit, body)))
+    shorten_error(response.headers_mut());
+    Ok(response.map(|body| exchange.meter_body(hold_until_sent(permit, body))))
+}
+
+/// Cuts an overlong error and drops its details. Headers do not count towards the [`SendBudget`].
+fn shorten_error(headers: &mut HeaderMap) {
+    let message = headers.get(Status::GRPC_MESSAGE);
+    if message.is_none_or(|message| message.len() <= ERROR_BYTES_MAX) {
+        return;
+    }
+    let Some(status) = Status::from_header_map(headers) else {
+        return;
+    };
+
+    let message = status.message();
+    let start = &message[..message.floor_char_boundary(ERROR_START_BYTES)];
+    headers.remove(Status::GRPC_STATUS_DETAILS);
+    // Encoding makes every message a valid header.
+    let _ = Status::new(status.code(), format!("{start}...")).add_header(headers);
 }
 
 /// Wraps a body so that it holds `permit` until fully sent. Unread responses thus count against the
 /// client.
-pub(crate) fn hold_until_sent(permit: Permit, body: Body) -> Body {
+pub(crate) fn hold_until_sent(permit: impl Send + Sync + 'static, body: Body) -> Body {
     let permit = Arc::new(permit);
     Body::new(PermitBody { body, permit })
 }
 
 struct PermitBody {
     body: Body,
-    permit: Arc<Permit>,
+    permit: Arc<dyn Send + Sync>,
 }
 
 /// A chunk of a response. The connection drops it after sending.
 struct PermitChunk {
     data: Bytes,
-    _permit: Arc<Permit>,
+    _permit: Arc<dyn Send + Sync>,
 }
 
 impl AsRef<[u8]> for PermitChunk {

@@ -35,13 +35,15 @@ use meridian_routing::model::access::Digest;
 use prost::Message;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Status};
+use tonic::{Extensions, Request, Status};
 
-use crate::admission::access::Principal;
+use crate::admission::access::{Principal, Scope};
+use crate::base::credentials::AccessRole;
 use crate::base::status;
 use crate::base::telemetry;
 use crate::engine::convert::command::RequestKey;
 use crate::engine::driver::{CallSource, WriteOrigin};
+use crate::engine::storage_budget::Payer;
 
 /// A stream of messages that pass through a channel in boxes.
 ///
@@ -121,7 +123,20 @@ fn origin_of<T>(request: &Request<T>) -> WriteOrigin {
         // Requests without a connection share one write queue.
         source: Some(source.unwrap_or_default()),
         visitor: false,
+        payer: payer_of(request.extensions()),
         traceparent,
+    }
+}
+
+/// Returns the party whose budget pays for the data of a request with these extensions.
+fn payer_of(extensions: &Extensions) -> Payer {
+    let principal = extensions.get::<Arc<Principal>>();
+    let visitor = principal.filter(|principal| principal.role == AccessRole::Visitor);
+
+    match visitor.map(|visitor| &visitor.scope) {
+        None => Payer::Exempt,
+        Some(Scope::Any | Scope::One(_)) => Payer::Contact,
+        Some(_) => Payer::Address(extensions.get::<CallSource>().and_then(|s| s.address)),
     }
 }
 

@@ -145,7 +145,7 @@ fn remove_unusable_languages(languages: &mut Vec<String>) -> Vec<UnmetPreference
         };
         ignored.push(UnmetPreference {
             field: "languages".to_owned(),
-            value,
+            value: value[..value.floor_char_boundary(NAME_BYTES_MAX)].to_owned(),
             reason,
         });
     }

@@ -8,9 +8,6 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use http_body::Frame;
-use meridian_proto::livechat::v1::{
-    admin_service_server, conversation_service_server, email_service_server,
-};
 use prost::Message as _;
 use prost_reflect::{DynamicMessage, MessageDescriptor, MethodDescriptor};
 use serde_path_to_error::{Deserializer, Track};
@@ -23,9 +20,7 @@ use tonic::metadata::GRPC_CONTENT_TYPE;
 use super::api;
 use super::errors::JSON;
 use crate::base::credentials::tokens;
-use crate::base::protocol::{
-    ADMIN_BYTES_MAX, CONVERSATION_BYTES_MAX, EMAIL_BYTES_MAX, MESSAGE_BYTES_MAX, is_json,
-};
+use crate::base::protocol::{is_json, request_bytes_max};
 use crate::base::status::invalid;
 
 /// The Connect protocol's timeout header, in ms.
@@ -131,12 +126,7 @@ pub fn transcode_request(mut request: Request<Body>) -> Request<Body> {
     let headers = request.headers_mut();
     headers.insert(header::CONTENT_TYPE, GRPC_CONTENT_TYPE);
     headers.remove(header::CONTENT_LENGTH);
-    let bytes_max = match method.parent_service().full_name() {
-        admin_service_server::SERVICE_NAME => ADMIN_BYTES_MAX,
-        conversation_service_server::SERVICE_NAME => CONVERSATION_BYTES_MAX,
-        email_service_server::SERVICE_NAME => EMAIL_BYTES_MAX,
-        _ => MESSAGE_BYTES_MAX,
-    };
+    let bytes_max = request_bytes_max(method.parent_service().full_name());
     request.map(|json| {
         Body::new(JsonToGrpcBody {
             json,
@@ -215,6 +205,7 @@ mod tests {
     use meridian_proto::time::to_nonzero_duration;
 
     use super::*;
+    use crate::base::protocol::MESSAGE_BYTES_MAX;
     use http_body::Body as _;
     use meridian_proto::livechat::v1::StartChatRequest;
     use tonic::Code;

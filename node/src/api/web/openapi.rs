@@ -218,7 +218,9 @@ impl Schemas {
             (_, true) => json!({"type": "array", "items": one}),
             _ => one,
         };
-        if let Some((min, max)) = setting.entries {
+        if let Some((_, max)) = setting.entries.filter(|_| field.is_map()) {
+            schema["maxProperties"] = max.into();
+        } else if let Some((min, max)) = setting.entries {
             schema["minItems"] = min.max(setting.required.into()).into();
             schema["maxItems"] = max.into();
         }

@@ -24,10 +24,12 @@ use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 use tower::ServiceBuilder;
 
+use crate::admission::access::visitor_calls::limit_visitor_calls;
 use crate::admission::access::{AccessControl, check_access};
 use crate::admission::ingress::PerAddressLimit;
 use crate::admission::ingress::calls::CallLimitLayer;
 use crate::admission::ingress::connection_limiter::ClientConnection;
+use crate::admission::ingress::lists::limit_lists;
 use crate::admission::ingress::serve::serve_http;
 use crate::api::services::{self, admin, agent, conversation, supervisor, visitor};
 use crate::api::web::pages::{PageServer, serve_pages};
@@ -196,6 +198,7 @@ pub(super) async fn serve_clients(
                 .max_decoding_message_size(ADMIN_BYTES_MAX)
                 .max_encoding_message_size(ADMIN_BYTES_MAX),
         );
+    let visitor_calls = access.visitor_calls.clone();
     // Requests pass through the layers from top to bottom.
     let stack = ServiceBuilder::new()
         .map_request(|request: http::Request<Body>| request.map(axum::body::Body::new))
@@ -212,6 +215,8 @@ pub(super) async fn serve_clients(
         .layer(from_fn(metrics::measure_call))
         .map_response(add_stale_header(driver.clone()))
         .layer(from_fn_with_state(access, check_access))
+        .layer(from_fn_with_state(visitor_calls, limit_visitor_calls))
+        .map_request(limit_lists)
         .service(email.add_route(files.add_routes(services.prepare().into_axum_router())));
     let stopped = async move { driver.lifecycle().stopped().await };
     tokio::join!(

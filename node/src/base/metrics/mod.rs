@@ -130,13 +130,16 @@ pub(crate) fn install_instruments(meter: &Meter) {
 }
 
 /// All pairs of kind and reason for rejections.
-const REJECTIONS: [(&str, &str); 14] = [
+const REJECTIONS: [(&str, &str); 19] = [
     ("connection", "node"),
     ("connection", "address"),
     ("connection", "silent"),
     ("connection", "tls"),
     ("call", "node"),
     ("call", "address"),
+    ("call", "displaced"),
+    ("call", "disk_low"),
+    ("call", "storage_budget"),
     ("call", "unknown"),
     ("call", "role"),
     ("call", "rate_limit"),
@@ -145,6 +148,8 @@ const REJECTIONS: [(&str, &str); 14] = [
     ("message", "rate_limit"),
     ("message", "node"),
     ("message", "slow"),
+    ("response", "node"),
+    ("response", "slow"),
 ];
 
 fn rejection_labels(kind: &'static str, reason: &'static str) -> [KeyValue; 2] {
@@ -166,7 +171,7 @@ pub fn observe_write(command: &'static str, result: &'static str, took: Duration
     }
 }
 
-/// Counts a rejected connection, call or message. The labels must be listed in `REJECTIONS`.
+/// Counts a rejected connection, call, message or response. The labels must be in `REJECTIONS`.
 pub fn observe_rejection(kind: &'static str, reason: &'static str) {
     if let Some(m) = &*INSTRUMENTS.read() {
         m.rejected.add(1, &rejection_labels(kind, reason));

@@ -20,6 +20,10 @@ pub struct AccessSettings {
     /// many people get 100 times as many.
     #[arg(long, env = "MERIDIAN_CALLS_PER_SECOND", default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub calls_per_second: u32,
+    /// Maximum open calls and streams of the visitors' browsers at one address. An open chat has
+    /// two. Behind a proxy, also set --trusted-proxies.
+    #[arg(long, env = "MERIDIAN_VISITOR_CALLS_MAX", default_value_t = 2_000, value_parser = clap::value_parser!(u32).range(2..=1_000_000))]
+    pub visitor_calls_max: u32,
     /// Maximum messages per second that one person may send to one chat through this node. A burst
     /// may be four times as large.
     #[arg(long, env = "MERIDIAN_MESSAGES_PER_SECOND", default_value_t = 5, value_parser = clap::value_parser!(u32).range(5..=1_000_000))]

@@ -4,8 +4,11 @@ use meridian_raft::{MemberError, NodeId, ProposeError, ReadError};
 use meridian_routing::model::effect::Reject;
 use tonic::Status;
 
-use crate::base::status::{StatusReason, conflict, reject_status, status_with_reason};
+use crate::base::status::{
+    StatusReason, conflict, limit_exceeded, reject_status, status_with_reason,
+};
 use crate::engine::local_replica::ReplicaError;
+use crate::engine::storage_budget::StorageRefusal;
 
 /// Metadata key for a follower's leader hint.
 const LEADER: &str = "meridian-leader";
@@ -25,6 +28,9 @@ pub enum WriteError {
     /// Too many writes are in flight or queued.
     #[error("this node has too many writes waiting; try again shortly, or another node")]
     Busy,
+    /// The visitor may store nothing now. Nothing changed.
+    #[error("{0}")]
+    Storage(StorageRefusal),
     /// No leader responded in time. The write may still take effect: retry with the same request id
     /// to learn the result.
     #[error("the cluster did not answer in time: {0}; retry with the same request id")]
@@ -73,6 +79,7 @@ impl From<WriteError> for Status {
     fn from(error: WriteError) -> Self {
         let reason = match &error {
             WriteError::Rejected(reject) => return reject_status(reject),
+            WriteError::Storage(_) => return limit_exceeded("storage", &error.to_string()),
             WriteError::Busy => StatusReason::Overloaded,
             WriteError::NoLeader(_) => StatusReason::NoLeader,
             WriteError::Starting => StatusReason::Starting,

@@ -11,16 +11,18 @@ mod leader;
 mod lifecycle;
 mod read;
 mod readiness;
+mod storage;
 mod time;
 mod typing;
 mod write;
 pub mod write_queue;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use meridian_raft::{NodeId, RaftGroup, RaftRole, Timing};
 use meridian_routing::state::State;
+use meridian_runtime::log_throttle::LogThrottle;
 use parking_lot::RwLockReadGuard;
 use tokio::sync::watch;
 
@@ -31,6 +33,7 @@ use crate::engine::leadership::LeadershipTracker;
 use crate::engine::local_replica::LocalReplica;
 use crate::engine::replica::ReplicaProgress;
 use crate::engine::sessions::Sessions;
+use crate::engine::storage_budget::StorageBudget;
 use crate::engine::subscriptions::Subscriptions;
 
 pub use self::error::WriteError;
@@ -59,6 +62,10 @@ pub struct Driver {
     progress: watch::Receiver<ReplicaProgress>,
     subscriptions: Arc<Subscriptions>,
     writes: FairWriteQueue,
+    storage: StorageBudget,
+    /// Bytes of each disk that visitors must leave free. Unset = the default.
+    disk_reserve: OnceLock<u64>,
+    log_throttle: LogThrottle,
     time: ClusterTime,
     leadership: LeadershipTracker,
     sessions: Arc<Sessions>,
@@ -88,6 +95,9 @@ impl Driver {
                 IN_FLIGHT_BOUNDS,
                 WAITING_MAX,
             ),
+            storage: StorageBudget::default(),
+            disk_reserve: OnceLock::new(),
+            log_throttle: LogThrottle::default(),
             time: ClusterTime::default(),
             leadership,
             sessions: Arc::default(),

@@ -15,6 +15,7 @@ use crate::base::telemetry;
 use crate::engine::convert::command::{self, RequestKey};
 use crate::engine::driver::write_queue::{QueueFull, WritePermit, WritePriority};
 use crate::engine::prepare::{PreparedCommand, prepare_command};
+use crate::engine::storage_budget::Payer;
 
 /// The address and connection of a call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,6 +34,8 @@ pub struct WriteOrigin {
     pub source: Option<CallSource>,
     /// True for visitors, who are served after staff.
     pub visitor: bool,
+    /// The party whose budget pays for a visitor's text.
+    pub payer: Payer,
     /// The caller's W3C trace context, or empty.
     pub traceparent: String,
 }
@@ -82,16 +85,21 @@ impl Driver {
         command: &Command,
     ) -> Result<WriteOutcome, WriteError> {
         command.validate().map_err(WriteError::Rejected)?;
+        let mut charge = self.admit_text(request, actor, origin, command)?;
         let _permit = self.acquire_permit(origin, command).await?;
+        charge.is_kept = true;
 
         // Start the timeout after queueing. With only the remainder, the leader would appear slow.
         let until = self.request_deadline();
         // The entry carries this span's context, so that every replica's work joins the trace.
         let traceparent = telemetry::traceparent(&Span::current());
         let bytes = command::encode(0, request, actor, &traceparent, command);
-        let done = self
+        let sent = self
             .send_to_leader(LeaderRequest::Command(bytes), until)
-            .await?;
+            .await;
+        // The retries during an outage must not use up a budget.
+        charge.is_kept = sent.is_ok();
+        let done = sent?;
 
         // A commit proves contact with a majority. Other responses do not: the leader may be
         // isolated too.
@@ -99,6 +107,8 @@ impl Driver {
 
         let index = done.index;
         let answer = command::decode_reply(&done.reply).map_err(WriteError::internal)?;
+        // The log stores rejected commands too. A full queue must not use up an office's budget.
+        charge.is_kept = answer.is_ok() || !matches!(command, Command::StartChat(_));
         // The caller must be able to read its write here, and local streams must see it.
         self.replica.wait_applied(index).await?;
 
@@ -212,7 +222,7 @@ fn label_result(written: &Result<WriteOutcome, WriteError>) -> &'static str {
         Err(WriteError::Rejected(_) | WriteError::NotYet(_) | WriteError::ChangeRejected(_)) => {
             "rejected"
         }
-        Err(WriteError::Busy) => "busy",
+        Err(WriteError::Busy | WriteError::Storage(_)) => "busy",
         Err(WriteError::Internal(_)) => "fault",
         Err(_) => "unavailable",
     }

@@ -12,6 +12,7 @@ mod sweep;
 use std::fmt::Display;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::BodyDataStream;
 use futures::StreamExt as _;
@@ -24,6 +25,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::fs::File;
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _, AsyncWriteExt as _};
 use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
 use self::file_type::{check_file_name, detect_media_type};
@@ -36,12 +38,19 @@ use crate::base::status::{
 use crate::engine::driver::Driver;
 use crate::engine::grants::UploadScope;
 use crate::engine::history::HistoryReader;
+use crate::engine::storage_budget::{Payer, StorageCharge, StorageClaim, StorageKind};
 
 pub use self::sweep::SharingProblem;
 
 const CHATS_FOLDER: &str = "chats";
 /// Number of received uploads that are scanned and stored at once. Only these are in memory.
 const STORING_MAX: usize = 4;
+/// Longest pause of an upload, and the time by which it may fall behind the minimum rate.
+const PAUSE_MAX: Duration = Duration::from_secs(20);
+/// Minimum rate of an upload at any time. A trickle must not keep its slot.
+const BYTES_PER_SECOND_MIN: u64 = 8 << 10;
+/// Disk space of the smallest file.
+const BLOCK_BYTES: u64 = 4 << 10;
 
 /// The attachment store with its limits and its scanner.
 pub struct AttachmentStore {
@@ -86,6 +95,7 @@ impl AttachmentStore {
     pub(crate) async fn store_upload(
         &self,
         scope: UploadScope<'_>,
+        payer: Payer,
         name: String,
         length: u64,
         body: BodyDataStream,
@@ -99,6 +109,7 @@ impl AttachmentStore {
             return Err(invalid("file", &format!("is empty; send 1 to {max} bytes")));
         }
 
+        let mut charge = self.admit_upload(scope, payer, length)?;
         let mut file = self.spool_body(length, body).await?;
         let _permit = self.storing.acquire().await;
         let id = self.allocate_id(scope).await?;
@@ -119,21 +130,49 @@ impl AttachmentStore {
             count_attachment("blocked");
         } else {
             let key = file_key(scope.chat, &attachment.id);
-            self.blobs
-                .put_blob(&key, content)
-                .await
-                .map_err(store_failure)?;
+            charge.is_kept = true;
+            let stored = self.blobs.put_blob(&key, content).await;
+            charge.is_kept = stored.is_ok();
+            stored.map_err(store_failure)?;
             count_attachment("stored");
         }
         Ok(attachment)
+    }
+
+    /// Charges a visitor's file to its source, and checks the room in a store that is a directory.
+    fn admit_upload(
+        &self,
+        scope: UploadScope<'_>,
+        payer: Payer,
+        length: u64,
+    ) -> Result<StorageCharge, Status> {
+        if *scope.person != Person::Visitor {
+            return Ok(StorageCharge::default());
+        }
+
+        let claim = StorageClaim {
+            chat: scope.chat,
+            contact: "",
+            kind: StorageKind::Files,
+            bytes: length.max(BLOCK_BYTES),
+        };
+        // The location of an S3 store is no path.
+        if let Some(location) = &self.settings.attachments
+            && let Ok(disk) = block_in_place(|| rustix::fs::statvfs(location))
+        {
+            self.driver.check_disk(&disk, claim)?;
+        }
+        Ok(self.driver.admit_storage(payer, claim)?)
     }
 
     /// Writes a body to disk, so that slow uploads hold no memory.
     async fn spool_body(&self, length: u64, mut body: BodyDataStream) -> Result<File, Status> {
         let file = block_in_place(|| tempfile::tempfile_in(&self.spool));
         let (mut file, mut received) = (File::from_std(file.map_err(store_failure)?), 0);
+        let began = Instant::now();
         while received <= length
-            && let Some(Ok(chunk)) = body.next().await
+            && let Ok(Some(Ok(chunk))) =
+                timeout_at(next_deadline(began, received), body.next()).await
         {
             received += chunk.len() as u64;
             file.write_all(&chunk).await.map_err(store_failure)?;
@@ -206,6 +245,12 @@ impl AttachmentStore {
             Err(error) => record_store_failure(error),
         }
     }
+}
+
+/// Returns the time by which the next bytes of an upload must arrive.
+fn next_deadline(began: Instant, received: u64) -> Instant {
+    let at_minimum_rate = began + Duration::from_secs(received / BYTES_PER_SECOND_MIN);
+    at_minimum_rate.min(Instant::now()) + PAUSE_MAX
 }
 
 /// Returns the key of a chat's folder. Nodes generate chat ids, so they are safe in a path.

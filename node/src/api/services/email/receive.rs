@@ -76,7 +76,7 @@ impl EmailHandler {
 
         let chat = self.open_chat(caller, &addressed, &later).await?;
         let messages = self
-            .add_files(&addressed, &chat, messages, email.files)
+            .add_files(caller, &addressed, &chat, messages, email.files)
             .await?;
         self.append_messages(caller, &chat, email.id, messages)
             .await?;
@@ -194,6 +194,7 @@ impl EmailHandler {
     /// Stores the files, and adds a message for each. One last message names the refused ones.
     async fn add_files(
         &self,
+        caller: &EmailCaller,
         addressed: &Chat,
         chat: &ChatId,
         mut messages: Vec<MessageContent>,
@@ -204,7 +205,7 @@ impl EmailHandler {
             let name = file.name.clone();
             let has_room = messages.len() + 1 < BATCH_MESSAGES_MAX;
             let stored = if has_room {
-                self.store_file(chat, file).await?
+                self.store_file(caller, chat, file).await?
             } else {
                 None
             };
@@ -226,6 +227,7 @@ impl EmailHandler {
     /// Returns `None` if the rules for attachments refuse the file. Fails if a retry may store it.
     async fn store_file(
         &self,
+        caller: &EmailCaller,
         chat: &ChatId,
         file: IncomingFile,
     ) -> Result<Option<Attachment>, Status> {
@@ -240,8 +242,12 @@ impl EmailHandler {
 
         let length = file.content.len() as u64;
         let body = Body::from(file.content).into_data_stream();
-        match store.store_upload(scope, file.name, length, body).await {
+        match store
+            .store_upload(scope, caller.origin.payer, file.name, length, body)
+            .await
+        {
             Ok(stored) => Ok(Some(stored)),
+            Err(status) if status.code() == Code::ResourceExhausted => Ok(None),
             Err(status) if status.get_details_retry_info().is_some() => Err(status),
             Err(_) => Ok(None),
         }

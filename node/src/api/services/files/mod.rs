@@ -18,7 +18,7 @@ use super::email::{EmailCaller, EmailHandler};
 use super::{format_actor, origin_of, principal_of, request_key};
 use crate::admission::access::Scope;
 use crate::admission::access::chats::ChatCaller;
-use crate::admission::ingress::PerAddressLimit;
+use crate::admission::ingress::transfers::TransferSlots;
 use crate::api::diagnostics::FileFacts;
 use crate::base::address::parse_recipient;
 use crate::base::settings::NodeSettings;
@@ -32,9 +32,9 @@ use crate::engine::prepare::prepare_command;
 use crate::features::attachments::AttachmentStore;
 use crate::features::transcript::{TranscriptCursor, TranscriptReader};
 
-/// Maximum concurrent uploads. Each may need its full size on the data disk.
+/// Maximum concurrent uploads of each side. Each may need its full size on the data disk.
 const UPLOADS_MAX: usize = 32;
-/// Maximum concurrent downloads of attachments and transcripts.
+/// Maximum concurrent downloads of attachments and transcripts, for each side.
 const DOWNLOADS_MAX: usize = 256;
 /// Maximum lifetime of a transcript link made with a widget's proof. A sign-out cannot revoke it.
 const WIDGET_LINK_LIFETIME_MS: Millis = 5 * 60_000;
@@ -47,8 +47,23 @@ pub struct FileHandler {
     email: Arc<EmailHandler>,
     sends_email: bool,
     public_url: String,
-    uploads: PerAddressLimit,
-    downloads: PerAddressLimit,
+    visitor_slots: SideSlots,
+    staff_slots: SideSlots,
+}
+
+/// The transfer slots of the visitors, or those of the staff.
+struct SideSlots {
+    uploads: TransferSlots,
+    downloads: TransferSlots,
+}
+
+impl SideSlots {
+    fn new() -> Self {
+        Self {
+            uploads: TransferSlots::new(UPLOADS_MAX),
+            downloads: TransferSlots::new(DOWNLOADS_MAX),
+        }
+    }
 }
 
 impl FileHandler {
@@ -67,8 +82,8 @@ impl FileHandler {
             email,
             sends_email: settings.email.smtp.is_some(),
             public_url: settings.web.public_url.clone().unwrap_or_default(),
-            uploads: PerAddressLimit::new(UPLOADS_MAX),
-            downloads: PerAddressLimit::new(DOWNLOADS_MAX),
+            visitor_slots: SideSlots::new(),
+            staff_slots: SideSlots::new(),
         }
     }
 

@@ -12,18 +12,18 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::any;
 use futures::{StreamExt as _, stream};
 use meridian_routing::ids::ChatId;
-use meridian_routing::model::conversation::{Attachment, EntryList, ScanVerdict};
+use meridian_routing::model::conversation::{Attachment, EntryList, Person, ScanVerdict};
 use serde_json::json;
 use tonic::Status;
 use tonic::codegen::http::request::Parts;
 use tonic::codegen::http::{Method, header};
 
-use super::FileHandler;
 use super::query::AttachmentQuery;
+use super::{FileHandler, SideSlots};
 use crate::admission::access::chats::ChatCaller;
-use crate::admission::ingress::connection_limiter::limit_label;
 use crate::admission::ingress::serve::hold_until_sent;
-use crate::admission::ingress::{PerAddressLimit, Permit};
+use crate::admission::ingress::transfers::{Transfer, TransferPermit, TransferSlots};
+use crate::api::services::payer_of;
 use crate::base::metrics;
 use crate::base::protocol::{ATTACHMENTS_PATH, TRANSCRIPT_PATH};
 use crate::base::status::{
@@ -61,6 +61,13 @@ impl FileHandler {
         self.store.as_deref().ok_or_else(off)
     }
 
+    fn slots_of(&self, caller: &ChatCaller) -> &SideSlots {
+        match caller.participant.person {
+            Person::Visitor => &self.visitor_slots,
+            _ => &self.staff_slots,
+        }
+    }
+
     async fn upload_attachment(&self, head: Parts, body: Body) -> Result<Response, Status> {
         let (store, (caller, query)) = (self.require_store()?, parse_request(&head)?);
         let scope = UploadScope {
@@ -76,9 +83,10 @@ impl FileHandler {
         let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
         let length =
             length.ok_or_else(|| invalid("content-length", "is missing; give the file's size"))?;
-        let _permit = acquire_transfer(&self.uploads, &head)?;
+        let _permit = acquire_transfer(&self.slots_of(&caller).uploads, &head, scope.chat)?;
+        let payer = payer_of(&head.extensions);
         let file = store
-            .store_upload(scope, query.name, length, body.into_data_stream())
+            .store_upload(scope, payer, query.name, length, body.into_data_stream())
             .await?;
         let receipt = scope.sign_receipt(&self.driver.state(), &file);
         let receipt = receipt.ok_or(WriteError::Starting)?;
@@ -94,7 +102,7 @@ impl FileHandler {
         let (store, (caller, query)) = (self.require_store()?, parse_request(&head)?);
         let (list, number) = (EntryList::from_internal(query.internal), query.number);
         let chat = self.read_fresh_chat(&caller, &query.chat_id, list).await?;
-        let permit = acquire_transfer(&self.downloads, &head)?;
+        let permit = acquire_transfer(&self.slots_of(&caller).downloads, &head, &chat.id)?;
         let missing = || not_found("number", "attachment", &number.to_string());
         let entry = self
             .history
@@ -129,7 +137,7 @@ impl FileHandler {
         let expired = || unauthenticated("the link is not valid or has expired; ask for a new one");
         let now = driver.now();
         let link = TranscriptLink::from_query(&driver.state(), query, now).ok_or_else(expired)?;
-        let permit = acquire_transfer(&self.downloads, &head)?;
+        let permit = acquire_transfer(&self.visitor_slots.downloads, &head, &link.chat)?;
         driver.wait_linearizable().await?;
         let history = self.history.clone();
         let chat = history.find_chat(&link.chat).await?.ok_or_else(expired)?;
@@ -167,18 +175,25 @@ fn parse_request(head: &Parts) -> Result<(ChatCaller, AttachmentQuery), Status> 
     Ok((ChatCaller::identify(principal, query.staff.clone())?, query))
 }
 
-fn acquire_transfer(limit: &PerAddressLimit, head: &Parts) -> Result<Permit, Status> {
-    let address = head
-        .extensions
-        .get::<CallSource>()
-        .and_then(|source| source.address);
-    limit.try_acquire(address).map_err(|full| {
-        metrics::observe_rejection("call", limit_label(full));
+fn acquire_transfer(
+    slots: &TransferSlots,
+    head: &Parts,
+    chat: &ChatId,
+) -> Result<TransferPermit, Status> {
+    let source = head.extensions.get::<CallSource>();
+    let transfer = Transfer {
+        address: source.and_then(|source| source.address),
+        chat: chat.clone(),
+        request: head.extensions.get().cloned().unwrap_or_default(),
+    };
+
+    slots.try_acquire(transfer).ok_or_else(|| {
+        metrics::observe_rejection("call", "address");
         overloaded("too many file transfers; retry, or use another node")
     })
 }
 
-fn build_download(permit: Permit, body: Body) -> Response {
+fn build_download(permit: TransferPermit, body: Body) -> Response {
     let body = hold_until_sent(permit, tonic::body::Body::new(body));
     (DOWNLOAD_HEADERS, Body::new(body)).into_response()
 }

@@ -2,7 +2,11 @@
 //! stay bounded, and other clients must be unaffected.
 
 #[allow(dead_code)] // Each test binary uses only some of the helpers.
+#[path = "../cluster/mod.rs"]
 mod cluster;
+mod flood;
+mod public;
+mod visitors;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
