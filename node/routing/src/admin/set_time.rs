@@ -63,6 +63,7 @@ impl Chat {
             &mut self.arrived,
             &mut self.waiting_since,
             &mut self.backlog_due,
+            &mut self.overdue_since,
             &mut self.handling_since,
             &mut self.since,
             &mut self.answered,

@@ -31,6 +31,7 @@ impl State {
                 c.phase = Phase::Waiting;
             }
             c.left_line |= is_first_wait;
+            c.leave_backlog();
             c.backlog_due = backlog_due;
             c.handling_since = 0;
         });
@@ -64,9 +65,10 @@ impl State {
         if due > self.meta.now { due } else { 0 }
     }
 
-    /// Lets a chat that passed its target compete with those of present visitors.
+    /// Lets a chat that passed its target compete with those of present visitors. It joins
+    /// the end of their line, so that the waits which they were told still hold.
     pub(crate) fn on_backlog_due(&mut self, id: &ChatId) {
-        self.edit_chat(id, |c| c.backlog_due = 0);
+        self.edit_chat(id, |c| c.overdue_since = std::mem::take(&mut c.backlog_due));
     }
 
     /// Rejects a new chat if the queue's backlog is full.
@@ -79,5 +81,13 @@ impl State {
             limit: BACKLOG_MAX.into(),
             retry_ms: queue.offer_timeout_ms,
         })
+    }
+}
+
+impl Chat {
+    /// Gives the chat the place of its wait among present visitors.
+    pub(crate) fn leave_backlog(&mut self) {
+        self.backlog_due = 0;
+        self.overdue_since = 0;
     }
 }

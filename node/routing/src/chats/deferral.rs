@@ -341,7 +341,7 @@ impl State {
             c.call_back = at.unwrap_or(0);
             if let Some(due) = at {
                 c.phase = Phase::Deferred { due, why };
-                c.backlog_due = 0;
+                c.leave_backlog();
             }
             c.push_event(event);
         });

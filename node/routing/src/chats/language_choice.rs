@@ -43,7 +43,7 @@ impl State {
         let event = self.new_event(EventKind::LanguageChanged, None, &detail);
         self.edit_chat(id, |c| {
             c.prefer_language(language);
-            // After a shift's end, a choice that nobody can meet leaves the wait unchanged.
+            // After a shift's end, a language without expected speakers does not change the wait.
             if is_expected || !c.language.shift_ended {
                 c.language.awaited = awaited;
             }

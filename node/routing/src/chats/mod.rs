@@ -112,6 +112,7 @@ impl State {
             },
             left_line: new.by_email,
             backlog_due: 0,
+            overdue_since: 0,
             call_back: 0,
             supervisions: Vec::new(),
             via: QueueId::default(),

@@ -180,7 +180,7 @@ impl Chat {
 
     /// Forgets the holds and exclusions that apply only in line.
     pub(crate) fn leave_line(&mut self) {
-        self.backlog_due = 0;
+        self.leave_backlog();
         self.returning = false;
         self.exclusions.clear();
         self.transferred_by = None;

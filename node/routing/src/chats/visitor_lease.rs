@@ -69,7 +69,7 @@ impl State {
         let event = self.new_event(EventKind::VisitorReturned, None, "");
         self.edit_chat(id, |c| {
             c.page = page;
-            c.backlog_due = 0;
+            c.leave_backlog();
             c.push_event(event);
         });
 

@@ -39,7 +39,7 @@ fn check_waits(state: &State, chats: &[&Chat]) -> Result<(), String> {
     let mut latest: Option<Millis> = None;
     for chat in chats {
         let Chat { id, queue, .. } = chat;
-        let since = chat.waiting_since;
+        let since = chat.competes_since();
         if last.insert((queue, chat.priority, chat.vip), since) > Some(since) {
             return Err(format!(
                 "8: chat '{id}' of queue '{queue}' is placed behind a later arrival"

@@ -13,7 +13,8 @@
 //! This is "priority + time waited / ageing" expressed in milliseconds, so that keys compare across
 //! queues. Only a chat that arrives within [`State::overtaking_max`] of another can overtake it.
 //!
-//! A chat of the backlog sorts behind all others until it passes its target.
+//! A chat of the backlog sorts behind all others until it passes its target. Its wait then counts
+//! from that time.
 
 use meridian_mutants::{self as mutants, Mutant};
 
@@ -31,11 +32,12 @@ impl State {
         };
         let vip = if chat.vip { queue.vip_priority } else { 0 };
         let points = Millis::from(chat.priority + queue.priority + vip);
+        let since = chat.competes_since();
         let due = match self.workspace.order {
-            ServingOrder::Arrival if mutants::is(Mutant::NewestFirst) => -chat.waiting_since,
-            ServingOrder::Arrival => chat.waiting_since,
+            ServingOrder::Arrival if mutants::is(Mutant::NewestFirst) => -since,
+            ServingOrder::Arrival => since,
             ServingOrder::Deadline => {
-                chat.waiting_since + Millis::from(queue.service_level_threshold_ms)
+                since + Millis::from(queue.service_level_threshold_ms)
             }
         };
         let offset = i64::from(chat.yields_to_live()) * BACKLOG_KEY_OFFSET;

@@ -241,6 +241,8 @@ pub struct Chat {
     pub left_line: bool,
     /// Time until which the chat yields to those of present visitors; 0 = it does not.
     pub backlog_due: Millis,
+    /// Time at which the chat passed the backlog's target; 0 = it has not.
+    pub overdue_since: Millis,
     /// When the visitor wants to be called back; 0 = not asked for.
     pub call_back: Millis,
     /// Supervisors who take part, in the order they came.
@@ -417,6 +419,10 @@ impl Chat {
     /// Returns true if the chat is in the backlog and has not passed its target.
     pub fn yields_to_live(&self) -> bool {
         self.backlog_due != 0
+    }
+    /// Returns the time from which the chat's place in line counts.
+    pub fn competes_since(&self) -> Millis {
+        self.waiting_since.max(self.overdue_since)
     }
     /// Returns the reason if the chat is deferred.
     pub fn deferred(&self) -> Option<DeferralReason> {
