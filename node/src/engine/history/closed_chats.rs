@@ -47,7 +47,10 @@ impl HistoryReader {
         max: usize,
     ) -> Result<Vec<Chat>, HistoryError> {
         // Chat ids sort by the time of their creation.
-        let mut ids = self.list_closed_chats(visitor).await?;
+        let owner = digest_visitor(visitor);
+        let listed = self.with_history_view(move |view| list_owned(view, &owner));
+        let mut ids = listed.await?;
+
         let mut chats = Vec::new();
         while chats.len() < max
             && let Some(id) = ids.pop_last()
@@ -74,14 +77,9 @@ impl HistoryReader {
     }
 
     async fn list_owned_chats(&self, owner: Vec<u8>) -> Result<BTreeSet<ChatId>, HistoryError> {
-        let prefix = owner_prefix(&owner);
         let listed = self.with_history_view(move |view| {
-            let rows = view.read_rows(&prefix, &[], usize::MAX)?;
-            let packed = view.list_owned(&owner)?;
-
-            let unpacked = rows.keys().filter_map(|key| chat_of_key(key));
             let mut ids = BTreeSet::new();
-            for id in unpacked.chain(packed.iter().map(|id| parse_chat_id(id))) {
+            for id in list_owned(view, &owner)? {
                 if view.read_row(&tombstone_key(&id))?.is_none() {
                     ids.insert(id);
                 }
@@ -148,4 +146,14 @@ impl HistoryReader {
         self.read_blocking(move |reader| Ok(read(&reader.view_history()?)?))
             .await
     }
+}
+
+/// Returns the ids that are listed under a contact or an address, including erased ones.
+fn list_owned(view: &HistoryView, owner: &[u8]) -> Result<BTreeSet<ChatId>, StorageError> {
+    let rows = view.read_rows(&owner_prefix(owner), &[], usize::MAX)?;
+    let packed = view.list_owned(owner)?;
+
+    let unpacked = rows.keys().filter_map(|key| chat_of_key(key));
+    let packed = packed.iter().map(|id| parse_chat_id(id));
+    Ok(unpacked.chain(packed).collect())
 }

@@ -40,28 +40,22 @@ pub(crate) async fn list_chats(
     }
 
     // The state comes first, because chats move from there to the history.
-    let mut known: BTreeMap<ChatId, Option<Arc<Chat>>> = driver
+    let mut known: BTreeMap<ChatId, Arc<Chat>> = driver
         .state()
         .chats_of_contact(contact)
-        .map(|chat| (chat.id.clone(), Some(chat.clone())))
+        .map(|chat| (chat.id.clone(), chat.clone()))
         .collect();
-    for id in history.list_closed_chats(contact).await? {
-        known.entry(id).or_default();
+    for chat in history.read_visitor_chats(contact, closed_max).await? {
+        known.entry(chat.id.clone()).or_insert(Arc::new(chat));
     }
 
-    let mut chats = Vec::new();
-    let mut closed = 0;
     // Chat ids sort by the time of their creation.
-    for (id, chat) in known.into_iter().rev() {
-        let chat = match chat {
-            Some(chat) if !chat.is_closed() => Some(chat),
-            _ if closed == closed_max => None,
-            Some(chat) => Some(chat),
-            None => history.read_closed_chat(&id).await?.map(Arc::new),
-        };
-        closed += usize::from(chat.as_ref().is_some_and(|chat| chat.is_closed()));
-        chats.extend(chat);
-    }
+    let mut chats: Vec<_> = known.into_values().rev().collect();
+    let mut closed = 0;
+    chats.retain(|chat| {
+        closed += usize::from(chat.is_closed());
+        !chat.is_closed() || closed <= closed_max
+    });
     Ok(chats)
 }
 
