@@ -159,6 +159,13 @@ groups:
           summary: "The disk of node {{ $labels.meridian_node }} takes {{ $value | humanizeDuration }} for an fsync"
           runbook_url: docs/operate/runbooks/fsync-slow.md
 
+      - alert: MeridianArchiveDamaged
+        expr: meridian_storage_damaged_files > 0 or increase(meridian_storage_repairs_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.meridian_node }} has found a damaged archive file"
+          runbook_url: docs/operate/runbooks/archive-damaged.md
+
       - alert: MeridianStorageStalls
         expr: sum by (meridian_cluster, meridian_node) (increase(meridian_storage_stalls_total[10m])) > 0
         labels: {severity: warning}

@@ -257,6 +257,24 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'meridian_storage_damaged_files{meridian_cluster="c", meridian_node="1"}', values: '0x5 1x10'}
+      - {series: 'meridian_storage_repairs_total{meridian_cluster="c", meridian_node="2"}', values: '0x5 1x10'}
+    alert_rule_test:
+      - {alertname: MeridianArchiveDamaged, eval_time: 5m}
+      - alertname: MeridianArchiveDamaged
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "1"}
+            exp_annotations:
+              summary: Node 1 has found a damaged archive file
+              runbook_url: docs/operate/runbooks/archive-damaged.md
+          - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "2"}
+            exp_annotations:
+              summary: Node 2 has found a damaged archive file
+              runbook_url: docs/operate/runbooks/archive-damaged.md
+
+  - interval: 1m
+    input_series:
       - {series: 'meridian_storage_stalls_total{meridian_cluster="c", meridian_node="1", kind="delay"}', values: '0x5 2x10'}
       - {series: 'meridian_storage_stalls_total{meridian_cluster="c", meridian_node="1", kind="stop"}', values: '0x15'}
     alert_rule_test:

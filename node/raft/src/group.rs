@@ -205,12 +205,34 @@ impl RaftGroup {
         } else {
             Lane::Control
         };
+        self.forward_on_lane(*id, node, lane, command).await
+    }
+
+    /// Sends a member a request whose reply may be large. The caller must set a deadline.
+    ///
+    /// # Errors
+    /// The member's error status, or a transport error.
+    pub async fn request_bulk(
+        &self,
+        (id, node): &(NodeId, RaftNode),
+        request: Vec<u8>,
+    ) -> Result<Vec<u8>, tonic::Status> {
+        self.forward_on_lane(*id, node, Lane::Bulk, request).await
+    }
+
+    async fn forward_on_lane(
+        &self,
+        id: NodeId,
+        node: &RaftNode,
+        lane: Lane,
+        command: Vec<u8>,
+    ) -> Result<Vec<u8>, tonic::Status> {
         let mut client = self
             .peers
-            .client(*id, node, lane)
+            .client(id, node, lane)
             .map_err(tonic::Status::unavailable)?;
 
-        let route = self.peers.route(*id);
+        let route = self.peers.route(id);
         let request = self.peers.request(pb::ForwardRequest { route, command });
         Ok(client.forward(request).await?.into_inner().reply)
     }

@@ -272,9 +272,6 @@ impl StateMachineStore {
             )));
         }
         let archive = ArchiveDir::open(db.clone())?;
-        archive.check_files(
-            &snapshots::live_manifest(&db, &*db.view(), group)?.list_files(&*db.view())?,
-        )?;
         let pacer = Arc::new(SnapshotPacer::default());
         pacer.set_snapshot_bytes(current.as_ref().map_or(0, SnapshotFile::length));
         let shared = Arc::new(StoreInner {

@@ -11,12 +11,14 @@ use meridian_routing::ids::{Millis, NodeId, QueueId};
 use meridian_routing::invariants;
 use meridian_routing::model::{CloseTarget, Presence, Queue, WantedLanguage};
 use meridian_routing::state::State;
+use meridian_storage::archive::DamageReport;
 
 use crate::base::metrics;
 use crate::engine::language;
 use crate::ops::background::timers::days_left;
 use crate::ops::replay::ReplayCheck;
 
+mod archive;
 mod deliveries;
 mod files;
 mod nodes;
@@ -67,6 +69,8 @@ pub struct NodeFacts {
     pub slow_syncs: usize,
     /// Log index of the last archive run that this node completed.
     pub archived_index: u64,
+    /// The damaged and repaired archive files.
+    pub archive_damage: DamageReport,
     /// The result of the replay check. `None` if no replay data is retained.
     pub replay_check: Option<Result<ReplayCheck, String>>,
     /// The cluster's time and the clocks.
@@ -106,6 +110,7 @@ impl NodeFacts {
                 .state_reader()
                 .read_archive_progress()
                 .map_or(0, |(run, _)| run.index),
+            archive_damage: group.state_reader().archive().damage().report(),
             replay_check,
             times,
             files,
@@ -135,7 +140,8 @@ pub fn diagnose(state: &State, facts: &NodeFacts) -> Vec<Finding> {
     nodes::check_drains(state, facts, &mut found);
     check_certificates(facts, &mut found);
     check_disk(facts, &mut found);
-    check_archive_run(state, facts, &mut found);
+    archive::check_run(state, facts, &mut found);
+    archive::check_damage(facts, &mut found);
     files::check_files(facts.node_id, &facts.files, &mut found);
     deliveries::check_deliveries(state, facts, &mut found);
     check_long_waits(state, &mut found);
@@ -211,20 +217,6 @@ fn check_replay(facts: &NodeFacts, found: &mut Vec<Finding>) {
         let what = format!("invariant broken: {broken}");
         let about = (Severity::Critical, "state");
         add_findings(found, about, vec![String::new()], &what, INVARIANT_FIX);
-    }
-}
-
-/// Reports an archive run that is incomplete hours after it was due.
-fn check_archive_run(state: &State, facts: &NodeFacts, found: &mut Vec<Finding>) {
-    let (plan, now) = (&state.meta().archive, state.meta().now);
-    if facts.archived_index < plan.index && now - plan.pack_before > 2 * HOUR_MS {
-        add_findings(
-            found,
-            (Severity::Warning, "node"),
-            vec![facts.node_id.to_string()],
-            "it has not completed today's archive run: erased and expired data stays on its disk",
-            "wait if it has just started or joined; otherwise search its log for \"archive run\"",
-        );
     }
 }
 

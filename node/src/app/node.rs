@@ -367,6 +367,8 @@ impl Node {
             settings.archive_interval_ms,
         ));
         tasks.spawn(archive::execute_runs(driver.clone()));
+        tasks.spawn(archive::scrub_files(driver.clone()));
+        tasks.spawn(archive::repair_files(driver.clone()));
         tasks.spawn(isolation::monitor_isolation(driver.clone(), timing.clone()));
         tasks.spawn(promotion::run_promotions(driver.clone()));
         if let Some(join_client) = join_client {

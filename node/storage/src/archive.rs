@@ -9,6 +9,7 @@
 //! | `o`, owner, digest, id | a file holds a bundle with this owner or alias |
 //! | `f`, digest | the file is durable and completely indexed |
 
+mod damage;
 mod file;
 mod manifest;
 mod view;
@@ -20,6 +21,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use meridian_proto::log::v1 as pb;
 
+pub use self::damage::{DamageLog, DamageReport};
 pub use self::file::{
     ArchiveWriter, RecordBundle, decode_block, read_block_at, read_blocks, unpack_block,
 };
@@ -36,8 +38,6 @@ use crate::snapshot::{SnapshotFile, TEMP_EXTENSION, TempFile};
 /// The directory's name in the data directory.
 const NAME: &str = "archive";
 const EXTENSION: &str = "chats";
-/// Bytes of the newest files that a start verifies. The others are verified when they are read.
-const START_CHECK_BYTES: u64 = 1 << 20;
 
 const BUNDLE: u8 = b'b';
 const OWNER: u8 = b'o';
@@ -52,6 +52,7 @@ pub struct ArchiveDir {
     path: PathBuf,
     /// Counter for unique temporary file names.
     attempts: AtomicU64,
+    damage: DamageLog,
 }
 
 impl ArchiveDir {
@@ -66,6 +67,7 @@ impl ArchiveDir {
             db,
             path,
             attempts: AtomicU64::new(0),
+            damage: DamageLog::default(),
         };
         for path in dir.list_paths(TEMP_EXTENSION)? {
             std::fs::remove_file(&path).map_err(StorageError::io(&path))?;
@@ -73,26 +75,23 @@ impl ArchiveDir {
         Ok(dir)
     }
 
-    /// Checks that `files`, oldest first, exist at their full length. Verifies the newest ones.
+    /// Returns the log of this directory's damaged files.
+    pub fn damage(&self) -> &DamageLog {
+        &self.damage
+    }
+
+    /// Checks that a file exists at its full length, and verifies every byte.
     ///
     /// # Errors
-    /// [`StorageError::CorruptArchive`].
-    pub fn check_files(&self, files: &[pb::ArchiveFile]) -> Result<(), StorageError> {
-        let mut bytes = 0;
-        for file in files.iter().rev() {
-            let path = self.file_path(&file.digest);
-            let metadata = path
-                .metadata()
-                .map_err(|error| corrupt_archive(&path, error))?;
-            if metadata.len() != file.bytes {
-                return Err(corrupt_archive(&path, "its length has changed"));
-            }
-            bytes += file.bytes;
-            if bytes <= START_CHECK_BYTES {
-                self.visit_blocks(&file.digest, |_| Ok(()))?;
-            }
+    /// [`StorageError::CorruptArchive`] or [`StorageError::Io`].
+    pub fn verify_file(&self, file: &pb::ArchiveFile) -> Result<(), StorageError> {
+        let path = self.file_path(&file.digest);
+        let metadata = path.metadata().map_err(StorageError::io(&path))?;
+        if metadata.len() != file.bytes {
+            return Err(corrupt_archive(&path, "its length has changed"));
         }
-        Ok(())
+
+        check_blocks(&path, &file.digest, |_| Ok(()))
     }
 
     /// Returns the path of the file with `digest`.
@@ -105,7 +104,9 @@ impl ArchiveDir {
     /// # Errors
     /// [`StorageError::CorruptArchive`] or [`StorageError::Io`].
     pub fn open_file(&self, digest: &[u8]) -> Result<SnapshotFile, StorageError> {
-        SnapshotFile::open(&self.file_path(digest)).map_err(as_archive_error)
+        SnapshotFile::open(&self.file_path(digest))
+            .map_err(as_archive_error)
+            .inspect_err(|_| self.damage.suspect_file(digest))
     }
 
     /// Returns a unique temporary file in the directory.
@@ -142,7 +143,7 @@ impl ArchiveDir {
         Ok(digest)
     }
 
-    /// Completes and adopts a file. Returns `template` with its digest and length, or `None` if it
+    /// Completes and adopts a file. Returns `template` with its digest and sizes, or `None` if it
     /// is empty.
     ///
     /// # Errors
@@ -152,7 +153,7 @@ impl ArchiveDir {
         writer: ArchiveWriter,
         template: pb::ArchiveFile,
     ) -> Result<Option<pb::ArchiveFile>, StorageError> {
-        let Some(temporary) = writer.finish()? else {
+        let Some((temporary, bundles)) = writer.finish()? else {
             return Ok(None);
         };
         let digest = self.adopt_file(&temporary)?;
@@ -160,6 +161,7 @@ impl ArchiveDir {
         Ok(Some(pb::ArchiveFile {
             digest,
             bytes,
+            bundles,
             ..template
         }))
     }
@@ -184,13 +186,50 @@ impl ArchiveDir {
     pub fn visit_blocks(
         &self,
         digest: &[u8],
-        mut each: impl FnMut(pb::ArchiveBlock) -> Result<(), StorageError>,
+        each: impl FnMut(pb::ArchiveBlock) -> Result<(), StorageError>,
     ) -> Result<(), StorageError> {
-        let path = self.file_path(digest);
-        match read_blocks(&path, |_, block| each(block))? == digest {
-            true => Ok(()),
-            false => Err(corrupt_archive(&path, "its digest does not match its name")),
+        check_blocks(&self.file_path(digest), digest, each)
+            .inspect_err(|_| self.damage.suspect_file(digest))
+    }
+
+    /// Returns the ids of a file's bundles, without reading the file. Scans the whole index.
+    ///
+    /// # Errors
+    /// Any engine error.
+    pub fn list_bundles(&self, digest: &[u8]) -> Result<BTreeSet<Vec<u8>>, StorageError> {
+        let keys = self.find_index_keys(BUNDLE, digest)?;
+        let ids = keys.iter().filter_map(|key| split_index_key(key));
+        Ok(ids.map(|(id, _)| id.to_vec()).collect())
+    }
+
+    /// Deletes a file's index keys, without reading the file. Scans the whole index.
+    ///
+    /// # Errors
+    /// Any engine error.
+    pub fn unindex_file(&self, digest: &[u8]) -> Result<(), StorageError> {
+        self.delete_index_keys(vec![index_prefix(FILE, digest)])?;
+        self.delete_index_keys(self.find_index_keys(BUNDLE, digest)?)?;
+        self.delete_index_keys(self.find_index_keys(OWNER, digest)?)
+    }
+
+    fn find_index_keys(&self, kind: u8, digest: &[u8]) -> Result<Vec<Vec<u8>>, StorageError> {
+        let view = self.db.view();
+        let mut found = Vec::new();
+        for item in view.range(ARCHIVE_INDEX, &[kind], &[kind + 1]) {
+            let (key, _) = item.map_err(|error| self.db.engine_error(error))?;
+            if split_index_key(&key).is_some_and(|(_, rest)| rest.starts_with(digest)) {
+                found.push(key.to_vec());
+            }
         }
+        Ok(found)
+    }
+
+    fn delete_index_keys(&self, keys: Vec<Vec<u8>>) -> Result<(), StorageError> {
+        let mut batch = Batch::default();
+        for key in keys {
+            batch.delete(ARCHIVE_INDEX, key);
+        }
+        self.db.write(batch)
     }
 
     /// Returns the files and offsets of the blocks that hold the bundle `id`.
@@ -256,22 +295,16 @@ impl ArchiveDir {
     /// # Errors
     /// [`StorageError`].
     pub fn delete_file(&self, digest: &[u8]) -> Result<(), StorageError> {
-        let delete_keys = |keys: Vec<Vec<u8>>| {
-            let mut batch = Batch::default();
-            for key in keys {
-                batch.delete(ARCHIVE_INDEX, key);
-            }
-            self.db.write(batch)
-        };
-        delete_keys(vec![index_prefix(FILE, digest)])?;
+        self.delete_index_keys(vec![index_prefix(FILE, digest)])?;
         let path = self.file_path(digest);
         let unindexed = read_blocks(&path, |offset, block| {
-            delete_keys(index_keys(digest, offset, &block.keys))
+            self.delete_index_keys(index_keys(digest, offset, &block.keys))
         });
-        if let Err(error) = unindexed {
-            // Damage must not keep expired data. Readers ignore the keys of unlisted files.
-            tracing::warn!(%error, "some index keys of a deleted archive file remain");
+        if unindexed.is_err() {
+            // Damage must not keep expired data.
+            self.unindex_file(digest)?;
         }
+
         self.db.sync_blocking()?;
         std::fs::remove_file(&path).map_err(StorageError::io(&path))?;
         self.db.files().sync_dir(&self.path)
@@ -290,6 +323,23 @@ impl ArchiveDir {
 /// Includes the name's length, so that no name is a prefix of another.
 fn index_prefix(kind: u8, name: &[u8]) -> Vec<u8> {
     [&[kind][..], &(name.len() as u32).to_be_bytes(), name].concat()
+}
+
+/// Splits an index key into the name of its [`index_prefix`] and the remainder.
+fn split_index_key(key: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (length, rest) = key.get(1..)?.split_first_chunk()?;
+    rest.split_at_checked(u32::from_be_bytes(*length) as usize)
+}
+
+fn check_blocks(
+    path: &Path,
+    digest: &[u8],
+    mut each: impl FnMut(pb::ArchiveBlock) -> Result<(), StorageError>,
+) -> Result<(), StorageError> {
+    if read_blocks(path, |_, block| each(block))? != digest {
+        return Err(corrupt_archive(path, "its digest does not match its name"));
+    }
+    Ok(())
 }
 
 fn index_keys(digest: &[u8], offset: u64, bundles: &[pb::BundleKey]) -> Vec<Vec<u8>> {

@@ -92,12 +92,8 @@ pub enum StorageError {
         /// The problem.
         what: String,
     },
-    /// An archive file is damaged or missing.
-    #[error(
-        "archive file {path} is corrupt: {what}. Copy it from another node that has a file of this \
-         name, or else: {}",
-        REPAIR
-    )]
+    /// An archive file is damaged or missing. A running node repairs it from its peers.
+    #[error("archive file {path} is corrupt: {what}")]
     CorruptArchive {
         /// The file.
         path: PathBuf,

@@ -11,6 +11,7 @@ use meridian_proto::livechat::v1::backup_request::AsOf;
 use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
 use meridian_proto::livechat::v1::page_service_client::PageServiceClient;
 use meridian_proto::livechat::v1::privacy_service_client::PrivacyServiceClient;
+use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::{ToMillis as _, to_duration};
@@ -322,6 +323,83 @@ async fn erased_word_is_in_no_file_and_no_restored_backup() {
         assert_eq!(count_exported(node, ERASED).await, [0; 3]);
         assert_eq!(count_exported(node, KEPT).await, [1, 20, 1]);
     }
+}
+
+fn flip_archive_bit(dir: &Path, id: u64) {
+    let name = archive_names(dir, id).pop_first().expect("a file");
+    let path = dir.join(format!("{id}/archive")).join(name);
+    let mut bytes = std::fs::read(&path).expect("the file");
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
+    std::fs::write(path, bytes).expect("the file is written");
+}
+
+async fn wait_repaired(node: &Process, repairs: usize) {
+    wait_until("the file is repaired", async || {
+        node.log().matches("an archive file is repaired").count() == repairs
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn damaged_files_are_repaired_from_other_nodes() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let dir = dir.path();
+    let mut nodes = start_cluster(dir).await;
+    let agents = vec![support_agent("anna", "r1", "en", 1)];
+    apply_config(&nodes, always_open(Queue::default(), agents)).await;
+    let mut packed = Vec::new();
+    for visitor in [KEPT, ERASED] {
+        let chat = write_chat(&nodes[0], "support", visitor).await;
+        leave_chat(&nodes, &chat).await;
+        packed.push(chat);
+    }
+    jump_ahead(&mut nodes, 25).await;
+
+    // A read finds the damage, and its retry succeeds.
+    flip_archive_bit(dir, 1);
+    let request = GetChatRequest {
+        chat_id: packed.remove(0),
+        ..Default::default()
+    };
+    call_node(&nodes[0], request, async |c, r| {
+        SupervisorServiceClient::new(c).get_chat(r).await
+    })
+    .await;
+    let mut admin = AdminServiceClient::new(nodes[0].channel.clone());
+    wait_repaired(&nodes[0], 1).await;
+    assert_eq!(count_exported(&nodes[0], ERASED).await, [1, 20, 0]);
+    assert_eq!(archive_names(dir, 1), archive_names(dir, 2));
+    let report = admin.diagnose(DiagnoseRequest::default()).await;
+    assert!(format!("{report:?}").contains("it has repaired 1 of its archive files"));
+
+    // The others rewrite the file for an erasure, so no identical copy is left.
+    let request = EraseVisitorRequest {
+        visitor_id: ERASED.into(),
+        ..Default::default()
+    };
+    call_node(&nodes[2], request, async |c, r| {
+        PrivacyServiceClient::new(c).erase_visitor(r).await
+    })
+    .await;
+    nodes[2].kill();
+    flip_archive_bit(dir, 3);
+    jump_ahead(&mut nodes[..2], 50).await;
+    jump_ahead(&mut nodes[2..], 50).await;
+    wait_repaired(&nodes[2], 1).await;
+    assert_eq!(count_exported(&nodes[2], KEPT).await, [1, 20, 0]);
+    assert_eq!(
+        find_word(&dir.join("3/archive"), ERASED),
+        [] as [PathBuf; 0]
+    );
+
+    // The scrub of a start finds a missing file that nobody reads.
+    nodes[1].kill();
+    let names = archive_names(dir, 2);
+    std::fs::remove_dir_all(dir.join("2/archive")).expect("the archive is removed");
+    nodes[1].restart();
+    wait_repaired(&nodes[1], names.len()).await;
+    assert_eq!(count_exported(&nodes[1], KEPT).await, [1, 20, 0]);
 }
 
 /// A start reads the snapshot and the state, so their size stands for its time. The benchmark

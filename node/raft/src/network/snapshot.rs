@@ -74,6 +74,7 @@ impl Peer {
             archive_digest,
         };
         let path = file.path().to_owned();
+        let digest = start.archive_digest.clone();
         let progress = Arc::new(AtomicU64::new(0));
         let parts = snapshot_parts(start, file, progress.clone());
         let mut client = self.bulk_client()?;
@@ -86,6 +87,7 @@ impl Peer {
                 Ok(Err(status)) => {
                     if status.code() == Code::DataLoss {
                         tracing::warn!(node = self.target, ?path, "a sent file arrived damaged");
+                        self.reader.archive().damage().suspect_file(&digest);
                     }
                     return Err(self.unreachable_error(ACTION, &status));
                 }

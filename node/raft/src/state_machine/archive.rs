@@ -211,6 +211,35 @@ impl ArchiveEditor {
             .replace_files(&[file], rewritten.as_slice())
     }
 
+    /// Replaces a damaged file by a rebuilt one, unless it is no longer listed.
+    ///
+    /// # Errors
+    /// [`StorageError`].
+    pub fn replace_damaged_file(
+        &self,
+        damaged: pb::ArchiveFile,
+        rebuilt: ArchiveWriter,
+        last_index: u64,
+    ) -> Result<(), StorageError> {
+        let Some(listed) = self.view_flushed()?.find_file(&damaged.digest)? else {
+            return Ok(());
+        };
+
+        let dir = self.reader.archive();
+        let template = pb::ArchiveFile {
+            last_index,
+            ..listed.clone()
+        };
+        let file = dir.finish_file(rebuilt, template)?;
+        self.manifest()?.replace_files(&[listed], file.as_slice())?;
+
+        // A file with the same content has taken the damaged one's name and index keys.
+        if file.is_none_or(|file| file.digest != damaged.digest) {
+            dir.unindex_file(&damaged.digest)?;
+        }
+        Ok(())
+    }
+
     /// Removes a file from the manifest.
     ///
     /// # Errors

@@ -9,7 +9,7 @@ use meridian_storage::archive::{ArchiveDir, ArchiveWriter, HistoryRecords, Recor
 use meridian_storage::{Db, MemoryStorage, StorageError};
 
 use super::cluster::RaftTestCluster;
-use super::store::{append_and_apply, open_store, try_open};
+use super::store::{append_and_apply, open_store};
 use super::{Counter, add_command, large_command};
 use crate::snapshot_pacer::SNAPSHOT_LOG_BYTES;
 use crate::state_machine::{StateMachineStore, StateReader};
@@ -200,7 +200,7 @@ async fn range_of_a_large_bundle_reads_few_blocks() {
 }
 
 #[tokio::test]
-async fn damaged_or_missing_file_fails_reads_and_the_start() {
+async fn damaged_or_missing_file_fails_reads_but_not_the_start() {
     let dir = tempfile::tempdir().unwrap();
     let (db, mut store) = open_store(dir.path());
     append_and_apply(&db, &mut store, 0..9, "a").await;
@@ -210,23 +210,32 @@ async fn damaged_or_missing_file_fails_reads_and_the_start() {
         .unwrap();
     let path = reader.archive().file_path(&file.digest);
     let intact = std::fs::read(&path).unwrap();
-    let mut damaged = intact.clone();
-    damaged[intact.len() / 2] ^= 1;
-    std::fs::write(&path, damaged).unwrap();
-    let is_reported = |error| matches!(error, Some(StorageError::CorruptArchive { .. }));
-    assert!(is_reported(
-        reader
-            .view_history()
-            .unwrap()
-            .read_packed(&[0], ALL_KEYS)
-            .err()
-    ));
-    drop((db, store, reader));
-    assert!(is_reported(try_open(dir.path()).err()));
+
+    for position in 0..intact.len() {
+        let mut damaged = intact.clone();
+        damaged[position] ^= 1;
+        std::fs::write(&path, damaged).unwrap();
+        assert!(reader.archive().verify_file(&file).is_err(), "{position}");
+    }
     std::fs::remove_file(&path).unwrap();
-    assert!(is_reported(try_open(dir.path()).err()));
+    drop((db, store, reader));
+
+    let reader = open_store(dir.path()).1.reader();
+    let archive = reader.archive();
+    let view = reader.view_history().unwrap();
+    assert!(view.read_packed(&[0], ALL_KEYS).is_err());
+    assert_eq!(
+        archive.damage().take_suspects(),
+        [file.digest.clone()].into()
+    );
+    assert_eq!(
+        archive.list_bundles(&file.digest).unwrap(),
+        [vec![0], vec![1]].into()
+    );
+
     std::fs::write(&path, intact).unwrap();
-    assert_eq!(all_records(&open_store(dir.path()).1.reader()).len(), 8);
+    archive.verify_file(&file).unwrap();
+    assert_eq!(all_records(&reader).len(), 8);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

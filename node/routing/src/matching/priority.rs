@@ -36,9 +36,7 @@ impl State {
         let due = match self.workspace.order {
             ServingOrder::Arrival if mutants::is(Mutant::NewestFirst) => -since,
             ServingOrder::Arrival => since,
-            ServingOrder::Deadline => {
-                since + Millis::from(queue.service_level_threshold_ms)
-            }
+            ServingOrder::Deadline => since + Millis::from(queue.service_level_threshold_ms),
         };
         let offset = i64::from(chat.yields_to_live()) * BACKLOG_KEY_OFFSET;
         offset + due - points * Millis::from(queue.ageing_ms)

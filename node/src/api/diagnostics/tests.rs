@@ -36,6 +36,7 @@ impl DiagnosticsFixture {
                 disk_free: Some(DISK_FREE_MIN),
                 slow_syncs: SLOW_SYNCS_MAX,
                 archived_index: 0,
+                archive_damage: DamageReport::default(),
                 replay_check: replay_result(Some(true), None),
                 times: TimeFacts::default(),
                 files: FileFacts::default(),

@@ -76,6 +76,28 @@ fn register_storage(meter: &Meter, driver: &Arc<Driver>) {
             emit(raft.timing().slowest_sync().as_secs_f64(), &[]);
         }
     });
+    let about = (
+        "meridian.storage.damaged_files",
+        "{file}",
+        "Archive files that await their repair from other nodes.",
+    );
+    register_gauge(meter, driver, about, |d, emit| {
+        if let Ok(raft) = d.group() {
+            let report = raft.state_reader().archive().damage().report();
+            emit(report.damaged.len() as f64, &[]);
+        }
+    });
+    let about = (
+        "meridian.storage.repairs",
+        "{file}",
+        "Damaged archive files that were rebuilt from other nodes.",
+    );
+    register_counter(meter, driver, about, |d, emit| {
+        if let Ok(raft) = d.group() {
+            let report = raft.state_reader().archive().damage().report();
+            emit(report.repaired as f64, &[]);
+        }
+    });
     let disk: [MetricReader<rustix::fs::StatVfs, u64>; 2] = [
         (
             (

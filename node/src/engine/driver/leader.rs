@@ -14,6 +14,7 @@ use super::error::{AttemptError, retryable, to_peer_status};
 use crate::base::metrics;
 use crate::base::telemetry;
 use crate::engine::convert::{command, typing};
+use crate::engine::history::HistoryReader;
 use crate::engine::membership;
 
 impl Driver {
@@ -68,6 +69,11 @@ impl Driver {
                 for notice in typing::read_notices(notices) {
                     self.subscriptions.notify_typing(notice);
                 }
+            }
+            LeaderRequest::CopyChats(request) => {
+                let history = HistoryReader::new(self.replica.clone());
+                let copied = history.copy_chats(request).await;
+                response.chats = copied.map_err(|e| AttemptError::Internal(e.to_string()))?;
             }
             LeaderRequest::Promote(id) => group.promote(id).await?,
             LeaderRequest::CheckQuorumWithout(spare) => {

@@ -2,19 +2,26 @@
 //! although the next archive run deletes them.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
+use meridian_proto::log::v1 as log;
+use meridian_proto::peer::v1::CopyChatsRequest;
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::retention::day_of;
 use meridian_routing::state::Chat;
 use meridian_storage::StorageError;
-use meridian_storage::archive::HistoryView;
+use meridian_storage::archive::{HistoryRecords, HistoryView};
+use prost::Message as _;
 
 use super::{HistoryError, HistoryReader};
 use crate::engine::convert::archive::{
-    TOMBSTONE_PREFIX, chat_of_key, digest_address, digest_visitor, owner_prefix, parse_chat_id,
-    tombstone_key,
+    OWNER_PREFIX, TOMBSTONE_PREFIX, chat_of_key, digest_address, digest_visitor, entries_prefix,
+    owner_prefix, parse_chat_id, tombstone_key,
 };
 use crate::engine::convert::history;
+
+/// A reply to a peer ends with the chat that reaches this size.
+const COPY_BYTES: usize = 1 << 20;
 
 impl HistoryReader {
     /// Reads a closed chat from this replica's history.
@@ -112,6 +119,45 @@ impl HistoryReader {
             .await
     }
 
+    /// Reads all records of the first chats that a peer asks for.
+    pub(crate) async fn copy_chats(
+        &self,
+        request: CopyChatsRequest,
+    ) -> Result<Vec<log::BundleContent>, HistoryError> {
+        self.replica.wait_applied(request.min_index).await?;
+
+        let copied = self.with_history_view(move |view| {
+            let mut chats = Vec::new();
+            let mut bytes = 0;
+            for id in request.chats {
+                let records = read_whole_chat(view, &id.into())?.into_iter();
+                let records = records.map(|(key, value)| log::KeyValue { key, value });
+                let chat = log::BundleContent {
+                    records: records.collect(),
+                };
+
+                bytes += chat.encoded_len();
+                chats.push(chat);
+                if bytes >= COPY_BYTES {
+                    break;
+                }
+            }
+            Ok(chats)
+        });
+        copied.await
+    }
+
+    /// Counts the packed chats of a queue that closed on one of `days`.
+    pub(crate) async fn count_packed_chats(
+        &self,
+        queue: &str,
+        days: Range<i64>,
+    ) -> Result<u64, HistoryError> {
+        let mut files = self.with_history_view(|view| view.list_files()).await?;
+        files.retain(|file| file.queue == queue && days.contains(&file.day));
+        Ok(files.iter().map(|file| file.bundles).sum())
+    }
+
     /// Reads one chat's records by ascending keys. Stops at the first key that is not stored.
     pub(super) async fn read_chat_records(
         &self,
@@ -156,4 +202,15 @@ fn list_owned(view: &HistoryView, owner: &[u8]) -> Result<BTreeSet<ChatId>, Stor
     let unpacked = rows.keys().filter_map(|key| chat_of_key(key));
     let packed = packed.iter().map(|id| parse_chat_id(id));
     Ok(unpacked.chain(packed).collect())
+}
+
+/// Reads the current record and entries of a closed chat, wherever they are stored.
+fn read_whole_chat(view: &HistoryView, id: &ChatId) -> Result<HistoryRecords, StorageError> {
+    let key = history::chat_key(id);
+    let mut records = view.read_packed(id.as_str().as_bytes(), &[][..]..=&[0xff][..])?;
+    records.retain(|key, _| key.first() != Some(&OWNER_PREFIX));
+
+    records.extend(view.read_rows(&entries_prefix(id), &[], usize::MAX)?);
+    records.extend(view.read_row(&key)?.map(|value| (key, value)));
+    Ok(records)
 }

@@ -32,6 +32,9 @@ impl From<HistoryError> for Status {
     fn from(error: HistoryError) -> Self {
         match error {
             HistoryError::Unavailable(error) => error.into(),
+            HistoryError::Storage(damage @ StorageError::CorruptArchive { .. }) => {
+                status_with_reason(StatusReason::ReplicaLags, damage.to_string())
+            }
             fault => status_with_reason(StatusReason::Internal, fault.to_string()),
         }
     }

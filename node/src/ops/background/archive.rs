@@ -1,6 +1,7 @@
 //! The daily archive run. The leader proposes its cut-offs, and every node carries them out.
 
 mod pack;
+mod repair;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +17,7 @@ use meridian_runtime::blocking::spawn_blocking;
 use meridian_storage::StorageError;
 use tokio::time::{sleep, timeout};
 
+pub use self::repair::{repair_files, scrub_files};
 use crate::engine::driver::Driver;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -84,24 +86,30 @@ async fn execute_run(driver: &Driver) -> anyhow::Result<()> {
         return Ok(());
     }
     let shared = plan.clone();
-    edit_archive(group, move |editor| pack::prune_files(editor, &shared)).await?;
+    // The other steps go on while a damaged file awaits its repair.
+    let pruned = edit_archive(group, move |editor| pack::prune_files(editor, &shared)).await;
     let mut cursor = Some(Vec::new());
     while let Some(after) = cursor {
         let plan = plan.clone();
         cursor = edit_archive(group, move |editor| pack::pack_rows(editor, &plan, after)).await?;
     }
     edit_archive(group, pack::delete_stale_listings).await?;
-    let replaced = timeout(
-        SNAPSHOT_TIMEOUT,
-        replace_snapshot(driver, plan.log_expired_through()),
-    );
-    replaced
-        .await
-        .context("the snapshot or the log purge timed out")??;
-    edit_archive(group, ArchiveEditor::delete_unused_files).await?;
+    delete_replaced_data(driver, plan.log_expired_through()).await?;
+
+    pruned?;
     spawn_blocking(move || reader.complete_archive_run(run)).await??;
     tracing::info!(index = run.index, "the archive run is complete");
     Ok(())
+}
+
+/// Deletes the files that are no longer listed, and the log through `expired`.
+async fn delete_replaced_data(driver: &Driver, expired: u64) -> anyhow::Result<()> {
+    let replaced = timeout(SNAPSHOT_TIMEOUT, replace_snapshot(driver, expired));
+    replaced
+        .await
+        .context("the snapshot or the log purge timed out")??;
+
+    edit_archive(driver.group()?, ArchiveEditor::delete_unused_files).await
 }
 
 /// Takes a snapshot without the packed and deleted data, then deletes the log through `expired`.

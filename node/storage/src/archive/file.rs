@@ -129,7 +129,9 @@ pub struct ArchiveWriter {
     frames: SnapshotWriter,
     keys: Vec<pb::BundleKey>,
     content: Vec<u8>,
-    is_empty: bool,
+    /// Number of written bundles. The parts of a large one count once.
+    bundles: u64,
+    last_key: Option<pb::BundleKey>,
 }
 
 impl ArchiveWriter {
@@ -143,7 +145,8 @@ impl ArchiveWriter {
             frames: SnapshotWriter::create(&path, temporary, &pb::SnapshotHeader::default())?,
             keys: Vec::new(),
             content: Vec::new(),
-            is_empty: true,
+            bundles: 0,
+            last_key: None,
         })
     }
 
@@ -188,15 +191,17 @@ impl ArchiveWriter {
             .try_for_each(|bundle| self.add_bundle(bundle))
     }
 
-    /// Completes and syncs the file. Returns `None` if it would be empty.
+    /// Completes and syncs the file. Returns it with its number of bundles, or `None` if it would
+    /// be empty.
     ///
     /// # Errors
     /// [`StorageError::Io`].
-    pub fn finish(mut self) -> Result<Option<TempFile>, StorageError> {
+    pub fn finish(mut self) -> Result<Option<(TempFile, u64)>, StorageError> {
         self.end_block()?;
-        (!self.is_empty)
-            .then(|| self.frames.finish_temporary())
-            .transpose()
+        if self.bundles == 0 {
+            return Ok(None);
+        }
+        Ok(Some((self.frames.finish_temporary()?, self.bundles)))
     }
 
     fn end_block(&mut self) -> Result<(), StorageError> {
@@ -216,7 +221,13 @@ impl ArchiveWriter {
     }
 
     fn write_block(&mut self, block: &pb::ArchiveBlock) -> Result<(), StorageError> {
-        self.is_empty = false;
+        for key in &block.keys {
+            if self.last_key.as_ref() != Some(key) {
+                self.bundles += 1;
+                self.last_key = Some(key.clone());
+            }
+        }
+
         self.frames
             .add_record(pb::Family::Archive, &[], &block.encode_to_vec())?;
         self.frames.flush_records()

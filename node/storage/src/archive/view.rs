@@ -106,6 +106,14 @@ impl<'a> HistoryView<'a> {
         self.manifest.list_files(&*self.view)
     }
 
+    /// Returns the archive file with `digest`, if it is listed.
+    ///
+    /// # Errors
+    /// [`StorageError`].
+    pub fn find_file(&self, digest: &[u8]) -> Result<Option<pb::ArchiveFile>, StorageError> {
+        self.manifest.find_file(&*self.view, digest)
+    }
+
     /// Returns the files and offsets of the blocks that hold the bundle `id`, oldest first.
     ///
     /// # Errors
@@ -132,7 +140,8 @@ impl<'a> HistoryView<'a> {
         range: RangeInclusive<&[u8]>,
     ) -> Result<HistoryRecords, StorageError> {
         let read_part = |(file, offset): &(pb::ArchiveFile, u64)| {
-            let bundles = read_block_at(&self.archive.file_path(&file.digest), *offset)?;
+            let bundles = read_block_at(&self.archive.file_path(&file.digest), *offset)
+                .inspect_err(|_| self.archive.damage().suspect_file(&file.digest))?;
             let own = bundles.into_iter().filter(|bundle| bundle.key.id == id);
             Ok::<Vec<_>, StorageError>(own.flat_map(|bundle| bundle.records).collect())
         };

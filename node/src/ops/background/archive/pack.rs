@@ -8,7 +8,7 @@ use meridian_routing::ids::{ChatId, QueueId};
 use meridian_routing::model::retention::{ArchivePlan, day_of};
 use meridian_routing::state::Chat;
 use meridian_storage::StorageError;
-use meridian_storage::archive::{HistoryView, RecordBundle};
+use meridian_storage::archive::{HistoryRecords, HistoryView, RecordBundle};
 
 use crate::engine::convert::archive::{
     OWNER_PREFIX, TOMBSTONE_PREFIX, bundle_key, chat_of_key, entries_prefix, owner_keys,
@@ -37,14 +37,17 @@ pub(super) fn prune_files(editor: &ArchiveEditor, plan: &ArchivePlan) -> Result<
             affected.insert(file.digest);
         }
     }
+    // A damaged file must not keep the erased and expired chats of the others.
+    let mut outcome = Ok(());
     for file in view.list_files()? {
         if plan.is_expired(&file.queue.as_str().into(), file.day) {
             editor.unlist_file(file)?;
         } else if affected.contains(&file.digest) {
-            editor.rewrite_file(file, &|key| !erased.contains(&key.id[..]))?;
+            let rewritten = editor.rewrite_file(file, &|key| !erased.contains(&key.id[..]));
+            outcome = outcome.and(rewritten);
         }
     }
-    Ok(())
+    outcome
 }
 
 /// Packs or deletes the rows of closed chats with keys after `after`. Returns the key to continue
@@ -115,7 +118,7 @@ pub(super) fn delete_stale_listings(editor: &ArchiveEditor) -> Result<(), Storag
     Ok(())
 }
 
-fn decode_chat_row(key: &[u8], value: &[u8]) -> Result<Chat, StorageError> {
+pub(super) fn decode_chat_row(key: &[u8], value: &[u8]) -> Result<Chat, StorageError> {
     history::decode_chat(value).map_err(|error| StorageError::Corrupt {
         place: format!("history record {}", String::from_utf8_lossy(key)),
         what: error.to_string(),
@@ -130,12 +133,17 @@ fn read_bundle(
 ) -> Result<RecordBundle, StorageError> {
     let mut rows = view.read_rows(&entries_prefix(&chat.id), &[], usize::MAX)?;
     rows.insert(history::chat_key(&chat.id), record);
+    Ok(bundle_chat(chat, rows))
+}
+
+/// Returns the bundle of a chat. `rows` are its record and its entries.
+pub(super) fn bundle_chat(chat: &Chat, mut rows: HistoryRecords) -> RecordBundle {
     rows.extend(owner_keys(chat).map(|key| (key, Vec::new())));
-    Ok(RecordBundle {
+    RecordBundle {
         key: bundle_key(chat),
         records: rows
             .into_iter()
             .map(|(key, value)| log::KeyValue { key, value })
             .collect(),
-    })
+    }
 }
