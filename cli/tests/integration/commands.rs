@@ -5,6 +5,8 @@ use std::io::BufRead as _;
 use meridian_mock_node::{MockNode, Script, dead_url, single_node_status};
 use meridian_proto::livechat::v1::*;
 use serde_json::Value;
+use tonic::{Code, Status};
+use tonic_types::{ErrorDetails, StatusExt as _};
 
 use crate::support::{command, err, meridian, out, read_u64, test_config_path};
 
@@ -82,6 +84,29 @@ async fn removal_requires_confirmation() {
     let output = meridian(&["apply", "-f", &file, "--prune", "--yes", "--endpoint", &url]).await;
     assert_eq!(output.status.code(), Some(0));
     assert!(!node.script().applied.last().unwrap().dry_run);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn shorter_retention_requires_confirmation() {
+    let details = ErrorDetails::with_error_info("UNCONFIRMED", "meridian", []);
+    let message = "queue 'sales': retention_days deletes 7 of its closed chats; confirm";
+    let rejection = Status::with_error_details(Code::FailedPrecondition, message, details);
+    let node = MockNode::start(Script {
+        apply_error: Some(rejection),
+        ..Default::default()
+    })
+    .await;
+    let file = test_config_path();
+    let url = node.url();
+
+    let output = meridian(&["apply", "-f", &file, "--endpoint", &url]).await;
+    assert_eq!(output.status.code(), Some(2));
+    assert!(err(&output).contains("deletes 7 of its closed chats. Delete them for good?"));
+    assert!(node.script().applied.iter().all(|sent| !sent.delete_chats));
+
+    node.script().apply_error = None;
+    meridian(&["apply", "-f", &file, "--yes", "--endpoint", &url]).await;
+    assert!(node.script().applied.last().unwrap().delete_chats);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -24,6 +24,8 @@ pub(crate) enum StatusReason {
     SessionFenced,
     /// The object's current state does not allow the operation.
     Conflict,
+    /// The operation deletes data, and the request does not confirm that.
+    Unconfirmed,
     /// The conversation does not accept the message.
     Message(MessageError),
     /// A member is too far behind.
@@ -69,6 +71,7 @@ impl StatusReason {
             Self::Unknown => "NOT_FOUND",
             Self::SessionFenced => "SESSION_FENCED",
             Self::Conflict => "CONFLICT",
+            Self::Unconfirmed => "UNCONFIRMED",
             Self::Message(MessageError::OutOfOrder) => "OUT_OF_ORDER",
             Self::Message(MessageError::NotParticipant) => "NOT_PARTICIPANT",
             Self::Message(MessageError::ChatClosed) => "CHAT_CLOSED",
@@ -100,6 +103,7 @@ impl StatusReason {
             Self::Unknown => Code::NotFound,
             Self::SessionFenced => Code::Aborted,
             Self::Conflict
+            | Self::Unconfirmed
             | Self::Message(_)
             | Self::Lagging
             | Self::NotRetained

@@ -463,6 +463,29 @@ async fn snapshots_do_not_grow_and_new_nodes_copy_the_archive() {
     assert_eq!(count_exported(&recovered, KEPT).await, all);
 }
 
+async fn assert_shorter_retention_asks(node: &Process) {
+    let queue = Queue {
+        retention_days: 1,
+        ..Default::default()
+    };
+    let mut request = ApplyRequest {
+        request_id: "shorter".into(),
+        put: Some(always_open(queue, Vec::new())),
+        dry_run: true,
+        ..Default::default()
+    };
+    let deletion = "retention_days deletes 1 of its closed chats";
+    let plan = call_node(node, request.clone(), async |c, r| {
+        AdminServiceClient::new(c).apply(r).await
+    });
+    assert!(format!("{:?}", plan.await).contains(deletion));
+
+    request.dry_run = false;
+    let mut admin = AdminServiceClient::new(node.channel.clone());
+    let rejection = admin.apply(request).await.expect_err("it is unconfirmed");
+    assert!(rejection.message().contains(deletion), "{rejection}");
+}
+
 #[tokio::test]
 async fn retention_deletes_only_its_queue_and_past_backups_unpack_chats() {
     let [dir, restored] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
@@ -483,6 +506,7 @@ async fn retention_deletes_only_its_queue_and_past_backups_unpack_chats() {
 
     jump_ahead(&mut nodes, 3 * 24 - 1).await;
     assert_eq!(count_exported(&nodes[1], ERASED).await, [1, 20, 0]);
+    assert_shorter_retention_asks(&nodes[1]).await;
     download_backup(&nodes[0], Some(AsOf::AtIndex(while_open)), &backup).await;
     let past = restore_from(restored, 4, &backup);
     assert_eq!(count_exported(&past, KEPT).await, [1, 20, 0]);

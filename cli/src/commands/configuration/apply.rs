@@ -29,7 +29,7 @@ pub struct ApplyCommand {
     /// Delete objects and clear fields that the file omits
     #[arg(long)]
     prune: bool,
-    /// Skip the confirmation prompt
+    /// Do not ask before objects or closed chats are deleted
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
@@ -114,6 +114,7 @@ fn warn_of_dead_ends(context: &Context, file: &ConfigFile, applied: &api::ApplyR
     }
 }
 
+/// Applies the file. Asks first if a shorter retention would delete chats.
 async fn send_apply(
     context: &Context,
     command: &ApplyCommand,
@@ -121,15 +122,42 @@ async fn send_apply(
     if_version: Option<u64>,
     dry_run: bool,
 ) -> Result<api::ApplyResponse, CliError> {
-    let request = api::ApplyRequest {
+    let mut request = api::ApplyRequest {
         request_id: new_request_id(),
         actor: command.actor.name.clone(),
         put: Some(file.configuration.clone()),
         prune: command.prune,
         dry_run,
         if_version,
+        delete_chats: command.yes,
         ..Default::default()
     };
+    let sent = send_request(context, file, request.clone()).await;
+    let Some(deletions) = sent.as_ref().err().and_then(find_unconfirmed_deletions) else {
+        return sent;
+    };
+
+    confirm::confirm(&format!("{deletions}. Delete them for good?"), false)?;
+    request.delete_chats = true;
+    send_request(context, file, request).await
+}
+
+/// Returns the deletions that an error asks to confirm, without the API's advice.
+fn find_unconfirmed_deletions(failure: &CliError) -> Option<&str> {
+    let CliError::Server(error) = failure else {
+        return None;
+    };
+    if error.reason.as_ref()?.reason != "UNCONFIRMED" {
+        return None;
+    }
+    error.message.split(';').next()
+}
+
+async fn send_request(
+    context: &Context,
+    file: &ConfigFile,
+    request: api::ApplyRequest,
+) -> Result<api::ApplyResponse, CliError> {
     let call = context.cluster.call(request, async |channel, request| {
         let client = AdminServiceClient::new(channel);
         client

@@ -37,11 +37,8 @@ impl State {
         let today = day_of(plan.pack_before);
         plan.expiry_day = today.min(plan.expiry_day.saturating_add(EXPIRY_STEP_DAYS));
         for queue in plan.queues.values_mut() {
-            if queue.days > 0 {
-                queue.first_day = queue.first_day.max(plan.expiry_day - i64::from(queue.days));
-            }
             // New chats must not count as expired after the time was set back.
-            queue.first_day = queue.first_day.min(today);
+            queue.first_day = queue.first_day_on(plan.expiry_day).min(today);
         }
         let first_of_today = plan.log_days.split_off(&today).into_values().next();
         plan.log_days

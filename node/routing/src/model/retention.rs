@@ -1,6 +1,7 @@
 //! The replicated cut-offs for packing and deleting old data. No node deletes by its own clock.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use crate::ids::{Millis, QueueId};
 use crate::limits::DAY_MS;
@@ -51,12 +52,31 @@ pub struct QueueRetention {
     pub first_day: i64,
 }
 
+impl QueueRetention {
+    /// Returns the first day whose chats are still kept on `day`.
+    pub fn first_day_on(self, day: i64) -> i64 {
+        match self.days {
+            0 => self.first_day,
+            days => self.first_day.max(day - i64::from(days)),
+        }
+    }
+}
+
 impl ArchivePlan {
     /// True if the chats of `queue` that closed on `day` are past their retention.
     pub fn is_expired(&self, queue: &QueueId, day: i64) -> bool {
         self.queues
             .get(queue)
             .is_some_and(|retention| day < retention.first_day)
+    }
+
+    /// Returns the days whose chats the next run deletes only if the queue's retention becomes
+    /// `days`.
+    pub fn days_lost_by(&self, queue: &QueueId, days: u32, now: Millis) -> Range<i64> {
+        let current = self.queues.get(queue).copied().unwrap_or_default();
+        let tomorrow = day_of(now) + 1;
+
+        current.first_day_on(tomorrow)..QueueRetention { days, ..current }.first_day_on(tomorrow)
     }
 
     /// Returns the last log index that is too old to keep; 0 = none.

@@ -207,7 +207,7 @@ impl AdminService for AdminHandler {
         let actor = audit_actor(&principal, request.actor.clone())?;
         self.driver.wait_linearizable().await?;
         let now = self.driver.now();
-        let plan = {
+        let mut plan = {
             let state = self.driver.state();
             if let Some(done) = state
                 .requests()
@@ -227,6 +227,10 @@ impl AdminService for AdminHandler {
         };
         if plan.has_changes {
             plan.check_size()?;
+            let archive = self.driver.state().meta().archive.clone();
+            let is_confirmed = request.delete_chats || request.dry_run;
+            plan.check_deletions(&self.history, &archive, now, is_confirmed)
+                .await?;
         }
         if request.dry_run || !plan.has_changes {
             return Ok(Response::new(ApplyResponse {

@@ -7,13 +7,15 @@ use meridian_raft::group::COMMAND_BYTES_MAX;
 use meridian_routing::command::{Command, ConfigChange};
 use meridian_routing::ids::*;
 use meridian_routing::model;
+use meridian_routing::model::retention::ArchivePlan;
 use meridian_routing::state::State;
 use tonic::Status;
 
 use super::diff;
-use crate::base::status::{invalid, reject_status};
+use crate::base::status::{StatusReason, invalid, reject_status, status_with_reason};
 use crate::engine::convert::api;
 use crate::engine::convert::command::{self, RequestKey};
+use crate::engine::history::HistoryReader;
 
 /// A validated `Apply` request.
 pub struct ApplyPlan {
@@ -100,6 +102,47 @@ impl ApplyPlan {
             diff,
             has_changes,
         })
+    }
+
+    /// Adds the number of chats that a shorter retention deletes to each queue's changes.
+    ///
+    /// # Errors
+    /// Fails if chats would be deleted and `is_confirmed` is false.
+    pub async fn check_deletions(
+        &mut self,
+        history: &HistoryReader,
+        archive: &ArchivePlan,
+        now: Millis,
+        is_confirmed: bool,
+    ) -> Result<(), Status> {
+        let mut deletions = Vec::new();
+        for change in &self.changes {
+            let ConfigChange::PutQueue(queue) = change else {
+                continue;
+            };
+            let days = archive.days_lost_by(&queue.id, queue.retention_days, now);
+            if days.is_empty() {
+                continue;
+            }
+            let id = queue.id.as_str();
+            let count = history.count_packed_chats(id, days).await?;
+            if count == 0 {
+                continue;
+            }
+
+            let deletion = format!("retention_days deletes {count} of its closed chats");
+            deletions.push(format!("queue '{id}': {deletion}"));
+            let mut objects = self.diff.iter_mut();
+            if let Some(object) = objects.find(|o| o.kind == "queue" && o.id == id) {
+                object.fields.push(deletion);
+            }
+        }
+        if is_confirmed || deletions.is_empty() {
+            return Ok(());
+        }
+
+        let problem = format!("{}; confirm with delete_chats", deletions.join(", "));
+        Err(status_with_reason(StatusReason::Unconfirmed, problem))
     }
 
     /// Rejects a plan that is too large for one log entry.
