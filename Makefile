@@ -55,6 +55,10 @@ test-failover: setup ## time failovers in Chromium across three regions; about 7
 test-observe: setup-tests ## test dashboards, alerts and the metrics table with Prometheus; REWRITE=1 updates the table
 	cargo test --workspace --locked --test integration dashboards
 
+test-backup-s3: setup-tests ## destroy all nodes and attachments, and restore the newest scheduled backup from a real S3 server
+	@$(INSTALL) seaweedfs
+	bash tests/scripts/with-s3.sh cargo test --workspace --locked --test integration files::disaster -- --ignored
+
 test-openapi: build ## send a node requests that its OpenAPI schema allows; OPENAPI="--examples 500 --seed 2 --only StartChat"
 	@bash tests/openapi/run.sh $(OPENAPI)
 

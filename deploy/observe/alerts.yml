@@ -249,3 +249,14 @@ groups:
         annotations:
           summary: "Attachments fail on node {{ $labels.meridian_node }}: {{ $labels.result }}"
           runbook_url: docs/operate/runbooks/attachments-failing.md
+
+  - name: meridian-backups
+    rules:
+      - alert: MeridianBackupOverdue
+        expr: >
+          min by (meridian_cluster) (meridian_backup_age_seconds)
+          > 2 * max by (meridian_cluster) (meridian_backup_interval_seconds) + 1800
+        labels: {severity: warning}
+        annotations:
+          summary: "No complete backup for {{ $value | humanizeDuration }}"
+          runbook_url: docs/operate/runbooks/backup-overdue.md

@@ -413,3 +413,22 @@ tests:
             exp_annotations:
               summary: "Attachments fail on node 1: store_failed"
               runbook_url: docs/operate/runbooks/attachments-failing.md
+
+  - interval: 1m
+    input_series:
+      - {series: 'meridian_backup_age_seconds{meridian_cluster="c", meridian_node="1"}', values: '0+60x70'}
+      - {series: 'meridian_backup_interval_seconds{meridian_cluster="c", meridian_node="1"}', values: '900x70'}
+      - {series: 'meridian_backup_age_seconds{meridian_cluster="covered", meridian_node="1"}', values: '0+60x70'}
+      - {series: 'meridian_backup_age_seconds{meridian_cluster="covered", meridian_node="2"}', values: '600x70'}
+      - {series: 'meridian_backup_interval_seconds{meridian_cluster="covered", meridian_node="1"}', values: '900x70'}
+      - {series: 'meridian_backup_age_seconds{meridian_cluster="daily", meridian_node="1"}', values: '80000+60x70'}
+      - {series: 'meridian_backup_interval_seconds{meridian_cluster="daily", meridian_node="1"}', values: '86400x70'}
+    alert_rule_test:
+      - {alertname: MeridianBackupOverdue, eval_time: 60m}
+      - alertname: MeridianBackupOverdue
+        eval_time: 62m
+        exp_alerts:
+          - exp_labels: {severity: warning, meridian_cluster: c}
+            exp_annotations:
+              summary: No complete backup for 1h 2m 0s
+              runbook_url: docs/operate/runbooks/backup-overdue.md

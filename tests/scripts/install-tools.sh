@@ -108,6 +108,14 @@ install_benchmarks() {
   install_packages "${packages[@]}"
 }
 
+# Installs SeaweedFS, a real S3 server.
+install_seaweedfs() {
+  try_install_from_conda "$TOOLS/seaweedfs" seaweedfs=4.18 && return
+
+  echo "setup: install micromamba or conda, or put weed into $TOOLS/seaweedfs/bin and create $TOOLS/seaweedfs/installed" >&2
+  exit 1
+}
+
 install_npm_packages() { # DIRECTORY
   npm install --prefix "$1" --ignore-scripts --no-audit --no-fund --loglevel error >/dev/null
 }

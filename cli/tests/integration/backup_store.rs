@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 use meridian_mock_node::store::{BUCKET, KEY_ID, MockS3, SECRET, set_s3_env};
-use meridian_mock_node::{MockNode, Script, dead_url};
+use meridian_mock_node::{BACKUP_ID, MockNode, Script, dead_url};
 use meridian_proto::livechat::v1::BackupHead;
 use serde_json::Value;
 
@@ -54,13 +54,18 @@ async fn restores_a_cluster_from_s3() {
     }
 
     let place = format!("s3://{BUCKET}/eu/daily");
+    let keys = tempfile::tempdir().unwrap();
+    let identity = keys.path().join("backup.key").display().to_string();
+    let recipient = out(&meridian(&store, &["backup", "keygen", &identity]).await);
     let create = ["backup", "create", &place, "--endpoint", &url, "-o", "json"];
+    let create = [&create[..], &["--recipient", recipient.trim()]].concat();
     let created = meridian(&store, &create).await;
     assert_eq!(created.status.code(), Some(0), "{}", err(&created));
     let created = parse_json(&out(&created));
     let file = created["file"].as_str().unwrap();
-    assert!(file.starts_with(&format!("{place}/meridian-0")), "{file}");
-    assert_eq!(store.lock_state().objects.len(), 1);
+    assert!(file.starts_with(&format!("{place}/meridian-")), "{file}");
+    let key = file.strip_prefix(&format!("s3://{BUCKET}/")).unwrap();
+    assert!(store.lock_state().objects[key].starts_with(b"age-encryption.org/"));
 
     let listed = parse_json(&out(&meridian(
         &store,
@@ -68,16 +73,17 @@ async fn restores_a_cluster_from_s3() {
     )
     .await));
     let first = &listed.as_array().unwrap()[0];
-    for field in ["file", "bytes", "logIndex"] {
+    for field in ["file", "logIndex"] {
         assert_eq!(first[field], created[field], "{field}");
     }
-    assert_eq!(first["writtenAt"], "2026-11-25T14:30:00.000Z");
+    assert_eq!(first["kind"], "manual");
     // Only backups directly under the prefix are listed.
     let above = format!("s3://{BUCKET}/eu");
     let above = meridian(&store, &["backup", "list", &above, "-o", "json"]).await;
     assert_eq!(out(&above), "[]\n", "{}", err(&above));
 
-    let verified = run_node_binary(&store, temporary.path(), &["verify", file]).await;
+    let verify = ["verify", &place, "--identity", &identity];
+    let verified = run_node_binary(&store, temporary.path(), &verify).await;
     assert!(verified.status.success(), "{}", err(&verified));
     let hash = format!("{:016x}", read_u64(&created["stateHash"]).unwrap());
     assert!(out(&verified).contains(&hash), "{}", out(&verified));
@@ -94,6 +100,7 @@ async fn restores_a_cluster_from_s3() {
         "eu-west",
     ];
     let first = [&first[..], &["--peer-address", "127.0.0.1:1"]].concat();
+    let first = [&first[..], &["--identity", &identity]].concat();
     let restore = [&["restore", "--from", file], &first[..]].concat();
     let restored = run_node_binary(&store, temporary.path(), &restore).await;
     assert!(restored.status.success(), "{}", err(&restored));
@@ -126,32 +133,18 @@ async fn restores_a_cluster_from_s3() {
     assert!(out(&status).contains(&expected), "{}", out(&status));
 
     // A flipped bit is detected, and nothing is restored.
-    let key = file.strip_prefix(&format!("s3://{BUCKET}/")).unwrap();
     let mut bytes = store.lock_state().objects[key].to_vec();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
-    // Cover every name that the next backup may get, because the node may have appended entries.
-    let index = read_u64(&created["logIndex"]).unwrap();
-    for later in index..index + 100 {
-        let key = key.replace(&format!("{index:012}"), &format!("{later:012}"));
-        store.lock_state().objects.insert(key, bytes.clone().into());
-    }
+    store.lock_state().objects.insert(key.into(), bytes.into());
     let third = dir.path().join("3").display().to_string();
     let mut restore = restore.clone();
     restore[4] = &third;
-    for args in [&["verify", file][..], &restore] {
+    for args in [&verify[..], &restore] {
         let rejected = run_node_binary(&store, temporary.path(), args).await;
         assert!(!rejected.status.success());
         assert!(err(&rejected).contains(file), "{}", err(&rejected));
     }
-    // The object is not overwritten: another backup with that name is rejected.
-    let differs = meridian(&store, &create).await;
-    assert_eq!(differs.status.code(), Some(1), "{}", out(&differs));
-    assert!(
-        err(&differs).contains("already exists and differs"),
-        "{}",
-        err(&differs)
-    );
     let missing = run_node_binary(
         &store,
         temporary.path(),
@@ -193,8 +186,6 @@ async fn mock_with_backup(data: Vec<u8>, change: impl FnOnce(&mut Script)) -> Mo
     MockNode::start(script).await
 }
 
-const KEY: &str = "p/meridian-000000000007.backup";
-
 async fn create_backup(store: &MockS3, node: &MockNode) -> Output {
     let place = format!("s3://{BUCKET}/p/");
     meridian(
@@ -205,34 +196,17 @@ async fn create_backup(store: &MockS3, node: &MockNode) -> Output {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn multipart_backup_is_written_once() {
+async fn multipart_backup_survives_a_lost_response() {
     let store = MockS3::start();
     let node = mock_with_backup(multipart_data(), |_| {}).await;
     // The upload completes, but the response is lost.
     store.lock_state().swallow_completion = true;
     let created = create_backup(&store, &node).await;
     assert_eq!(created.status.code(), Some(0), "{}", err(&created));
-    assert_eq!(store.lock_state().objects[KEY], multipart_data());
-    let again = create_backup(&store, &node).await;
-    assert_eq!(again.status.code(), Some(0), "{}", err(&again));
-    assert!(
-        out(&again).contains("already exists and is identical"),
-        "{}",
-        out(&again)
-    );
-    {
-        let holds = store.lock_state();
-        assert_eq!((holds.uploads_started, holds.uploads.len()), (1, 0));
-    }
-
-    let mut other = multipart_data();
-    other[0] ^= 1;
-    let other = mock_with_backup(other, |_| {}).await;
-    let differs = create_backup(&store, &other).await;
-    assert_eq!(differs.status.code(), Some(1), "{}", out(&differs));
-    let named = format!("s3://{BUCKET}/{KEY} already exists and differs");
-    assert!(err(&differs).contains(&named), "{}", err(&differs));
-    assert_eq!(store.lock_state().objects[KEY], multipart_data());
+    let holds = store.lock_state();
+    let key = format!("p/{BACKUP_ID}-manual.backup");
+    assert_eq!(holds.objects[&key], multipart_data());
+    assert_eq!((holds.uploads_started, holds.uploads.len()), (1, 0));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -262,13 +236,13 @@ async fn incomplete_backup_leaves_nothing() {
         assert!(err(&failed).contains(expected), "{}", err(&failed));
     }
     // Interrupt the upload.
-    let node = mock_with_backup(multipart_data(), |script| script.backup_hangs = true).await;
+    let node = mock_with_backup(multipart_data(), |_| {}).await;
+    store.lock_state().silent = true;
     let place = format!("s3://{BUCKET}/p");
     let mut stopped = command(&["backup", "create", &place, "--endpoint", &node.url()]);
     store.configure_command(&mut stopped);
     let mut stopped = stopped.spawn().unwrap();
-    let before = store.parts_received();
-    store.wait_for_parts(before + 2).await;
+    store.wait_for_parts(1).await;
     let pid = stopped.id().to_string();
     assert!(
         Command::new("kill")
@@ -288,7 +262,7 @@ async fn incomplete_backup_leaves_nothing() {
             holds.uploads.len(),
             holds.objects.len()
         ),
-        (5, 0, 0)
+        (1, 0, 0)
     );
 }
 
@@ -358,7 +332,7 @@ async fn store_errors_name_the_fix() {
     assert_eq!(failed.status.code(), Some(1), "{}", out(&failed));
     let why = err(&failed);
     assert!(
-        why.contains("cannot be reached") && why.contains("left in the store"),
+        why.contains("cannot be reached") && why.contains("could not be aborted"),
         "{why}"
     );
 }

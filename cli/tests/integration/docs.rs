@@ -91,7 +91,6 @@ const COMMANDS_TESTED_ELSEWHERE: &[(&str, &str)] = &[
     ("meridian chats talk --", "cli/tests/integration/talk.rs"),
     ("meridian wait", "cli/tests/integration/real_nodes.rs"),
     ("systemctl ", "docs/operate/runbooks/maintenance.md"),
-    ("*/15 ", "it is a line of a crontab"),
     ("helm install meridian", NOT_RUN),
     ("kubectl create namespace", NOT_RUN),
     ("kubectl --namespace meridian create secret", NOT_RUN),

@@ -213,11 +213,9 @@ async fn applies_config_and_explains_a_chat() {
     let long_ago = ["backup", "create", &backup_dir, "--at", "2001-01-01T00:00Z"];
     let rejected = cli(&long_ago).await;
     assert_ne!(rejected.status.code(), Some(0), "{}", out(&rejected));
-    assert_eq!(
-        std::fs::read_dir(&backup_dir).unwrap().count(),
-        2,
-        "the failed backup left a file"
-    );
+    let store = meridian_blob_store::BackupStore::new(backup_dir.as_ref()).unwrap();
+    let attempts = store.list_attempts().await.unwrap();
+    assert_eq!(attempts.len(), 2, "the failed backup left a file");
 
     let status = cli(&["cluster", "status", "-o", "json"]).await;
     assert_eq!(status.status.code(), Some(0), "{}", out(&status));

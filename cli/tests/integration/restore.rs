@@ -3,6 +3,7 @@
 use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
+use std::time::Duration;
 
 use serde_json::Value;
 
@@ -216,4 +217,56 @@ async fn verifies_backups_and_data_directories() {
         let mut copies = temporary.path().read_dir().unwrap();
         assert!(copies.next().is_none(), "a copy of {what} is left");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_isolated_node_gives_a_backup_only_on_request() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = |id: u64| dir.path().join(id.to_string());
+    let [first, second, third] = [1, 2, 3].map(|id| RealNode::start_on(id, "eu-west", &data(id)));
+    let members = [(1, &first), (2, &second), (3, &third)]
+        .map(|(id, node)| format!("--member={id}=eu-west@{}", node.peer));
+    let init = ["cluster", "init", &members[0], &members[1], &members[2]];
+    run_cli(&first, &init).await;
+    run_cli(&first, &["apply", "-f", &test_config_path()]).await;
+    let backups = dir.path().join("backups").display().to_string();
+    let create = ["backup", "create", &backups, "-o", "json"];
+    run_cli(&first, &create).await;
+
+    // The first node returns on another peer port, and reaches no other node.
+    drop(first);
+    let mut isolated = Command::new(node_binary());
+    isolated.arg("--peer-address-override=2=127.0.0.1:1,3=127.0.0.1:1");
+    let ports = meridian_local_cluster::free_ports(2).unwrap();
+    let first = RealNode::start_command(isolated, 1, "eu-west", &data(1), (ports[0], ports[1]));
+    let start = ["chats", "start", "--queue=support", "--language=en", "-q"];
+    let chat = out(&run_cli(&second, &start).await);
+    let show = ["chats", "show", chat.trim(), "--fresh", "-o", "json"];
+    let shown = parse_json(&out(&run_cli(&second, &show).await));
+    let chat_index = support::read_u64(&shown["logIndex"]).unwrap();
+    let listening = async {
+        while tokio::net::TcpStream::connect(first.client).await.is_err() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    let listening = tokio::time::timeout(Duration::from_secs(60), listening);
+    listening.await.unwrap();
+
+    let both = format!("--endpoint={},{}", first.url(), second.url());
+    let current = meridian(&[&create[..], &[&both, "--allow-stale"]].concat()).await;
+    let current = parse_json(&out(&current));
+    assert_eq!(current["endpoint"], second.url());
+    assert_eq!(current["stale"], false);
+    assert!(support::read_u64(&current["logIndex"]) >= Some(chat_index));
+
+    let alone = format!("--endpoint={}", first.url());
+    let alone = [&create[..], &[&alone, "--timeout=2s"]].concat();
+    let refused = meridian(&alone).await;
+    assert!(!refused.status.success(), "{}", out(&refused));
+    assert!(err(&refused).contains("--allow-stale"), "{}", err(&refused));
+    let stale = meridian(&[&alone[..], &["--allow-stale"]].concat()).await;
+    assert!(stale.status.success(), "{}", err(&stale));
+    let stale = parse_json(&out(&stale));
+    assert_eq!(stale["stale"], true);
+    assert!(support::read_u64(&stale["logIndex"]).unwrap() < chat_index);
 }

@@ -1,7 +1,6 @@
 //! Tests `meridian visitors`, the list of erased chats and the expiry of backups on a real node.
 
 use std::fs::File;
-use std::time::{Duration, SystemTime};
 
 use jiff::Timestamp;
 use meridian_proto::livechat::v1 as api;
@@ -55,11 +54,17 @@ async fn erased_chats_stay_erased_after_a_restore_and_backups_expire() {
 
     let old = [("meridian", 1, 31), ("meridian", 2, 29), ("other", 1, 31)].map(
         |(cluster, index, days)| {
-            let path = dir
-                .path()
-                .join(meridian_blob_store::backup_name(cluster, index));
-            let written = SystemTime::now() - Duration::from_secs(days * 86_400);
-            File::create(&path).unwrap().set_modified(written).unwrap();
+            let id = meridian_blob_store::BackupId {
+                cluster: cluster.into(),
+                at_ms: Timestamp::now().as_millisecond() - days * 86_400_000,
+                log_index: index,
+                lineage: "old".into(),
+                nonce: "n".into(),
+            };
+            let kind = meridian_blob_store::BackupKind::Manual;
+            let path = dir.path().join(id.file_name(kind));
+            File::create(&path).unwrap();
+            File::create(dir.path().join(format!("{id}.parts"))).unwrap();
             path
         },
     );

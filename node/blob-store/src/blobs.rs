@@ -9,8 +9,9 @@ use object_store::{ObjectStore as _, ObjectStoreExt as _};
 use tokio::fs;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use crate::directory::io_error;
-use crate::{BackupStore, BackupStoreError, StoreBackend};
+use crate::directory::{DirectoryStore, io_error};
+use crate::s3::S3Store;
+use crate::{BackupStoreError, StoreBackend, StoredFile, is_s3_url};
 
 const CHUNK_BYTES: usize = 64 << 10;
 
@@ -19,15 +20,22 @@ pub type BlobStream = BoxStream<'static, io::Result<Vec<u8>>>;
 
 /// A directory or S3 prefix that holds blobs.
 #[derive(Debug)]
-pub struct BlobStore(StoreBackend);
+pub struct BlobStore(pub(crate) StoreBackend);
 
 impl BlobStore {
-    /// Parses a location like [`BackupStore::new`], without any I/O.
+    /// Parses a directory path or `s3://BUCKET/PREFIX`, without any I/O. S3 is configured by
+    /// `AWS_ENDPOINT_URL`, `AWS_REGION`, `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and
+    /// `AWS_SESSION_TOKEN`.
     ///
     /// # Errors
     /// [`BackupStoreError::Address`] or [`BackupStoreError::Environment`].
     pub fn new(location: &Path) -> Result<Self, BackupStoreError> {
-        BackupStore::new(location).map(|store| Self(store.0))
+        if !is_s3_url(location) {
+            return Ok(Self(StoreBackend::Directory(DirectoryStore::new(location))));
+        }
+
+        let store = S3Store::from_url(&location.display().to_string())?;
+        Ok(Self(StoreBackend::Store(store)))
     }
 
     /// Writes a blob durably. A failure may leave a partial blob.
@@ -103,6 +111,17 @@ impl BlobStore {
         }
     }
 
+    /// Lists all blobs below a folder, with keys relative to it. May block on a directory.
+    ///
+    /// # Errors
+    /// Any error of the store.
+    pub async fn list_tree(&self, key: &str) -> Result<Vec<StoredFile>, BackupStoreError> {
+        match &self.0 {
+            StoreBackend::Directory(directory) => directory.list_tree(key),
+            StoreBackend::Store(store) => store.list_tree(key).await,
+        }
+    }
+
     /// Deletes a blob if it exists.
     ///
     /// # Errors
@@ -162,7 +181,8 @@ async fn write_durably(path: &Path, depth: usize, content: &[u8]) -> io::Result<
     Ok(())
 }
 
-fn stream_file(file: fs::File) -> BlobStream {
+/// Streams a file from its current position.
+pub fn stream_file(file: fs::File) -> BlobStream {
     let chunks = stream::try_unfold(file, |mut file| async move {
         let mut chunk = Vec::with_capacity(CHUNK_BYTES);
         let length = file.read_buf(&mut chunk).await?;

@@ -8,16 +8,14 @@ use object_store::aws::{AmazonS3, AmazonS3Builder};
 use object_store::client::HttpError;
 use object_store::path::Path;
 use object_store::{
-    BackoffConfig, ClientOptions, Error, MultipartUpload, ObjectStore as _, ObjectStoreExt as _,
-    PutMode, RetryConfig,
+    BackoffConfig, ClientOptions, Error, MultipartUpload, ObjectMeta, ObjectStore as _,
+    ObjectStoreExt as _, RetryConfig,
 };
 
 use crate::settings::S3Settings;
-use crate::{
-    BackupDigest, BackupStoreError, DigestBuilder, ExistingBackup, StoredBackup, parse_log_index,
-};
+use crate::{BackupStoreError, StoredFile};
 
-/// Part size in bytes; S3 requires at least 5 MiB. Backups up to this size use a single request.
+/// Part size in bytes; S3 requires at least 5 MiB. Files up to this size use a single request.
 const PART_BYTES: u64 = 8 << 20;
 
 /// Maximum number of parts in an S3 upload.
@@ -32,12 +30,11 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of retries.
 const RETRIES: usize = 4;
 
-/// A prefix or object in an S3 bucket.
+/// A prefix in an S3 bucket.
 #[derive(Debug)]
 pub(crate) struct S3Store {
     pub(crate) s3: AmazonS3,
     bucket: String,
-    /// A prefix, or the key of one object.
     path: Path,
     endpoint: String,
 }
@@ -46,7 +43,7 @@ pub(crate) struct S3Store {
 pub(crate) struct S3Upload<'a> {
     store: &'a S3Store,
     path: Path,
-    expected: BackupDigest,
+    written: u64,
     part_bytes: usize,
     buffer: Vec<u8>,
     /// `None` for a single-request upload.
@@ -107,15 +104,16 @@ impl S3Store {
 
     /// Returns the path of a relative key, which may contain slashes.
     pub(crate) fn resolve_key(&self, key: &str) -> Path {
-        key.split('/').fold(self.path.clone(), Path::join)
+        let names = key.split('/').filter(|name| !name.is_empty());
+        names.fold(self.path.clone(), Path::join)
     }
 
     fn url(&self, path: &Path) -> String {
         format!("s3://{}/{path}", self.bucket)
     }
 
-    pub(crate) fn full_name(&self, name: &str) -> String {
-        self.url(&self.path.clone().join(name))
+    pub(crate) fn full_name(&self, key: &str) -> String {
+        self.url(&self.resolve_key(key))
     }
 
     /// Checks that the bucket exists and can be listed.
@@ -127,122 +125,38 @@ impl S3Store {
         }
     }
 
-    pub(crate) async fn list(
-        &self,
-        extension: &str,
-    ) -> Result<Vec<StoredBackup>, BackupStoreError> {
+    /// Lists the objects directly under the prefix.
+    pub(crate) async fn list_root(&self) -> Result<Vec<StoredFile>, BackupStoreError> {
         let listed = self.s3.list_with_delimiter(Some(&self.path)).await;
         let listed = listed.map_err(|e| self.convert_error(&self.path, &e))?;
-        let backups = listed.objects.into_iter().filter_map(|object| {
-            let name = object.location.filename()?.to_owned();
-            name.ends_with(extension).then(|| StoredBackup {
-                log_index: parse_log_index(&name),
-                bytes: object.size,
-                written_ms: object.last_modified.timestamp_millis(),
-                name,
-            })
-        });
-        Ok(backups.collect())
+        Ok(describe_objects(&self.path, &listed.objects))
     }
 
-    pub(crate) async fn read_file(&self, name: &str) -> Result<Vec<u8>, BackupStoreError> {
-        let mut bytes = Vec::new();
-        let append = &mut |data: &[u8]| {
-            bytes.extend_from_slice(data);
-            Ok(())
-        };
-        self.read_at(&self.path.clone().join(name), append).await?;
-        Ok(bytes)
+    pub(crate) async fn list_tree(&self, key: &str) -> Result<Vec<StoredFile>, BackupStoreError> {
+        let folder = self.resolve_key(key);
+        let listed: Result<Vec<_>, _> = self.s3.list(Some(&folder)).try_collect().await;
+        let listed = listed.map_err(|e| self.convert_error(&folder, &e))?;
+        Ok(describe_objects(&folder, &listed))
     }
 
-    pub(crate) async fn delete_file(&self, name: &str) -> Result<(), BackupStoreError> {
-        let path = self.path.clone().join(name);
-        self.s3
-            .delete(&path)
-            .await
-            .map_err(|e| self.convert_error(&path, &e))
-    }
-
-    pub(crate) async fn find_existing(
-        &self,
-        name: &str,
-        bytes: u64,
-    ) -> Result<ExistingBackup, BackupStoreError> {
-        self.find_existing_at(&self.path.clone().join(name), bytes)
-            .await
-    }
-
-    async fn find_existing_at(
-        &self,
-        path: &Path,
-        bytes: u64,
-    ) -> Result<ExistingBackup, BackupStoreError> {
-        match self.s3.head(path).await {
-            Err(Error::NotFound { .. }) => return Ok(ExistingBackup::Absent),
-            Err(error) => return Err(self.convert_error(path, &error)),
-            Ok(metadata) if metadata.size != bytes => return Ok(ExistingBackup::OtherLength),
-            Ok(_) => {}
-        }
-        let mut check = DigestBuilder::default();
-        let add = &mut |data: &[u8]| {
-            check.update(data);
-            Ok(())
-        };
-        self.read_at(path, add).await?;
-        Ok(ExistingBackup::SameLength(check.digest()))
-    }
-
-    /// Passes the object's content to `each`, chunk by chunk.
-    pub(crate) async fn read_object(
-        &self,
-        each: &mut impl FnMut(&[u8]) -> Result<(), BackupStoreError>,
-    ) -> Result<(), BackupStoreError> {
-        if self.path.as_ref().is_empty() {
-            return Err(BackupStoreError::Address {
-                given: self.url(&self.path),
-                problem: "names no backup: give s3://BUCKET/PREFIX/NAME.backup".to_owned(),
-            });
-        }
-        self.read_at(&self.path, each).await
-    }
-
-    async fn read_at(
-        &self,
-        path: &Path,
-        each: &mut impl FnMut(&[u8]) -> Result<(), BackupStoreError>,
-    ) -> Result<(), BackupStoreError> {
-        let failed = |e: Error| self.convert_error(path, &e);
-        let got = self.s3.get(path).await.map_err(failed)?;
-        let (announced, mut arrived) = (got.meta.size, 0);
-        let mut parts = got.into_stream();
-        while let Some(part) = parts.try_next().await.map_err(failed)? {
-            arrived += part.len() as u64;
-            each(&part)?;
-        }
-        match arrived == announced {
-            true => Ok(()),
-            false => Err(BackupStoreError::Incomplete { arrived, announced }),
-        }
-    }
-
+    /// Starts an upload of about `bytes`. Encryption adds a little.
     pub(crate) async fn start_upload(
         &self,
-        name: &str,
-        expected: BackupDigest,
+        key: &str,
+        bytes: u64,
     ) -> Result<S3Upload<'_>, BackupStoreError> {
-        let path = self.path.clone().join(name);
-        let part_bytes = PART_BYTES.max(expected.bytes.div_ceil(PARTS_MAX));
-        let upload = match expected.bytes > part_bytes {
-            true => {
-                let begun = self.s3.put_multipart(&path).await;
-                Some(begun.map_err(|e| self.convert_error(&path, &e))?)
-            }
-            false => None,
-        };
+        let path = self.resolve_key(key);
+        let part_bytes = PART_BYTES.max(bytes.div_ceil(PARTS_MAX / 2));
+        let mut upload = None;
+        if bytes > part_bytes {
+            let begun = self.s3.put_multipart(&path).await;
+            upload = Some(begun.map_err(|e| self.convert_error(&path, &e))?);
+        }
+
         Ok(S3Upload {
             store: self,
             path,
-            expected,
+            written: 0,
             part_bytes: part_bytes as usize,
             buffer: Vec::new(),
             upload,
@@ -258,9 +172,6 @@ impl S3Store {
                 endpoint,
             },
             (Error::NotFound { .. }, _) => BackupStoreError::Missing(place),
-            (Error::AlreadyExists { .. } | Error::Precondition { .. }, _) => {
-                BackupStoreError::Conflict(place)
-            }
             (Error::Unauthenticated { .. } | Error::PermissionDenied { .. }, _)
             | (_, Some("ExpiredToken" | "InvalidToken")) => BackupStoreError::AccessDenied {
                 endpoint,
@@ -275,6 +186,7 @@ impl S3Store {
 
 impl S3Upload<'_> {
     pub(crate) async fn write_chunk(&mut self, data: &[u8]) -> Result<(), BackupStoreError> {
+        self.written += data.len() as u64;
         self.buffer.extend_from_slice(data);
         while self.upload.is_some() && self.buffer.len() >= self.part_bytes {
             let rest = self.buffer.split_off(self.part_bytes);
@@ -296,46 +208,29 @@ impl S3Upload<'_> {
 
     pub(crate) async fn finish(&mut self) -> Result<(), BackupStoreError> {
         let rest = std::mem::take(&mut self.buffer);
-        let failed = if self.upload.is_some() {
-            if !rest.is_empty() {
-                self.upload_part(rest).await?;
-            }
-            // Only single-request uploads are conditional here, so check again that the name is
-            // free.
-            if !matches!(self.find_existing().await?, ExistingBackup::Absent) {
-                return Err(BackupStoreError::Conflict(self.store.url(&self.path)));
-            }
-            match &mut self.upload {
-                Some(upload) => upload.complete().await.err(),
-                None => None,
-            }
-        } else {
-            let put = self
-                .store
-                .s3
-                .put_opts(&self.path, rest.into(), PutMode::Create.into());
-            put.await.err()
-        };
-        let Some(error) = failed else {
+        if self.upload.is_none() {
+            let put = self.store.s3.put(&self.path, rest.into()).await;
+            return put
+                .map(drop)
+                .map_err(|e| self.store.convert_error(&self.path, &e));
+        }
+
+        if !rest.is_empty() {
+            self.upload_part(rest).await?;
+        }
+        let Some(upload) = &mut self.upload else {
             return Ok(());
         };
-        let maybe_retried = matches!(
-            error,
-            Error::AlreadyExists { .. } | Error::Precondition { .. } | Error::NotFound { .. }
-        );
+        let Err(error) = upload.complete().await else {
+            return Ok(());
+        };
+
         // If the first response was lost, the retry finds the upload already complete.
-        if maybe_retried
-            && matches!(self.find_existing().await?, ExistingBackup::SameLength(digest) if digest == self.expected)
-        {
+        let stored = self.store.s3.head(&self.path).await;
+        if stored.is_ok_and(|object| object.size == self.written) {
             return Ok(());
         }
         Err(self.store.convert_error(&self.path, &error))
-    }
-
-    async fn find_existing(&self) -> Result<ExistingBackup, BackupStoreError> {
-        self.store
-            .find_existing_at(&self.path, self.expected.bytes)
-            .await
     }
 
     /// Aborts the upload, deleting its parts.
@@ -349,6 +244,19 @@ impl S3Upload<'_> {
             None => Ok(()),
         }
     }
+}
+
+fn describe_objects(folder: &Path, objects: &[ObjectMeta]) -> Vec<StoredFile> {
+    let files = objects.iter().filter_map(|object| {
+        let names = object.location.prefix_match(folder)?;
+        let names: Vec<String> = names.map(|name| name.as_ref().to_owned()).collect();
+        Some(StoredFile {
+            key: names.join("/"),
+            bytes: object.size,
+            written_ms: object.last_modified.timestamp_millis(),
+        })
+    });
+    files.collect()
 }
 
 /// Returns the S3 error code, if any, and a readable message.

@@ -1,5 +1,6 @@
-//! Writes, verifies and restores backups. A backup is one checksummed file with the state and its
-//! history. Restoring it creates the data directory of a new cluster.
+//! Writes, verifies and restores backups. A backup is a checksummed file with the state and the
+//! unpacked history, and the archive files that its header names. Restoring it creates the data
+//! directory of a new cluster.
 
 mod archive;
 
@@ -13,6 +14,7 @@ use meridian_storage::snapshot::{SnapshotFile, SnapshotWriter, TempFile};
 use meridian_storage::{Batch, Db, RESTORE_MARKER, ReadView, Storage, StorageError};
 use openraft::EntryPayload;
 
+pub use self::archive::visit_archive_file;
 use crate::convert;
 use crate::log_store::LogStore;
 use crate::snapshots::{self, SnapshotDir};
@@ -112,9 +114,6 @@ pub(crate) fn write_backup(
     for (key, value) in replayed.iter().flat_map(|f| &f.state) {
         writer.add_record(pb::Family::State, key, value)?;
     }
-    for file in &header.archive {
-        archive::append_blocks(source.archive, file, &mut writer)?;
-    }
     if let Some(replayed) = replayed {
         for file in &newer {
             archive::append_as_rows(source.archive, file, &replayed.history_filter, &mut writer)?;
@@ -151,7 +150,7 @@ pub struct SeedNode {
     pub node: RaftNode,
 }
 
-/// Reads and verifies an entire backup. `hash` computes the hash of the state records. `history` is
+/// Reads and verifies a backup's file. `hash` computes the hash of the state records. `history` is
 /// called with each history key.
 ///
 /// # Errors
@@ -197,6 +196,8 @@ pub struct RestoreEdits<'a> {
     pub history: Vec<StateRecord>,
     /// Selects history rows by key, including the added ones.
     pub keep_row: &'a dyn Fn(&[u8]) -> bool,
+    /// The folder that holds the backup's archive files.
+    pub archive_folder: &'a Path,
     /// Selects the bundles of archive files.
     pub keep_bundle: &'a dyn Fn(&pb::BundleKey) -> bool,
 }
@@ -239,7 +240,7 @@ pub fn restore_backup(
         membership: Some(convert::encode_stored_membership(&stored)),
         log_bytes: 0,
         backup: None,
-        archive: archive::extract_files(backup, &archive, edits.keep_bundle)?,
+        archive: archive::copy_files(backup, edits.archive_folder, &archive, edits.keep_bundle)?,
     };
     let target = dir.snapshot_path(last_applied.map_or(0, |id| id.index));
     let mut writer = SnapshotWriter::create(&target, dir.temp_file(), &header)?;

@@ -19,11 +19,13 @@ use crate::ops::background::timers::days_left;
 use crate::ops::replay::ReplayCheck;
 
 mod archive;
+mod backups;
 mod deliveries;
 mod files;
 mod nodes;
 mod time;
 
+pub use backups::BackupFacts;
 pub use deliveries::DeliveryFacts;
 pub use files::FileFacts;
 pub use time::TimeFacts;
@@ -79,6 +81,8 @@ pub struct NodeFacts {
     pub files: FileFacts,
     /// The mail server and the secrets.
     pub deliveries: DeliveryFacts,
+    /// The scheduled backups.
+    pub backups: BackupFacts,
 }
 
 impl NodeFacts {
@@ -115,6 +119,7 @@ impl NodeFacts {
             times,
             files,
             deliveries,
+            backups: BackupFacts::default(),
         }
     }
 
@@ -144,6 +149,7 @@ pub fn diagnose(state: &State, facts: &NodeFacts) -> Vec<Finding> {
     archive::check_damage(facts, &mut found);
     files::check_files(facts.node_id, &facts.files, &mut found);
     deliveries::check_deliveries(state, facts, &mut found);
+    backups::check_backups(facts.node_id, &facts.backups, &mut found);
     check_long_waits(state, &mut found);
     check_emergency_closes(state, &mut found);
     check_api_keys(state, &mut found);

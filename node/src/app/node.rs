@@ -21,6 +21,7 @@ use crate::admission::access::oidc::code_flow::CodeFlow;
 use crate::admission::ingress::calls::CallLimitLayer;
 use crate::admission::ingress::proxies::TrustedProxies;
 use crate::admission::ingress::{PerAddressLimit, connection_limiter};
+use crate::api::services::backup::BackupHandler;
 use crate::api::services::deliveries::DeliveryHandler;
 use crate::api::services::email::EmailHandler;
 use crate::api::services::files::FileHandler;
@@ -50,6 +51,8 @@ use crate::features::visitor_presence::VisitorPresence;
 use crate::ops::background::join_request::JoinClient;
 use crate::ops::background::outbox::email::{EmailSender, announce_email_node};
 use crate::ops::background::{archive, isolation, orphans, outbox, placement, promotion, timers};
+use crate::ops::backup::schedule::BackupSchedule;
+use crate::ops::backup::source::BackupSource;
 
 /// Responses allowed in flight beyond the call limit, for rejections and pages.
 const EXTRA_RESPONSES: usize = 10_000;
@@ -100,6 +103,9 @@ pub enum NodeError {
     /// The attachment store's location is invalid.
     #[error("--attachments: {0}")]
     Attachments(meridian_blob_store::BackupStoreError),
+    /// The backup store's location is invalid.
+    #[error("--backup-to: {0}")]
+    Backups(meridian_blob_store::BackupStoreError),
     /// The email settings are invalid.
     #[error(transparent)]
     Email(#[from] SmtpSettingsError),
@@ -228,6 +234,8 @@ impl Node {
         }
         let attachments = AttachmentStore::open(&driver, history.clone(), settings)
             .map_err(NodeError::Attachments)?;
+        let backups = BackupSource::new(&driver, history.clone(), attachments.clone(), settings);
+        let schedule = BackupSchedule::open(&backups, settings).map_err(NodeError::Backups)?;
         let mailer = Mailer::new(history.clone(), settings);
         let email = EmailHandler::new(
             driver.clone(),
@@ -325,6 +333,7 @@ impl Node {
                     dial,
                     files.clone(),
                     Arc::new(DeliveryHandler::new(driver.clone(), relay, settings)),
+                    BackupHandler::new(backups, schedule.clone(), settings),
                 ),
                 visitor::VisitorHandler::new(
                     driver.clone(),
@@ -341,9 +350,14 @@ impl Node {
             (pages, web, CallLimitLayer::new(settings.calls_max), access),
         ));
         let (readers, metrics_listen) = scrapes.unzip();
-        let exporters =
-            exporter::start_exporters(&driver, settings, (readers, tls.clone()), collector)
-                .map_err(NodeError::Metrics)?;
+        let exporters = exporter::start_exporters(
+            &driver,
+            settings,
+            (readers, tls.clone()),
+            collector,
+            schedule.clone(),
+        )
+        .map_err(NodeError::Metrics)?;
         let metrics_task = tokio::spawn(exporters);
         tasks.spawn(timers::run_ticks(driver.clone()));
         tasks.spawn(timers::detect_lost_nodes(
@@ -361,6 +375,9 @@ impl Node {
             tasks.spawn(store.run_sweeps());
         }
         tasks.spawn(driver.clone().run_storage_settlements());
+        if let Some(schedule) = schedule {
+            tasks.spawn(schedule.run_backups());
+        }
         tasks.spawn(orphans::reap_orphans(driver.clone()));
         tasks.spawn(archive::propose_runs(
             driver.clone(),

@@ -1,24 +1,29 @@
 //! Offline commands for data directories and backups: verify, restore and recover.
 
+mod download;
+
 use std::collections::BTreeSet;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Parser};
-use meridian_blob_store::{BackupStore, BackupStoreError, download, is_s3_url};
+use meridian_blob_store::{BackupStore, BackupStoreError};
 use meridian_proto::log::v1 as log;
 use meridian_raft::RaftNode;
 use meridian_raft::backup::{RestoreError, SeedNode};
-use meridian_routing::ids::{ChatId, Millis};
+use meridian_routing::ids::Millis;
 use meridian_routing::limits;
 use meridian_runtime::blocking::spawn_blocking;
-use meridian_storage::Storage;
+use meridian_storage::archive;
 use meridian_tls::address::parse_address;
 use tempfile::TempDir;
 
+use self::download::DownloadedBackup;
 use crate::base::env::Environment;
-use crate::ops::backup::{self, RestoreAudit, VerifiedBackup, last_applied_index};
+use crate::ops::backup::{
+    self, RestoreAudit, RestoreInputs, RestoredKeys, VerifiedBackup, last_applied_index,
+};
 
 /// Maximum length of an operator's name, as elsewhere in the audit log.
 const ACTOR_BYTES_MAX: usize = limits::NAME_BYTES_MAX - "operator:".len();
@@ -29,18 +34,20 @@ const ACTOR_BYTES_MAX: usize = limits::NAME_BYTES_MAX - "operator:".len();
 pub enum OfflineCommand {
     /// Check a backup or a data directory, and describe its contents
     Verify {
-        /// Backup file, s3://BUCKET/KEY (see `meridian backup create --help`), or the data
-        /// directory of a stopped node. For a directory, uncommitted log entries are included
+        /// A backup, a store of backups for its newest one, or the data directory of a stopped
+        /// node. For a data directory, uncommitted log entries are included
         file: PathBuf,
+        /// Private key from `meridian backup keygen`, for an encrypted backup
+        #[arg(long, value_name = "FILE")]
+        identity: Option<PathBuf>,
     },
     /// Create the first node of a new cluster from a backup
     ///
     /// The original cluster is not changed. Nodes of the two clusters reject each other.
     Restore {
-        /// Backup file, or s3://BUCKET/KEY with credentials from the environment (see
-        /// `meridian backup create --help`)
-        #[arg(long)]
-        from: PathBuf,
+        /// The backup and the place for its attachments
+        #[command(flatten)]
+        source: RestoreSourceArgs,
         /// The node to create
         #[command(flatten)]
         first: NewClusterArgs,
@@ -61,6 +68,24 @@ pub enum OfflineCommand {
         #[arg(long)]
         accept_loss: bool,
     },
+}
+
+/// The backup of a restore, and the place for its attachments.
+#[derive(Debug, Args)]
+pub struct RestoreSourceArgs {
+    /// A backup, or a directory or s3://BUCKET/PREFIX for its newest backup. For S3 credentials,
+    /// see `meridian backup create --help`
+    #[arg(long)]
+    pub from: PathBuf,
+    /// Private key from `meridian backup keygen`, for an encrypted backup
+    #[arg(long, value_name = "FILE")]
+    pub identity: Option<PathBuf>,
+    /// Put the attachments into this directory or s3://BUCKET/PREFIX, the new nodes' --attachments
+    #[arg(long, value_name = "LOCATION")]
+    pub attachments: Option<PathBuf>,
+    /// Restore the chats without their attachments
+    #[arg(long, conflicts_with = "attachments")]
+    pub skip_attachments: bool,
 }
 
 /// The first node of a new cluster.
@@ -100,6 +125,20 @@ pub enum OfflineError {
          can come back, start those nodes instead"
     )]
     LossNotAccepted,
+    /// The chats have attachments, and no place for them was given.
+    #[error(
+        "--attachments is missing: the chats have attachments ({0}); give the new nodes' \
+         attachment store, or --skip-attachments"
+    )]
+    NoAttachmentStore(usize),
+    /// The backup has its chats, but not all of their attachments.
+    #[error("{given} has intact chats, but these attachments are missing or damaged: {files}")]
+    MissingAttachments {
+        /// The backup's location.
+        given: String,
+        /// The first files, with their chats.
+        files: String,
+    },
     /// A flag is wrong.
     #[error("--{flag}: {problem}")]
     Flag {
@@ -120,10 +159,10 @@ pub enum OfflineError {
     #[error(transparent)]
     Store(#[from] BackupStoreError),
     /// The downloaded backup is invalid.
-    #[error("{}: {why}", given.display())]
+    #[error("{given}: {why}")]
     InvalidDownload {
-        /// The backup's location as given.
-        given: PathBuf,
+        /// The backup's location. The user does not know the temporary file in the cause.
+        given: String,
         /// The cause.
         why: RestoreError,
     },
@@ -133,32 +172,6 @@ pub enum OfflineError {
     /// The file or directory is unusable.
     #[error(transparent)]
     Restore(#[from] RestoreError),
-}
-
-/// A backup to be read.
-struct BackupInput {
-    /// The location as given.
-    given: PathBuf,
-    /// The local file.
-    local: PathBuf,
-}
-
-impl BackupInput {
-    /// Reads and verifies the backup.
-    fn open(&self) -> Result<VerifiedBackup, OfflineError> {
-        VerifiedBackup::open(&self.local).map_err(|e| self.add_context(e))
-    }
-
-    /// Adds the given location to an error, because the user does not know the temporary file.
-    fn add_context(&self, why: RestoreError) -> OfflineError {
-        match self.local == self.given {
-            true => why.into(),
-            false => OfflineError::InvalidDownload {
-                given: self.given.clone(),
-                why,
-            },
-        }
-    }
 }
 
 impl OfflineCommand {
@@ -171,103 +184,152 @@ impl OfflineCommand {
     /// # Errors
     /// [`OfflineError`].
     pub async fn execute(self, env: Environment) -> Result<String, OfflineError> {
-        let (local, _temp_dir) = self.prepare_local_copy().await?;
-        let now = env.clock.now();
-        let listed = match &self {
-            // A missing backup has its own error.
-            Self::Restore { from, .. } if local.is_file() => {
-                BackupStore::of_backup(from)?.read_erased_chats().await?
-            }
-            _ => BTreeSet::new(),
-        };
-        let erased = listed.into_iter().map(ChatId::from).collect();
-        let work = spawn_blocking(move || {
-            self.run_blocking(&*env.storage, env.new_id(), now, local, erased)
-        });
-        // Dropping `_temp_dir` afterwards removes the copy.
-        work.await.map_err(OfflineError::TaskFailed)?
-    }
-
-    /// Returns the local path of the backup, downloading it if needed, or a path for a salvaged
-    /// copy.
-    ///
-    /// Copies contain chats, so they go into a private temporary directory, which is returned too.
-    async fn prepare_local_copy(&self) -> Result<(PathBuf, Option<TempDir>), OfflineError> {
-        let (from, parent, is_salvage) = match self {
-            Self::Verify { file } => (file, std::env::temp_dir(), file.is_dir()),
-            Self::Restore { from, first } => (from, first.temp_parent()?, false),
+        let near = match &self {
+            Self::Verify { .. } => std::env::temp_dir(),
             Self::Recover {
                 accept_loss: false, ..
             } => return Err(OfflineError::LossNotAccepted),
-            Self::Recover { from, first, .. } => (from, first.temp_parent()?, true),
+            Self::Restore { first, .. } | Self::Recover { first, .. } => first.temp_parent()?,
         };
-        let stored = !is_salvage && is_s3_url(from);
-        if !is_salvage && !stored {
-            return Ok((from.clone(), None));
+        // The parent of a mounted data directory is often read-only.
+        let temp_dir =
+            create_private_dir(near).or_else(|_| create_private_dir(std::env::temp_dir()))?;
+        let scratch = temp_dir.path().to_owned();
+
+        match self {
+            Self::Verify { file, .. } if is_data_directory(&file).await => {
+                run_blocking(move || verify_directory(&env, &file, &scratch)).await
+            }
+            Self::Verify { file, identity } => {
+                let download = DownloadedBackup::fetch(&file, identity.as_deref(), scratch).await?;
+                let files = download.verify_attachments().await?;
+                let content = describe_backup(download.backup.header());
+                Ok(format!("{} is intact: {content}{files}", download.name))
+            }
+            Self::Restore { source, first } => restore_cluster(env, source, first, scratch).await,
+            Self::Recover { from, first, .. } => {
+                run_blocking(move || recover_cluster(&env, &from, &first, &scratch)).await
+            }
         }
-        let temp_dir = tempfile::Builder::new()
-            .prefix("meridian-")
-            .permissions(Permissions::from_mode(0o700))
-            .tempdir_in(&parent);
-        let temp_dir = temp_dir.map_err(|why| OfflineError::Directory { dir: parent, why })?;
-        let local = temp_dir.path().join("copy");
-        if stored {
-            download(from, &local).await?;
-        }
-        Ok((local, Some(temp_dir)))
+    }
+}
+
+/// Creates a temporary directory that only this user can read, because copies contain chats.
+fn create_private_dir(parent: PathBuf) -> Result<TempDir, OfflineError> {
+    tempfile::Builder::new()
+        .prefix("meridian-")
+        .permissions(Permissions::from_mode(0o700))
+        .tempdir_in(&parent)
+        .map_err(|why| OfflineError::Directory { dir: parent, why })
+}
+
+/// Runs `work` on another thread, so that a signal can end the command.
+async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, OfflineError> + Send + 'static,
+) -> Result<T, OfflineError> {
+    let done = spawn_blocking(work).await;
+    done.map_err(OfflineError::TaskFailed)?
+}
+
+/// True if `path` is a directory without backups.
+async fn is_data_directory(path: &Path) -> bool {
+    match BackupStore::new(path) {
+        Ok(store) if path.is_dir() => store.list().await.unwrap_or_default().is_empty(),
+        _ => false,
+    }
+}
+
+fn verify_directory(
+    env: &Environment,
+    data: &Path,
+    scratch: &Path,
+) -> Result<String, OfflineError> {
+    let salvaged = backup::salvage(&*env.storage, data, scratch.join("copy"))?;
+    let folder = archive::directory_in(data);
+    for file in &salvaged.header().archive {
+        meridian_raft::backup::visit_archive_file(&folder, file, |_, _| Ok(()))
+            .map_err(RestoreError::from)?;
     }
 
-    /// Runs the command on the `local` file. Blocks. `cluster_uuid` identifies the new cluster.
-    fn run_blocking(
-        self,
-        storage: &dyn Storage,
-        cluster_uuid: String,
-        now: Millis,
-        local: PathBuf,
-        erased: BTreeSet<ChatId>,
-    ) -> Result<String, OfflineError> {
-        match self {
-            Self::Verify { file } if file.is_dir() => {
-                let salvaged = backup::salvage(storage, &file, local)?;
-                Ok(format!(
-                    "{} is intact: {}",
-                    file.display(),
-                    describe_backup(salvaged.header())
-                ))
-            }
-            Self::Verify { file } => {
-                let source = BackupInput { given: file, local };
-                let backup = source.open()?;
-                Ok(format!(
-                    "{} is intact: {}",
-                    source.given.display(),
-                    describe_backup(backup.header())
-                ))
-            }
-            Self::Restore { from, first } => {
-                let source = BackupInput { given: from, local };
-                let backup = source.open()?;
-                let audit = first.restore_audit(&source.given, false, now);
-                let node = first.first_node(backup.header(), cluster_uuid);
-                backup
-                    .restore(storage, &first.data_dir, &node, &audit, erased)
-                    .map_err(|e| source.add_context(e))?;
-                Ok(first.describe_next_steps(backup.header(), &node))
-            }
-            Self::Recover {
-                from,
-                first,
-                accept_loss,
-            } => {
-                let salvaged = backup::salvage(storage, &from, local)?;
-                let backup = VerifiedBackup::open(salvaged.path())?;
-                let node = first.first_node(backup.header(), cluster_uuid);
-                let audit = first.restore_audit(&from, accept_loss, now);
-                backup.restore(storage, &first.data_dir, &node, &audit, erased)?;
-                Ok(first.describe_next_steps(backup.header(), &node))
-            }
-        }
+    let content = describe_backup(salvaged.header());
+    Ok(format!("{} is intact: {content}", data.display()))
+}
+
+fn recover_cluster(
+    env: &Environment,
+    from: &Path,
+    first: &NewClusterArgs,
+    scratch: &Path,
+) -> Result<String, OfflineError> {
+    let salvaged = backup::salvage(&*env.storage, from, scratch.join("copy"))?;
+    let backup = VerifiedBackup::open(salvaged.path())?;
+    let keys = backup.sort_api_keys(None)?;
+
+    let node = first.first_node(backup.header(), env.new_id());
+    let audit = first.restore_audit(from, true, env.clock.now());
+    let inputs = RestoreInputs {
+        archive_folder: &archive::directory_in(from),
+        erased: &BTreeSet::new(),
+        deleted_keys: &[],
+    };
+    backup.restore(&*env.storage, &first.data_dir, &node, &audit, &inputs)?;
+
+    let steps = first.describe_next_steps(backup.header(), &node);
+    Ok(steps + &describe_keys(&keys))
+}
+
+async fn restore_cluster(
+    env: Environment,
+    source: RestoreSourceArgs,
+    first: NewClusterArgs,
+    scratch: PathBuf,
+) -> Result<String, OfflineError> {
+    let identity = source.identity.as_deref();
+    let download = DownloadedBackup::fetch(&source.from, identity, scratch).await?;
+    let keys = download.sort_api_keys().await?;
+
+    // The files come first, so that a complete data directory means a complete restore.
+    let files = match (&source.attachments, download.files.len()) {
+        (_, 0) => String::new(),
+        (Some(location), _) => download.restore_attachments(location).await?,
+        (None, count) if source.skip_attachments => format!("\nAttachments: {count} skipped."),
+        (None, count) => return Err(OfflineError::NoAttachmentStore(count)),
+    };
+
+    run_blocking(move || {
+        let backup = &download.backup;
+        let node = first.first_node(backup.header(), env.new_id());
+        let audit = first.restore_audit(Path::new(&download.name), false, env.clock.now());
+        let inputs = RestoreInputs {
+            archive_folder: &download.folder,
+            erased: &download.erased,
+            deleted_keys: &keys.deleted,
+        };
+        backup.restore(&*env.storage, &first.data_dir, &node, &audit, &inputs)?;
+
+        let steps = first.describe_next_steps(backup.header(), &node);
+        let keys = describe_keys(&keys);
+        Ok(format!("Restored {}.\n{steps}{files}{keys}", download.name))
+    })
+    .await
+}
+
+/// Returns the summary's lines about API keys.
+fn describe_keys(keys: &RestoredKeys) -> String {
+    let mut lines = String::new();
+    if !keys.deleted.is_empty() {
+        let names = keys.deleted.join(", ");
+        lines += &format!("\nAPI keys that were deleted after the backup stay deleted: {names}.");
     }
+    if !keys.kept.is_empty() {
+        lines += &format!(
+            "\nThese API keys work in the new cluster: {}. Deletions after log index {} are \
+             unknown; repeat them with `meridian keys delete`.",
+            keys.kept.join(", "),
+            keys.known_through
+        );
+    }
+    lines
 }
 
 fn describe_backup(header: &log::SnapshotHeader) -> String {
@@ -360,16 +422,10 @@ impl NewClusterArgs {
 mod tests {
     use super::*;
 
-    #[tokio::test]
-    async fn temporary_copy_is_private() {
-        let left = tempfile::tempdir().unwrap();
-        let file = left.path().to_owned();
-        let (here, room) = OfflineCommand::Verify { file }
-            .prepare_local_copy()
-            .await
-            .unwrap();
-        let room = room.unwrap();
-        assert_eq!(here.parent(), Some(room.path()));
+    #[test]
+    fn temporary_copy_is_private() {
+        let parent = tempfile::tempdir().unwrap();
+        let room = create_private_dir(parent.path().to_owned()).unwrap();
         let mode = room.path().metadata().unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o700);
     }

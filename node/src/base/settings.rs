@@ -1,6 +1,7 @@
 //! The node's settings. Each flag has an environment variable; the flag takes precedence.
 
 pub mod access;
+pub mod backup;
 pub mod files;
 pub mod join;
 #[cfg(test)]
@@ -17,6 +18,7 @@ use meridian_routing::admin::feature_level;
 use meridian_tls::address::parse_address;
 
 use crate::base::settings::access::AccessSettings;
+use crate::base::settings::backup::BackupSettings;
 use crate::base::settings::files::{AttachmentSettings, EmailSettings};
 use crate::base::settings::join::JoinSettings;
 use crate::base::settings::web::WebSettings;
@@ -103,6 +105,9 @@ pub struct NodeSettings {
     /// Attachments.
     #[command(flatten)]
     pub files: AttachmentSettings,
+    /// Scheduled backups.
+    #[command(flatten)]
+    pub backup: BackupSettings,
     /// Email to visitors.
     #[command(flatten)]
     pub email: EmailSettings,

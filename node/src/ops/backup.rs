@@ -1,8 +1,12 @@
 //! Creates backups, restores clusters from them, and salvages data after the permanent loss of a
 //! majority.
 
+mod api_keys;
+mod attachments;
 mod erasure;
 mod pause;
+pub mod schedule;
+pub mod source;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -20,67 +24,29 @@ use meridian_routing::state::State;
 use meridian_storage::Storage;
 use meridian_storage::snapshot::{SnapshotFile, TempFile};
 use parking_lot::Mutex;
-use tokio::sync::OwnedMutexGuard;
 
 use crate::engine::convert::{archive, command, conversation, entity, history};
 use crate::engine::driver::Driver;
 use crate::engine::replica::{self, encode_records};
 use crate::ops::replay::{ReplayPoint, state_at, to_stamp_time};
 
+pub use self::api_keys::RestoredKeys;
+pub use self::attachments::SentFile;
 pub use meridian_raft::backup::ensure_empty;
 
 #[cfg(test)]
 mod tests;
-
-/// A backup of a live node. Dropping it deletes the file and lets the next backup start.
-pub struct Backup {
-    file: SnapshotFile,
-    _lock: OwnedMutexGuard<()>,
-}
-
-impl Backup {
-    /// Returns the metadata that identifies the source cluster and node.
-    pub fn metadata(&self) -> log::Backup {
-        self.file.header().backup.clone().unwrap_or_default()
-    }
-
-    /// Returns the index of the last log entry in the backup.
-    pub fn index(&self) -> u64 {
-        last_applied_index(self.file.header())
-    }
-
-    /// Returns the length in bytes.
-    pub fn length(&self) -> u64 {
-        self.file.length()
-    }
-
-    /// Reads up to `max` bytes at offset `at`. Blocks.
-    ///
-    /// # Errors
-    /// The read fails or starts at the end of the file.
-    pub fn read_at(&self, at: u64, max: usize) -> Result<Vec<u8>, String> {
-        let bytes = self.file.read_at(at, max).map_err(|e| e.to_string())?;
-        if bytes.is_empty() {
-            return Err("the backup is truncated".to_owned());
-        }
-        Ok(bytes)
-    }
-}
 
 /// Returns the index of the last log entry that a snapshot covers.
 pub fn last_applied_index(header: &log::SnapshotHeader) -> u64 {
     header.last_applied.map_or(0, |id| id.index)
 }
 
-/// Writes a backup of the current state or of a retained earlier one. The backup holds `lock`.
-///
-/// # Errors
-/// The requested point is not retained, or storage fails.
-pub async fn create_backup(
+/// Writes the current state, or a retained earlier one, to a temporary backup file.
+async fn create_backup(
     driver: &Driver,
     moment: Option<ReplayPoint>,
-    lock: OwnedMutexGuard<()>,
-) -> Result<Backup, ReplayError> {
+) -> Result<SnapshotFile, ReplayError> {
     let group = driver.group();
     let group = group.map_err(|e| ReplayError::Failed(e.to_string()))?;
     let newest = *group.watch_applied().borrow();
@@ -90,7 +56,7 @@ pub async fn create_backup(
     let Some(moment) = moment else {
         let now = driver.state().meta().now;
         let file = group.write_backup(None, now).await?;
-        return Ok(Backup { file, _lock: lock });
+        return Ok(file);
     };
     let moment = to_stamp_time(driver, moment);
     let then = group.with_replay_log(move |past| {
@@ -117,7 +83,7 @@ pub async fn create_backup(
     });
     let (former, now) = then.await?;
     let file = group.write_backup(Some(former), now).await?;
-    Ok(Backup { file, _lock: lock })
+    Ok(file)
 }
 
 /// Returns a filter for the history at the state `then`. It needs each chat's keys in order.
@@ -208,8 +174,18 @@ pub struct RestoreAudit {
     pub at: Millis,
 }
 
+/// The inputs of a restore, other than the backup's file.
+pub struct RestoreInputs<'a> {
+    /// The folder that holds the backup's archive files.
+    pub archive_folder: &'a Path,
+    /// The chats on the list of erased chats.
+    pub erased: &'a BTreeSet<ChatId>,
+    /// The names of the API keys that were deleted after the backup.
+    pub deleted_keys: &'a [String],
+}
+
 impl VerifiedBackup {
-    /// Reads and verifies an entire backup.
+    /// Reads and verifies a backup's file.
     ///
     /// # Errors
     /// [`RestoreError`].
@@ -237,8 +213,7 @@ impl VerifiedBackup {
     }
 
     /// Creates the data directory of a new cluster's first node, and records the restore in its
-    /// history. Leaves out the chats in `erased`, and those that the backup marks as erased.
-    /// Pauses deliveries.
+    /// history. Leaves out erased chats and deleted API keys. Pauses deliveries.
     ///
     /// # Errors
     /// [`RestoreError`]. No node starts on a partly restored directory.
@@ -248,7 +223,7 @@ impl VerifiedBackup {
         data: &Path,
         first: &SeedNode,
         audit: &RestoreAudit,
-        mut erased: BTreeSet<ChatId>,
+        inputs: &RestoreInputs,
     ) -> Result<(), RestoreError> {
         let origin = log::ClusterOrigin {
             at: audit.at,
@@ -261,13 +236,24 @@ impl VerifiedBackup {
             log_index: last_applied_index(self.header()),
         };
         let record = history::encode_cluster_origin(self.origin_count + 1, &origin);
-        erased.extend(self.tombstones.iter().cloned());
-        let mut changes =
-            erasure::erase_from_state(&self.file, &erased, &self.tombstones, &audit.actor)?;
+        let archive_folder = inputs.archive_folder;
+        let erased = inputs.erased | &self.tombstones;
+        let mut changes = erasure::erase_from_state(
+            &self.file,
+            archive_folder,
+            &erased,
+            &self.tombstones,
+            &audit.actor,
+        )?;
         changes.history.push(record);
+        let mut state = pause::pause_deliveries(&self.file, changes.state)?;
+        let audit_records = api_keys::delete_keys(&mut state, inputs.deleted_keys, &audit.actor);
+        changes.history.extend(audit_records);
+
         let edits = RestoreEdits {
-            state: Some(pause::pause_deliveries(&self.file, changes.state)?),
+            state: Some(state),
             history: changes.history,
+            archive_folder,
             keep_row: &|key| archive::chat_of_key(key).is_none_or(|id| !erased.contains(&id)),
             keep_bundle: &|key| !erased.contains(&archive::parse_chat_id(&key.id)),
         };

@@ -96,7 +96,7 @@ impl ArchiveDir {
 
     /// Returns the path of the file with `digest`.
     pub fn file_path(&self, digest: &[u8]) -> PathBuf {
-        self.path.join(format!("{}.{EXTENSION}", hex(digest)))
+        self.path.join(file_name(digest))
     }
 
     /// Opens a file for sending.
@@ -318,6 +318,16 @@ impl ArchiveDir {
         paths.retain(|path| path.extension().is_some_and(|found| found == extension));
         Ok(paths)
     }
+}
+
+/// Returns the archive directory of a data directory.
+pub fn directory_in(data_dir: &Path) -> PathBuf {
+    data_dir.join(NAME)
+}
+
+/// Returns the name of the archive file with `digest`.
+pub fn file_name(digest: &[u8]) -> String {
+    format!("{}.{EXTENSION}", hex(digest))
 }
 
 /// Includes the name's length, so that no name is a prefix of another.

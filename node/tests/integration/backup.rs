@@ -89,31 +89,72 @@ async fn wait_for_origins(node: &Process, count: usize) -> Vec<ClusterOrigin> {
     fetch().await
 }
 
+/// Saves an unencrypted backup as `file`, and its parts beside it.
 pub async fn download_backup(node: &Process, then: Option<AsOf>, file: &Path) -> BackupHead {
-    let mut admin = AdminServiceClient::new(node.channel.clone());
-    let stream = admin.backup(BackupRequest { as_of: then }).await;
-    let mut stream = stream.expect("a backup").into_inner();
-    let (mut head, mut bytes) = (None, Vec::new());
+    let request = BackupRequest {
+        as_of: then,
+        allow_stale: false,
+    };
+    let stream = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
+        AdminServiceClient::new(channel).backup(request).await
+    });
+    let mut stream = stream.await.expect("a backup").into_inner();
+
+    let mut head = BackupHead::default();
+    let mut ticket = String::new();
+    let mut bytes = Vec::new();
     while let Some(response) = stream.message().await.expect("a part") {
         match response.part.expect("a part") {
-            Part::Head(received) => head = Some(received),
+            Part::Head(received) => head = received,
+            Part::Plan(plan) => ticket = plan.ticket,
+            Part::PartNames(parts) => {
+                for name in parts.names {
+                    let folder = file.with_file_name("parts-plain");
+                    download_part(node, &ticket, name, &folder).await;
+                }
+            }
             Part::Data(data) => bytes.extend(data),
         }
     }
-    let head = head.expect("the head");
+
     assert_eq!(bytes.len() as u64, head.bytes);
     assert_eq!(crc32c::crc32c(&bytes), head.crc32c);
     std::fs::write(file, bytes).expect("written");
     head
 }
 
-fn run_offline(arguments: &[&str]) -> Output {
+async fn download_part(node: &Process, ticket: &str, name: String, folder: &Path) {
+    let mut admin = AdminServiceClient::new(node.channel.clone());
+    let file = folder.join(&name);
+    let mut request = ReadBackupPartRequest {
+        ticket: "guessed".to_owned(),
+        name,
+    };
+    let rejected = admin.read_backup_part(request.clone()).await;
+    assert_eq!(
+        rejected.expect_err("no ticket").code(),
+        Code::InvalidArgument
+    );
+
+    request.ticket = ticket.to_owned();
+    let stream = admin.read_backup_part(request).await;
+    let mut stream = stream.expect("a part").into_inner();
+    let mut bytes = Vec::new();
+    while let Some(chunk) = stream.message().await.expect("a chunk") {
+        bytes.extend(chunk.data);
+    }
+
+    std::fs::create_dir_all(folder).expect("a folder");
+    std::fs::write(file, bytes).expect("written");
+}
+
+pub fn run_offline(arguments: &[&str]) -> Output {
     let program = env!("CARGO_BIN_EXE_meridian-node");
     let done = Command::new(program).args(arguments).output();
     done.expect("it runs")
 }
 
-fn output_text(output: &Output) -> String {
+pub fn output_text(output: &Output) -> String {
     String::from_utf8_lossy(&[&output.stdout[..], &output.stderr[..]].concat()).into_owned()
 }
 

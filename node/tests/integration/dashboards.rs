@@ -155,8 +155,12 @@ async fn generate_traffic(nodes: Vec<Channel>, mut anna: Desktop) {
 async fn panels_and_alerts_query_existing_metrics() {
     let dir = tempfile::tempdir().expect("a directory");
     let ports = meridian_local_cluster::free_ports(4).expect("ports");
+    let recipient = meridian_blob_store::create_key_file(&dir.path().join("backup.key"));
+    let recipient = recipient.expect("a key");
     let metrics = |id: u64| {
         vec![
+            format!("--backup-to={}/backups", dir.path().display()),
+            format!("--backup-recipient={recipient}"),
             "--metrics-listen".to_owned(),
             ports[id as usize].to_string(),
         ]

@@ -347,6 +347,7 @@ fn fixture_diagnostics() -> DiagnoseResponse {
     ];
     DiagnoseResponse {
         secret_digests: Default::default(),
+        backup_age: None,
         log_index: index_before(0),
         started_at: to_timestamp(time_after(0)),
         findings,

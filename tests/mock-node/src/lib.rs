@@ -15,6 +15,9 @@ use meridian_proto::time::to_duration;
 use tokio::net::TcpListener;
 use tokio_stream::wrappers::TcpListenerStream;
 
+/// The id of every backup of a mock node.
+pub const BACKUP_ID: &str = "meridian-20261125T143000Z-000000000007-aaaa-mock";
+
 /// The responses of a mock node, and the requests it has received.
 #[derive(Debug, Default)]
 pub struct Script {
@@ -58,8 +61,6 @@ pub struct Script {
     pub backup_data: Vec<u8>,
     /// The error that ends the backup stream, if any.
     pub backup_end: Option<tonic::Status>,
-    /// True if the backup stream never ends.
-    pub backup_hangs: bool,
     /// Number of requests received.
     pub requests: usize,
 }

@@ -245,15 +245,24 @@ impl AdminService for MockServices {
         let script = self.script();
         let part = |part| Ok(BackupResponse { part: Some(part) });
         let head = part(backup_response::Part::Head(script.backup.clone()));
+        let plan = part(backup_response::Part::Plan(BackupPlan {
+            backup_id: crate::BACKUP_ID.to_owned(),
+            ..Default::default()
+        }));
         let parts = script.backup_data.chunks(256 << 10);
         let parts = parts.map(|data| part(backup_response::Part::Data(data.to_vec())));
         let end = script.backup_end.clone().map(Err);
-        let sent: Vec<_> = std::iter::once(head).chain(parts).chain(end).collect();
-        let sent = tokio_stream::iter(sent);
-        Ok(Response::new(match script.backup_hangs {
-            true => Box::pin(sent.chain(tokio_stream::pending())),
-            false => Box::pin(sent),
-        }))
+        let sent: Vec<_> = [head, plan].into_iter().chain(parts).chain(end).collect();
+        Ok(Response::new(Box::pin(tokio_stream::iter(sent))))
+    }
+
+    type ReadBackupPartStream = MockStream<ReadBackupPartResponse>;
+
+    async fn read_backup_part(
+        &self,
+        _: Request<ReadBackupPartRequest>,
+    ) -> MockResult<Self::ReadBackupPartStream> {
+        not_mocked()
     }
 
     async fn get_log_filter(

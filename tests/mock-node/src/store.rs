@@ -33,7 +33,7 @@ pub struct MockS3State {
     pub uploads: BTreeMap<String, BTreeMap<u32, Bytes>>,
     /// Number of uploads started.
     pub uploads_started: u32,
-    /// True if responses with an ETag, such as those to part uploads, hang forever.
+    /// True if the responses to part uploads hang forever.
     pub silent: bool,
     /// True if the next upload completes but returns an error.
     pub swallow_completion: bool,
@@ -233,9 +233,11 @@ fn verify_signature(
 }
 
 async fn serve_s3(State(shared): State<SharedS3State>, request: Request) -> Response {
+    let query = request.uri().query().unwrap_or_default();
+    let is_part = query.contains("partNumber=");
     let answer = handle_s3_request(&shared, request).await;
     let silent = shared.0.lock().unwrap().silent;
-    if silent && answer.headers().contains_key(header::ETAG) {
+    if silent && is_part {
         std::future::pending::<()>().await;
     }
     answer
@@ -317,9 +319,6 @@ async fn handle_s3_request(shared: &SharedS3State, request: Request) -> Response
             )
         }
         ("PUT", key) => {
-            if head.headers.contains_key(header::IF_NONE_MATCH) && state.objects.contains_key(key) {
-                return error_response(StatusCode::PRECONDITION_FAILED, "PreconditionFailed");
-            }
             state.objects.insert(key.to_owned(), body);
             etag_response("whole")
         }

@@ -4,7 +4,7 @@
 //! Only the node binary can open the storage. This module asks for confirmation and runs that
 //! binary.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 
@@ -40,9 +40,19 @@ pub struct RecoverArgs {
 /// Arguments of `meridian backup restore`.
 #[derive(Debug, Args)]
 pub struct RestoreArgs {
-    /// Backup file or s3://BUCKET/KEY; see `meridian backup create --help` for S3 settings
+    /// A backup, or a directory or s3://BUCKET/PREFIX for its newest backup; see `meridian backup
+    /// create --help` for S3 settings
     #[arg(long, value_name = "BACKUP")]
     from: PathBuf,
+    /// Private key from `meridian backup keygen`, for an encrypted backup
+    #[arg(long, value_name = "FILE")]
+    identity: Option<PathBuf>,
+    /// Put the attachments into this directory or s3://BUCKET/PREFIX, the new nodes' --attachments
+    #[arg(long, value_name = "LOCATION")]
+    attachments: Option<PathBuf>,
+    /// Restore the chats without their attachments
+    #[arg(long, conflicts_with = "attachments")]
+    skip_attachments: bool,
     #[command(flatten)]
     first: FirstNodeArgs,
 }
@@ -114,7 +124,7 @@ pub async fn recover_cluster(output: &Output, command: RecoverArgs) -> Result<()
         let is_named = |name: &str| summary.contains(&format!("cluster '{name}' "));
         confirm::confirm_by_name(&question, is_named)?;
     }
-    let loss = accept_loss.then_some("--accept-loss");
+    let loss = Vec::from_iter(accept_loss.then(|| "--accept-loss".into()));
     first
         .create_node(output, &program, "recover", &from, loss)
         .await
@@ -125,11 +135,27 @@ pub async fn recover_cluster(output: &Output, command: RecoverArgs) -> Result<()
 /// # Errors
 /// Fails if the node binary fails. Nothing is created in that case.
 pub async fn restore_backup(output: &Output, command: RestoreArgs) -> Result<(), CliError> {
-    let RestoreArgs { from, first } = command;
-    let program = first.binary_path()?;
-    first
-        .create_node(output, &program, "restore", &from, None)
+    let program = command.first.binary_path()?;
+
+    let mut flags = Vec::new();
+    flags.extend(command.identity.map(|file| format_flag("identity", file)));
+    flags.extend(command.attachments.map(|to| format_flag("attachments", to)));
+    flags.extend(
+        command
+            .skip_attachments
+            .then(|| "--skip-attachments".into()),
+    );
+    command
+        .first
+        .create_node(output, &program, "restore", &command.from, flags)
         .await
+}
+
+/// Returns `--flag=value`, so that a value cannot be mistaken for a flag.
+fn format_flag(flag: &str, value: impl AsRef<OsStr>) -> OsString {
+    let mut argument = OsString::from(format!("--{flag}="));
+    argument.push(value);
+    argument
 }
 
 impl FirstNodeArgs {
@@ -144,25 +170,20 @@ impl FirstNodeArgs {
         program: &Path,
         subcommand: &str,
         from: &Path,
-        extra_flag: Option<&str>,
+        extra_flags: Vec<OsString>,
     ) -> Result<(), CliError> {
-        let mut arguments: Vec<OsString> = vec![subcommand.into()];
-        arguments.extend(extra_flag.map(OsString::from));
-        let mut add_flag = |flag: &str, value: OsString| {
-            // Use `--flag=value`, so that a value cannot be mistaken for a flag.
-            let mut argument = OsString::from(format!("--{flag}="));
-            argument.push(value);
-            arguments.push(argument);
-        };
-        add_flag("from", from.into());
-        add_flag("data-dir", self.data_dir.clone().into());
-        add_flag("node-id", self.node_id.to_string().into());
-        add_flag("region", self.region.into());
-        add_flag("peer-address", self.peer_address.into());
-        add_flag("actor", self.actor.into());
-        if let Some(cluster) = self.cluster {
-            add_flag("cluster", cluster.into());
-        }
+        let mut arguments = vec![
+            subcommand.into(),
+            format_flag("from", from),
+            format_flag("data-dir", &self.data_dir),
+            format_flag("node-id", self.node_id.to_string()),
+            format_flag("region", self.region),
+            format_flag("peer-address", self.peer_address),
+            format_flag("actor", self.actor),
+        ];
+        arguments.extend(self.cluster.map(|name| format_flag("cluster", name)));
+        arguments.extend(extra_flags);
+
         let message = run_node_binary(program, &arguments).await?;
         let result = RestoreOutput {
             node_id: self.node_id,
@@ -183,7 +204,8 @@ impl FirstNodeArgs {
 async fn run_node_binary(program: &Path, arguments: &[OsString]) -> Result<String, CliError> {
     let child = Command::new(program)
         .args(arguments)
-        .stdin(Stdio::null())
+        // The private key may come as /dev/stdin.
+        .stdin(Stdio::inherit())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()

@@ -46,8 +46,8 @@ pub struct VisitorSelection {
 pub struct EraseVisitorArgs {
     #[command(flatten)]
     selection: VisitorSelection,
-    /// Update the list of erased chats in this directory or s3://BUCKET/PREFIX now; otherwise the
-    /// next `backup create` does
+    /// Update the list of erased chats beside the manual backups in this directory or
+    /// s3://BUCKET/PREFIX; nodes update that of --backup-to by themselves
     #[arg(long, value_name = "LOCATION")]
     backups: Vec<PathBuf>,
     /// Skip the confirmation prompt
@@ -141,8 +141,8 @@ async fn erase_visitor(context: &Context, args: EraseVisitorArgs) -> Result<(), 
             .print_note("The list of erased chats beside the backups is up to date.");
     } else if !erased.chat_ids.is_empty() {
         context.output.print_note(
-            "Until the next `meridian backup create`, a restore would bring them back. To prevent \
-             that, repeat with --backups LOCATION.",
+            "Scheduled backups learn of this at once. For a location of manual backups, repeat \
+             with --backups LOCATION, or a restore from there brings the chats back.",
         );
     }
     Ok(())

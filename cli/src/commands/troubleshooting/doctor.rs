@@ -16,7 +16,7 @@ use crate::commands::Context;
 use crate::commands::cluster::failure_reason;
 use crate::error::CliError;
 use crate::output::{DisplayClock, TableCell, Tabular, pluralize};
-use crate::time::{format_millis, now_ms};
+use crate::time::{format_millis, format_rough, now_ms};
 
 mod secrets;
 #[cfg(test)]
@@ -88,8 +88,13 @@ pub async fn run(context: &Context, _: &DoctorCommand) -> Result<(), CliError> {
     let DoctorReport {
         findings: found,
         node_count: asked,
+        backup_age_ms,
     } = diagnose_cluster(context).await?;
     context.output.print_list(&found)?;
+    if let Some(age) = backup_age_ms.map(format_rough) {
+        let note = format!("the newest backup is {age} old");
+        context.output.print_note(&note);
+    }
     let bad = found.iter().filter(|f| f.severity > Severity::Notice);
     match bad.count() {
         0 => {
@@ -113,6 +118,8 @@ pub(super) struct DoctorReport {
     pub(super) findings: Vec<DoctorFinding>,
     /// Number of nodes that responded.
     node_count: usize,
+    /// Age of the newest complete backup that any node knows.
+    backup_age_ms: Option<u64>,
 }
 
 /// Queries every endpoint and runs all checks.
@@ -153,9 +160,11 @@ pub(super) async fn diagnose_cluster(context: &Context) -> Result<DoctorReport, 
     found.sort_by_cached_key(sort_key);
     found.dedup();
     let node_count = nodes.len();
+    let backup_ages = nodes.iter().filter_map(|node| node.diagnostics.backup_age);
     Ok(DoctorReport {
         findings: found,
         node_count,
+        backup_age_ms: backup_ages.map(|age| age.to_millis()).min(),
     })
 }
 

@@ -1,23 +1,30 @@
-//! Copies archive files into a backup and out of it. Each block is a record under its file's
-//! digest.
+//! Reads the archive files that a backup names, and copies them into a new data directory.
+
+use std::path::Path;
 
 use meridian_proto::log::v1 as pb;
 use meridian_storage::StorageError;
 use meridian_storage::archive::{self, ArchiveDir, ArchiveWriter};
 use meridian_storage::snapshot::{SnapshotFile, SnapshotWriter};
-use prost::Message as _;
 
 use super::HistoryFilter;
 
-/// Verifies a file and appends its blocks.
-pub(super) fn append_blocks(
-    dir: &ArchiveDir,
+/// Passes each block of a file in `folder`, and the file's path, to `each`. Then verifies the file.
+///
+/// # Errors
+/// [`StorageError::CorruptArchive`], [`StorageError::Io`], or the error of `each`.
+pub fn visit_archive_file(
+    folder: &Path,
     file: &pb::ArchiveFile,
-    writer: &mut SnapshotWriter,
+    mut each: impl FnMut(&Path, pb::ArchiveBlock) -> Result<(), StorageError>,
 ) -> Result<(), StorageError> {
-    dir.visit_blocks(&file.digest, |block| {
-        writer.add_record(pb::Family::Archive, &file.digest, &block.encode_to_vec())
-    })
+    let path = folder.join(archive::file_name(&file.digest));
+    if archive::read_blocks(&path, |_, block| each(&path, block))? == file.digest {
+        return Ok(());
+    }
+
+    let what = "its digest does not match its name".to_owned();
+    Err(StorageError::CorruptArchive { path, what })
 }
 
 /// Appends the records of a file that pass `filter`, as history rows.
@@ -39,47 +46,21 @@ pub(super) fn append_as_rows(
     })
 }
 
-/// Writes the backup's archive files into `dir`, with the bundles that `keep` selects. Returns the
-/// new manifest.
-pub(super) fn extract_files(
+/// Copies the backup's archive files from `folder` into `dir`, with the bundles that `keep`
+/// selects. Returns the new manifest.
+pub(super) fn copy_files(
     backup: &SnapshotFile,
+    folder: &Path,
     dir: &ArchiveDir,
     keep: &dyn Fn(&pb::BundleKey) -> bool,
 ) -> Result<Vec<pb::ArchiveFile>, StorageError> {
-    let mismatch = || StorageError::CorruptSnapshot {
-        path: backup.path().to_owned(),
-        what: "its archive files do not match its header".to_owned(),
-    };
-    let mut listed = backup.header().archive.iter();
-    let mut extracted = Vec::new();
-    let mut open: Option<(ArchiveWriter, &pb::ArchiveFile)> = None;
-    let mut finish = |open: Option<(ArchiveWriter, &pb::ArchiveFile)>| {
-        if let Some((writer, file)) = open {
-            extracted.extend(dir.finish_file(writer, file.clone())?);
-        }
-        Ok::<(), StorageError>(())
-    };
-    backup.read_records(|frame| {
-        if frame.family() != pb::Family::Archive {
-            return Ok(());
-        }
-        for record in frame.records {
-            finish(open.take_if(|(_, file)| file.digest != record.key))?;
-            let (writer, _) = match &mut open {
-                Some(open) => open,
-                None => {
-                    let file = listed.next().filter(|file| file.digest == record.key);
-                    open.insert((
-                        ArchiveWriter::create(dir.temp_file())?,
-                        file.ok_or_else(mismatch)?,
-                    ))
-                }
-            };
-            let block = archive::decode_block(backup.path(), &record.value)?;
-            writer.copy_block(backup.path(), block, keep)?;
-        }
-        Ok(())
-    })?;
-    finish(open)?;
-    listed.next().map_or(Ok(extracted), |_| Err(mismatch()))
+    let mut copied = Vec::new();
+    for file in &backup.header().archive {
+        let mut writer = ArchiveWriter::create(dir.temp_file())?;
+        visit_archive_file(folder, file, |path, block| {
+            writer.copy_block(path, block, keep)
+        })?;
+        copied.extend(dir.finish_file(writer, file.clone())?);
+    }
+    Ok(copied)
 }

@@ -125,6 +125,7 @@ const SERVICES: &[(&str, Methods)] = &[
             ("SetTime", OPERATORS_ONLY),
             ("Snapshot", OPERATORS_ONLY),
             ("Backup", OPERATORS_ONLY),
+            ("ReadBackupPart", OPERATORS_ONLY),
             ("SetLogFilter", OPERATORS_ONLY),
         ],
     ),
@@ -227,7 +228,14 @@ pub fn is_public(path: &str) -> bool {
 pub(super) fn is_stream(path: &str) -> bool {
     let method = path.rsplit('/').next().unwrap_or_default();
     method.starts_with("Watch")
-        || ["Work", "Subscribe", "Backup", "ExportVisitor"].contains(&method)
+        || [
+            "Work",
+            "Subscribe",
+            "Backup",
+            "ReadBackupPart",
+            "ExportVisitor",
+        ]
+        .contains(&method)
 }
 
 #[cfg(test)]

@@ -41,6 +41,7 @@ impl DiagnosticsFixture {
                 times: TimeFacts::default(),
                 files: FileFacts::default(),
                 deliveries: DeliveryFacts::default(),
+                backups: BackupFacts::default(),
             },
         };
         world.configure([

@@ -20,13 +20,14 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
+use super::backup::{BackupHandler, PartStream};
 use super::deliveries::DeliveryHandler;
 use super::files::FileHandler;
 use super::pagination::{self, Paginator};
 use super::plan::ApplyPlan;
 use super::{
-    audit_actor, backup, is_linearizable, leadership, members, nodes, origin_of, principal_of,
-    request_key, time,
+    audit_actor, is_linearizable, leadership, members, nodes, origin_of, principal_of, request_key,
+    time,
 };
 use crate::admission::access::Principal;
 use crate::api::diagnostics::{NodeFacts, TimeFacts, diagnose};
@@ -66,8 +67,7 @@ pub struct AdminHandler {
     cached_configuration: Mutex<Option<Arc<State>>>,
     /// Allows one diagnostics run at a time, because each copies the whole state.
     diagnostics_lock: Arc<tokio::sync::Mutex<()>>,
-    /// Allows one backup at a time, because each needs disk space for the state and its history.
-    backup_lock: Arc<tokio::sync::Mutex<()>>,
+    backups: BackupHandler,
 }
 
 impl AdminHandler {
@@ -79,6 +79,7 @@ impl AdminHandler {
         dial: Arc<PeerDialer>,
         files: Arc<FileHandler>,
         deliveries: Arc<DeliveryHandler>,
+        backups: BackupHandler,
     ) -> Self {
         Self {
             driver,
@@ -88,7 +89,7 @@ impl AdminHandler {
             files,
             deliveries,
             cached_configuration: Mutex::new(None),
-            backup_lock: Arc::default(),
+            backups,
             diagnostics_lock: Arc::default(),
         }
     }
@@ -669,7 +670,14 @@ impl AdminService for AdminHandler {
             agreed: group.agreed_time(),
             clocks: group.voter_clocks(),
         };
-        let facts = NodeFacts::collect(group, certificates, replayed, times, files, deliveries);
+        let backups = self.backups.collect_facts();
+        let backup_age = backups
+            .newest_age()
+            .and_then(|age| to_duration(age.as_millis() as u64));
+        let facts = NodeFacts {
+            backups,
+            ..NodeFacts::collect(group, certificates, replayed, times, files, deliveries)
+        };
         // Hold the lock until the work ends, even if the caller has disconnected.
         let findings = spawn_blocking(move || {
             let _guard = guard;
@@ -680,6 +688,7 @@ impl AdminService for AdminHandler {
             log_index,
             started_at: to_timestamp(now_ms),
             secret_digests,
+            backup_age,
             findings: findings
                 .map_err(|e| status_with_reason(StatusReason::Internal, e.to_string()))?,
             duration: to_duration(began.elapsed().as_millis() as u64),
@@ -692,23 +701,33 @@ impl AdminService for AdminHandler {
         &self,
         request: Request<BackupRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
-        let node = self.driver.node_id();
-        self.record_audit(
-            &principal_of(&request),
-            format!("requested a backup from node {node}"),
-        );
-        let moment = match request.into_inner().as_of {
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let moment = match request.as_of {
             Some(backup_request::AsOf::AtTime(at)) => {
                 Some(ReplayPoint::At(require_timestamp("at_time", Some(at))?))
             }
             Some(backup_request::AsOf::AtIndex(index)) => Some(ReplayPoint::Index(index)),
             None => None,
         };
-        Ok(Response::new(backup::stream_backup(
-            self.backup_lock.clone(),
-            self.driver.clone(),
-            moment,
-        )))
+        if !request.allow_stale {
+            self.driver.wait_linearizable().await?;
+        }
+
+        let node = self.driver.node_id();
+        self.record_audit(&principal, format!("requested a backup from node {node}"));
+        let stream = self.backups.stream_backup(moment, request.allow_stale);
+        Ok(Response::new(stream))
+    }
+
+    type ReadBackupPartStream = PartStream;
+
+    async fn read_backup_part(
+        &self,
+        request: Request<ReadBackupPartRequest>,
+    ) -> Result<Response<PartStream>, Status> {
+        let stream = self.backups.stream_part(request.into_inner()).await?;
+        Ok(Response::new(stream))
     }
 
     async fn snapshot(

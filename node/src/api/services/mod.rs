@@ -4,7 +4,7 @@ pub mod access;
 mod actions;
 pub mod admin;
 pub mod agent;
-mod backup;
+pub mod backup;
 mod chat_stream;
 pub mod contacts;
 pub mod conversation;

@@ -24,6 +24,7 @@ use crate::base::settings::NodeSettings;
 use crate::base::telemetry::{self, Telemetry};
 use crate::base::tls::Tls;
 use crate::engine::driver::Driver;
+use crate::ops::backup::schedule::BackupSchedule;
 
 mod raft;
 mod routing;
@@ -39,6 +40,7 @@ pub fn start_exporters(
     settings: &NodeSettings,
     (listener, tls): (Option<MetricsConnections>, Option<Arc<Tls>>),
     collector: Option<Channel>,
+    backups: Option<Arc<BackupSchedule>>,
 ) -> Result<impl Future<Output = ()> + Send + use<>, String> {
     let resource = Telemetry {
         cluster: settings.cluster.clone(),
@@ -83,6 +85,9 @@ pub fn start_exporters(
         routing::register_metrics(&meter, driver);
         if let Some(tls) = tls {
             register_certificate_expiry(&meter, tls);
+        }
+        if let Some(schedule) = backups {
+            register_backup_age(&meter, driver, schedule);
         }
         raft::count_leader_changes(&meter, driver)
     });
@@ -167,6 +172,20 @@ fn register_certificate_expiry(meter: &Meter, tls: Arc<Tls>) {
             }
         })
         .build();
+}
+
+/// Registers the gauges of scheduled backups.
+fn register_backup_age(meter: &Meter, driver: &Arc<Driver>, schedule: Arc<BackupSchedule>) {
+    let interval = schedule.interval().as_secs_f64();
+    let about = "Time between scheduled backups.";
+    let info = ("meridian_backup_interval", "s", about);
+    register_gauge(meter, driver, info, move |_, emit| emit(interval, &[]));
+
+    let about = "Age of the newest complete backup. Without one, the time since the node started.";
+    let info = ("meridian_backup_age", "s", about);
+    register_gauge(meter, driver, info, move |_, emit| {
+        emit(schedule.report_status().unprotected.as_secs_f64(), &[]);
+    });
 }
 
 /// A callback that reports one value with its labels.

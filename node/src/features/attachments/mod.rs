@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use axum::body::BodyDataStream;
 use futures::StreamExt as _;
-use meridian_blob_store::{BackupStoreError, BlobStore, BlobStream};
+use meridian_blob_store::{BackupPart, BackupStoreError, BlobStore, BlobStream};
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::conversation::{Attachment, Person, ScanVerdict};
 use meridian_routing::model::effect::Reject;
@@ -238,6 +238,25 @@ impl AttachmentStore {
             .map_err(store_failure)
     }
 
+    /// Lists all files for a backup. May block.
+    pub(crate) async fn list_backup_parts(&self) -> Result<Vec<BackupPart>, BackupStoreError> {
+        let files = self.blobs.list_tree(CHATS_FOLDER).await?;
+        let parts = files.iter().filter_map(|file| {
+            let (chat, id) = file.key.split_once('/')?;
+            BackupPart::attachment(chat, id, file.bytes)
+        });
+        Ok(parts.collect())
+    }
+
+    /// Opens a file for a backup. Returns `None` if it was deleted.
+    pub(crate) async fn open_backup_part(
+        &self,
+        chat: &ChatId,
+        id: &str,
+    ) -> Result<Option<BlobStream>, BackupStoreError> {
+        self.blobs.open_blob(&file_key(chat, id)).await
+    }
+
     /// Deletes the file of a removed message. After a failure, a sweep deletes it.
     pub(crate) async fn delete_file(&self, chat: &ChatId, id: &str) {
         match self.blobs.delete_blob(&file_key(chat, id)).await {
@@ -258,7 +277,8 @@ fn chat_folder(chat: &ChatId) -> String {
     format!("{CHATS_FOLDER}/{chat}")
 }
 
-fn file_key(chat: &ChatId, id: &str) -> String {
+/// Returns the key of a file in the store.
+pub(crate) fn file_key(chat: &ChatId, id: &str) -> String {
     format!("{}/{id}", chat_folder(chat))
 }
 

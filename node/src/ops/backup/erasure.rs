@@ -1,14 +1,14 @@
 //! Erases chats from a backup's state during a restore.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use meridian_proto::log::v1 as log;
-use meridian_raft::backup::{RestoreError, StateRecord};
+use meridian_raft::backup::{RestoreError, StateRecord, visit_archive_file};
 use meridian_routing::command::{Command, StampedCommand};
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::retention::ERASED_CHATS_MAX;
 use meridian_routing::state::{Entity, State};
-use meridian_storage::archive::decode_block;
 use meridian_storage::snapshot::SnapshotFile;
 
 use crate::engine::convert::archive::{bundle_key, chat_of_key, digest_visitor, parse_chat_id};
@@ -27,6 +27,7 @@ pub(super) struct ErasureEdits {
 /// Applies the erasure command to the backup's state, for those of `erased` that need it.
 pub(super) fn erase_from_state(
     backup: &SnapshotFile,
+    archive_folder: &Path,
     erased: &BTreeSet<ChatId>,
     tombstones: &BTreeSet<ChatId>,
     actor: &str,
@@ -39,29 +40,32 @@ pub(super) fn erase_from_state(
         path: backup.path().to_owned(),
         what,
     };
-    let (mut entities, mut owners) = (Vec::new(), BTreeMap::new());
+    let mut bundles = Vec::new();
+    for file in &backup.header().archive {
+        visit_archive_file(archive_folder, file, |_, block| {
+            let keys = block.keys.into_iter();
+            bundles.extend(keys.filter(|key| erased.contains(&parse_chat_id(&key.id))));
+            Ok(())
+        })?;
+    }
+    let mut entities = Vec::new();
     backup.read_records(|frame| {
         for log::KeyValue { key, value } in &frame.records {
-            let bundles = match frame.family() {
-                log::Family::State => {
-                    entities.push(entity::decode(value));
-                    continue;
-                }
-                log::Family::Archive => decode_block(backup.path(), value)?.keys,
-                _ if chat_of_key(key)
-                    .is_some_and(|id| erased.contains(&id) && *key == history::chat_key(&id)) =>
-                {
-                    history::decode_chat(value).iter().map(bundle_key).collect()
-                }
-                _ => continue,
-            };
-            let chats = bundles
-                .into_iter()
-                .map(|key| (parse_chat_id(&key.id), key.owner));
-            owners.extend(chats.filter(|(id, _)| erased.contains(id)));
+            if frame.family() == log::Family::State {
+                entities.push(entity::decode(value));
+            } else if chat_of_key(key)
+                .is_some_and(|id| erased.contains(&id) && *key == history::chat_key(&id))
+            {
+                bundles.extend(history::decode_chat(value).iter().map(bundle_key));
+            }
         }
         Ok(())
     })?;
+    let owners = bundles.into_iter();
+    let owners: BTreeMap<_, _> = owners
+        .map(|key| (parse_chat_id(&key.id), key.owner))
+        .collect();
+
     let entities: Result<Vec<_>, _> = entities.into_iter().collect();
     let entities = entities.map_err(|error| invalid(error.to_string()))?;
     let sticky = entities.iter().filter_map(|entity| match entity {

@@ -41,7 +41,7 @@ pub(super) fn pause_deliveries(
     Ok(records)
 }
 
-fn read_state(backup: &SnapshotFile) -> Result<Vec<StateRecord>, RestoreError> {
+pub(super) fn read_state(backup: &SnapshotFile) -> Result<Vec<StateRecord>, RestoreError> {
     let mut records = Vec::new();
     backup.read_records(|frame| {
         if frame.family() == log::Family::State {

@@ -2,6 +2,7 @@
 
 mod attachments;
 mod delivery;
+mod disaster;
 mod email;
 mod replies;
 mod smtp;

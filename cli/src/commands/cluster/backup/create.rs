@@ -1,0 +1,354 @@
+//! `meridian backup create`: fetches a backup from a node, and stores it as the nodes do.
+
+use std::io;
+use std::path::PathBuf;
+use std::pin::pin;
+
+use clap::Args;
+use futures::StreamExt as _;
+use meridian_blob_store::{
+    ApiKeyList, BackupJob, BackupKind, BackupPart, BackupRecipient, BackupStore, BackupStoreError,
+    BlobStream, WrittenBackup, stream_file,
+};
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::livechat::v1::backup_request::AsOf;
+use meridian_proto::livechat::v1::backup_response::Part;
+use meridian_proto::time::{ToMillis as _, to_timestamp};
+use meridian_routing::model::retention::{BACKUP_DAYS, days_to_ms};
+use serde::Serialize;
+use tokio::fs::File;
+use tokio::io::{AsyncSeekExt as _, AsyncWriteExt as _};
+use tokio_util::sync::CancellationToken;
+use tonic::metadata::MetadataMap;
+use tonic::transport::Channel;
+use tonic::{Code, Request, Streaming};
+
+use super::S3_HELP;
+use crate::commands::security::visitors::update_erased_list;
+use crate::commands::{Context, stop_signal};
+use crate::error::{CliError, ServerError};
+use crate::time::{parse_timestamp_ms, rfc3339};
+
+/// Arguments of `meridian backup create`.
+#[derive(Debug, Args)]
+#[command(after_help = S3_HELP)]
+pub struct CreateBackupArgs {
+    /// Target directory or s3://BUCKET/PREFIX; files that it already has are not copied again
+    #[arg(value_name = "LOCATION")]
+    place: PathBuf,
+    /// Back up the state at this time, such as 2026-11-25T14:30Z, within the node's replay
+    /// retention
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp_ms, conflicts_with = "at_index")]
+    at: Option<i64>,
+    /// Back up the state just after this log index
+    #[arg(long, value_name = "INDEX")]
+    at_index: Option<u64>,
+    /// Encrypt for this public key from `meridian backup keygen`; defaults to the node's
+    /// --backup-recipient. Repeatable
+    #[arg(long, value_name = "PUBLIC_KEY")]
+    recipient: Vec<BackupRecipient>,
+    /// If no node reaches a majority, take the data of the first that responds; it may lack
+    /// acknowledged writes
+    #[arg(long)]
+    allow_stale: bool,
+    /// Delete no backups; by default this cluster's are deleted after 30 days
+    #[arg(long)]
+    keep_expired: bool,
+}
+
+/// The result of creating a backup.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct BackupOutput {
+    file: String,
+    endpoint: String,
+    encrypted: bool,
+    /// True if no majority confirmed that the node was current.
+    stale: bool,
+    parts: usize,
+    copied_parts: usize,
+    #[serde(flatten)]
+    head: api::BackupHead,
+}
+
+/// The connection to the node that makes the backup. No other node has exactly its parts.
+struct SourceNode {
+    client: AdminServiceClient<Channel>,
+    /// The credentials.
+    metadata: MetadataMap,
+    endpoint: String,
+    is_stale: bool,
+}
+
+/// The content of a backup stream.
+struct ReceivedBackup {
+    head: api::BackupHead,
+    plan: api::BackupPlan,
+    parts: Vec<BackupPart>,
+    /// An unnamed temporary file, so that the node need not wait while the parts are copied.
+    state: File,
+}
+
+/// Creates a backup, then updates the lists beside it and deletes old backups.
+pub(super) async fn create_backup(
+    context: &Context,
+    args: &CreateBackupArgs,
+) -> Result<(), CliError> {
+    let store = BackupStore::new(&args.place)?;
+    // Check the store first, so that the node does not build a backup that cannot be saved.
+    store.prepare().await?;
+
+    let (node, stream) = choose_node(context, args).await?;
+    let received = receive_backup(stream, &node.endpoint).await?;
+    let job = plan_job(args, &received)?;
+    let ReceivedBackup {
+        head, plan, state, ..
+    } = received;
+    let written = write_backup(context, &store, &job, state, (&node, &plan.ticket)).await?;
+
+    let file = store.full_name(&written.name);
+    let updated = update_lists(context, &store, &job, &head, plan).await;
+    let step = "the lists of erased chats and API keys are outdated";
+    updated.map_err(|error| follow_up_error(&file, step, &error))?;
+    if !args.keep_expired {
+        let thinned = store.thin_backups(&job.id, days_to_ms(BACKUP_DAYS)).await;
+        let step = "old backups remain (allow deletion, or give --keep-expired)";
+        for old in thinned.map_err(|error| follow_up_error(&file, step, &error))? {
+            context.output.print_note(&format!("deleted {old}"));
+        }
+    }
+    if let Some(problem) = &written.attachments_problem {
+        return Err(follow_up_error(&file, "attachments are missing", problem));
+    }
+
+    let output = BackupOutput {
+        file,
+        endpoint: node.endpoint,
+        encrypted: !job.recipients.is_empty(),
+        stale: node.is_stale,
+        parts: job.parts.len(),
+        copied_parts: written.copied_parts,
+        head,
+    };
+    context
+        .output
+        .print_document(&output, || format_backup(&output))
+}
+
+fn follow_up_error(file: &str, step: &str, error: &dyn std::fmt::Display) -> CliError {
+    CliError::Failed(format!("{file} has all chats, but {step}: {error}"))
+}
+
+fn malformed_error(what: &str) -> CliError {
+    CliError::Failed(format!(
+        "the node sent no valid {what}; use the `meridian` of the node's version"
+    ))
+}
+
+/// Opens the stream of a current node. Falls back to any node only with `--allow-stale`.
+async fn choose_node(
+    context: &Context,
+    args: &CreateBackupArgs,
+) -> Result<(SourceNode, Streaming<api::BackupResponse>), CliError> {
+    let current = open_backup(context, args, false).await;
+    match &current {
+        Err(CliError::Unreachable { .. }) => {}
+        Err(CliError::Server(error)) if error.code == Code::Unavailable => {}
+        _ => return current,
+    }
+    if args.allow_stale {
+        return open_backup(context, args, true).await;
+    }
+
+    context.output.print_note(
+        "No backup was taken. If no node reaches a majority, --allow-stale takes what one has.",
+    );
+    current
+}
+
+async fn open_backup(
+    context: &Context,
+    args: &CreateBackupArgs,
+    allow_stale: bool,
+) -> Result<(SourceNode, Streaming<api::BackupResponse>), CliError> {
+    let at_time = args.at.and_then(to_timestamp).map(AsOf::AtTime);
+    let request = api::BackupRequest {
+        as_of: at_time.or(args.at_index.map(AsOf::AtIndex)),
+        allow_stale,
+    };
+
+    let call = context
+        .cluster
+        .open_stream(request, async |channel, request| {
+            let metadata = request.metadata().clone();
+            let mut client = AdminServiceClient::new(channel);
+            let response = client.backup(request).await?;
+            Ok(response.map(|stream| (client, metadata, stream)))
+        });
+    let answer = call.await?;
+
+    let (client, metadata, stream) = answer.value;
+    let node = SourceNode {
+        client,
+        metadata,
+        endpoint: answer.endpoint,
+        is_stale: allow_stale,
+    };
+    Ok((node, stream))
+}
+
+async fn receive_backup(
+    mut stream: Streaming<api::BackupResponse>,
+    endpoint: &str,
+) -> Result<ReceivedBackup, CliError> {
+    let mut received = ReceivedBackup {
+        head: api::BackupHead::default(),
+        plan: api::BackupPlan::default(),
+        parts: Vec::new(),
+        state: File::from_std(tempfile::tempfile()?),
+    };
+
+    let mut arrived = 0;
+    let mut crc = 0;
+    // The bound keeps a faulty node from filling the disk.
+    while arrived <= received.head.bytes
+        && let Some(response) = stream.next().await
+    {
+        let response = response
+            .map_err(|status| CliError::Server(Box::new(ServerError::new(&status, endpoint))))?;
+        match response.part.ok_or_else(|| malformed_error("message"))? {
+            Part::Head(head) => received.head = head,
+            Part::Plan(plan) => received.plan = plan,
+            Part::PartNames(batch) => {
+                for name in batch.names {
+                    let part = name.parse().map_err(|_| malformed_error("part name"))?;
+                    received.parts.push(part);
+                }
+            }
+            Part::Data(data) => {
+                arrived += data.len() as u64;
+                crc = crc32c::crc32c_append(crc, &data);
+                received.state.write_all(&data).await?;
+            }
+        }
+    }
+
+    let announced = received.head.bytes;
+    if arrived == 0 || arrived != announced || crc != received.head.crc32c {
+        return Err(BackupStoreError::Incomplete { arrived, announced }.into());
+    }
+    received.state.flush().await?;
+    received.state.rewind().await?;
+    Ok(received)
+}
+
+fn plan_job(args: &CreateBackupArgs, received: &ReceivedBackup) -> Result<BackupJob, CliError> {
+    let plan = &received.plan;
+    let mut recipients = args.recipient.clone();
+    if recipients.is_empty() {
+        let parsed: Result<_, _> = plan.recipients.iter().map(|key| key.parse()).collect();
+        recipients = parsed.map_err(|_| malformed_error("public key"))?;
+    }
+
+    let problem = Some(plan.attachments_problem.clone());
+    Ok(BackupJob {
+        id: (plan.backup_id.parse()).map_err(|_| malformed_error("backup id"))?,
+        kind: BackupKind::Manual,
+        recipients,
+        parts: received.parts.clone(),
+        attachments_problem: problem.filter(|problem| !problem.is_empty()),
+        state_bytes: received.head.bytes,
+        stop: CancellationToken::new(),
+    })
+}
+
+/// Writes the backup into the store. After a signal, it first aborts the uploads in progress.
+async fn write_backup(
+    context: &Context,
+    store: &BackupStore,
+    job: &BackupJob,
+    state: File,
+    (node, ticket): (&SourceNode, &str),
+) -> Result<WrittenBackup, CliError> {
+    let template = "{pos} archive files and attachments copied";
+    let bar = context
+        .output
+        .progress_bar(job.parts.len() as u64, template);
+    let mut writing = pin!(store.write_backup(job, stream_file(state), async |part| {
+        bar.inc(1);
+        node.open_part(ticket, part).await
+    }));
+
+    let written = tokio::select! {
+        written = &mut writing => written.map_err(CliError::from),
+        stopped = stop_signal() => {
+            job.stop.cancel();
+            if let Err(error @ BackupStoreError::AbortFailed { .. }) = writing.await {
+                context.output.print_note(&error.to_string());
+            }
+            Err(stopped)
+        }
+    };
+    bar.finish_and_clear();
+    written
+}
+
+impl SourceNode {
+    async fn open_part(&self, ticket: &str, part: &BackupPart) -> io::Result<Option<BlobStream>> {
+        let mut request = Request::new(api::ReadBackupPartRequest {
+            ticket: ticket.to_owned(),
+            name: part.to_string(),
+        });
+        *request.metadata_mut() = self.metadata.clone();
+
+        let stream = match self.client.clone().read_backup_part(request).await {
+            Ok(response) => response.into_inner(),
+            Err(status) if status.code() == Code::NotFound => return Ok(None),
+            Err(status) => return Err(io::Error::other(status.message())),
+        };
+        let chunks = stream.map(|chunk| match chunk {
+            Ok(chunk) => Ok(chunk.data),
+            Err(status) => Err(io::Error::other(status.message())),
+        });
+        Ok(Some(chunks.boxed()))
+    }
+}
+
+async fn update_lists(
+    context: &Context,
+    store: &BackupStore,
+    job: &BackupJob,
+    head: &api::BackupHead,
+    plan: api::BackupPlan,
+) -> Result<(), CliError> {
+    if head.has_erased_chats {
+        update_erased_list(context, store, &[]).await?;
+    }
+
+    let keys = ApiKeyList {
+        log_index: plan.api_keys_index,
+        fingerprints: plan.api_key_fingerprints,
+    };
+    Ok(store.write_api_keys(&job.id.lineage, &keys).await?)
+}
+
+fn format_backup(written: &BackupOutput) -> String {
+    let mut text = format!(
+        "{} contains '{}' up to log index {} ({}), from {}\nArchive files and attachments: {}, of which {} new.\n",
+        written.file,
+        written.head.cluster_id,
+        written.head.log_index,
+        rfc3339(written.head.state_at.to_millis()).unwrap_or_default(),
+        written.endpoint,
+        written.parts,
+        written.copied_parts,
+    );
+    if written.stale {
+        text += "It may be STALE: no majority confirmed that this node is current.\n";
+    }
+    if !written.encrypted {
+        text += "It is not encrypted. To encrypt backups: meridian backup keygen --help\n";
+    }
+    text + "To restore it: meridian backup restore --help"
+}

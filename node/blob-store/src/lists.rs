@@ -1,0 +1,107 @@
+//! Keeps two lists beside the backups, so that a restore does not undo later deletions.
+//!
+//! Writers only add files or delete superseded ones, so concurrent writers lose nothing.
+
+use std::collections::BTreeSet;
+
+use crate::{BackupStore, BackupStoreError, digest_name};
+
+const ERASED_EXTENSION: &str = ".erased";
+const KEYS_EXTENSION: &str = ".keys";
+
+/// The API keys that a cluster had at one moment.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ApiKeyList {
+    /// The log index of that moment.
+    pub log_index: u64,
+    /// A fingerprint of each key, which does not help to guess the key.
+    pub fingerprints: Vec<String>,
+}
+
+impl BackupStore {
+    /// Reads the ids of erased chats.
+    ///
+    /// # Errors
+    /// Fails if the store cannot be read.
+    pub async fn read_erased_chats(&self) -> Result<BTreeSet<String>, BackupStoreError> {
+        let mut ids = BTreeSet::new();
+        for key in self.list_keys(ERASED_EXTENSION).await? {
+            ids.extend(self.read_lines(&key).await?.unwrap_or_default());
+        }
+        Ok(ids)
+    }
+
+    /// Adds the ids that the list of erased chats lacks.
+    ///
+    /// # Errors
+    /// Fails if the store cannot be read or written.
+    pub async fn add_erased_chats(&self, ids: &BTreeSet<String>) -> Result<(), BackupStoreError> {
+        let known = self.read_erased_chats().await?;
+        let new: Vec<String> = ids.difference(&known).cloned().collect();
+        if new.is_empty() {
+            return Ok(());
+        }
+
+        let digest = digest_name(new.join("\n").as_bytes(), 8);
+        self.write_lines(&format!("chats-{digest}{ERASED_EXTENSION}"), &new)
+            .await
+    }
+
+    /// Reads the newest list of a cluster's API keys, if there is one.
+    ///
+    /// # Errors
+    /// Fails if the store cannot be read.
+    pub async fn read_api_keys(
+        &self,
+        lineage: &str,
+    ) -> Result<Option<ApiKeyList>, BackupStoreError> {
+        let Some(log_index) = self.list_key_indexes(lineage).await?.pop_last() else {
+            return Ok(None);
+        };
+
+        let key = key_list_name(lineage, log_index);
+        let fingerprints = self.read_lines(&key).await?;
+        Ok(Some(ApiKeyList {
+            log_index,
+            fingerprints: fingerprints
+                .ok_or_else(|| BackupStoreError::Missing(self.full_name(&key)))?,
+        }))
+    }
+
+    /// Replaces the list of a cluster's API keys, unless the stored one is newer.
+    ///
+    /// # Errors
+    /// Fails if the store cannot be read or written.
+    pub async fn write_api_keys(
+        &self,
+        lineage: &str,
+        list: &ApiKeyList,
+    ) -> Result<(), BackupStoreError> {
+        let stored = self.list_key_indexes(lineage).await?;
+        if stored.last() >= Some(&list.log_index) {
+            return Ok(());
+        }
+
+        let key = key_list_name(lineage, list.log_index);
+        self.write_lines(&key, &list.fingerprints).await?;
+        for log_index in stored {
+            // An old list that remains is never read.
+            let old = key_list_name(lineage, log_index);
+            let _ = self.blobs.delete_blob(&old).await;
+        }
+        Ok(())
+    }
+
+    async fn list_key_indexes(&self, lineage: &str) -> Result<BTreeSet<u64>, BackupStoreError> {
+        let keys = self.list_keys(KEYS_EXTENSION).await?;
+        let indexes = keys.iter().filter_map(|key| {
+            let (of, index) = key.strip_suffix(KEYS_EXTENSION)?.rsplit_once('-')?;
+            index.parse().ok().filter(|_| of == lineage)
+        });
+        Ok(indexes.collect())
+    }
+}
+
+fn key_list_name(lineage: &str, log_index: u64) -> String {
+    format!("{lineage}-{log_index:012}{KEYS_EXTENSION}")
+}

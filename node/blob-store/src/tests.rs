@@ -1,0 +1,375 @@
+//! Tests writing, reading and thinning backups in a directory.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
+
+use futures::{StreamExt as _, stream};
+use tempfile::TempDir;
+
+use crate::thinning::select_obsolete;
+use crate::*;
+
+const MINUTE_MS: i64 = 60_000;
+const HOUR_MS: i64 = 60 * MINUTE_MS;
+const DAY_MS: i64 = 24 * HOUR_MS;
+const KEEP_MS: i64 = 30 * DAY_MS;
+/// The content of the state and of every part.
+const CONTENT: &[u8] = b"a confidential word";
+
+fn content() -> BlobStream {
+    stream::iter([Ok(CONTENT.to_vec())]).boxed()
+}
+
+fn archive(number: u8) -> BackupPart {
+    BackupPart::Archive {
+        digest: vec![number],
+        bytes: CONTENT.len() as u64,
+    }
+}
+
+fn attachment(chat: &str) -> BackupPart {
+    BackupPart::attachment(chat, "visitor-1", CONTENT.len() as u64).unwrap()
+}
+
+fn id_at(at_ms: i64) -> BackupId {
+    BackupId {
+        cluster: "eu-1".into(),
+        at_ms,
+        log_index: at_ms as u64 / 1_000,
+        lineage: "aaaa".into(),
+        nonce: "n".into(),
+    }
+}
+
+fn job_at(at_ms: i64, parts: &[BackupPart]) -> BackupJob {
+    BackupJob {
+        id: id_at(at_ms),
+        kind: BackupKind::Scheduled,
+        recipients: Vec::new(),
+        parts: parts.to_vec(),
+        attachments_problem: None,
+        state_bytes: CONTENT.len() as u64,
+        stop: Default::default(),
+    }
+}
+
+fn stored_at(at_ms: i64, kind: BackupKind) -> StoredBackup {
+    let file = StoredFile {
+        key: id_at(at_ms).file_name(kind),
+        bytes: 1,
+        written_ms: at_ms,
+    };
+    StoredBackup::of_file(&file).unwrap()
+}
+
+struct StoreFixture {
+    dir: TempDir,
+    path: PathBuf,
+    store: BackupStore,
+}
+
+impl StoreFixture {
+    async fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("new/backups");
+        let store = BackupStore::new(&path).unwrap();
+        store.prepare().await.unwrap();
+        Self { dir, path, store }
+    }
+
+    async fn write(&self, job: &BackupJob) -> WrittenBackup {
+        let written = self
+            .store
+            .write_backup(job, content(), async |_| Ok(Some(content())));
+        written.await.unwrap()
+    }
+
+    async fn write_and_thin(&self, job: &BackupJob) {
+        self.write(job).await;
+        self.store.thin_backups(&job.id, KEEP_MS).await.unwrap();
+    }
+
+    async fn open(&self, key: Option<&Path>) -> Result<BackupReader, BackupStoreError> {
+        let identity = key.map(|key| BackupIdentity::read_file(key).unwrap());
+        BackupReader::open(&self.path, identity, self.dir.path()).await
+    }
+
+    async fn list_files(&self) -> Vec<String> {
+        let files = self.store.blobs.list_tree("").await.unwrap();
+        files.into_iter().map(|file| file.key).collect()
+    }
+
+    fn has_part(&self, part: &BackupPart) -> bool {
+        self.path.join(format!("parts-plain/{part}")).exists()
+    }
+}
+
+#[test]
+fn names_round_trip_and_never_leave_their_folder() {
+    let id = BackupId {
+        cluster: BackupId::cluster_label("a/b c-d"),
+        ..id_at(DAY_MS + 7_000)
+    };
+    let name = id.file_name(BackupKind::Manual);
+    assert_eq!(
+        name,
+        "a_b_c-d-19700102T000007Z-000000086407-aaaa-n-manual.backup"
+    );
+    assert_eq!(
+        BackupId::of_file(&name),
+        Some((id.clone(), BackupKind::Manual))
+    );
+    assert_eq!(BackupId::of_file("mine.backup"), None);
+    assert!(format!("../{id}").parse::<BackupId>().is_err());
+
+    for part in [archive(7), attachment("c1")] {
+        assert_eq!(part.to_string().parse::<BackupPart>().unwrap(), part);
+    }
+    for name in ["attachment.../x.y.1", "attachment.a/b.c.1", "archive./.1"] {
+        assert!(name.parse::<BackupPart>().is_err(), "{name}");
+    }
+}
+
+#[tokio::test]
+async fn only_the_private_key_opens_a_backup() {
+    let f = StoreFixture::new().await;
+    let [key, other] = ["key", "other"].map(|name| f.dir.path().join(name));
+    let mut job = job_at(DAY_MS, &[archive(1), attachment("c1")]);
+    job.recipients = vec![create_key_file(&key).unwrap()];
+    let next_recipient = create_key_file(&other).unwrap();
+    assert!(create_key_file(&key).is_err(), "a key is never replaced");
+    f.write(&job).await;
+
+    let files = f.list_files().await;
+    for path in files
+        .iter()
+        .map(|file| f.path.join(file))
+        .chain([key.clone()])
+    {
+        let text = String::from_utf8_lossy(&std::fs::read(&path).unwrap()).into_owned();
+        assert!(!text.contains("confidential"), "{path:?}");
+        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    }
+    let copy = f.dir.path().join("copy");
+    for (key, expected) in [(None, "is encrypted: give"), (Some(&*other), "another key")] {
+        let reader = f.open(key).await.unwrap();
+        let error = reader.download_state(&copy).await.unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+    let reader = f.open(Some(&key)).await.unwrap();
+    reader.download_state(&copy).await.unwrap();
+    assert_eq!(std::fs::read(&copy).unwrap(), CONTENT);
+
+    // After a change of keys, the new key alone is enough.
+    job.id = id_at(2 * DAY_MS);
+    job.recipients = vec![next_recipient];
+    assert_eq!(f.write(&job).await.copied_parts, 2);
+    let reader = f.open(Some(&other)).await.unwrap();
+    let mut read = Vec::new();
+    reader.read_part(&archive(1), &mut read).await.unwrap();
+    assert_eq!(read, CONTENT);
+}
+
+#[tokio::test]
+async fn copies_each_part_once() {
+    let f = StoreFixture::new().await;
+    let parts = [archive(1), attachment("c1"), attachment("c2")];
+
+    assert_eq!(f.write(&job_at(1_000, &parts[..2])).await.copied_parts, 2);
+    assert_eq!(f.write(&job_at(2_000, &parts[..2])).await.copied_parts, 0);
+    assert_eq!(f.write(&job_at(3_000, &parts)).await.copied_parts, 1);
+}
+
+#[tokio::test]
+async fn a_lost_archive_file_fails_the_backup_and_a_lost_attachment_does_not() {
+    let f = StoreFixture::new().await;
+    let job = job_at(1_000, &[archive(1)]);
+    let gone = f.store.write_backup(&job, content(), async |_| Ok(None));
+    assert!(gone.await.is_err());
+    let mut job = job_at(1_000, &[]);
+    job.state_bytes += 1;
+    let short = f.store.write_backup(&job, content(), async |_| Ok(None));
+    assert!(matches!(
+        short.await,
+        Err(BackupStoreError::Incomplete { .. })
+    ));
+    assert_eq!(f.list_files().await, [""; 0]);
+
+    let job = job_at(2_000, &[attachment("c1")]);
+    let deleted = f.store.write_backup(&job, content(), async |_| Ok(None));
+    assert!(deleted.await.unwrap().name.ends_with("-scheduled.backup"));
+    let job = job_at(3_000, &[attachment("c1")]);
+    let unreadable = f
+        .store
+        .write_backup(&job, content(), async |_| Err(io::Error::other("no mount")));
+    let unreadable = unreadable.await.unwrap();
+    assert!(unreadable.name.ends_with("-partial.backup"));
+    assert!(unreadable.attachments_problem.unwrap().contains("no mount"));
+}
+
+/// Thins `kept` as the newest of them would.
+fn thin(kept: &mut Vec<StoredBackup>) {
+    let now_ms = kept.last().unwrap().taken_ms();
+    let obsolete = select_obsolete(kept, now_ms, KEEP_MS).into_iter();
+    let obsolete: Vec<_> = obsolete.cloned().collect();
+    kept.retain(|backup| !obsolete.contains(backup));
+}
+
+#[test]
+fn a_hundred_days_of_backups_stay_few_and_leave_no_gap() {
+    let mut kept = Vec::new();
+    for now_ms in (0..100 * DAY_MS).step_by(15 * MINUTE_MS as usize) {
+        kept.push(stored_at(now_ms, BackupKind::Scheduled));
+        thin(&mut kept);
+
+        assert!(kept.len() <= 60, "{}", kept.len());
+        let oldest_age_ms = now_ms - kept[0].taken_ms();
+        assert!(oldest_age_ms < KEEP_MS && oldest_age_ms >= now_ms.min(KEEP_MS) - DAY_MS);
+        for pair in kept.windows(2) {
+            let gap_max_ms = match now_ms - pair[0].taken_ms() {
+                ..HOUR_MS => 15 * MINUTE_MS,
+                HOUR_MS..DAY_MS => HOUR_MS,
+                _ => DAY_MS,
+            };
+            assert!(pair[1].taken_ms() - pair[0].taken_ms() <= gap_max_ms);
+        }
+    }
+}
+
+#[test]
+fn thinning_spares_manual_backups_other_lineages_and_the_last_complete_one() {
+    let mut restored = stored_at(3 * MINUTE_MS, BackupKind::Scheduled);
+    restored.id.as_mut().unwrap().lineage = "bbbb".into();
+    let mut kept = vec![
+        stored_at(0, BackupKind::Manual),
+        stored_at(MINUTE_MS, BackupKind::Manual),
+        stored_at(2 * MINUTE_MS, BackupKind::Scheduled),
+        restored,
+        stored_at(2 * DAY_MS, BackupKind::Scheduled),
+    ];
+    thin(&mut kept);
+    assert_eq!(kept.len(), 5);
+
+    kept.push(stored_at(90 * DAY_MS, BackupKind::Partial));
+    thin(&mut kept);
+    let days: Vec<i64> = kept.iter().map(|b| b.taken_ms() / DAY_MS).collect();
+    assert_eq!(days, [2, 90]);
+}
+
+#[tokio::test]
+async fn a_cluster_time_far_ahead_expires_nothing() {
+    let f = StoreFixture::new().await;
+    let now_ms = UNIX_EPOCH.elapsed().unwrap().as_millis() as i64;
+
+    f.write(&job_at(now_ms - DAY_MS, &[])).await;
+    f.write_and_thin(&job_at(now_ms + 400 * DAY_MS, &[])).await;
+    assert_eq!(f.store.list().await.unwrap().len(), 2);
+}
+
+#[tokio::test]
+async fn a_part_stays_exactly_as_long_as_a_backup_needs_it() {
+    let f = StoreFixture::new().await;
+    let [erased, lasting, foreign] = [attachment("erased"), archive(1), archive(2)];
+    let mut other = job_at(0, std::slice::from_ref(&foreign));
+    other.id.cluster = "other".into();
+    f.write(&other).await;
+    f.write(&job_at(0, &[erased.clone(), lasting.clone()]))
+        .await;
+    let leftovers = [".unfinished-1".to_owned(), id_at(1_000).manifest_name()];
+    for name in &leftovers {
+        let file = File::create(f.path.join(name)).unwrap();
+        file.set_modified(UNIX_EPOCH).unwrap();
+    }
+
+    for day in 1..=30 {
+        assert!(f.has_part(&erased), "day {day}");
+        f.write_and_thin(&job_at(day * DAY_MS, std::slice::from_ref(&lasting)))
+            .await;
+    }
+    assert!(!f.has_part(&erased));
+    assert!(f.has_part(&lasting) && f.has_part(&foreign));
+    assert!(leftovers.iter().all(|name| !f.path.join(name).exists()));
+}
+
+#[tokio::test]
+async fn a_renamed_backup_keeps_its_parts() {
+    let f = StoreFixture::new().await;
+    let name = f.write(&job_at(0, &[archive(1)])).await.name;
+    std::fs::rename(f.path.join(name), f.path.join("mine.backup")).unwrap();
+
+    let job = job_at(40 * DAY_MS, &[]);
+    f.write(&job).await;
+    let error = f.store.thin_backups(&job.id, KEEP_MS).await.unwrap_err();
+    assert!(error.to_string().contains("mine.backup has no"), "{error}");
+    assert!(f.has_part(&archive(1)));
+}
+
+#[tokio::test]
+async fn a_sweep_spares_the_parts_of_a_backup_in_progress() {
+    let f = StoreFixture::new().await;
+    let job = job_at(0, &[archive(1), attachment("c1")]);
+
+    let written = f.store.write_backup(&job, content(), async |_| {
+        f.store.sweep_parts(&id_at(1_000)).await.unwrap();
+        Ok(Some(content()))
+    });
+    written.await.unwrap();
+    assert!(job.parts.iter().all(|part| f.has_part(part)));
+}
+
+#[tokio::test]
+async fn a_backup_does_not_rely_on_a_part_that_a_sweep_is_deleting() {
+    let f = StoreFixture::new().await;
+    f.write(&job_at(0, &[archive(1)])).await;
+    let marker = f.path.join("other.sweep");
+    File::create(&marker).unwrap();
+
+    let job = job_at(1_000, &[archive(1)]);
+    let sweep = async {
+        // This lets a writer that ignores the marker get ahead.
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        std::fs::remove_file(f.path.join(format!("parts-plain/{}", archive(1)))).unwrap();
+        std::fs::remove_file(&marker).unwrap();
+    };
+    tokio::join!(f.write(&job), sweep);
+    assert!(f.has_part(&archive(1)));
+}
+
+#[tokio::test]
+async fn an_empty_new_cluster_does_not_pass_for_the_newest_backup() {
+    let f = StoreFixture::new().await;
+    assert!(matches!(
+        f.open(None).await,
+        Err(BackupStoreError::Empty(_))
+    ));
+    f.write(&job_at(DAY_MS, &[])).await;
+    let newest = f.write(&job_at(2 * DAY_MS, &[])).await.name;
+    assert!(f.open(None).await.unwrap().full_name().ends_with(&newest));
+
+    let mut empty = job_at(3 * DAY_MS, &[]);
+    empty.id.log_index = 4;
+    empty.id.lineage = "bbbb".into();
+    f.write(&empty).await;
+    let error = f.open(None).await.err().unwrap().to_string();
+    assert!(error.contains(&newest), "{error}");
+}
+
+#[tokio::test]
+async fn an_older_list_of_keys_never_replaces_a_newer_one() {
+    let f = StoreFixture::new().await;
+    let lists = [5, 9, 7].map(|log_index| ApiKeyList {
+        log_index,
+        fingerprints: vec![format!("key{log_index}")],
+    });
+    for list in &lists {
+        f.store.write_api_keys("aaaa", list).await.unwrap();
+    }
+
+    let read = f.store.read_api_keys("aaaa").await.unwrap();
+    assert_eq!(read.as_ref(), Some(&lists[1]));
+    assert_eq!(f.store.read_api_keys("bbbb").await.unwrap(), None);
+    assert_eq!(f.list_files().await.len(), 1);
+}

@@ -1,0 +1,198 @@
+//! Thins and expires backups, and sweeps the parts that no backup needs.
+//!
+//! Several processes may write and sweep at once. A writer stores its manifest, then looks for
+//! markers. A sweep stores its marker, then looks for manifests. At least one sees the other.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::directory::UNFINISHED_PREFIX;
+use crate::names::MANIFEST_EXTENSION;
+use crate::{BackupId, BackupKind, BackupStore, BackupStoreError, StoredBackup};
+
+const HOUR_MS: i64 = 3_600_000;
+const DAY_MS: i64 = 24 * HOUR_MS;
+/// An unfinished file or backup of this age belongs to a process that was killed.
+const ABANDONED_MS: i64 = 7 * DAY_MS;
+
+const MARKER_EXTENSION: &str = ".sweep";
+/// Parts that a sweep deletes under one marker.
+const SWEEP_BATCH: usize = 1_000;
+const DELETIONS_MAX: usize = 16;
+/// A sweep sends no deletion later than this after it began to write its marker.
+const MARKER_LIFETIME: Duration = Duration::from_secs(60);
+const MARKER_POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Selects the obsolete ones among a cluster's backups, which are sorted oldest first.
+///
+/// Keeps all of the last hour, the last of each hour for a day, and then the last of each day.
+/// Manual backups only expire. The newest complete backup always stays.
+pub(crate) fn select_obsolete(
+    backups: &[StoredBackup],
+    now_ms: i64,
+    keep_ms: i64,
+) -> Vec<&StoredBackup> {
+    let newest_complete = backups.iter().rfind(|b| b.kind != BackupKind::Partial);
+
+    let mut periods = BTreeSet::new();
+    let mut obsolete = Vec::new();
+    for backup in backups.iter().rev() {
+        let age_ms = now_ms - backup.taken_ms();
+        let period_ms = if age_ms < DAY_MS { HOUR_MS } else { DAY_MS };
+        // A restored cluster, or a trial of one, must not displace the backups of the original.
+        let lineage = backup.id.as_ref().map(|id| &id.lineage);
+        let period = backup.taken_ms().div_euclid(period_ms);
+        let is_last_of_period = periods.insert((lineage, backup.kind, period_ms, period));
+
+        let is_wanted = age_ms < HOUR_MS || backup.kind == BackupKind::Manual || is_last_of_period;
+        if Some(backup) != newest_complete && (age_ms >= keep_ms || !is_wanted) {
+            obsolete.push(backup);
+        }
+    }
+    obsolete
+}
+
+impl BackupStore {
+    /// Thins the backups of the cluster that has just written `written`, and deletes those that are
+    /// `keep_ms` older. Returns the full names of the deleted backups. Renamed backups stay.
+    ///
+    /// # Errors
+    /// Fails if the store cannot be read or rejects a deletion.
+    pub async fn thin_backups(
+        &self,
+        written: &BackupId,
+        keep_ms: i64,
+    ) -> Result<Vec<String>, BackupStoreError> {
+        let mut backups = self.list().await?;
+        backups.retain(|b| {
+            b.id.as_ref()
+                .is_some_and(|id| id.cluster == written.cluster)
+        });
+        let manifest = written.manifest_name();
+        let Some(own) = backups.iter().find(|b| b.manifest_name() == manifest) else {
+            return Ok(Vec::new());
+        };
+        let now_ms = own.taken_ms();
+
+        let obsolete = select_obsolete(&backups, now_ms, keep_ms);
+        for backup in &obsolete {
+            self.blobs.delete_blob(&backup.file.key).await?;
+            self.blobs.delete_blob(&backup.manifest_name()).await?;
+        }
+
+        // A sweep may read every manifest, so it runs about once a day.
+        let today = now_ms.div_euclid(DAY_MS);
+        let mut others = backups.iter().filter(|backup| *backup != own);
+        let is_first_today = others.all(|b| b.taken_ms().div_euclid(DAY_MS) != today);
+        if is_first_today || obsolete.iter().any(|b| now_ms - b.taken_ms() >= keep_ms) {
+            self.delete_abandoned_files(now_ms).await?;
+            self.sweep_parts(written).await?;
+        }
+
+        let deleted = obsolete.iter().map(|b| self.full_name(&b.file.key));
+        Ok(deleted.collect())
+    }
+
+    /// Deletes the leftovers of killed writers. Fails if a backup has lost its manifest.
+    async fn delete_abandoned_files(&self, now_ms: i64) -> Result<(), BackupStoreError> {
+        let files = self.list_root().await?;
+        let keys: BTreeSet<&String> = files.iter().map(|file| &file.key).collect();
+        let mut used = BTreeSet::new();
+        for backup in files.iter().filter_map(StoredBackup::of_file) {
+            if !keys.contains(&backup.manifest_name()) {
+                let name = self.full_name(&backup.file.key);
+                return Err(BackupStoreError::MissingManifest(name));
+            }
+            used.insert(backup.manifest_name());
+        }
+
+        for file in &files {
+            let is_unfinished = file.key.starts_with(UNFINISHED_PREFIX)
+                || (BackupId::of_manifest(&file.key).is_some() && !used.contains(&file.key));
+            if is_unfinished && now_ms - file.written_ms >= ABANDONED_MS {
+                self.blobs.delete_blob(&file.key).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes the parts that no manifest names.
+    pub(crate) async fn sweep_parts(&self, written: &BackupId) -> Result<(), BackupStoreError> {
+        let mut unused = BTreeSet::new();
+        for folder in self.list_part_folders().await? {
+            let files = self.blobs.list_tree(&folder).await?.into_iter();
+            unused.extend(files.map(|file| format!("{folder}/{}", file.key)));
+        }
+        let mut manifests = BTreeSet::new();
+        self.exclude_needed(&mut unused, &mut manifests).await?;
+
+        while !unused.is_empty() {
+            let marker = format!("{written}-{}{MARKER_EXTENSION}", unused.len());
+            let batch = self.delete_batch(&marker, &mut unused, &mut manifests);
+            // After a failure the marker stays, because deletions may still be in flight.
+            timeout(MARKER_LIFETIME, batch)
+                .await
+                .map_err(|_| BackupStoreError::Store {
+                    place: self.full_name(""),
+                    why: "deleting unused parts timed out".to_owned(),
+                })??;
+            self.blobs.delete_blob(&marker).await?;
+        }
+        Ok(())
+    }
+
+    async fn delete_batch(
+        &self,
+        marker: &str,
+        unused: &mut BTreeSet<String>,
+        manifests: &mut BTreeSet<String>,
+    ) -> Result<(), BackupStoreError> {
+        self.write_lines(marker, &[]).await?;
+        self.exclude_needed(unused, manifests).await?;
+
+        let batch = std::iter::from_fn(|| unused.pop_first()).take(SWEEP_BATCH);
+        stream::iter(batch)
+            .map(Ok)
+            .try_for_each_concurrent(DELETIONS_MAX, |key| async move {
+                self.blobs.delete_blob(&key).await
+            })
+            .await
+    }
+
+    /// Removes from `unused` the parts of every manifest that is not yet in `read`.
+    async fn exclude_needed(
+        &self,
+        unused: &mut BTreeSet<String>,
+        read: &mut BTreeSet<String>,
+    ) -> Result<(), BackupStoreError> {
+        for manifest in self.list_keys(MANIFEST_EXTENSION).await? {
+            if unused.is_empty() || !read.insert(manifest.clone()) {
+                continue;
+            }
+            for key in self.read_lines(&manifest).await?.unwrap_or_default() {
+                unused.remove(&key);
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits for the sweeps that may have missed the caller's manifest.
+    pub(crate) async fn wait_for_sweeps(&self) -> Result<(), BackupStoreError> {
+        let mut markers = self.list_keys(MARKER_EXTENSION).await?;
+        let deadline = Instant::now() + 2 * MARKER_LIFETIME;
+        while !markers.is_empty() && Instant::now() < deadline {
+            sleep(MARKER_POLL_INTERVAL).await;
+            let current = self.list_keys(MARKER_EXTENSION).await?;
+            markers.retain(|marker| current.contains(marker));
+        }
+
+        for marker in markers {
+            // Its sweep has failed. A marker that stays only delays the next backup too.
+            let _ = self.blobs.delete_blob(&marker).await;
+        }
+        Ok(())
+    }
+}

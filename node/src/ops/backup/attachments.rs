@@ -1,0 +1,74 @@
+//! Finds the attachments that the chats of a backup have.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use meridian_proto::log::v1 as log;
+use meridian_raft::backup::{RestoreError, visit_archive_file};
+use meridian_routing::ids::ChatId;
+use meridian_routing::model::conversation::{Attachment, ScanVerdict};
+use meridian_storage::archive::unpack_block;
+
+use super::VerifiedBackup;
+use crate::engine::convert::archive::{chat_of_key, entries_prefix};
+use crate::engine::convert::conversation::decode_entry;
+
+/// An attachment that a message names.
+#[derive(Clone, Debug)]
+pub struct SentFile {
+    /// The message's chat.
+    pub chat: ChatId,
+    /// The file's id, length and digest.
+    pub attachment: Attachment,
+}
+
+impl VerifiedBackup {
+    /// Verifies the archive files in `archive_folder`, and lists the attachments of all messages.
+    /// Leaves out the chats in `erased`, and those that the backup marks as erased.
+    ///
+    /// # Errors
+    /// An archive file is missing or damaged.
+    pub fn list_sent_files(
+        &self,
+        archive_folder: &Path,
+        erased: &BTreeSet<ChatId>,
+    ) -> Result<Vec<SentFile>, RestoreError> {
+        let mut files = BTreeMap::new();
+        for file in &self.header().archive {
+            visit_archive_file(archive_folder, file, |path, block| {
+                for bundle in unpack_block(path, block)? {
+                    note_rows(&mut files, bundle.records);
+                }
+                Ok(())
+            })?;
+        }
+        self.file.read_records(|frame| {
+            if frame.family() == log::Family::History {
+                note_rows(&mut files, frame.records);
+            }
+            Ok(())
+        })?;
+
+        let mut files: Vec<SentFile> = files.into_values().collect();
+        files.retain(|file| !erased.contains(&file.chat) && !self.tombstones.contains(&file.chat));
+        Ok(files)
+    }
+}
+
+/// Notes the attachment of each entry. A later row of the same entry overrides an earlier one.
+fn note_rows(files: &mut BTreeMap<Vec<u8>, SentFile>, rows: Vec<log::KeyValue>) {
+    for row in rows {
+        let chat = chat_of_key(&row.key);
+        let Some(chat) = chat.filter(|chat| row.key.starts_with(&entries_prefix(chat))) else {
+            continue;
+        };
+
+        let entry = decode_entry(&row.value).ok();
+        match entry.and_then(|entry| entry.content?.attachment) {
+            Some(attachment) if attachment.verdict != ScanVerdict::Blocked => {
+                files.insert(row.key, SentFile { chat, attachment })
+            }
+            _ => files.remove(&row.key),
+        };
+    }
+}
