@@ -1,11 +1,11 @@
-// Draws the chat button on a website, and loads the chat in a frame when it is needed.
+// Draws the chat button, and loads the chat in a frame. See docs/internals/pages.md.
 (() => {
   let script = /** @type {HTMLScriptElement} */ (document.currentScript);
   const globals = /** @type {Record<string, any>} */ (window);
-  // Some sites run the tag again on every page.
-  if (globals.meridianChat) return globals.meridianChat.refresh();
+  const home = new URL(script.src).origin;
+  // Each node may have a tag, and some sites run them again on every page.
+  if (globals.meridianChat) return globals.meridianChat.addNode(home);
 
-  const { origin } = new URL(script.src);
   /** Reads an option. Tag managers drop attributes, so the address may hold it. */
   const read = (/** @type {string} */ name) =>
     script.getAttribute(`data-${name}`) ?? new URL(script.src).searchParams.get(name) ?? undefined;
@@ -14,7 +14,6 @@
   if (!widget) return complain('the script tag needs data-widget="ID", or ?widget=ID in its src');
 
   const language = read("language");
-  const address = `${origin}/embed/${widget}`;
   const flag = `meridian-chat-${widget}`;
   const styles = new CSSStyleSheet();
   styles.replaceSync(`
@@ -53,6 +52,8 @@
   const badge = document.createElement("b");
   const frame = document.createElement("iframe");
   const observer = new MutationObserver(() => host.isConnected || place(document.documentElement));
+  const nodes = new Set();
+  let origin = home;
   let ready = false;
   let wanted = false;
   let loadTimer = 0;
@@ -71,7 +72,7 @@
   /** @param {object} message */
   const post = (message) => frame.contentWindow?.postMessage(message, origin);
 
-  /** Returns "chat", "sign-out" or nothing. */
+  /** Returns the last frame's origin, "sign-out" or nothing. */
   function readFlag() {
     const pair = document.cookie.split("; ").find((pair) => pair.startsWith(`${flag}=`));
     return pair?.split("=")[1];
@@ -107,7 +108,6 @@
     if (ready) post({ type: "shown", open, focus });
   }
 
-  /** Shows the unread count on the button and in the tab's title. */
   function drawUnread(count = "") {
     badge.textContent = count;
     // A framework may still compare the title with its own.
@@ -121,20 +121,39 @@
 
   function load() {
     if (frame.parentNode) return;
+    frame.src = `${origin}/embed/${widget}${language ? `?language=${encodeURIComponent(language)}` : ""}`;
     root.append(frame);
     clearTimeout(loadTimer);
     loadTimer = setTimeout(giveUp, 30_000);
+    if (nodes.size > 1) checkNode();
+  }
+
+  const readSettings = async (node = "", query = "") =>
+    (await import(`${node}/embed/${widget}/launcher${query}`)).default;
+
+  /** Loads the frame from another node if its own does not answer. */
+  function checkNode() {
+    let isFound = false;
+    async function ask(node = origin) {
+      const { code } = await readSettings(node, `?${Date.now()}`).catch(() => ({ code: 1 }));
+      if (code || isFound || ready) return;
+      isFound = true;
+      if (node === origin) return;
+      origin = node;
+      reload();
+    }
+    ask();
+    setTimeout(() => isFound || nodes.forEach(ask), 1500);
   }
 
   /** Lets the next click try again. */
   function giveUp() {
-    complain(`${address} does not load; check the network, and frame-src in the security policy`);
+    complain(`${frame.src} does not load; check the network, and frame-src in the security policy`);
     wanted = false;
     frame.remove();
     draw();
   }
 
-  /** Discards the frame with all that it shows, and loads a new one. */
   function reload() {
     ready = false;
     frame.remove();
@@ -175,10 +194,9 @@
     if (ready) sendContext(true);
   }
 
-  /** Takes the options and the token from the current page's tag. */
   function readTag() {
     script =
-      [...document.scripts].findLast(({ src }) => src.startsWith(`${origin}/widget.js`)) ?? script;
+      [...document.scripts].findLast(({ src }) => src.startsWith(`${home}/widget.js`)) ?? script;
     const found = script.dataset.visitor;
     if (found === tagToken) return;
     tagToken = found;
@@ -251,8 +269,8 @@
       observer.observe(node, { childList: true });
   }
 
-  /** @param {{ color?: string, texts?: { language?: string, key?: string, text?: string }[], code?: string, message?: string }} settings */
-  function start({ color, texts = [], code, message }) {
+  /** @param {{ color?: string, texts?: { language?: string, key?: string, text?: string }[], nodes?: string[], code?: string, message?: string }} settings */
+  function start({ color, texts = [], nodes: others = [], code, message }) {
     if (message && code !== "unavailable") return complain(message);
 
     const tags = [language ?? [], navigator.languages].flat();
@@ -282,11 +300,14 @@
       button.style.color = 0.2126 * red + 0.7152 * green + 0.0722 * blue > 0.179 ? "#000" : "#fff";
     }
 
-    // React tolerates a foreign element only at the end of <body>, which may hide or distort it.
+    // React tolerates a foreign element only in <body>.
     const { display, transform } = getComputedStyle(document.body);
     place(display === "none" || transform !== "none" ? document.documentElement : document.body);
-    // A visitor who has written loads the chat hidden, to stay connected and count unread messages.
-    if (readFlag()) load();
+    for (const node of others) nodes.add(node);
+    const used = readFlag() ?? "";
+    if (nodes.has(used) && !frame.parentNode) origin = used;
+    // The hidden frame counts unread messages.
+    if (used) load();
   }
 
   addEventListener("message", ({ data, source, origin: sender }) => {
@@ -310,7 +331,7 @@
     }
     if (data.type === "unread") drawUnread(String(data.count || ""));
     if (data.type === "used" && readFlag() !== "sign-out") {
-      writeFlag("chat");
+      writeFlag(origin);
       tryStorage((storage) => storage.setItem(flag, "1"));
     }
   });
@@ -318,24 +339,30 @@
   visualViewport?.addEventListener("resize", fitViewport);
   visualViewport?.addEventListener("scroll", fitViewport);
 
-  frame.src = address + (language ? `?language=${encodeURIComponent(language)}` : "");
   frame.allow = "autoplay";
   badge.ariaLive = "polite";
   button.onclick = open;
   root.adoptedStyleSheets = [styles];
   root.append(button);
-  readTag();
   fitViewport();
-  globals.meridianChat = { open, close, identify, refresh, reset };
 
   const parsed = new Promise((resolve) => {
     if (document.readyState === "loading") addEventListener("DOMContentLoaded", resolve);
     else resolve(null);
   });
-  // A module needs no entry in the site's security policy beyond that of this script.
-  const launcher = import(`${address}/launcher`).then(
-    (module) => module.default,
-    () => ({}),
-  );
-  Promise.all([launcher, parsed]).then(([settings]) => start(settings));
+  let isStarted = false;
+
+  /** @param {string} node */
+  async function addNode(node) {
+    refresh();
+    nodes.add(node);
+    if (isStarted) return;
+    const settings = await readSettings(node).catch(() => ({}));
+    await parsed;
+    if (isStarted) return;
+    isStarted = true;
+    start(settings);
+  }
+  globals.meridianChat = { open, close, identify, refresh, reset, addNode };
+  addNode(home);
 })();

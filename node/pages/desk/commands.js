@@ -1,5 +1,6 @@
 // Every action of the desk. Buttons, keys and the palette share these lists.
 import { computed } from "@preact/signals";
+import { reloadPage } from "../shared/api.js";
 import { isComposing } from "../shared/composer.js";
 import { tags } from "../shared/elements.js";
 import { signOut } from "../shared/session.js";
@@ -150,7 +151,7 @@ function confirmStop(action, /** @type {() => unknown} */ submit) {
 async function stopAndSignOut() {
   if (work.phase.value === "working") await work.stopWork();
   await signOut();
-  location.reload();
+  reloadPage();
 }
 
 /** Lists all commands except those of an offer. @returns {Command[]} */

@@ -2,7 +2,7 @@
 import { effect, signal } from "@preact/signals";
 import { h, render } from "preact";
 import { useLayoutEffect } from "preact/hooks";
-import { ApiError, retry } from "../shared/api.js";
+import { ApiError, reloadPage, retry } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
 import { reloadOnNewVersion, resumeSession } from "../shared/session.js";
 import { formatDuration } from "../shared/words.js";
@@ -54,7 +54,7 @@ async function loadDesk() {
     await retry(refreshDesk);
   } catch (error) {
     // Nothing of the previous person may remain for the next.
-    if (isLoaded.value) return location.reload();
+    if (isLoaded.value) return reloadPage();
     signedOut.value = { error: /denied/.test(ApiError.from(error).code) ? "no_role" : "expired" };
     return;
   }

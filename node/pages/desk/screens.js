@@ -1,5 +1,5 @@
 // The screens without a chat: sign-in, the start of work, and the empty desk.
-import { ApiError } from "../shared/api.js";
+import { ApiError, locate } from "../shared/api.js";
 import { icon, tags } from "../shared/elements.js";
 import { signIn } from "../shared/session.js";
 import { chats } from "./chats.js";
@@ -30,7 +30,7 @@ export function SignInScreen({ onSignIn }) {
   const hasOidc = document.documentElement.dataset.oidc === "true";
   const oidc = {
     label: t("signInOidc"),
-    run: () => location.assign(`${location.pathname}/sign-in`),
+    run: () => location.assign(locate(`${location.pathname}/sign-in`)),
   };
 
   /** @param {Event & { currentTarget: HTMLFormElement }} event */

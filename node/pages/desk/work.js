@@ -1,6 +1,6 @@
 // The agent's session: presence, offers, and the way back after a broken stream.
 import { batch, computed, effect, signal, untracked } from "@preact/signals";
-import { ApiError, call, watch } from "../shared/api.js";
+import { ApiError, call, nodes, watch } from "../shared/api.js";
 import { parseTimestamp, toDuration } from "../shared/time.js";
 import { notify, requestNotifications } from "./alerts.js";
 import { ChatFeed, findChat, getConversationId, hasAgent, isPaused, selectedId } from "./chats.js";
@@ -58,6 +58,9 @@ const answered = new WeakSet();
 
 /** @param {DeskOffer} offer */
 export const isAnswered = (offer) => answered.has(offer);
+
+// A new session withdraws the offers.
+if (nodes) nodes.page.isBusy = () => offers.value.length > 0;
 
 /** Returns the session for a write. Throws once the session is over, which ends all retries. */
 function getSession() {

@@ -1,6 +1,6 @@
 // The surroundings of the chat: the loader on the website, the visitor's identity, the tab's memory.
 import { signal } from "@preact/signals";
-import { credentials, fetchChecked, retry } from "../shared/api.js";
+import { credentials, fetchChecked, reloadPage, retry } from "../shared/api.js";
 
 /**
  * The loader's description of the page.
@@ -153,7 +153,7 @@ function startAgain() {
   isLeaving = true;
   document.body.hidden = true;
   if (isFramed) postToSite({ type: "reload" });
-  else location.reload();
+  else reloadPage();
 }
 
 /** Revokes the browser's identity, and deletes all that the widget has stored. */

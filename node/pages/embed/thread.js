@@ -1,5 +1,6 @@
 // The messages and events of all the visitor's chats, with their dates.
 import { h } from "preact";
+import { locate } from "../shared/api.js";
 import { FilePreview } from "../shared/composer.js";
 import { renderContent, renderDate, stripDirection } from "../shared/content.js";
 import { tags } from "../shared/elements.js";
@@ -44,8 +45,9 @@ export function nameAuthor({ name = t("supervisor"), role } = {}) {
   return role === "AUTHOR_ROLE_BOT" ? t("bot", { name }) : stripDirection(name);
 }
 
-/** Draws a decorative picture. A broken one disappears. @param {string} style @param {string} [src] */
-export function drawPicture(style, src) {
+/** Draws a decorative picture. A broken one disappears. @param {string} style @param {string} [url] */
+export function drawPicture(style, url) {
+  const src = locate(url);
   const onError = (/** @type {{ currentTarget: HTMLElement }} */ event) =>
     (event.currentTarget.hidden = true);
   return src && img({ key: src, class: style, src, alt: "", onError });

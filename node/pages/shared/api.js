@@ -5,6 +5,16 @@ import { parseDuration } from "./time.js";
 /** The prefix of all calls. It selects the page's cookie. */
 export const API = `${location.pathname}/api`;
 
+const { dataset } = document.documentElement;
+/** The choice of a node, if the other nodes accept this page's origin. */
+export const nodes = `${dataset.nodes} ${dataset.public}`.split(" ").includes(location.origin)
+  ? await import("./nodes.js")
+  : undefined;
+
+/** Returns the address of a path at the current node. */
+export const locate = (path = "") => (path[0] === "/" ? (nodes?.origin ?? "") + path : path);
+export const reloadPage = () => (nodes ?? location).reload();
+
 /** The version of the pages on the node that answered last. */
 export let nodeVersion = "";
 
@@ -45,10 +55,13 @@ export class ApiError extends Error {
   }
 }
 
-/** @param {number} attempt @param {ApiError} error */
-function backOff(attempt, error) {
+/** @param {number} attempt @param {ApiError} error @param {Promise<void>} [wakeUp] */
+function backOff(attempt, error, wakeUp) {
   const ms = Math.min(250 * 2 ** attempt, 2000) * (0.5 + Math.random());
-  return new Promise((resolve) => setTimeout(resolve, Math.max(ms, error.retryMs)));
+  return new Promise((resolve) => {
+    setTimeout(resolve, Math.max(ms, error.retryMs));
+    if (error.code !== "resource_exhausted") wakeUp?.then(resolve);
+  });
 }
 
 /** Returns a random id. Frames in an `http:` website lack `crypto.randomUUID`. */
@@ -66,7 +79,10 @@ export function createId() {
  */
 export async function fetchChecked(url, options = {}, chatId = url.match(/chat_id=([^&]*)/)?.[1]) {
   const send = () =>
-    fetch(url, { ...options, headers: { ...credentials.getHeaders(chatId), ...options.headers } });
+    (nodes?.send ?? fetch)(url, {
+      ...options,
+      headers: { ...credentials.getHeaders(chatId), ...options.headers },
+    });
   try {
     let response = await send();
     if (response.status === 401 && (await credentials.renew())) response = await send();
@@ -117,6 +133,7 @@ export async function call(method, request) {
  */
 export async function retry(action, onRetry) {
   for (let attempt = 0; ; attempt++) {
+    const wakeUp = nodes?.recovery.next;
     try {
       return await action();
     } catch (error) {
@@ -124,7 +141,7 @@ export async function retry(action, onRetry) {
       // An agent is also fenced while the desk resumes its session.
       if (!error.transient && error.reason !== "SESSION_FENCED") throw error;
       onRetry?.(error);
-      await backOff(attempt, error);
+      await backOff(attempt, error, wakeUp);
     }
   }
 }
@@ -164,6 +181,7 @@ export function watch(method, buildRequest, onMessage, { onEnd, silenceMs = 20_0
   async function follow() {
     for (let attempt = 0, ticket = ""; !isEnded(); attempt++) {
       const poll = ticket || (performance.now() < pollUntil ? "1" : "");
+      const wakeUp = nodes?.move.next;
       let error = new ApiError({});
       let isBuffered = false;
       let watchdog = setTimeout(
@@ -183,6 +201,7 @@ export function watch(method, buildRequest, onMessage, { onEnd, silenceMs = 20_0
           if (type === "error") throw new ApiError(data);
           clearTimeout(watchdog);
           watchdog = setTimeout(reconnect, silenceMs);
+          nodes?.hear();
           attempt = 0;
           state.value = "live";
           // A bug in the handler must not look like a network error.
@@ -199,10 +218,11 @@ export function watch(method, buildRequest, onMessage, { onEnd, silenceMs = 20_0
       if (isBuffered) pollUntil = performance.now() + POLLING_MS;
       if (isBuffered || ticket) continue;
       state.value = "broken";
-      await backOff(attempt, error);
+      await backOff(attempt, error, wakeUp);
     }
   }
 
+  nodes?.guardStream(state, reconnect);
   follow().then((error) => {
     if (isEnded()) return;
     close();

@@ -2,7 +2,7 @@
 import { signal, useSignal } from "@preact/signals";
 import { h } from "preact";
 import { useEffect, useRef } from "preact/hooks";
-import { fetchChecked } from "./api.js";
+import { fetchChecked, locate } from "./api.js";
 import { tags } from "./elements.js";
 import { locale } from "./words.js";
 
@@ -39,17 +39,17 @@ export function formatSize(bytes) {
 
 /** The library that finds links. It is large, so it loads with the first address. */
 const linkify = signal(/** @type {typeof import("linkifyjs") | undefined} */ (undefined));
-/** @type {Promise<unknown> | undefined} */
-let loading;
 
 /** @param {string} text */
 function findLinks(text) {
   if (!/https?:\/\/|www\./i.test(text)) return [];
 
-  loading ??= import(import.meta.resolve("../vendor/linkify.mjs")).then(
-    (library) => (linkify.value = library),
-    () => (loading = undefined),
-  );
+  if (!linkify.value) {
+    import(locate(new URL("../vendor/linkify.mjs", import.meta.url).pathname)).then(
+      (library) => (linkify.value = library),
+      () => {},
+    );
+  }
   const links = linkify.value?.find(text, "url", { defaultProtocol: "https" }) ?? [];
   return links.filter(({ value, href, end }) => {
     // Without a scheme, the library ends a host at the last top-level domain that it knows.
@@ -149,7 +149,7 @@ function renderFile({ attachment }, { t, fileUrl = "", onError }) {
   return p(
     { class: "file" },
     a(
-      { href: fileUrl, download: name, onClick },
+      { href: locate(fileUrl), download: name, onClick },
       isPicture(attachment.mediaType) && h(Picture, { url: fileUrl }),
       bdi({}, name),
     ),

@@ -1,5 +1,5 @@
 // Sign-in and upgrades of desk and wallboard.
-import { fetchChecked, nodeVersion, retry } from "./api.js";
+import { fetchChecked, nodeVersion, nodes, reloadPage, retry } from "./api.js";
 
 /** @param {string} path @param {RequestInit} [options] */
 function fetchPagePath(path, options) {
@@ -13,8 +13,15 @@ export async function signIn(key) {
   await fetchPagePath("sign-in", { method: "POST", headers });
 }
 
+/** Ends the session. It outlasts a change of node. */
 export async function signOut() {
-  await fetchPagePath("sign-out", { method: "POST" });
+  const deadline = Date.now() + 10_000;
+  await retry(
+    () => fetchPagePath("sign-out", { method: "POST" }),
+    (error) => {
+      if (Date.now() > deadline) throw error;
+    },
+  );
 }
 
 /**
@@ -32,13 +39,14 @@ export async function resumeSession() {
 }
 
 /**
- * Reloads if the nodes have another version, unless a field has unsent text. It checks only once a
- * minute, because the nodes disagree during a rolling upgrade.
+ * Reloads if the nodes have another version or other addresses, unless a field has unsent text. It
+ * checks only once a minute, because the nodes disagree during a rolling upgrade.
  * @param {() => boolean} [mayReload]
  */
 export function reloadOnNewVersion(mayReload = () => true) {
-  setInterval(() => {
+  setInterval(async () => {
+    const isOutdated = !import.meta.url.includes(nodeVersion) || (await nodes?.isOutdated());
     const writing = [...document.querySelectorAll("textarea")].some((field) => field.value);
-    if (!import.meta.url.includes(nodeVersion) && !writing && mayReload()) location.reload();
+    if (isOutdated && !writing && mayReload()) reloadPage();
   }, 60_000);
 }

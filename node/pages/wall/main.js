@@ -1,7 +1,7 @@
 // The wallboard: sign-in, the stream of figures, and the layout.
 import { signal } from "@preact/signals";
 import { h, render } from "preact";
-import { ApiError, watch } from "../shared/api.js";
+import { ApiError, locate, watch } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
 import { reloadOnNewVersion, resumeSession, signIn } from "../shared/session.js";
 import { parseDuration, parseTimestamp, toTimestamp } from "../shared/time.js";
@@ -54,7 +54,8 @@ function drawSignIn() {
     ),
     p({ role: "alert", class: "now" }, signInError.value),
     button({ class: "primary" }, t("signIn")),
-    document.documentElement.dataset.oidc === "true" && a({ href: "/wall/sign-in" }, t("company")),
+    document.documentElement.dataset.oidc === "true" &&
+      a({ href: locate("/wall/sign-in") }, t("company")),
   );
 }
 

@@ -251,6 +251,10 @@ impl State {
                 }
                 Ok(Answer::Done)
             }
+            Command::SetNodeUrl { node, url } => {
+                self.meta.node_urls.set(*node, url.as_deref())?;
+                Ok(Answer::Done)
+            }
             Command::InviteNode { node, join_token } => {
                 self.meta
                     .join_tokens

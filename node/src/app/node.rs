@@ -49,6 +49,7 @@ use crate::features::email::Mailer;
 use crate::features::email::smtp::{SmtpRelay, SmtpSettingsError};
 use crate::features::visitor_presence::VisitorPresence;
 use crate::ops::background::join_request::JoinClient;
+use crate::ops::background::node_urls::announce_node_url;
 use crate::ops::background::outbox::email::{EmailSender, announce_email_node};
 use crate::ops::background::{archive, isolation, orphans, outbox, placement, promotion, timers};
 use crate::ops::backup::schedule::BackupSchedule;
@@ -388,6 +389,8 @@ impl Node {
         tasks.spawn(archive::repair_files(driver.clone()));
         tasks.spawn(isolation::monitor_isolation(driver.clone(), timing.clone()));
         tasks.spawn(promotion::run_promotions(driver.clone()));
+        let node_url = settings.web.node_url.clone();
+        tasks.spawn(announce_node_url(driver.clone(), node_url));
         if let Some(join_client) = join_client {
             tasks.spawn(join_client.run(driver.clone()));
         }

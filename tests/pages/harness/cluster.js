@@ -57,8 +57,19 @@ export class Cluster {
     for (let id = 1; id <= size; id++) await this.#startNode(id, flags);
     await this.run("cluster", "init", ...this.nodes.map((node) => `--member=${node.member}`));
     await this.run("wait", "cluster", "--for", "healthy");
+    for (const node of this.nodeUrls ? this.nodes : []) await this.#waitForOrigins(node);
     this.sharedOrigin = this.origin;
     this.origin = this.nodeOrigins[0] ?? this.origin;
+  }
+
+  /** Waits until a node knows the origins of all. */
+  #waitForOrigins({ port }) {
+    const options = { ca: this.readCertificateFile("ca.pem") };
+    return eventually(async () => {
+      const sent = request(`https://127.0.0.1:${port}/desk/node`, options).end();
+      const { nodes } = await json((await once(sent, "response"))[0]);
+      assert.equal(nodes, [...this.nodeOrigins].sort().join(" "));
+    });
   }
 
   /** Gives a node an origin, and returns the flag that names it. */

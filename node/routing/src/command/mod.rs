@@ -414,6 +414,13 @@ pub enum Command {
         /// Time allowed, in ms, within `limits::DRAIN_MS`; `None` ends the drain.
         within_ms: Option<u32>,
     },
+    /// Records the origin at which browsers reach a node.
+    SetNodeUrl {
+        /// The node.
+        node: NodeId,
+        /// The origin; `None` = the node has none.
+        url: Option<String>,
+    },
     /// An operator invites a node.
     InviteNode {
         /// The new node. It must not reuse the id of a lost node.
@@ -493,6 +500,7 @@ impl Command {
             Self::SignTokens { .. } => "set_token_secret",
             Self::Record { .. } => "record_audit",
             Self::DrainNodes { .. } => "drain_nodes",
+            Self::SetNodeUrl { .. } => "set_node_url",
             Self::InviteNode { .. } => "invite_node",
             Self::DeleteJoinToken { .. } => "delete_join_token",
             Self::SetTime { .. } => "set_time",

@@ -12,6 +12,9 @@ use crate::model::validate::{
 };
 use crate::model::*;
 
+/// The length of a scheme, the longest host name and a port.
+const ORIGIN_BYTES_MAX: usize = 270;
+
 impl Command {
     /// Validates lengths, counts and bounds, without the state.
     ///
@@ -262,6 +265,11 @@ impl Command {
                 let (least, most) = DRAIN_MS;
                 let within = within_ms.unwrap_or(least).into();
                 check_range("timeout", within, least.into(), most.into())
+            }
+            Self::SetNodeUrl { node, url } => {
+                node_id(*node)?;
+                url.iter()
+                    .try_for_each(|url| check_length("url", url, 1, ORIGIN_BYTES_MAX))
             }
             Self::InviteNode { node, join_token } => {
                 node_id(*node)?;

@@ -1,4 +1,4 @@
-//! Orders for nodes: drains, join tokens and the leadership pin.
+//! Records about nodes: drains, join tokens, URLs and the leadership pin.
 //!
 //! The core only replicates them so that they survive leader changes; nodes act on them. They are
 //! not configuration: applying a file leaves them unchanged.
@@ -167,6 +167,38 @@ impl FromIterator<(NodeId, JoinToken)> for JoinTokens {
     }
 }
 
+/// The origins at which browsers reach single nodes. Reads like a map; only commands change it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NodeUrls(BTreeMap<NodeId, String>);
+
+impl NodeUrls {
+    /// Records a node's URL, or deletes it.
+    pub(crate) fn set(&mut self, node: NodeId, url: Option<&str>) -> Result<(), Reject> {
+        let Some(url) = url else {
+            self.0.remove(&node);
+            return Ok(());
+        };
+
+        check_node_limit("node_urls", &self.0, &[node])?;
+        self.0.insert(node, url.to_owned());
+        Ok(())
+    }
+}
+
+impl Deref for NodeUrls {
+    type Target = BTreeMap<NodeId, String>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
+}
+
+impl FromIterator<(NodeId, String)> for NodeUrls {
+    fn from_iter<I: IntoIterator<Item = (NodeId, String)>>(entries: I) -> Self {
+        Self(entries.into_iter().collect())
+    }
+}
+
 fn check_node_limit<T>(
     field: &str,
     existing: &BTreeMap<NodeId, T>,
@@ -247,6 +279,22 @@ mod tests {
         let refused = apply(&mut state, drain(&most, Some(5_000))).expect_err("one too many");
         assert!(refused.contains("limit of"), "{refused}");
         assert_eq!(state.meta().drains.len(), 1);
+    }
+
+    #[test]
+    fn a_node_url_is_replaced_and_deleted() {
+        let mut state = State::default();
+        for (node, url) in [(1, Some("a")), (2, Some("b")), (1, Some("c")), (2, None)] {
+            let url = url.map(str::to_owned);
+            assert_eq!(
+                apply(&mut state, Command::SetNodeUrl { node, url }),
+                Ok(None)
+            );
+        }
+
+        let url = Some("a".repeat(1_000));
+        assert!(apply(&mut state, Command::SetNodeUrl { node: 1, url }).is_err());
+        assert_eq!(*state.meta().node_urls, BTreeMap::from([(1, "c".into())]));
     }
 
     #[test]

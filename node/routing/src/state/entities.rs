@@ -10,7 +10,7 @@ use crate::model::audit::AuditChain;
 use crate::model::contact::{ContactDetails, ContactProfile};
 use crate::model::conversation::{Conversation, VisitContext};
 use crate::model::language::{ChatLanguage, ResolvedLanguage};
-use crate::model::nodes::{Drains, JoinTokens, LeadershipPin};
+use crate::model::nodes::{Drains, JoinTokens, LeadershipPin, NodeUrls};
 use crate::model::outbox::{Delivery, DeliveryId, OutboxControl};
 use crate::model::retention::ArchivePlan;
 use crate::model::service_level::QueueStats;
@@ -41,6 +41,8 @@ pub struct Meta {
     pub audit: AuditChain,
     /// Nodes that are drained.
     pub drains: Drains,
+    /// The origins at which browsers reach single nodes.
+    pub node_urls: NodeUrls,
     /// Nodes that may join.
     pub join_tokens: JoinTokens,
     /// Chat counts since the cluster was created.
@@ -64,6 +66,7 @@ impl Default for Meta {
             pin: None,
             audit: AuditChain::default(),
             drains: Drains::default(),
+            node_urls: NodeUrls::default(),
             join_tokens: JoinTokens::default(),
             totals: Totals::default(),
             archive: ArchivePlan::default(),

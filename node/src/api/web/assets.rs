@@ -16,6 +16,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use sha2::{Digest as _, Sha256};
 
+use super::failover::NodeOrigins;
 use crate::base::settings::web::PageFiles;
 
 /// Content types by extension. HTML is absent, because it must never be served without its policy.
@@ -32,7 +33,7 @@ const CONTENT_TYPES: [(&str, &str); 8] = [
 
 /// The part of the content security policy that all pages share.
 const POLICY: &str = "default-src 'none'; media-src blob:; font-src 'self'; \
-    connect-src 'self'; base-uri 'none'; form-action 'none'; \
+    base-uri 'none'; form-action 'none'; \
     require-trusted-types-for 'script'; trusted-types 'none'";
 
 /// The settings that shape a page's HTML and its security headers.
@@ -40,6 +41,8 @@ const POLICY: &str = "default-src 'none'; media-src blob:; font-src 'self'; \
 pub(super) struct DocumentOptions {
     /// The websites that may frame the page.
     pub(super) origins: Vec<String>,
+    /// The other nodes that the page may use.
+    pub(super) failover: NodeOrigins,
     pub(super) has_oidc: bool,
     /// True if the page shows images from other servers.
     pub(super) has_remote_images: bool,
@@ -128,7 +131,10 @@ impl Assets {
     /// Serves `VERSION/NAME`. Returns `None` for another version, so that a page never mixes two.
     pub(super) fn serve_versioned(&self, path: &str, request: &HeaderMap) -> Option<Response> {
         let name = path.strip_prefix(&self.version)?.strip_prefix('/')?;
-        self.serve_file(name, request, "public, max-age=31536000, immutable")
+        let response = self.serve_file(name, request, "public, max-age=31536000, immutable")?;
+
+        // A page whose node has failed loads its remaining modules from another.
+        Some(([("access-control-allow-origin", "*")], response).into_response())
     }
 
     /// Serves the script that websites embed. Browsers revalidate it on every page view.
@@ -165,6 +171,10 @@ impl Assets {
         let origins = options.origins.join(" ");
         let html = self.documents.get(folder)?.replace("{{origins}}", &origins);
         let html = html.replace("{{oidc}}", &options.has_oidc.to_string());
+        let NodeOrigins { nodes, public } = &options.failover;
+        let sources: String = nodes.iter().flat_map(|node| [" ", node.as_str()]).collect();
+        let html = html.replace("{{nodes}}", sources.trim_start());
+        let html = html.replace("{{public}}", public);
         let (scripts, styles) = (hash_inline(&html, "script"), hash_inline(&html, "style"));
         let ancestors = if origins.is_empty() {
             "'none'"
@@ -178,8 +188,9 @@ impl Assets {
             ("", "require-corp")
         };
         let policy = format!(
-            "{POLICY}; img-src 'self' blob: data:{images}; script-src 'self'{scripts}; \
-             style-src 'self'{styles}; frame-ancestors {ancestors}"
+            "{POLICY}; connect-src 'self'{sources}; img-src 'self' blob: data:{images}{sources}; \
+             script-src 'self'{sources}{scripts}; style-src 'self'{styles}; \
+             frame-ancestors {ancestors}"
         );
         let headers = [
             ("content-security-policy", policy.as_str()),

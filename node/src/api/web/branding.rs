@@ -1,5 +1,7 @@
 //! Serves the branding that needs no credential: the settings of a widget's button, and images.
 
+use std::collections::BTreeSet;
+
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse as _, Response};
 use meridian_routing::model::Widget;
@@ -26,18 +28,28 @@ const IMAGE_HEADERS: [(&str, &str); 5] = [
     ("x-content-type-options", "nosniff"),
 ];
 
-/// Serves the colour and the texts of a widget's button to the widget's websites.
+/// Serves the colour and the texts of a widget's button, and the nodes' URLs, to its websites.
 ///
 /// The response is a module, because a website's policy may allow our scripts but not `fetch`.
 /// An error is a module too, so that the loader can print its message on any website.
-pub(super) fn serve_launcher(driver: &Driver, widget: &str, request: &HeaderMap) -> Response {
+pub(super) fn serve_launcher(
+    driver: &Driver,
+    widget: &str,
+    nodes: &BTreeSet<String>,
+    request: &HeaderMap,
+) -> Response {
     let origin = request.get(header::ORIGIN);
     let origin = origin.map(|origin| origin.to_str().unwrap_or("null"));
 
     let launcher =
         find_widget(driver, widget).and_then(|widget| describe_launcher(&widget, origin));
     let (value, caching) = match launcher {
-        Ok(launcher) => (launcher.to_string(), "private, max-age=60"),
+        Ok(mut launcher) => {
+            if !nodes.is_empty() {
+                launcher["nodes"] = json!(nodes);
+            }
+            (launcher.to_string(), "private, max-age=60")
+        }
         Err(status) => (error_json(&status), "no-store"),
     };
 

@@ -50,7 +50,7 @@ impl<'a> WebPage<'a> {
         }
     }
 
-    fn cookie_name(self) -> String {
+    pub(super) fn cookie_name(self) -> String {
         match self {
             Self::Embed(widget) => format!("__Host-chat-{widget}"),
             _ => format!("__Host-{}", self.folder()),

@@ -1,6 +1,7 @@
 //! Converts gRPC responses to JSON: one message for a unary call, server-sent events for a stream.
 
 use std::convert::Infallible;
+use std::time::Duration;
 
 use axum::response::IntoResponse as _;
 use axum::response::sse::{Event, KeepAlive, Sse};
@@ -75,10 +76,20 @@ pub(super) fn alive_event() -> Event {
     Event::default().event("alive").data("{}")
 }
 
-/// Sends the events, and `alive` after 15 idle seconds.
-pub(super) fn sse_response(events: EventStream) -> Response<Body> {
-    let events =
-        Sse::new(events.map(Ok::<_, Infallible>)).keep_alive(KeepAlive::new().event(alive_event()));
+/// The idle time after which a stream sends `alive`.
+#[derive(Clone, Copy)]
+pub(super) struct AliveInterval(pub(super) Duration);
+
+impl Default for AliveInterval {
+    fn default() -> Self {
+        Self(Duration::from_secs(15))
+    }
+}
+
+/// Sends the events, and `alive` while there are none.
+pub(super) fn sse_response(events: EventStream, alive: AliveInterval) -> Response<Body> {
+    let keep_alive = KeepAlive::new().interval(alive.0).event(alive_event());
+    let events = Sse::new(events.map(Ok::<_, Infallible>)).keep_alive(keep_alive);
     let mut response = events.into_response().map(Body::new);
     let headers = response.headers_mut();
     // The URL may contain a token.

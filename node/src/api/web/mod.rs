@@ -8,6 +8,7 @@ mod assets;
 mod branding;
 pub mod cookies;
 mod errors;
+mod failover;
 mod json_request;
 mod json_response;
 mod openapi;
@@ -18,6 +19,7 @@ pub mod readiness;
 #[cfg(test)]
 mod reference;
 mod sign_in;
+mod tickets;
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -33,7 +35,7 @@ use tower::{Layer, Service, ServiceExt as _, service_fn};
 use tower_http::cors::CorsLayer;
 
 use self::errors::JSON;
-use self::json_response::{EventStream, sse_response, transcode_response};
+use self::json_response::{AliveInterval, EventStream, sse_response, transcode_response};
 use self::origins::OriginPolicy;
 use self::polling::{ParkedStreams, StreamPoll};
 use crate::base::env::Network;
@@ -162,6 +164,7 @@ where
     if let Some(response) = errors::reject_http_method(&request) {
         return Ok(response);
     }
+    let alive: Option<AliveInterval> = request.extensions().get().copied();
     let (request, call) = match json_request::parse_call(request) {
         Ok(parsed) => parsed,
         Err(status) => return Ok(errors::error_response(&status)),
@@ -174,7 +177,7 @@ where
             (Some(poll), Some(events)) => Ok(poll.send_batch(events)),
             (poll, _) => {
                 let response = grpc.oneshot(request).await?;
-                let send = |events| send_new_stream(poll, events);
+                let send = |events| send_new_stream(poll, events, alive.unwrap_or_default());
                 Ok(transcode_response(response, &call.method, send).await)
             }
         }
@@ -188,10 +191,14 @@ where
     }
 }
 
-async fn send_new_stream(poll: Option<StreamPoll>, events: EventStream) -> Response<Body> {
+async fn send_new_stream(
+    poll: Option<StreamPoll>,
+    events: EventStream,
+    alive: AliveInterval,
+) -> Response<Body> {
     match poll {
         Some(poll) => poll.start_stream(events).await,
-        None => sse_response(events),
+        None => sse_response(events, alive),
     }
 }
 

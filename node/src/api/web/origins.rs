@@ -29,7 +29,7 @@ const EXPOSED_HEADERS: [HeaderName; 6] = [
     HeaderName::from_static(POLL_HEADER),
 ];
 /// Time for which browsers may cache a preflight response.
-const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(2 * 60 * 60);
+pub(super) const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(2 * 60 * 60);
 
 /// The origins that may call this node.
 pub(super) struct OriginPolicy {
@@ -116,7 +116,7 @@ pub(super) fn is_listed(allowed: &[String], origin: &str) -> bool {
 }
 
 /// See Fetch Metadata, section 2.3.
-const SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+pub(super) const SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
 fn reject_origin(why: impl Into<String>) -> Status {
     metrics::observe_rejection("call", "origin");

@@ -20,6 +20,7 @@ use super::assets::{Assets, DocumentOptions, read_page_files};
 use super::branding::{has_remote_pictures, serve_image, serve_launcher};
 use super::cookies::{WebPage, is_same_origin};
 use super::errors::error_response;
+use super::failover::{Failover, answer_preflight};
 use super::sign_in::SignIn;
 use crate::admission::access::oidc::code_flow::{CALLBACK_PATH, CodeFlow};
 use crate::admission::access::widget::{WidgetCredentials, WidgetVisit, find_widget};
@@ -48,6 +49,7 @@ pub struct PageServer {
     driver: Arc<Driver>,
     history: HistoryReader,
     sign_in: SignIn,
+    failover: Failover,
     assets: RwLock<Arc<Assets>>,
     /// Replaces the embedded files during development.
     directory: Option<PathBuf>,
@@ -73,6 +75,7 @@ impl PageServer {
                 access,
                 code_flow,
             },
+            failover: Failover::new(driver.clone(), settings),
             driver,
             history,
             assets: RwLock::new(Arc::new(Assets::new(files.unwrap_or_default()))),
@@ -112,6 +115,9 @@ impl PageServer {
                 _ => Err(missing()),
             };
         };
+        if request.method() == Method::OPTIONS && is_same_origin(headers) {
+            return Ok(answer_preflight(headers));
+        }
         if let Some(call) = rest
             .strip_prefix("/api")
             .filter(|call| call.starts_with('/'))
@@ -131,11 +137,18 @@ impl PageServer {
             }
             (_, "/sign-out", false) => Ok((page.store_token("", 0), NoContent).into_response()),
             (WebPage::Embed(widget), "/launcher", true) => {
-                Ok(serve_launcher(&self.driver, widget, headers))
+                let nodes = self.failover.list_origins().nodes;
+                Ok(serve_launcher(&self.driver, widget, &nodes, headers))
             }
+            (_, "/node", true) => Ok(self.failover.describe_node(page, headers)),
+            (_, "/ticket", false) => Ok(self.failover.offer_ticket(page, headers)),
+            (_, "/redeem", false) => self.failover.redeem_ticket(page, request).await,
             (WebPage::Embed(_), ..) => Err(missing()),
             (_, "/session", true) => self.sign_in.describe_session(page, request),
-            (_, "/sign-in", true) => Ok(self.sign_in.start_oidc(page).await),
+            (_, "/sign-in", true) => match self.failover.redirect_sign_in(&uri) {
+                Some(redirect) => Ok(redirect),
+                None => Ok(self.sign_in.start_oidc(page).await),
+            },
             (_, "/sign-in", false) => self.sign_in.accept_key(page, &request),
             _ => Err(missing()),
         }
@@ -148,6 +161,7 @@ impl PageServer {
     ) -> Result<Option<Response>, Status> {
         let mut options = DocumentOptions {
             origins: Vec::new(),
+            failover: self.failover.list_origins(),
             has_oidc: self.sign_in.code_flow.is_some(),
             has_remote_images: page != WebPage::Wall && has_remote_pictures(&self.driver),
         };
@@ -273,16 +287,20 @@ fn is_page_request(request: &Request) -> bool {
 /// Middleware that serves the pages and their calls. Other requests pass unchanged.
 pub async fn serve_pages(
     State(pages): State<Arc<PageServer>>,
-    request: Request,
+    mut request: Request,
     next: Next,
 ) -> Response {
     if !is_page_request(&request) {
         return next.run(request).await;
     }
     let is_head = request.method() == Method::HEAD;
+    let caller = pages.failover.admit_page(&mut request);
     // Boxed, so that gRPC calls do not allocate this large future.
     let routed = Box::pin(pages.route_request(request, next)).await;
     let mut response = routed.unwrap_or_else(|status| error_response(&status).into_response());
+    if let Some(caller) = caller {
+        pages.failover.finish_response(caller, &mut response);
+    }
     // A shared cache does not know that a cookie makes a response private.
     let caching = response.headers_mut().entry(header::CACHE_CONTROL);
     caching.or_insert(HeaderValue::from_static("no-store"));

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 
-use super::json_response::{EventStream, alive_event, sse_response};
+use super::json_response::{AliveInterval, EventStream, alive_event, sse_response};
 use crate::base::protocol::POLL_HEADER;
 
 /// The header's value in a first poll.
@@ -104,7 +104,8 @@ impl StreamPoll {
             ends_at: None,
         };
 
-        let response = sse_response(stream::unfold(batch, Batch::read_event).boxed());
+        let events = stream::unfold(batch, Batch::read_event).boxed();
+        let response = sse_response(events, AliveInterval::default());
         ([(POLL_HEADER, ticket)], response)
             .into_response()
             .map(Body::new)

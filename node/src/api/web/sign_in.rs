@@ -22,9 +22,9 @@ use crate::base::status::{permission_denied, unauthenticated};
 use crate::engine::driver::Driver;
 
 /// Lifetime of a session: one long shift.
-const SESSION_MS: Millis = 12 * 3_600_000;
+pub(super) const SESSION_MS: Millis = 12 * 3_600_000;
 /// Lifetime of a wallboard's cookie: the longest that browsers allow.
-const WALLBOARD_COOKIE_MS: Millis = 400 * 86_400_000;
+pub(super) const WALLBOARD_COOKIE_MS: Millis = 400 * 86_400_000;
 /// Time allowed at the provider.
 const ATTEMPT_MS: Millis = 600_000;
 /// Holds a sign-in attempt. It is `Lax`, because a `Strict` cookie does not reach the callback.

@@ -46,7 +46,7 @@ pub struct AttachmentSettings {
 pub struct EmailSettings {
     /// Send email through smtps://HOST (TLS, port 465), smtp://HOST (STARTTLS, port 587) or
     /// smtp+insecure://HOST (no TLS, port 25). A port may follow. Off by default.
-    #[arg(long, env = "MERIDIAN_SMTP", value_name = "URL", requires_all = ["email_from", "public_url"])]
+    #[arg(long, env = "MERIDIAN_SMTP", value_name = "URL", requires_all = ["email_from", "any_url"])]
     pub smtp: Option<String>,
     /// User name for the SMTP server. The password is a file in --secrets.
     #[arg(long, env = "MERIDIAN_SMTP_USER", value_name = "NAME", requires_all = ["smtp", "secrets"])]

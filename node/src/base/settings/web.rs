@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 
-use crate::base::origins::{OriginError, normalize_origin, normalize_pattern};
+use crate::base::origins::{OriginError, normalize_origin, normalize_pattern, normalize_website};
 
 /// The wildcard that allows every origin.
 pub(crate) const ANY: &str = "*";
@@ -15,17 +15,19 @@ pub type PageFiles = BTreeMap<String, Vec<u8>>;
 
 /// Access from web pages.
 #[derive(Clone, Debug, Default, Args)]
+#[command(group(ArgGroup::new("any_url").args(["node_url", "public_url"]).multiple(true)))]
 pub struct WebSettings {
     /// Allow web pages from this origin to call the node (CORS), such as https://www.example.com.
     /// Repeatable; https://*.example.com allows all subdomains, and `*` all origins. The node's own
     /// origin is always allowed.
     #[arg(long = "web-origins", env = "MERIDIAN_WEB_ORIGINS", value_name = "ORIGIN", value_parser = parse_origin, value_delimiter = ',')]
     pub web_origins: Vec<String>,
-    /// The address at which browsers reach this node, such as https://eu.chat.example.com.
-    #[arg(long, env = "MERIDIAN_NODE_URL", value_name = "URL", value_parser = normalize_origin)]
+    /// The address at which browsers reach this very node, such as https://eu.chat.example.com.
+    /// The pages change between the nodes that have one, and need no proxy.
+    #[arg(long, env = "MERIDIAN_NODE_URL", value_name = "URL", value_parser = parse_node_url)]
     pub node_url: Option<String>,
-    /// The address at which browsers reach the nodes, such as https://chat.example.com. Enables
-    /// OIDC sign-in at the desk, with --oidc-audience as the client id. Transcript links use it.
+    /// The address in emails and links, such as https://chat.example.com; by default --node-url.
+    /// Enables OIDC sign-in at the desk, with --oidc-audience as the client id.
     #[arg(long, env = "MERIDIAN_PUBLIC_URL", value_name = "URL", value_parser = normalize_origin)]
     pub public_url: Option<String>,
     /// Read the OIDC client secret from this file. Omit it for a public client.
@@ -33,7 +35,7 @@ pub struct WebSettings {
         long,
         env = "MERIDIAN_OIDC_CLIENT_SECRET_FILE",
         value_name = "FILE",
-        requires = "public_url"
+        requires = "any_url"
     )]
     pub oidc_client_secret_file: Option<PathBuf>,
     /// Scopes to request at sign-in. Some providers need `groups` to send the role claim.
@@ -42,7 +44,7 @@ pub struct WebSettings {
         env = "MERIDIAN_OIDC_SCOPE",
         value_name = "SCOPES",
         default_value = "openid email profile",
-        requires = "public_url"
+        requires = "any_url"
     )]
     pub oidc_scope: String,
     /// For development: serve the web pages from this directory, such as node/pages. It is read
@@ -52,6 +54,18 @@ pub struct WebSettings {
     /// Loads the pages that the program contains.
     #[arg(skip)]
     pub embedded_pages: Option<fn() -> PageFiles>,
+}
+
+impl WebSettings {
+    /// Returns the address in emails, links and OIDC: `--public-url`, or else `--node-url`.
+    pub fn public_url(&self) -> Option<&str> {
+        self.public_url.as_deref().or(self.node_url.as_deref())
+    }
+}
+
+/// Parses one exact origin that takes secure cookies, and that a content security policy can name.
+fn parse_node_url(text: &str) -> Result<String, OriginError> {
+    normalize_website(&normalize_origin(text)?)
 }
 
 fn parse_origin(text: &str) -> Result<String, OriginError> {

@@ -468,6 +468,10 @@ fn write_command(command: &Command) -> Wire {
             nodes: nodes.clone(),
             within_ms: *within_ms,
         }),
+        Command::SetNodeUrl { node, url } => Wire::SetNodeUrl(log::SetNodeUrl {
+            node: *node,
+            url: url.clone(),
+        }),
         Command::InviteNode { node, join_token } => Wire::InviteNode(log::InviteNode {
             node: *node,
             join_token: Some(nodes::write_join_token(join_token)),

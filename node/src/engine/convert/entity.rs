@@ -72,6 +72,9 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
             drains: (m.drains.iter())
                 .map(|(node, drain)| (*node, nodes::write_drain(drain)))
                 .collect(),
+            node_urls: (m.node_urls.iter())
+                .map(|(node, url)| (*node, url.clone()))
+                .collect(),
             join_tokens: (m.join_tokens.iter())
                 .map(|(node, join_token)| (*node, nodes::write_join_token(join_token)))
                 .collect(),
@@ -161,6 +164,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
                 drains: (m.drains.into_iter())
                     .map(|(node, drain)| (node, nodes::read_drain(drain)))
                     .collect(),
+                node_urls: m.node_urls.into_iter().collect(),
                 join_tokens: (m.join_tokens.into_iter())
                     .map(|(node, join_token)| Ok((node, nodes::read_join_token(join_token)?)))
                     .collect::<Result<_, CodecError>>()?,

@@ -72,7 +72,7 @@ impl Mailer {
             history,
             from: settings.email.email_from.clone()?,
             reply_to: settings.email.email_reply_to.clone(),
-            public_url: settings.web.public_url.clone().unwrap_or_default(),
+            public_url: settings.web.public_url().unwrap_or_default().to_owned(),
         })
     }
 

@@ -140,7 +140,7 @@ impl SmtpRelay {
             host: host.to_owned(),
             port: uri.port_u16().unwrap_or(port),
             encryption,
-            own_name: name_public_host(settings.web.public_url.as_deref().unwrap_or_default()),
+            own_name: name_public_host(settings.web.public_url().unwrap_or_default()),
             user: email.smtp_user.clone(),
             password_secret: email.smtp_password_secret.clone(),
             secrets,

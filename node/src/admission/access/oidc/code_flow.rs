@@ -85,7 +85,7 @@ impl CodeFlow {
         provider: Option<Arc<OidcProvider>>,
         settings: &WebSettings,
     ) -> Result<Option<Self>, String> {
-        let (Some(provider), Some(origin)) = (provider, &settings.public_url) else {
+        let (Some(provider), Some(origin)) = (provider, settings.public_url()) else {
             return Ok(None);
         };
         let secret = settings.oidc_client_secret_file.as_ref().map(|file| {

@@ -81,7 +81,7 @@ impl FileHandler {
             store,
             email,
             sends_email: settings.email.smtp.is_some(),
-            public_url: settings.web.public_url.clone().unwrap_or_default(),
+            public_url: settings.web.public_url().unwrap_or_default().to_owned(),
             visitor_slots: SideSlots::new(),
             staff_slots: SideSlots::new(),
         }

@@ -246,6 +246,10 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             nodes: d.nodes,
             within_ms: d.within_ms,
         },
+        Wire::SetNodeUrl(c) => Command::SetNodeUrl {
+            node: c.node,
+            url: c.url,
+        },
         Wire::InviteNode(i) => {
             let terms = i
                 .join_token

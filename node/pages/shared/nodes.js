@@ -1,0 +1,294 @@
+// Chooses the node that the page uses, and gives every node's host the page's cookie.
+// Only a page that has a choice loads this module.
+
+/** A node sends an event each second. It is probed after this time without any. */
+const SILENCE_MS = 1500;
+/** The other nodes are probed too if the answer takes longer than this. */
+const HEAD_START_MS = 300;
+/** A node keeps the page unless it answers this much later than another. */
+const PATIENCE_MS = 500;
+/** The longest wait for a node that the page can do without. */
+const OPTIONAL_MS = 2000;
+const PROBE_MS = 5000;
+/** A working node is left for one whose round trip is shorter by this much. */
+const NEARER_MS = 50;
+const UPKEEP_MS = 30_000;
+
+const NODES = (document.documentElement.dataset.nodes ?? "").split(" ");
+const HOME = location.origin;
+/** The origins that may hold a cookie. `HOME` may be an address that the nodes share. */
+const HOSTS = [...new Set([HOME, ...NODES])];
+
+/** An event that happens many times. */
+class Occasion {
+  fire = () => {};
+  /** Resolves the next time. */
+  next = this.#arm();
+
+  /** @returns {Promise<void>} */
+  #arm() {
+    return new Promise((resolve) => {
+      this.fire = () => {
+        this.next = this.#arm();
+        resolve();
+      };
+    });
+  }
+}
+
+/** The origin that gets the page's calls. */
+export let origin = HOME;
+export const move = new Occasion();
+/** A move, or a stream that works again. Both make a retry worthwhile. */
+export const recovery = new Occasion();
+/** A page sets `isBusy` to delay a move that is not urgent. */
+export const page = { isBusy: () => false };
+
+let connection = new AbortController();
+let callsInFlight = 0;
+/** The functions that reconnect the open streams. @type {Set<() => void>} */
+const streams = new Set();
+let silenceTimer = 0;
+let isChecking = false;
+/** True if all nodes were compared, and the page has not had to move since. */
+let isSettled = false;
+/** The nodes that lack the newest cookie, each with its ticket. @type {Map<string, string>} */
+const owed = new Map();
+/** The last hand-over to each node. @type {Map<string, Promise<void>>} */
+const handOvers = new Map();
+
+const ignore = () => {};
+/** @param {number} ms @returns {Promise<void>} */
+const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+
+/** @param {string} host @param {string} path @param {RequestInit} [options] */
+function ask(host, path, options) {
+  return fetch(`${host}${location.pathname}/${path}`, {
+    credentials: "include",
+    cache: "no-store",
+    signal: AbortSignal.timeout(PROBE_MS),
+    ...options,
+  });
+}
+
+/**
+ * @param {string} host
+ * @returns {Promise<{ isReady: boolean, hasSession: boolean, nodes: string }>}
+ */
+async function probe(host, signal = AbortSignal.timeout(OPTIONAL_MS)) {
+  return (await ask(host, "node", { signal })).json();
+}
+
+/** Gives a node the newest cookie, if it lacks that. Never fails. @param {string} node */
+function handOver(node) {
+  async function redeem() {
+    const body = owed.get(node);
+    const response = body && (await ask(node, "redeem", { method: "POST", body }));
+    if (response && response.ok && owed.get(node) === body) owed.delete(node);
+  }
+
+  // An older ticket must not overtake a newer one.
+  const done = Promise.resolve(handOvers.get(node)).then(redeem).catch(ignore);
+  handOvers.set(node, done);
+  return done;
+}
+
+/** Copies a new cookie to the other nodes. @param {string} issuer @param {string} ticket */
+function spreadCookie(issuer, ticket) {
+  owed.delete(issuer);
+  for (const node of NODES.filter((node) => node !== issuer)) {
+    owed.set(node, ticket);
+    handOver(node);
+  }
+}
+
+/** Deletes the cookie of other hosts. A dark one keeps a revoked cookie. @param {string[]} hosts */
+function signOutAt(hosts) {
+  const signOuts = hosts.map(async (host) => {
+    owed.delete(host);
+    await handOvers.get(host);
+    await ask(host, "sign-out", { method: "POST", keepalive: true }).catch(ignore);
+  });
+  return Promise.race([Promise.all(signOuts), sleep(OPTIONAL_MS)]);
+}
+
+/** Passes a change of the cookie on. @param {string} node @param {string} path @param {Response} response */
+async function shareCookie(node, path, response) {
+  const ticket = response.headers.get("meridian-ticket");
+  if (ticket) spreadCookie(node, ticket);
+  else if (path.endsWith("/ticket")) owed.clear();
+
+  if (path.endsWith("/sign-out")) await signOutAt(HOSTS.filter((host) => host !== node));
+}
+
+/** Records a sign of life of the current node. */
+export function hear() {
+  clearTimeout(silenceTimer);
+  silenceTimer = setTimeout(() => (callsInFlight || streams.size) && checkNode(), SILENCE_MS);
+}
+
+/** Returns the current node if it works, or else the first other that does. @param {AbortSignal} signal */
+function findWorkingNode(signal) {
+  const current = origin;
+  const own = probe(current, signal).then(({ isReady }) => (isReady ? current : Promise.reject()));
+  const failure = new Promise((resolve) => own.catch(resolve));
+
+  /** @param {string} node */
+  async function tryNode(node) {
+    await Promise.race([sleep(HEAD_START_MS), failure]);
+    while (!(await probe(node, signal)).isReady) await sleep(1000);
+    if (owed.has(node)) await handOver(node);
+    // A node without the session is the last resort.
+    if (owed.has(node)) await sleep(OPTIONAL_MS);
+    await Promise.race([sleep(PATIENCE_MS), failure]);
+    return node;
+  }
+  return Promise.any([own, ...NODES.filter((node) => node !== current).map(tryNode)]);
+}
+
+/** Leaves the current node if it fails and another works. */
+async function checkNode() {
+  if (isChecking) return;
+  isChecking = true;
+  const search = new AbortController();
+  const signal = AbortSignal.any([search.signal, AbortSignal.timeout(PROBE_MS)]);
+  const found = await findWorkingNode(signal).catch(() => origin);
+  search.abort();
+  isChecking = false;
+  hear();
+  if (found === origin) return;
+
+  isSettled = false;
+  connection.abort();
+  connection = new AbortController();
+  moveTo(found);
+}
+
+/** @param {string} node */
+function moveTo(node) {
+  origin = node;
+  for (const reconnect of streams) reconnect();
+  move.fire();
+  recovery.fire();
+}
+
+/** Returns the round trip to a host; `Infinity` = it does not work. @param {string} host */
+async function measureRoundTrip(host) {
+  const times = [];
+  // The first probe may include a handshake.
+  while (times.length < 2) {
+    const startedAt = performance.now();
+    if (!(await probe(host).catch(ignore))?.isReady) return Infinity;
+    times.push(performance.now() - startedAt);
+  }
+  return Math.min(...times);
+}
+
+/** Moves to a nearer node, at a moment when that interrupts nothing. */
+async function approachNearest() {
+  const current = origin;
+  const hosts = [...new Set([current, ...NODES])];
+  const times = await Promise.all(hosts.map(measureRoundTrip));
+  const best = Math.min(...times);
+  const nearest = best + NEARER_MS < times[0] ? hosts[times.indexOf(best)] : current;
+
+  for (let attempt = 0; attempt < 20 && origin === current; attempt++) {
+    const isCalm = !callsInFlight && !isChecking && !owed.has(nearest) && !page.isBusy();
+    if (isCalm || nearest === current) {
+      isSettled = times.every(Number.isFinite);
+      if (nearest !== current) moveTo(nearest);
+      return;
+    }
+    await sleep(250);
+  }
+}
+
+const renewTicket = () => send(`${location.pathname}/ticket`, { method: "POST" }).catch(ignore);
+
+/** Serves the nodes that were away: they get the cookie, and a near one gets the page back. */
+async function catchUp() {
+  if (owed.size) await renewTicket();
+  if (!isSettled) await approachNearest();
+}
+
+/** Starts at a host that has the cookie. The page's own may have been dark when that was set. */
+async function findSession() {
+  /** @param {string} host */
+  const checkHost = async (host) => ((await probe(host)).hasSession ? host : Promise.reject());
+  const answers = HOSTS.map(checkHost);
+  const first = Promise.any(answers).catch(() => "");
+
+  const found = await answers[0].catch(() => first);
+  origin = found || HOME;
+  return !!found;
+}
+
+const started = findSession();
+
+/** Fetches a path from the current node. A move aborts the request. @param {string} path @param {RequestInit} options */
+export async function send(path, options) {
+  await started;
+  const node = origin;
+  const signal = AbortSignal.any([connection.signal, options.signal ?? []].flat());
+  const headers = new Headers(options.headers);
+  // The nodes read JSON that is labelled as text, which needs no preflight.
+  if (node !== HOME && headers.get("content-type") === "application/json")
+    headers.delete("content-type");
+
+  if (!callsInFlight++ && !streams.size) hear();
+  try {
+    const response = await fetch(node + path, {
+      ...options,
+      headers,
+      signal,
+      credentials: "include",
+    });
+    hear();
+    if (response.status >= 500) checkNode();
+    if (response.ok) await shareCookie(node, path, response);
+    return response;
+  } catch (error) {
+    if (node === origin) checkNode();
+    throw error;
+  } finally {
+    callsInFlight--;
+  }
+}
+
+/**
+ * Watches the node for as long as a stream is open.
+ * @param {import("@preact/signals").Signal<string>} state
+ * @param {() => void} reconnect
+ */
+export function guardStream(state, reconnect) {
+  streams.add(reconnect);
+  hear();
+  state.subscribe((value) => {
+    if (value === "live") recovery.fire();
+    if (value === "broken") checkNode();
+    if (value === "ended") streams.delete(reconnect);
+  });
+}
+
+const isHomeLost = async () => origin !== HOME && !(await probe(HOME).catch(ignore))?.isReady;
+
+/** Returns true if the page's own address is lost, or if the list of nodes has changed. */
+export async function isOutdated() {
+  const current = await probe(origin).catch(ignore);
+  return !!current?.isReady && (current.nodes !== NODES.join(" ") || (await isHomeLost()));
+}
+
+/** Loads the page again, from a node that works. */
+export async function reload() {
+  const { pathname, search, hash } = location;
+  if (await isHomeLost()) location.replace(origin + pathname + search + hash);
+  else location.reload();
+}
+
+started.then(async (hasSession) => {
+  // A widget's first call checks its cookie for a sign-out, and brings the ticket.
+  if (hasSession && !location.pathname.startsWith("/embed/")) await renewTicket();
+  setInterval(catchUp, UPKEEP_MS);
+  addEventListener("online", catchUp);
+  approachNearest();
+});
