@@ -4,7 +4,7 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::commands::Context;
 use crate::commands::chats_and_agents::{agents, chats, emergency_close, queues, top};
-use crate::commands::cluster::{self, backup, deliveries, email, wait};
+use crate::commands::cluster::{self, backup, deliveries, deploy, email, wait};
 use crate::commands::command_line::{completion, context, man};
 use crate::commands::configuration::{apply, config, coverage, schedules};
 use crate::commands::security::{audit, certs, keys, visitors};
@@ -48,6 +48,11 @@ pub enum CliCommand {
     /// Needs a terminal of at least 80x24. During an outage it shows the last known data with its
     /// age, and keeps retrying. Press ? for help.
     Top(top::TopCommand),
+    /// Install, grow or update production servers over SSH
+    ///
+    /// Gives each server the package, HTTPS and access checks. A new cluster also gets an agent, a
+    /// queue and a widget. Prints a sign-in link and the snippet for your website.
+    Deploy(deploy::DeployCommand),
     /// Check health and manage members, leadership and recovery
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
@@ -139,6 +144,8 @@ impl CliCommand {
         match self {
             Self::Completion(_) | Self::Man(_) | Self::Context(_) | Self::Try(_) => true,
             Self::Demo(_) | Self::Schedules(_) | Self::Certs(_) | Self::Options => true,
+            // The deployment has its own endpoints and credentials.
+            Self::Deploy(_) => true,
             // With `--file`, the configuration does not come from a cluster.
             Self::Coverage(command) => command.config_path().is_some(),
             _ => false,
@@ -162,6 +169,7 @@ pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
             CliCommand::Context(command) => context::run(&output, global, command),
             // The demo starts its own cluster.
             CliCommand::Demo(command) => demo::run(&output, command).await,
+            CliCommand::Deploy(command) => deploy::run(&output, &global, &command).await,
             CliCommand::Try(command) => trial::run(&output, &command).await,
             CliCommand::Schedules(command) => schedules::run(&output, command),
             CliCommand::Certs(command) => certs::run(&output, command),
@@ -200,6 +208,7 @@ pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
         | CliCommand::Context(_)
         | CliCommand::Try(_) => Ok(()),
         CliCommand::Demo(_)
+        | CliCommand::Deploy(_)
         | CliCommand::Schedules(_)
         | CliCommand::Certs(_)
         | CliCommand::Options => Ok(()),

@@ -29,7 +29,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ),
     (
         "Cluster",
-        &["cluster", "backup", "email", "deliveries", "wait"],
+        &["deploy", "cluster", "backup", "email", "deliveries", "wait"],
     ),
     ("Troubleshooting", &["doctor", "support-bundle"]),
     ("Security", &["certs", "keys", "audit", "visitors"]),

@@ -223,6 +223,11 @@ impl ContextsFile {
         Ok(Self { path, ..read? })
     }
 
+    /// Returns the directory of the file, at which its relative paths start.
+    pub fn directory(&self) -> &Path {
+        self.path.parent().unwrap_or(Path::new(""))
+    }
+
     /// Returns the context with this name.
     ///
     /// # Errors
@@ -333,8 +338,7 @@ pub fn resolve_settings(global: &mut GlobalArgs) -> Result<(), CliError> {
     let saved = effective.as_ref().map(|(_, saved)| (*saved).clone());
     global.context = effective.map(|(name, _)| name);
     if let Some(saved) = saved {
-        let folder = contexts.path.parent().unwrap_or(Path::new(""));
-        apply_context(global, saved, folder);
+        apply_context(global, saved, contexts.directory());
     }
     resolve_credential(global)
 }

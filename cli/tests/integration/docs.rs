@@ -27,6 +27,7 @@ const REGIONS: [&str; 3] = ["eu", "us", "ap"];
 /// Pages or sections that other tests cover: path, heading (empty for the whole page) and test.
 const PAGES_TESTED_ELSEWHERE: &[(&str, &str, &str)] = &[
     ("docs/start/quickstart.md", "", "make test-deploy"),
+    ("docs/operate/manual-install.md", "", "make test-deploy"),
     (
         "docs/operate/deployment.md",
         "Containers\n",
@@ -62,6 +63,8 @@ const NOT_RUN: &str = "nowhere";
 const COMMANDS_TESTED_ELSEWHERE: &[(&str, &str)] = &[
     ("make ", "by the test run itself"),
     ("meridian-node", "by every test with a node"),
+    ("apt-get install", "make test-deploy"),
+    ("meridian deploy", "make test-deploy"),
     ("meridian try", "cli/tests/integration/trial.rs"),
     ("meridian drill node", "cli/tests/drill.rs"),
     ("meridian drill region", "cli/tests/drill.rs"),

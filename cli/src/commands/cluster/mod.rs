@@ -2,6 +2,7 @@
 
 pub mod backup;
 pub mod deliveries;
+pub mod deploy;
 pub mod email;
 pub(super) mod nodes;
 mod ready;

@@ -75,30 +75,22 @@ struct InviteOutput {
 /// # Errors
 /// Fails if the cluster is unreachable or rejects the request.
 pub async fn invite_node(context: &Context, command: InviteArgs) -> Result<(), CliError> {
-    let (secret, digest) = keys::generate_secret();
     let node_id = command.node_id;
     let request = api::InviteNodeRequest {
-        request_id: new_request_id(),
         actor: command.actor.name,
         node_id,
         replaces_node_id: command.replaces.unwrap_or(0),
-        expires_at: to_timestamp(now_ms().saturating_add_unsigned(command.expires)),
-        secret_sha256: digest,
         undo: command.undo,
+        ..Default::default()
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        AdminServiceClient::new(channel).invite_node(request).await
-    });
-    call.await?;
+    let token = create_join_token(context, request, command.expires).await?;
+
     if command.undo {
         let output = &context.output;
         output.print_note(&format!("Revoked the join token of node {node_id}."));
         return Ok(());
     }
-    let invited = InviteOutput {
-        node_id,
-        token: format!("mjoin.{node_id}.{secret}"),
-    };
+    let invited = InviteOutput { node_id, token };
     context
         .output
         .print_document(&invited, || format!("{}\n", invited.token))?;
@@ -108,6 +100,31 @@ pub async fn invite_node(context: &Context, command: InviteArgs) -> Result<(), C
         format_rough(command.expires)
     ));
     Ok(())
+}
+
+/// Sends an invitation with a new secret that is valid for `valid_ms`. Returns the join token.
+///
+/// # Errors
+/// Fails if the cluster is unreachable or rejects the request.
+pub(super) async fn create_join_token(
+    context: &Context,
+    invitation: api::InviteNodeRequest,
+    valid_ms: u64,
+) -> Result<String, CliError> {
+    let (secret, secret_sha256) = keys::generate_secret();
+    let token = format!("mjoin.{}.{secret}", invitation.node_id);
+    let request = api::InviteNodeRequest {
+        request_id: new_request_id(),
+        expires_at: to_timestamp(now_ms().saturating_add_unsigned(valid_ms)),
+        secret_sha256,
+        ..invitation
+    };
+
+    let call = context.cluster.call(request, async |channel, request| {
+        AdminServiceClient::new(channel).invite_node(request).await
+    });
+    call.await?;
+    Ok(token)
 }
 
 /// Drains nodes, or ends a drain.

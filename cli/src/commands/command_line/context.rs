@@ -182,14 +182,14 @@ pub fn run(output: &Output, global: GlobalArgs, command: ContextCommand) -> Resu
 }
 
 /// Makes a context current and records the previous one.
-fn switch_context(contexts: &mut ContextsFile, name: &str) {
+pub(crate) fn switch_context(contexts: &mut ContextsFile, name: &str) {
     if contexts.current.as_deref() != Some(name) {
         contexts.former = contexts.current.replace(name.to_owned());
     }
 }
 
 /// Reports the new current context and any environment variables that override it.
-fn report_switch(output: &Output, global: &GlobalArgs, name: &str) {
+pub(crate) fn report_switch(output: &Output, global: &GlobalArgs, name: &str) {
     output.print_note(&format!("switched to context {name}"));
     for (id, variable) in [
         ("context", "MERIDIAN_CONTEXT"),

@@ -1,0 +1,91 @@
+//! The result of `meridian deploy`: links, the embed snippet and the next steps.
+
+use std::fmt::Write as _;
+
+use serde::Serialize;
+
+use super::node_env::BACKUP_TO;
+use super::record::Deployment;
+use super::team::LINK_DAYS;
+
+/// The addresses of a running deployment.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DeploySummary {
+    nodes: Vec<String>,
+    user: String,
+    /// `None` if an earlier run has printed the link.
+    sign_in_link: Option<String>,
+    /// `None` if the configuration has no widget.
+    chat_page: Option<String>,
+    snippet: Option<String>,
+    backups: Option<String>,
+    directory: String,
+}
+
+impl DeploySummary {
+    /// Describes a deployment with this widget and this new key for the desk.
+    pub fn new(deployment: &Deployment, widget: Option<&str>, key: Option<&str>) -> Self {
+        let record = &deployment.record;
+        let hosts = record.list_hosts().into_iter();
+        let nodes: Vec<_> = hosts.map(|host| format!("https://{host}")).collect();
+        let first = nodes.first().cloned().unwrap_or_default();
+
+        Self {
+            user: record.user.clone(),
+            sign_in_link: key.map(|key| format!("{first}/desk#key={key}")),
+            chat_page: widget.map(|widget| format!("{first}/embed/{widget}")),
+            snippet: widget.map(|widget| format_snippet(&nodes, widget)),
+            backups: record.find_setting(BACKUP_TO).map(str::to_owned),
+            directory: deployment.path.display().to_string(),
+            nodes,
+        }
+    }
+
+    /// Renders the summary for a terminal.
+    pub fn render_text(&self) -> String {
+        let mut text = format!("\nMeridian runs at {}.\n\n", self.nodes.join(", "));
+
+        // Writing to a String cannot fail.
+        let _ = match &self.sign_in_link {
+            Some(link) => writeln!(
+                text,
+                "Sign in as {}. This link is shown once, and works for {LINK_DAYS} days:\n  {link}\n",
+                self.user
+            ),
+            None => writeln!(
+                text,
+                "The desk is at /desk. `meridian deploy --new-link` prints a new sign-in link.\n"
+            ),
+        };
+        if let (Some(snippet), Some(page)) = (&self.snippet, &self.chat_page) {
+            let snippet = snippet.replace('\n', "\n  ");
+            let _ = writeln!(text, "Add this to your website's pages:\n  {snippet}\n");
+            let _ = writeln!(text, "Or try the chat now:\n  {page}\n");
+        }
+
+        let directory = &self.directory;
+        let _ = match &self.backups {
+            Some(store) => writeln!(
+                text,
+                "Backups go to {store}. Keep a safe copy of {directory}:\n\
+                 it has the CA, and the only key that opens the backups."
+            ),
+            None => writeln!(
+                text,
+                "There are no backups yet. Schedule them with:\n  \
+                 meridian deploy --backup-to s3://BUCKET/PREFIX\n\
+                 Keep a safe copy of {directory}: it has the CA."
+            ),
+        };
+        text
+    }
+}
+
+/// Returns one tag for each node, so that the chat loads while a region is down.
+fn format_snippet(nodes: &[String], widget: &str) -> String {
+    let tags = nodes.iter().map(|node| {
+        format!(r#"<script async src="{node}/widget.js" data-widget="{widget}"></script>"#)
+    });
+    tags.collect::<Vec<_>>().join("\n")
+}

@@ -1,0 +1,140 @@
+//! Gives a new cluster its first agent, queue and widget, and the key for the first sign-in.
+
+use jiff::tz::{TimeZone, TimeZoneDatabase};
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
+use meridian_proto::time::to_timestamp;
+use tonic::Code;
+
+use super::record::DeploymentRecord;
+use crate::commands::cluster::admin_client;
+use crate::commands::configuration::config::fetch_latest_config;
+use crate::commands::security::keys::generate_secret;
+use crate::commands::{Context, new_request_id};
+use crate::config_file::ConfigFile;
+use crate::error::CliError;
+use crate::time::now_ms;
+
+const TEMPLATE: &str = include_str!("team.yaml");
+/// The widget's id in the template.
+const WIDGET_ID: &str = "website";
+/// Validity of the sign-in link.
+pub const LINK_DAYS: i64 = 90;
+const DAY_MS: i64 = 86_400_000;
+
+/// Builds the first configuration.
+///
+/// # Errors
+/// Fails if the result is invalid.
+pub fn build_starter_team(record: &DeploymentRecord) -> Result<api::Configuration, CliError> {
+    let system = TimeZone::system();
+    let time_zone = system.iana_name();
+    let time_zone = time_zone.filter(|name| TimeZoneDatabase::bundled().get(name).is_ok());
+    let region = record.servers.first().map_or("", |server| &server.region);
+    let mut name = record.user.clone();
+    if let Some(initial) = name.get_mut(..1) {
+        initial.make_ascii_uppercase();
+    }
+
+    let text = TEMPLATE
+        .replace("{{websites}}", &format!("{:?}", record.websites))
+        .replace("{{region}}", region)
+        .replace("{{time_zone}}", time_zone.unwrap_or("UTC"))
+        .replace("{{user}}", &record.user)
+        .replace("{{name}}", &name);
+    Ok(ConfigFile::parse("the first configuration", &text)?.configuration)
+}
+
+/// Configures a new cluster, or adds `websites` to the widget. Returns the widget's id, if any.
+///
+/// # Errors
+/// Fails if a call fails.
+pub async fn set_up_team(
+    context: &Context,
+    record: &DeploymentRecord,
+    websites: &[String],
+) -> Result<Option<String>, CliError> {
+    let (current, version) = fetch_latest_config(context).await?;
+    if version == 0 {
+        apply(context, build_starter_team(record)?, None).await?;
+        return Ok(Some(WIDGET_ID.to_owned()));
+    }
+
+    let mut workspace = current.workspace.unwrap_or_default();
+    let widgets = workspace.widgets.iter_mut();
+    let Some(widget) = widgets.min_by_key(|widget| widget.id != WIDGET_ID) else {
+        return Ok(None);
+    };
+    let id = widget.id.clone();
+    let mut added = websites.to_vec();
+    added.retain(|website| !widget.origins.contains(website));
+
+    if !added.is_empty() {
+        widget.origins.extend(added);
+        let put = api::Configuration {
+            workspace: Some(workspace),
+            ..Default::default()
+        };
+        apply(context, put, Some(version)).await?;
+    }
+    Ok(Some(id))
+}
+
+async fn apply(
+    context: &Context,
+    put: api::Configuration,
+    if_version: Option<u64>,
+) -> Result<(), CliError> {
+    let request = api::ApplyRequest {
+        request_id: new_request_id(),
+        put: Some(put),
+        if_version,
+        ..Default::default()
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        admin_client(channel).apply(request).await
+    });
+    call.await.map(drop)
+}
+
+/// Creates a supervisor's key for the desk, in place of an earlier one. Returns the key.
+///
+/// # Errors
+/// Fails if a call fails.
+pub async fn replace_desk_key(context: &Context, user: &str) -> Result<String, CliError> {
+    let id = format!("{user}-link");
+    let request = api::DeleteApiKeyRequest {
+        request_id: new_request_id(),
+        api_key_id: id.clone(),
+        ..Default::default()
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        let mut client = AccessServiceClient::new(channel);
+        client.delete_api_key(request).await
+    });
+    match call.await {
+        Ok(_) => {}
+        Err(CliError::Server(error)) if error.code == Code::NotFound => {}
+        Err(error) => return Err(error),
+    }
+
+    let (secret, secret_sha256) = generate_secret();
+    let request = api::CreateApiKeyRequest {
+        request_id: new_request_id(),
+        api_key: Some(api::ApiKey {
+            api_key_id: id.clone(),
+            role: "supervisor".to_owned(),
+            subject: user.to_owned(),
+            expires_at: to_timestamp(now_ms() + LINK_DAYS * DAY_MS),
+            ..Default::default()
+        }),
+        secret_sha256,
+        ..Default::default()
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        let mut client = AccessServiceClient::new(channel);
+        client.create_api_key(request).await
+    });
+    call.await?;
+    Ok(format!("mkey.{id}.{secret}"))
+}
