@@ -74,8 +74,8 @@ deb: $(SHIPPED) ## build the Debian package
 image: $(SHIPPED) ## build the container image with docker, podman or buildah
 	@bash deploy/container/build.sh
 
-test-deploy: $(SHIPPED) ## test the quick start and runbooks on clean machines, and the Compose cluster; needs root
-	@bash tests/deploy/run.sh
+test-deploy: $(SHIPPED) ## test the quick start and runbooks on clean machines, and the Compose cluster; needs root; DEPLOY=single
+	@bash tests/deploy/run.sh $(DEPLOY)
 
 chart: ## check the Helm chart and the manifests generated from it
 	@bash tests/deploy/chart.sh

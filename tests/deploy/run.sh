@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
+# Usage: run.sh [SCENARIO...]
 # Runs the quick start and the runbooks verbatim, on clean machines with the Debian package. Uses
 # the binaries in MERIDIAN_BIN, or those from `make release`. Needs root.
+# The scenarios are single, regions, manual and containers. By default all run.
 set -euo pipefail
 . "$(dirname "$0")/../scripts/common.sh"
 cd "$ROOT"
@@ -17,7 +19,8 @@ command -v podman >/dev/null || need+=(podman)
 command -v runc >/dev/null || need+=(runc)
 [ -x /usr/lib/podman/aardvark-dns ] || need+=(netavark aardvark-dns)
 install_packages "${need[@]}"
-PATH="$(bash tests/deploy/tools.sh):$PATH"
+bash tests/scripts/install-tools.sh pebble seaweedfs pages browser
+PATH="$(bash tests/deploy/tools.sh):$TOOLS/seaweedfs/bin:$PATH"
 
 # Build the base image once, from the OS release on which the binaries were linked.
 suite="$(. /etc/os-release && echo "$VERSION_CODENAME")"
@@ -55,6 +58,13 @@ run_isolated() { # COMMAND...
     exit 1
   }
 }
-run_isolated tests/deploy/machines.sh "$clean" "$dir"
-mkdir "$dir/containers"
-run_isolated tests/deploy/containers.sh "$dir/containers"
+for scenario in ${*:-single regions manual containers}; do
+  mkdir "$dir/$scenario"
+  if [ "$scenario" = containers ]; then
+    run_isolated tests/deploy/containers.sh "$dir/containers"
+  else
+    run_isolated tests/deploy/machines.sh "$clean" "$dir" "$scenario"
+  fi
+  rm -rf --one-file-system "${dir:?}/$scenario"
+  echo "test-deploy: $scenario passed"
+done
