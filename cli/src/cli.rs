@@ -104,7 +104,7 @@ pub enum CliCommand {
     /// Manage API keys
     #[command(subcommand)]
     Keys(keys::KeysCommand),
-    /// Export and erase a visitor's personal data
+    /// Block visitors, and export or erase their personal data
     #[command(subcommand)]
     Visitors(visitors::VisitorsCommand),
     /// List and verify the audit log

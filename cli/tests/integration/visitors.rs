@@ -120,3 +120,25 @@ async fn erased_chats_stay_erased_after_a_restore_and_backups_expire() {
         chats[2]
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn blocks_a_visitor_until_the_block_is_ended() {
+    let node = RealNode::start();
+    let init = format!("cluster init --member 1=eu-west@{}", node.peer);
+    run_line(&node, &init).await;
+    run_cli(&node, &["apply", "-f", &test_config_path()]).await;
+    let start = "chats start --queue support --language en -q --visitor eve";
+    let chat = run_line(&node, start).await;
+
+    let block = format!("visitors block --chat {chat} --for 7d --reason threats");
+    assert!(run_line(&node, &block).await.contains("threats"));
+
+    let again = format!("{start} --endpoint {}", node.url());
+    let refused = meridian(&again.split(' ').collect::<Vec<_>>()).await;
+    assert!(err(&refused).contains("blocked"), "{}", err(&refused));
+    assert_eq!(run_line(&node, "visitors blocks -q").await, chat);
+
+    run_line(&node, &format!("visitors unblock --chat {chat}")).await;
+    assert_eq!(run_line(&node, "visitors blocks -q").await, "");
+    assert_ne!(run_line(&node, start).await, chat);
+}

@@ -4,6 +4,7 @@ import { reloadPage } from "../shared/api.js";
 import { isComposing } from "../shared/composer.js";
 import { tags } from "../shared/elements.js";
 import { signOut } from "../shared/session.js";
+import { openBlock, openBlocks } from "./block.js";
 import { hasAgent, nameVisitor, selected, selectedId, sortedChats } from "./chats.js";
 import { focusComposer, listComposerCommands } from "./composer.js";
 import { openContact } from "./contact.js";
@@ -66,10 +67,13 @@ export function listChatCommands(chat) {
 
 /** Lists the rarer actions, which share one button. @param {DeskChat} chat @returns {Command[]} */
 export function listMoreCommands(chat) {
-  if (!chat.isOwned) return [];
+  const block = { label: t("endAndBlock"), run: () => openBlock(chat) };
+  if (chat.gone.value || chat.state.value.assistOf) return [];
+  if (!chat.isOwned) return [block];
   return [
     { label: t("askColleague"), key: "C", run: () => dialogs.openAskColleague(chat) },
     { label: t("escalate"), key: "X", run: () => followUp.openEscalate(chat) },
+    block,
   ];
 }
 
@@ -129,6 +133,7 @@ export const COMMANDS = {
   stopWork: { label: t("stopWork"), run: () => confirmStop(t("stopWork"), work.stopWork) },
   signOut: { label: t("signOut"), run: () => confirmStop(t("signOut"), stopAndSignOut) },
   team: { label: t("team"), key: "T", run: () => (selectedId.value = "") },
+  blocks: { label: t("blockedVisitors"), run: openBlocks },
   help: { label: t("keysAndSettings"), key: "?", run: openHelp },
 };
 
@@ -181,6 +186,7 @@ function listCommands() {
       detail: joinParts(t("group_pending"), state.topic),
       run: () => work.openPendingChat(state),
     })),
+    COMMANDS.blocks,
     COMMANDS.help,
     COMMANDS.signOut,
   ];

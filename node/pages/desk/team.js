@@ -5,6 +5,7 @@ import { tags } from "../shared/elements.js";
 import { parseTimestamp, toTimestamp } from "../shared/time.js";
 import { formatWait } from "../shared/wait.js";
 import { formatDuration, formatUnit } from "../shared/words.js";
+import { openBlocks } from "./block.js";
 import { isPaused, namePhase, nameVisitor } from "./chats.js";
 import { now } from "./clock.js";
 import { openForm, renderButton, renderChoices, renderField } from "./controls.js";
@@ -171,7 +172,10 @@ export function Team() {
     renderTable(t("chats"), {
       columns: [...CHAT_COLUMNS, "age"],
       rows: live.chats.map(buildChatRow),
-      tools: renderFilter(t("queue"), filters.queueId, queueIds),
+      tools: [
+        renderButton({ label: t("blockedVisitors"), run: openBlocks }),
+        renderFilter(t("queue"), filters.queueId, queueIds),
+      ],
       more: live.hasMore,
     }),
     backlog.chats.length > 0 &&

@@ -299,14 +299,19 @@ export function perform(action) {
  * @param {DeskChat} chat
  * @param {Api.AgentAction} action
  */
-export async function leaveChat(chat, action) {
+export function leaveChat(chat, action) {
+  return releaseChat(chat, () => perform(action));
+}
+
+/** Runs a call that takes a chat off the desk. @param {DeskChat} chat @param {() => unknown} run */
+export async function releaseChat(chat, run) {
   if (chat.leaving) return;
   const wasPending = chat.group === "pending";
   chat.leaving = true;
   try {
     // A goodbye must arrive before the chat ends.
     await chat.conversation.flush();
-    await perform(action);
+    await run();
     // The session's stream reports only the chats that the agent holds.
     if (wasPending) await refreshDirectory();
   } catch (error) {

@@ -21,13 +21,14 @@ import {
   listLanguages,
 } from "./language.js";
 import { isCookieBlocked, waiting } from "./sending.js";
-import { forgetVisitor, isFramed, visitorToken } from "./site.js";
+import { forgetVisitor, isFramed, isLinked, visitorToken } from "./site.js";
 import {
   changeChat,
   chat,
   current,
   details,
   ended,
+  isBlocked,
   isInLine,
   isMine,
   isRunning,
@@ -81,6 +82,8 @@ function drawReturn(at, isCall = false) {
 }
 
 function drawCallLink() {
+  // A link cannot give a number.
+  if (isLinked && !details.value.phone) return;
   return listCallTimes().length > 0 && drawLink("callBack", () => (view.value = "callBack"));
 }
 
@@ -211,6 +214,7 @@ const nameAddressLink = () => (panel.value?.email ? "byEmail" : "askAddress");
 export function drawState() {
   const { phase, snoozed, dueAt } = chat.value;
   if (waiting.value.length) return;
+  if (isBlocked.value) return drawCard(h2({}, t("blocked")), p({}, t("blockedHelp")));
   if (!phase) return drawOutlook();
   if (ended.value) return drawEnded();
   if (isInLine.value) return drawWaiting();

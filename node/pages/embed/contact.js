@@ -152,13 +152,14 @@ async function bookCall({ phone }, form) {
   else if (!isRunning(chat.value)) await sendMessages([{ text: t("pleaseCall") }]);
   if (!isRunning(chat.value)) return;
 
-  await changeChat("SetContactDetails", { phone });
+  if (!isLinked) await changeChat("SetContactDetails", { phone });
   await changeChat("RequestCallBack", { callBackAt });
   view.value = "chat";
 }
 
 export function drawCallBackForm() {
-  const fields = [...new Set([...listMissingFields(), /** @type {const} */ ("phone")])];
+  const wanted = new Set([...listMissingFields(), /** @type {const} */ ("phone")]);
+  const fields = isLinked ? [] : [...wanted];
   const times = listCallTimes().map((ms) => option({ key: ms, value: ms }, dates.format(ms)));
   return drawForm(
     { key: "call", fields },

@@ -2,6 +2,7 @@
 import { signal } from "@preact/signals";
 import { ApiError } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
+import { isLinked } from "./site.js";
 import { chat, details, isRunning, notice, report } from "./state.js";
 import { panel, t } from "./words.js";
 
@@ -81,7 +82,7 @@ export function rejectField({ field }) {
 
 /** Lists the fields that the website wants before a chat, and that are still unknown. */
 export function listMissingFields() {
-  if (isRunning(chat.value) || chat.value.answeredAt) return [];
+  if (isLinked || isRunning(chat.value) || chat.value.answeredAt) return [];
   const wanted = /** @type {("name" | "email" | "phone")[]} */ (panel.value?.preChatForm ?? []);
   return wanted.filter((name) => !details.value[name] && !chat.value.contactDetails?.[name]);
 }

@@ -19,6 +19,7 @@ import {
   ended,
   fileOptions,
   findQueue,
+  isBlocked,
   isInLine,
   notice,
   offline,
@@ -124,7 +125,8 @@ function Widget() {
     drawHeader(),
     main({ tabIndex: 0 }, div({ key: view.value }, chatting && drawThread(), drawView())),
     p({ role: "status", class: "notice" }, notice.value || (offline.value && t("offline"))),
-    chatting && h(Composer, {}),
+    // A draft stays in sight, so that its writer can copy it.
+    chatting && !(isBlocked.value && draft.isEmpty) && h(Composer, {}),
   );
 }
 

@@ -66,6 +66,7 @@ const ticks = signal(0);
 export const ended = computed(() => /WRAP_UP|CLOSED/.test(chat.value.phase ?? ""));
 export const isInLine = computed(() => /WAITING|OFFERED|DEFERRED/.test(chat.value.phase ?? ""));
 export const isTeamAway = computed(() => /CLOSED|UNSTAFFED/.test(outlook.value.availability ?? ""));
+export const isBlocked = computed(() => !!outlook.value.blocked && !isRunning(chat.value));
 /** True if the waiting chat cannot be answered before somebody starts work. */
 export const waitsForTeam = computed(() => {
   const { phase, queueClosed, opensAt } = chat.value;
@@ -99,7 +100,8 @@ export function findQueue() {
 
 /** Explains a failed call in the visitor's language. @param {unknown} error */
 export function explain(error) {
-  const { code, field, retryMs } = ApiError.from(error);
+  const { code, reason, field, retryMs } = ApiError.from(error);
+  if (reason === "VISITOR_BLOCKED") return t("blocked");
   if (code === "resource_exhausted") return t("limited", { duration: formatDuration(retryMs) });
   if (field === "call_back_at") return t("badTime");
   if (chatToken && /unauthenticated|permission/.test(code)) return t("lost");
@@ -254,6 +256,10 @@ setInterval(() => {
   const isWatched = open.value && visible.value && !offline.value;
   if (isWatched && (ended.value || isInLine.value || !current.value)) refresh().catch(report);
 }, REFRESH_MS);
+
+// The team may have closed the chat to block its visitor.
+const isClosed = computed(() => chat.value.phase === "CHAT_PHASE_CLOSED");
+isClosed.subscribe((closed) => closed && open.peek() && loadOutlook().catch(() => {}));
 
 wakeUps.subscribe((count) => count && refresh().catch(report));
 

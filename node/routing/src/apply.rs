@@ -214,6 +214,8 @@ impl State {
                 change,
                 all_chats,
             } => self.update_contact(chat, change, *all_chats),
+            Command::BlockVisitor(new) => self.block_visitor(new, actor),
+            Command::UnblockVisitor { chat } => self.unblock_visitor(chat),
             Command::AdoptChat(adoption) => self.adopt_chat(adoption),
             Command::RevokeBrowser { browser } => {
                 self.revoke_browser(browser);
@@ -314,6 +316,7 @@ impl State {
                 Deadline::Idle(chat) => self.on_idle_deadline(chat),
                 Deadline::Escalated(chat) => self.requeue_overdue(chat),
                 Deadline::Reopen(target) => self.reopen(target),
+                Deadline::Block(chat) => self.set_block(chat, None),
                 Deadline::Break(agent) => self.mark_break_due(agent),
                 Deadline::Ramp(agent) => self.ramp_up(agent),
                 Deadline::Slide(queue) => self.slide_window(queue),

@@ -107,6 +107,12 @@ pub const RETURN_HOLD_ABSENT_MS: u32 = 900_000;
 pub const SNOOZE_MS_MAX: Millis = 2_592_000_000;
 /// Size of a queue's backlog at which new chats are rejected. Every node keeps it in memory.
 pub const BACKLOG_MAX: u32 = 50_000;
+/// A source may have this many times its places in one line waiting in all lines and backlogs.
+pub const SOURCE_WAITING_FACTOR: u64 = 5;
+/// Number of a source's simultaneous chats that may take any slot. Two colleagues are no flood.
+pub const SOURCE_ORDINARY_CHATS: usize = 2;
+/// The name of the limit on a source's waiting chats.
+pub const SOURCE_FIELD: &str = "waiting_chats_per_address";
 /// Maximum tags per chat. More would not fit a line of the desk.
 pub const TAGS_MAX: usize = 10;
 /// Maximum length of a tag in bytes: a few words in any script.

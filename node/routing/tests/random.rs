@@ -100,7 +100,8 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
             let more = ["", " vip", " channel=sms", " kind=sales", " region=eu", " region=us", " preferred_agent=a1", " lease=20s", " lease=5s topic=help", " lease=20s topic=help", " via=email topic=help"];
             let more = more[(n / 4) as usize % more.len()];
             let skill = if s < 9 { String::new() } else { format!(" skills=billing:{s}") };
-            ScriptStep::Line(format!("chat {c} {queue} langs={l} priority={p} weight={w} visitor=v{v}{skill}{more}{}", request_id_arg(id)))
+            let visitor = ["v0", "v1 source=1", "browser/w:2 source=1 source_max=3", "browser/w:3 source=1"][v as usize];
+            ScriptStep::Line(format!("chat {c} {queue} langs={l} priority={p} weight={w} visitor={visitor}{skill}{more}{}", request_id_arg(id)))
         }),
         2 => (0..40u32, 1..4u64).prop_map(|(n, node)| ScriptStep::Line(format!("ready k{n} {node}"))),
         1 => (chat.clone(), 0..6u32).prop_map(|(c, id)| ScriptStep::Line(format!("leave {c}{}", request_id_arg(id)))),
@@ -130,6 +131,10 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
             })
         }),
         1 => chat.clone().prop_map(|c| ScriptStep::Line(format!("close-chat {c}"))),
+        1 => (chat.clone(), 0..4usize).prop_map(|(c, n)| {
+            let (verb, rest) = [("block", "for=1m"), ("block", "a4 for=5m"), ("unblock", ""), ("adopt", "browser/w:2 v0")][n];
+            ScriptStep::Line(format!("{verb} {c} {rest}"))
+        }),
         3 => (0..40u64, 0..4u64).prop_map(|(c, n)| ScriptStep::Line(format!("parked {c} {n}"))),
         1 => (1..12u32, 0..7usize).prop_map(|(h, n)| {
             let what = ["emergency-close queue a", "emergency-close queue b", "emergency-close region eu", "reopen queue a", "reopen queue b", "reopen region eu", "emergency-close region us"][n];

@@ -313,7 +313,6 @@ impl Node {
         );
         let response_limit =
             PerAddressLimit::new(settings.calls_max.saturating_add(EXTRA_RESPONSES));
-        let places_max = settings.access.anonymous_waiting_max;
         let presence = Arc::<VisitorPresence>::default();
         let conversations = conversation::ConversationHandler::start(
             driver.clone(),
@@ -341,7 +340,7 @@ impl Node {
                     history.clone(),
                     presence,
                     email.clone(),
-                    places_max,
+                    settings,
                 ),
                 conversations,
                 files,

@@ -5,9 +5,7 @@
 
 use meridian_routing::model::Widget;
 use meridian_routing::model::access::ApiKey;
-
-/// The start of the namespaces of browsers.
-const BROWSER_PREFIX: &str = "browser/";
+use meridian_routing::model::contact::BROWSER_PREFIX;
 
 /// Returns the namespace of the ids that a widget's website signs.
 pub fn widget_namespace(widget: &Widget) -> String {

@@ -28,6 +28,8 @@ pub(crate) enum StatusReason {
     Unconfirmed,
     /// The conversation does not accept the message.
     Message(MessageError),
+    /// The staff has blocked the visitor.
+    VisitorBlocked,
     /// A member is too far behind.
     Lagging,
     /// The node retains no data for the requested time.
@@ -75,6 +77,7 @@ impl StatusReason {
             Self::Message(MessageError::OutOfOrder) => "OUT_OF_ORDER",
             Self::Message(MessageError::NotParticipant) => "NOT_PARTICIPANT",
             Self::Message(MessageError::ChatClosed) => "CHAT_CLOSED",
+            Self::VisitorBlocked => "VISITOR_BLOCKED",
             Self::Lagging => "MEMBER_LAGGING",
             Self::NotRetained => "NOT_RETAINED",
             Self::Limit => "LIMIT_EXCEEDED",
@@ -105,6 +108,7 @@ impl StatusReason {
             Self::Conflict
             | Self::Unconfirmed
             | Self::Message(_)
+            | Self::VisitorBlocked
             | Self::Lagging
             | Self::NotRetained
             | Self::FileBlocked => Code::FailedPrecondition,
@@ -235,6 +239,7 @@ pub(crate) fn reject_status(reject: &Reject) -> Status {
             })
         }
         Reject::Conflict(text) => conflict(text),
+        Reject::Blocked => status_with_reason(StatusReason::VisitorBlocked, message),
         Reject::Message(error, _) => status_with_reason(StatusReason::Message(*error), message),
         Reject::Full {
             field,
@@ -364,6 +369,7 @@ mod tests {
             StatusReason::Unknown,
             StatusReason::SessionFenced,
             StatusReason::Conflict,
+            StatusReason::VisitorBlocked,
             StatusReason::Lagging,
             StatusReason::NotRetained,
             StatusReason::Limit,

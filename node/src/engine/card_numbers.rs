@@ -71,6 +71,7 @@ pub fn mask_command<S: Deref<Target = State>>(
             TextOwner::Chat(chat),
             vec![&mut escalation.note, &mut escalation.reference],
         ),
+        Command::BlockVisitor(new) => (TextOwner::Workspace, vec![&mut new.reason]),
         Command::EmergencyClose { why, .. } => (TextOwner::Workspace, vec![why]),
         Command::SetTags { chat, tags, .. } => (TextOwner::Chat(chat), tags.iter_mut().collect()),
         Command::CloseChat { chat, reason: text }

@@ -5,6 +5,7 @@
 mod access;
 pub mod api;
 pub mod archive;
+pub mod block;
 mod chat;
 pub mod command;
 mod config;

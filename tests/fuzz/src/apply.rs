@@ -13,6 +13,7 @@ use meridian_routing::ids::*;
 use meridian_routing::invariants::{self, EntryChecker, TransitionChecker};
 use meridian_routing::limits::TIME_MAX;
 use meridian_routing::model::access::{ApiKey, Secret};
+use meridian_routing::model::block::{BlockTarget, NewBlock};
 use meridian_routing::model::nodes::JoinToken;
 use meridian_routing::model::*;
 use meridian_routing::state::{Chat, EntityKey, State};
@@ -445,7 +446,7 @@ impl ApplyFuzzer {
                 chat,
                 node: gen_node_id(source),
             },
-            51 => match source.below(6) {
+            51 => match source.below(8) {
                 0 => Command::RequestCallBack {
                     chat,
                     at: (!source.once_in(4)).then(|| self.gen_timestamp(source)),
@@ -463,6 +464,18 @@ impl ApplyFuzzer {
                     chat,
                     tags: source.vec_of(3, gen_text),
                 },
+                5 => Command::BlockVisitor(Box::new(NewBlock {
+                    chat,
+                    queue: source.choose(&QUEUES).into(),
+                    target: BlockTarget {
+                        visitor: source.choose(&["", "v1", "v2"]).to_owned(),
+                        source: source.choose(&[0, 1, 2]),
+                    },
+                    agent: source.once_in(2).then_some((agent, epoch)),
+                    duration_ms: source.choose(&TIMES),
+                    reason: gen_text(source),
+                })),
+                6 => Command::UnblockVisitor { chat },
                 _ => Command::CloseChat {
                     chat,
                     reason: gen_text(source),

@@ -103,7 +103,11 @@ pub fn gen_new_chat(source: &mut FuzzInput<'_>) -> NewChat {
         weight: gen_number(source, &[0, 1, 2, 3, 100, 101]),
         preferred_agent: source.once_in(8).then(|| source.choose(&AGENTS).into()),
         topic: gen_text(source),
-        visit: Box::default(),
+        visit: Box::new(VisitContext {
+            source: source.choose(&[0, 1, 1, 2]),
+            ..VisitContext::default()
+        }),
+        source_waiting_max: source.choose(&[0, 0, 2, 20]),
         lease_ms: gen_number(source, &[0, 0, 5_000, 20_000, 600_000, 600_001]),
         by_email: source.once_in(8),
     }

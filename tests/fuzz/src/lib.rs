@@ -18,6 +18,7 @@ mod configuration;
 mod conversation;
 mod disk;
 mod durable;
+mod email;
 mod files;
 mod generators;
 mod pages;
@@ -34,6 +35,7 @@ pub use configuration::{api, config};
 pub use conversation::{cards, cursor};
 pub use disk::{directory, log, snapshot};
 pub use durable::{command, state};
+pub use email::email;
 pub use files::files;
 pub use pages::pages;
 pub use raft::{handed, raft, transfer};
@@ -43,7 +45,7 @@ pub use words::words;
 pub type FuzzTarget = (&'static str, fn(&[u8]));
 
 /// Every target, by name.
-pub const TARGETS: [FuzzTarget; 28] = [
+pub const TARGETS: [FuzzTarget; 29] = [
     ("address", address),
     ("api", api),
     ("apply", apply),
@@ -54,6 +56,7 @@ pub const TARGETS: [FuzzTarget; 28] = [
     ("config", config),
     ("cursor", cursor),
     ("directory", directory),
+    ("email", email),
     ("files", files),
     ("frames", frames),
     ("handed", handed),

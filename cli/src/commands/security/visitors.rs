@@ -1,4 +1,6 @@
-//! `meridian visitors`: exports and erases personal data.
+//! `meridian visitors`: exports and erases personal data, and blocks visitors.
+
+mod blocks;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -23,6 +25,15 @@ pub enum VisitorsCommand {
     Export(VisitorSelection),
     /// Erase a visitor's chats, and print the date by which no copy is left
     Erase(EraseVisitorArgs),
+    /// Block the visitor of a chat for a time, and close their open chats
+    ///
+    /// The block of an anonymous visitor also covers other anonymous visitors at their network
+    /// address.
+    Block(blocks::BlockArgs),
+    /// List active blocks
+    Blocks(blocks::ListBlocksArgs),
+    /// End a block early
+    Unblock(blocks::UnblockArgs),
 }
 
 /// The chats to export or erase.
@@ -63,6 +74,9 @@ pub async fn run(context: &Context, command: VisitorsCommand) -> Result<(), CliE
     match command {
         VisitorsCommand::Export(selection) => export_visitor(context, selection).await,
         VisitorsCommand::Erase(args) => erase_visitor(context, args).await,
+        VisitorsCommand::Block(args) => blocks::block_visitor(context, args).await,
+        VisitorsCommand::Blocks(args) => blocks::list_blocks(context, args).await,
+        VisitorsCommand::Unblock(args) => blocks::unblock_visitor(context, args).await,
     }
 }
 

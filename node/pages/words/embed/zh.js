@@ -105,6 +105,8 @@ export default {
   comment: "留言（选填）",
   thanks: "谢谢！",
   offline: "正在重新连接，您可以继续输入。",
+  blocked: "您暂时无法使用在线客服",
+  blockedHelp: "我们的团队已暂时屏蔽来自您或您所在网络的对话。请通过其他方式联系我们。",
   limited: "请求过多，请在 {duration} 后重试。",
   unverified: "无法确认您的身份，请刷新页面或登录。",
   lost: "此对话的链接已过期，请通过我们的网站联系我们。",

@@ -52,8 +52,8 @@ impl State {
         Ok(Answer::Done)
     }
 
-    /// Closes and removes chats, with their cached answers and their visitors' last agents. Reports
-    /// every id as erased, because the state does not know the chats in the history.
+    /// Closes and removes chats, with their cached answers, blocks and visitors' last agents.
+    /// Reports every id as erased, because the state does not know the chats in the history.
     pub(crate) fn erase_chats(
         &mut self,
         chats: &[ChatId],
@@ -85,6 +85,7 @@ impl State {
         self.work.mark_requests_dirty(erased);
         for chat in &chats {
             self.discard_deliveries(chat, |_| true);
+            self.set_block(chat, None);
         }
         self.meta.archive.erased_chats += chats.len() as u64;
         self.work.erased = chats

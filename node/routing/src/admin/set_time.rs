@@ -99,6 +99,9 @@ impl State {
         for last in self.visitors.values_mut() {
             last.until = shift_time(last.until, by);
         }
+        for block in self.blocks.values_mut() {
+            block.until = shift_time(block.until, by);
+        }
         self.outbox.move_times(by);
         self.requests.move_times(by);
         self.keyring.move_times(by);

@@ -16,19 +16,27 @@ impl State {
             .filter_map(|(_, id)| self.chats.get(id))
     }
 
-    /// Lists a chat under its contact, if it has one.
-    pub(crate) fn index_contact(&mut self, id: &ChatId) {
-        if let Some(chat) = self.chats.get(id).filter(|chat| !chat.visitor.is_empty()) {
+    /// Lists a chat under its contact and its source, if it has them.
+    pub(crate) fn index_visitor(&mut self, id: &ChatId) {
+        let Some(chat) = self.chats.get(id).filter(|chat| chat.assist.is_none()) else {
+            return;
+        };
+
+        if !chat.visitor.is_empty() {
             let row = (chat.visitor.clone(), id.clone());
             self.index.contacts.insert(row);
         }
+        if chat.visit.source != 0 {
+            self.index.sources.insert((chat.visit.source, id.clone()));
+        }
     }
 
-    /// Removes a chat from its contact's list.
-    pub(crate) fn unindex_contact(&mut self, id: &ChatId) {
+    /// Removes a chat from the lists of its contact and its source.
+    pub(crate) fn unindex_visitor(&mut self, id: &ChatId) {
         if let Some(chat) = self.chats.get(id) {
             let row = (chat.visitor.clone(), id.clone());
             self.index.contacts.remove(&row);
+            self.index.sources.remove(&(chat.visit.source, id.clone()));
         }
     }
 
@@ -83,14 +91,15 @@ impl State {
             let problem = format!("chat '{id}' is not an open chat of this browser");
             return Err(Reject::Conflict(problem));
         }
+        self.check_not_blocked(&adoption.visitor, 0)?;
 
-        self.unindex_contact(id);
+        self.unindex_visitor(id);
         self.edit_chat(id, |chat| {
             chat.visitor.clone_from(&adoption.visitor);
             chat.visit.previous_chat.clone_from(&adoption.previous_chat);
             *chat.profile = adoption.profile.clone();
         });
-        self.index_contact(id);
+        self.index_visitor(id);
         self.set_contact_details(id, adoption.details.clone());
         Ok(Answer::Done)
     }

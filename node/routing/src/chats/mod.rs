@@ -2,6 +2,7 @@
 
 pub(crate) mod assist;
 mod backlog;
+mod block;
 mod closing;
 mod contact;
 mod deferral;
@@ -10,6 +11,7 @@ mod language_choice;
 mod pending;
 mod preference;
 mod shift_end;
+mod source;
 mod stats;
 mod tags;
 mod transfer;
@@ -139,6 +141,7 @@ impl State {
             events: Vec::new(),
             index: self.meta.index,
         };
+        chat.visit.crowded = self.is_source_crowded(new.visit.source);
         if let Some(first) = new.languages.first().filter(|_| new.language_chosen) {
             chat.language.awaited = self.plan_language_wait(&chat, &new.resolved, &first.language);
         }
@@ -157,6 +160,9 @@ impl State {
                 new.chat
             )));
         }
+        self.check_not_blocked(&new.visitor, new.visit.source)?;
+        self.check_source_share(new)?;
+
         let Admission {
             mut chat,
             place,
@@ -186,7 +192,7 @@ impl State {
         self.count_event(place.as_ref().unwrap_or(&new.queue), StatsEvent::Received);
 
         self.chats.insert(new.chat.clone(), Arc::new(chat));
-        self.index_contact(&new.chat);
+        self.index_visitor(&new.chat);
         self.append_visitor_text(&new.chat, &new.topic);
         self.enqueue_or_defer(&new.chat, place);
 
@@ -291,7 +297,7 @@ impl State {
     /// Removes a closed chat from the state. It remains in the history.
     pub(crate) fn evict_chat(&mut self, id: &ChatId) {
         self.unindex_chat(id);
-        self.unindex_contact(id);
+        self.unindex_visitor(id);
         self.chats.remove(id);
         self.work.dirty.push(EntityKey::Chat(id.clone()));
     }
@@ -339,7 +345,12 @@ impl State {
             return Ok(self.chat_answer(&parent));
         }
 
-        self.start_wrap_up(id, agent, Some(Party::Staff), "");
+        if self.chats[id].conversation.reopened {
+            // A wrap-up would let the visitor take the slot back for ever.
+            self.close_at_once(id, Party::Staff, "for the second time");
+        } else {
+            self.start_wrap_up(id, agent, Some(Party::Staff), "");
+        }
         Ok(self.chat_answer(id))
     }
 

@@ -5,6 +5,7 @@ use crate::command::{Command, ConfigChange};
 use crate::ids::NodeId;
 use crate::limits::{AUDIT_OBJECTS_MAX, TIME_MAX};
 use crate::model::CloseTarget;
+use crate::model::block::NewBlock;
 
 /// Describes a command for the audit log. Returns `None` for routine commands of agents, visitors
 /// and nodes; chat timelines cover those.
@@ -38,6 +39,8 @@ pub(crate) fn describe_command(
         } => format!("took part in chat '{chat}': {how:?}"),
         Command::MoveChat { chat, to, .. } => format!("moved chat '{chat}' to {to}"),
         Command::CloseChat { chat, .. } => format!("closed chat '{chat}'"),
+        Command::BlockVisitor(new) => describe_block(new),
+        Command::UnblockVisitor { chat } => format!("unblocked the visitor of chat '{chat}'"),
         Command::EraseChats { chats, .. } => {
             let ids: Vec<&str> = chats.iter().map(|chat| chat.as_str()).collect();
             format!("erased chat {}", ids.join(", "))
@@ -79,6 +82,16 @@ pub(crate) fn describe_command(
         Command::Record { what } => what.clone(),
         _ => return None,
     })
+}
+
+/// Omits the contact and the reason, because erasure cannot reach the audit log.
+fn describe_block(new: &NewBlock) -> String {
+    let blocked = match new.target.source {
+        0 => "the visitor",
+        _ => "the visitor and the address",
+    };
+    let minutes = new.duration_ms / 60_000;
+    format!("blocked {blocked} of chat '{}' for {minutes} min", new.chat)
 }
 
 fn describe_nodes(nodes: &[NodeId]) -> String {

@@ -7,6 +7,7 @@ pub mod version;
 
 use crate::ids::*;
 use crate::model::access::{ApiKey, Digest, Secret};
+use crate::model::block::NewBlock;
 use crate::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
 use crate::model::conversation::{EntryRow, MessageBatch, Participant, ReadMark, VisitContext};
 use crate::model::language::ResolvedLanguage;
@@ -361,6 +362,13 @@ pub enum Command {
         /// True to change the contact's other chats in the state too.
         all_chats: bool,
     },
+    /// Blocks a chat's visitor, and closes their open chats.
+    BlockVisitor(Box<NewBlock>),
+    /// Ends a block early.
+    UnblockVisitor {
+        /// The chat that caused the block.
+        chat: ChatId,
+    },
     /// Gives a browser's open chat to the contact who signed in.
     AdoptChat(Box<Adoption>),
     /// Ends a browser's access to its chats in the state.
@@ -489,6 +497,8 @@ impl Command {
             Self::ArchiveChats { .. } => "archive_chats",
             Self::EraseChats { .. } => "erase_chats",
             Self::UpdateContact { .. } => "update_contact",
+            Self::BlockVisitor(_) => "block_visitor",
+            Self::UnblockVisitor { .. } => "unblock_visitor",
             Self::AdoptChat(_) => "adopt_chat",
             Self::RevokeBrowser { .. } => "revoke_browser",
             Self::RewriteClosedChat { .. } => "rewrite_closed_chat",
@@ -598,6 +608,8 @@ pub struct NewChat {
     pub lease_ms: u32,
     /// True if the visitor wrote by email. They are absent, so the chat joins the backlog.
     pub by_email: bool,
+    /// Maximum places that the chat's source may hold in the queue's line; 0 = unlimited.
+    pub source_waiting_max: u32,
 }
 
 /// The target of a transfer, move or assist.

@@ -32,6 +32,8 @@ impl Command {
             Self::LeaveChat { chat } | Self::RequestCallBack { chat, .. } => chat_id(chat),
             Self::ArchiveChats { .. } => Ok(()),
             Self::UpdateContact { chat, change, .. } => chat_id(chat).and(change.validate()),
+            Self::BlockVisitor(new) => new.validate(),
+            Self::UnblockVisitor { chat } => chat_id(chat),
             Self::AdoptChat(adoption) => adoption.validate(),
             Self::RevokeBrowser { browser } => {
                 check_length("browser", browser, 1, CONTACT_ID_BYTES_MAX)

@@ -1,6 +1,7 @@
 //! Invariant 5: no chat waits, or is deferred in an open queue, while an eligible agent is free.
 //!
 //! The one exception is an agent's last free slot, which the backlog leaves to present visitors.
+//! A crowded source likewise leaves it to other sources.
 
 use crate::ids::AgentId;
 use crate::model::eligibility::{AgentGroup, Eligibility, HoldScope};

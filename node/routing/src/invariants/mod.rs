@@ -5,6 +5,7 @@
 
 mod answers;
 mod arrival;
+mod blocks;
 mod counters;
 mod deadlines;
 mod entries;
@@ -66,6 +67,7 @@ fn check_entities(state: &State, pairs_max: usize) -> Result<(usize, usize), Str
     fencing::check_offline_agents(state)?;
     deadlines::check_deadlines(state)?;
     questions::check_questions(state)?;
+    blocks::check_blocks(state)?;
     let examined = matched::check_no_missed_match(state, pairs_max)?;
     order::check_serving_order(state)?;
     language::check_no_dead_end(state)?;

@@ -80,6 +80,8 @@ fn could_have_taken(state: &State, chat: &Chat, agent: &AgentId, at: Millis) -> 
     let declined = |(who, until): &(AgentId, Millis)| who == agent && *until > at;
     let bounded = |a: &crate::state::AgentState| a.config.queues.iter().any(|q| q.chats_max > 0);
     then.unwrap_or(0) == step
+        // The slot may have been kept for another source.
+        && !chat.visit.crowded
         && is_always_allowed(state, (chat_group, step), agent)
         && !chat
             .exclusions

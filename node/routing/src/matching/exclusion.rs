@@ -16,6 +16,24 @@ impl State {
             || (excludes(chat.transferred_by.as_slice(), agent, now)
                 && self.others_at_work(chat, agent))
             || self.takes_part_in_parent(chat, agent)
+            || self.fills_with_one_source(chat, agent)
+    }
+
+    /// Returns true if a crowded source has all of an agent's chats, and would get the last slot.
+    ///
+    /// Only a lower load ends this while the chat still fits, and that starts matching anyway.
+    pub(super) fn fills_with_one_source(&self, chat: &Chat, agent: &AgentId) -> bool {
+        if !chat.visit.crowded || chat.assist.is_some() {
+            return false;
+        }
+
+        let config = &self.agents[agent].config;
+        let room = config.load_limit_at(self.meta.now, chat.interrupting);
+        let load = self.load(agent);
+        let mut held = self.held_chats(agent);
+        load > 0
+            && load + chat.weight >= room
+            && held.all(|other| other.visit.source == chat.visit.source)
     }
 
     /// Returns true if another eligible agent is at work, free or not. Ignores agents who declined

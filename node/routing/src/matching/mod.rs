@@ -5,6 +5,7 @@
 //!
 //! The only scans skip excluded pairs, and they are bounded. A chat keeps at most
 //! [`crate::limits::EXCLUSIONS_MAX`] exclusions, and an agent can decline only what was offered.
+//! A crowded source has a limited number of waiting chats.
 
 pub mod chat_groups;
 mod default_language;
@@ -293,7 +294,9 @@ impl State {
             }
             return match self.rank_agent(context, row, agent, sun) {
                 Ok(best) => MatchResult::Best(best),
-                Err(DecisionReason::Declined(_)) => MatchResult::AllExcluded,
+                Err(DecisionReason::Declined(_) | DecisionReason::OneSource) => {
+                    MatchResult::AllExcluded
+                }
                 Err(_) => MatchResult::NoCapacity,
             };
         }
@@ -368,6 +371,9 @@ impl State {
         }
         if self.reserved_for_heavier(chat, row.agent_group, agent) {
             return Err(DecisionReason::CapacityReserved);
+        }
+        if self.fills_with_one_source(chat, agent) {
+            return Err(DecisionReason::OneSource);
         }
         if self.is_excluded(chat, agent) {
             return Err(DecisionReason::Declined(self.exclusion_period(chat)));

@@ -11,11 +11,11 @@ use meridian_mutants::{self as mutants, Mutant};
 
 use crate::ids::*;
 use crate::limits::*;
-use crate::model::Phase;
 use crate::model::conversation::*;
 use crate::model::effect::{Answer, MessageError, Reject};
 use crate::model::timeline::EventKind;
 use crate::model::validate::check_range;
+use crate::model::{Party, Phase};
 use crate::state::State;
 
 impl State {
@@ -135,6 +135,7 @@ impl State {
                 let event = self.new_event(EventKind::Resumed, Some(&agent), detail);
                 self.edit_chat(id, |c| {
                     c.phase = Phase::Active { agent };
+                    c.conversation.reopened |= c.ended_by == Some(Party::Staff);
                     c.ended_by = None;
                     c.push_event(event);
                 });

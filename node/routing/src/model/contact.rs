@@ -23,6 +23,18 @@ pub const ATTRIBUTE_NAME_BYTES_MAX: usize = 64;
 /// Longest value of an attribute, in bytes.
 pub const ATTRIBUTE_VALUE_BYTES_MAX: usize = 256;
 
+/// The start of the namespaces of browsers.
+pub const BROWSER_PREFIX: &str = "browser/";
+/// The namespace of contacts that only replies by email have named. It cannot be configured.
+pub const REPLY_NAMESPACE: &str = "email/reply";
+
+/// Returns true if no website or API key vouches for a contact id. Its visitor can get another.
+pub fn is_anonymous(contact: &str) -> bool {
+    contact.is_empty()
+        || contact.starts_with(BROWSER_PREFIX)
+        || contact.starts_with(REPLY_NAMESPACE)
+}
+
 /// The name and addresses of a visitor. An empty field is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ContactDetails {

@@ -272,6 +272,8 @@ pub struct Conversation {
     pub last_visitor_number: u32,
     /// True if the staff wrote the last message, and the chat's agent has not changed since.
     pub awaits_visitor: bool,
+    /// True if the visitor has undone the staff's end. The staff's next end is final.
+    pub reopened: bool,
     /// Time of the first message that the other side has not answered; 0 = none.
     pub unanswered_since: Millis,
     /// Time of the next idle warning or timeout; 0 = none.
@@ -381,7 +383,7 @@ impl Conversation {
     }
 }
 
-/// Information from the visitor's page. Routing does not use it.
+/// Information about the visitor's page and network.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VisitContext {
     /// The visitor's IANA time zone; empty = unknown.
@@ -394,4 +396,8 @@ pub struct VisitContext {
     pub widget: String,
     /// True if the browser that owns the chat has signed out, and thus lost its access.
     pub signed_out: bool,
+    /// A keyed digest of the network address that started the chat; 0 = unknown, or a gateway.
+    pub source: u64,
+    /// True if the source had several other chats at the start. The core sets it.
+    pub crowded: bool,
 }

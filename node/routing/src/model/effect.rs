@@ -100,7 +100,7 @@ pub enum Reject {
     Unknown {
         /// Field that named it.
         field: String,
-        /// `chat`, `agent`, `queue`, `region`, `schedule`, `API key`, `join token`.
+        /// `chat`, `agent`, `queue`, `region`, `schedule`, `API key`, `join token`, `block`.
         kind: &'static str,
         /// The id.
         id: String,
@@ -123,6 +123,9 @@ pub enum Reject {
     /// The conversation does not accept the message.
     #[error("{1}")]
     Message(MessageError, String),
+    /// The staff has blocked the visitor.
+    #[error("the team has blocked you from this chat for now; contact it in another way")]
+    Blocked,
     /// A limit is reached; try later.
     #[error("{field}: limit of {limit} reached")]
     Full {

@@ -4,6 +4,7 @@
 
 pub mod access;
 pub mod audit;
+pub mod block;
 pub mod contact;
 pub mod conversation;
 pub mod effect;

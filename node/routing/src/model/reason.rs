@@ -81,6 +81,8 @@ pub enum DecisionReason {
     CapacityReserved,
     /// Their last free slot is kept for present visitors.
     LastSlot,
+    /// Their last free slot is kept for visitors from other addresses.
+    OneSource,
     /// They declined, missed or transferred the chat within this many ms.
     Declined(Millis),
     /// This actor named them as the target.
@@ -202,6 +204,7 @@ impl Candidate {
             DecisionReason::EarlierStep | DecisionReason::NoOverflow => DecisionRule::Overflow,
             DecisionReason::Full { .. }
             | DecisionReason::CapacityReserved
+            | DecisionReason::OneSource
             | DecisionReason::LastSlot => DecisionRule::Capacity,
             DecisionReason::QueueCap(_) => DecisionRule::QueueCap,
             DecisionReason::Declined(_) => DecisionRule::Declined,
@@ -316,6 +319,9 @@ impl fmt::Display for Candidate {
             }
             DecisionReason::LastSlot => {
                 f.write_str("their last free slot is kept for present visitors")
+            }
+            DecisionReason::OneSource => {
+                f.write_str("their last free slot is kept for visitors from other addresses")
             }
             DecisionReason::Declined(kept) => {
                 let seconds = (*kept as u64).div_ceil(1000);

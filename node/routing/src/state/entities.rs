@@ -7,6 +7,7 @@ use meridian_mutants::{self as mutants, Mutant};
 use crate::ids::*;
 use crate::model::access::{ApiKey, Secret};
 use crate::model::audit::AuditChain;
+use crate::model::block::VisitorBlock;
 use crate::model::contact::{ContactDetails, ContactProfile};
 use crate::model::conversation::{Conversation, VisitContext};
 use crate::model::language::{ChatLanguage, ResolvedLanguage};
@@ -336,6 +337,8 @@ pub enum EntityKey {
     Stats(QueueId),
     /// [`EmergencyClose`] of a queue or region.
     EmergencyClose(CloseTarget),
+    /// [`VisitorBlock`] that a chat caused.
+    Block(ChatId),
     /// [`Delivery`].
     Delivery(DeliveryId),
     /// [`ApiKey`] by name.
@@ -371,6 +374,8 @@ pub enum Entity {
     Stats(QueueId, QueueStats),
     /// See [`EntityKey::EmergencyClose`].
     EmergencyClose(CloseTarget, EmergencyClose),
+    /// See [`EntityKey::Block`].
+    Block(ChatId, VisitorBlock),
     /// See [`EntityKey::Delivery`].
     Delivery(DeliveryId, Delivery),
     /// See [`EntityKey::ApiKey`].

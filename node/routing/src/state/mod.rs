@@ -11,6 +11,7 @@ use crate::command::version::ConfigVersion;
 use crate::ids::*;
 use crate::model::access::Keyring;
 use crate::model::audit::AuditEntry;
+use crate::model::block::VisitorBlock;
 use crate::model::conversation::{EntryRow, StaffResponse};
 use crate::model::effect::Effect;
 use crate::model::language::ResolvedLanguage;
@@ -40,6 +41,7 @@ pub struct State {
     pub(crate) requests: RequestCache,
     pub(crate) statistics: Statistics,
     pub(crate) emergency_closes: BTreeMap<CloseTarget, EmergencyClose>,
+    pub(crate) blocks: BTreeMap<ChatId, VisitorBlock>,
     pub(crate) outbox: Outbox,
     pub(crate) keyring: Keyring,
     pub(crate) index: Index,
@@ -110,6 +112,7 @@ impl State {
                 }
                 Entity::Language(l) => drop(state.languages.insert(l.language.clone(), l)),
                 Entity::EmergencyClose(what, c) => drop(state.emergency_closes.insert(what, c)),
+                Entity::Block(chat, block) => drop(state.blocks.insert(chat, block)),
                 Entity::Stats(queue, stats) => state.statistics.insert(queue, stats),
                 Entity::Delivery(id, delivery) => state.outbox.insert(id, delivery),
                 Entity::ApiKey(key) => state.keyring.insert_api_key(key),
@@ -140,6 +143,7 @@ impl State {
             EntityKey::EmergencyClose(what) => {
                 Entity::EmergencyClose(what.clone(), self.emergency_closes.get(what)?.clone())
             }
+            EntityKey::Block(id) => Entity::Block(id.clone(), self.blocks.get(id)?.clone()),
             EntityKey::Stats(id) => {
                 Entity::Stats(id.clone(), self.statistics.by_queue().get(id)?.clone())
             }
@@ -181,6 +185,7 @@ impl State {
                 .cloned()
                 .map(EntityKey::EmergencyClose),
         );
+        keys.extend(self.blocks.keys().cloned().map(EntityKey::Block));
         let deliveries = self.outbox.deliveries().keys().cloned();
         keys.extend(deliveries.map(EntityKey::Delivery));
         keys.extend(

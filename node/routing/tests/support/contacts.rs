@@ -1,7 +1,8 @@
 //! Script commands for contacts.
 
 use meridian_routing::command::Command;
-use meridian_routing::model::contact::{Adoption, ContactChange};
+use meridian_routing::model::block::{BlockTarget, NewBlock};
+use meridian_routing::model::contact::{Adoption, ContactChange, is_anonymous};
 
 use super::Play;
 use super::objects::Args;
@@ -43,6 +44,39 @@ pub fn parse_adoption(args: &Args<'_>) -> Command {
 }
 
 impl Play {
+    /// Parses `block CHAT [AGENT] [for=]`. Like a node, it takes the target from the chat.
+    pub(super) fn parse_block(&self, args: &Args<'_>) -> Command {
+        let agent = args.words.get(2).map(|agent| {
+            let epoch = self.epochs.get(&(*agent).into()).copied().unwrap_or(0);
+            ((*agent).into(), args.number("epoch", epoch))
+        });
+        let mut new = NewBlock {
+            chat: args.word(1).into(),
+            agent,
+            duration_ms: args.ms("for", 3_600_000),
+            ..NewBlock::default()
+        };
+
+        if let Some(chat) = self.state.chats().get(&new.chat) {
+            let source = Some(chat.visit.source).filter(|_| is_anonymous(&chat.visitor));
+            new.queue = chat.queue.clone();
+            new.target = BlockTarget {
+                visitor: chat.visitor.clone(),
+                source: source.unwrap_or(0),
+            };
+        }
+        Command::BlockVisitor(Box::new(new))
+    }
+
+    pub(super) fn format_blocks(&self) -> Vec<String> {
+        let lines = self.state.blocks().iter().map(|(chat, block)| {
+            let BlockTarget { visitor, source } = &block.target;
+            let until = block.until;
+            format!("  {chat}: '{visitor}' and source {source} until {until}ms")
+        });
+        lines.collect()
+    }
+
     /// Lists the record in each chat of a contact.
     pub(super) fn format_contact(&self, contact: &str) -> Vec<String> {
         let chats = self.state.chats_of_contact(contact);

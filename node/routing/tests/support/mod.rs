@@ -233,6 +233,11 @@ impl Play {
             },
             "details" => contacts::parse_update(&args),
             "adopt" => contacts::parse_adoption(&args),
+            "block" => self.parse_block(&args),
+            "unblock" => Command::UnblockVisitor {
+                chat: args.word(1).into(),
+            },
+            "blocks" => return self.format_blocks(),
             "signout" => Command::RevokeBrowser {
                 browser: args.word(1).into(),
             },

@@ -413,7 +413,11 @@ pub fn parse_chat(args: &Args<'_>) -> Command {
         weight: args.number("weight", 0) as u32,
         preferred_agent: named("preferred_agent").map(Into::into),
         topic: named("topic").unwrap_or_default().into(),
-        visit: Box::default(),
+        visit: Box::new(conversation::VisitContext {
+            source: args.number("source", 0),
+            ..Default::default()
+        }),
+        source_waiting_max: args.number("source_max", 0) as u32,
         lease_ms: args.ms("lease", 0),
         by_email: args.named.get("via") == Some(&"email"),
     })

@@ -70,7 +70,13 @@ const SERVICES: &[(&str, Methods)] = &[
     ("livechat.v1.EmailService", &[("ReceiveEmail", VISITORS)]),
     (
         "livechat.v1.ContactService",
-        &[("GetContact", AGENTS), ("UpdateContact", AGENTS)],
+        &[
+            ("GetContact", AGENTS),
+            ("UpdateContact", AGENTS),
+            ("BlockVisitor", AGENTS),
+            ("UnblockVisitor", AGENTS),
+            ("ListBlocks", AGENTS),
+        ],
     ),
     (
         "livechat.v1.SupervisorService",

@@ -1,4 +1,6 @@
-//! The contact service: the staff reads and edits the contact of a chat.
+//! The contact service: the staff reads, edits and blocks the contact of a chat.
+
+mod blocks;
 
 use std::sync::Arc;
 
@@ -163,5 +165,26 @@ impl ContactService for ContactHandler {
         Ok(Response::new(UpdateContactResponse {
             contact: Some(self.load_contact(&chat.id).await?),
         }))
+    }
+
+    async fn block_visitor(
+        &self,
+        request: Request<BlockVisitorRequest>,
+    ) -> Result<Response<BlockVisitorResponse>, Status> {
+        self.add_block(request).await.map(Response::new)
+    }
+
+    async fn unblock_visitor(
+        &self,
+        request: Request<UnblockVisitorRequest>,
+    ) -> Result<Response<UnblockVisitorResponse>, Status> {
+        self.remove_block(request).await.map(Response::new)
+    }
+
+    async fn list_blocks(
+        &self,
+        request: Request<ListBlocksRequest>,
+    ) -> Result<Response<ListBlocksResponse>, Status> {
+        self.read_blocks(request).await.map(Response::new)
     }
 }

@@ -19,11 +19,11 @@ pub mod pages;
 pub mod pagination;
 pub mod plan;
 pub mod privacy;
+mod source_limits;
 pub mod supervisor;
 mod thread;
 mod time;
 pub mod visitor;
-mod waiting_limit;
 mod wallboard;
 
 use std::sync::Arc;

@@ -94,7 +94,11 @@ impl PrivacyHandler {
         let mut ids: Vec<ChatId> = {
             let state = self.driver.state();
             let own = state.chats_of_contact(contact);
-            own.map(|chat| chat.id.clone()).collect()
+            // A block names the contact, and may outlive its chat.
+            let blocks = state.blocks().iter();
+            let blocks = blocks.filter(|(_, block)| block.target.visitor == contact);
+            let ids = own.map(|chat| &chat.id).chain(blocks.map(|(id, _)| id));
+            ids.cloned().collect()
         };
         ids.extend(self.history.list_closed_chats(contact).await?);
 

@@ -18,17 +18,16 @@ use meridian_routing::model::effect::{Answer, UnmetPreference};
 use tonic::{Request, Response, Status};
 
 use super::email::{EmailCaller, EmailHandler};
+use super::source_limits::{SourceLimits, start_error_to_status};
 use super::thread::VisitorThread;
-use super::thread::start::ChatStarter;
-use super::waiting_limit::{Reservation, WaitingLimit};
+use super::thread::start::{ChatStarter, check_link_change};
 use super::{chat_stream, format_actor, principal_of, request_key};
 use crate::admission::access::chats::{ChatCaller, foreign_chat};
 use crate::admission::access::widget::{VisitorAccess, WidgetVisit};
 use crate::admission::access::{Principal, Scope};
 use crate::base::credentials::{AccessRole, tokens};
-use crate::base::metrics;
-use crate::base::status::{conflict, invalid, overloaded, permission_denied, reject_status};
-use crate::engine::convert::command::RequestKey;
+use crate::base::settings::NodeSettings;
+use crate::base::status::{conflict, invalid, permission_denied, reject_status};
 use crate::engine::convert::time_fields::{read_duration, read_timestamp};
 use crate::engine::convert::{api, view};
 use crate::engine::driver::{Driver, WriteError, WriteOrigin};
@@ -98,19 +97,6 @@ fn check_anonymous_fields(request: &StartChatRequest) -> Result<(), Status> {
     }
 }
 
-/// Rejects a new address from the holder of a link. The contact's next chat would inherit it.
-fn check_link_address(principal: &Principal, address: &str) -> Result<(), Status> {
-    if let Scope::Widget(access) = &principal.scope
-        && let VisitorAccess::Link(link) = &**access
-        && !link.was_sent_to(address)
-    {
-        return Err(permission_denied(
-            "a link cannot change the email address; open the chat on the website",
-        ));
-    }
-    Ok(())
-}
-
 /// Validates the request id of a visitor without an id.
 ///
 /// A retry returns the chat and its token, so the request id is the only proof of ownership. An
@@ -174,53 +160,37 @@ pub struct VisitorHandler {
     driver: Arc<Driver>,
     history: HistoryReader,
     presence: Arc<VisitorPresence>,
-    waiting_limit: Arc<WaitingLimit>,
+    source_limits: SourceLimits,
     email: Arc<EmailHandler>,
 }
 
 impl VisitorHandler {
-    /// Creates the service. Anonymous visitors may have `waiting_max` waiting chats per address and
-    /// queue.
+    /// Creates the service.
     pub fn new(
         driver: Arc<Driver>,
         history: HistoryReader,
         presence: Arc<VisitorPresence>,
         email: Arc<EmailHandler>,
-        waiting_max: u32,
+        settings: &NodeSettings,
     ) -> Self {
         Self {
             driver,
             history,
             presence,
-            waiting_limit: WaitingLimit::new(waiting_max),
+            source_limits: SourceLimits::new(settings),
             email,
         }
     }
 
-    /// Reserves a slot for an anonymous visitor. Returns `None` for other callers and for completed
-    /// requests.
-    fn reserve_slot(
-        &self,
-        principal: &Principal,
-        (actor, id, origin): (&str, &RequestKey, &WriteOrigin),
-        new: &NewChat,
-    ) -> Result<Option<Reservation>, Status> {
-        let state = self.driver.state();
-        if principal.scope != Scope::Anonymous || state.requests().find(actor, &id.id).is_some() {
-            return Ok(None);
-        }
+    /// Returns true if a block covers the caller of a method that names no chat.
+    async fn is_blocked(&self, visit: Option<&WidgetVisit>, source: u64) -> Result<bool, Status> {
+        let contact = match visit {
+            Some(visit) => self.thread_of(visit).find_contact_id().await?,
+            None => String::new(),
+        };
 
-        let address = origin.source.and_then(|source| source.address);
-        let reserved = self
-            .waiting_limit
-            .reserve(&state, address, (&new.queue, &new.chat));
-        reserved.map(Some).ok_or_else(|| {
-            metrics::observe_rejection("call", "waiting_limit");
-            overloaded(
-                "too many chats from your address are waiting in this queue; retry when one is \
-                 answered (--anonymous-waiting-max)",
-            )
-        })
+        let state = self.driver.state();
+        Ok(state.check_not_blocked(&contact, source).is_err())
     }
 
     /// Returns the thread of a widget's visitor.
@@ -285,6 +255,7 @@ impl VisitorHandler {
             lease_ms: read_duration("reconnect_timeout", request.reconnect_timeout, LEASE_MS)?
                 .unwrap_or(0),
             by_email: false,
+            source_waiting_max: self.source_limits.waiting_max,
             visit: Box::new(VisitContext {
                 time_zone: calendar::zone(&request.time_zone)
                     .map_or_else(|_| String::new(), |_| request.time_zone.clone()),
@@ -325,6 +296,10 @@ impl VisitorService for VisitorHandler {
         }
 
         let visit = WidgetVisit::from_request(&request);
+        let source = self
+            .source_limits
+            .identify_source(&request, &self.driver.state())?;
+        let blocked = self.is_blocked(visit.as_deref(), source).await?;
         let request = request.into_inner();
         // Browsers send Etc/Unknown, or zones newer than this node's data.
         let zone = calendar::zone(&request.time_zone).unwrap_or(jiff::tz::TimeZone::UTC);
@@ -364,6 +339,7 @@ impl VisitorService for VisitorHandler {
             language: languages.served.unwrap_or_default().into(),
             language_options: view::language_options_to_api(languages.options),
             ignored: unreadable.into_iter().map(view::ignored_to_api).collect(),
+            blocked,
         }))
     }
 
@@ -400,6 +376,9 @@ impl VisitorService for VisitorHandler {
         let caller = EmailCaller::from_request(&request);
         let visit = WidgetVisit::from_request(&request);
         let visit = visit.as_deref();
+        let source = self
+            .source_limits
+            .identify_source(&request, &self.driver.state())?;
         let request = authorize_start(&principal, request.into_inner())?;
         let id = request_key(&request.request_id, &request)?;
 
@@ -423,19 +402,29 @@ impl VisitorService for VisitorHandler {
         }
         let (mut new, unreadable) = self.new_chat(request)?;
         starter.complete_chat(&mut new, visit);
+        new.visit.source = source;
+
+        let is_retry = self
+            .driver
+            .state()
+            .requests()
+            .find(&starter.actor, &id.id)
+            .is_some();
+        if !is_retry {
+            self.source_limits.check_daily(source, self.driver.now())?;
+        }
         if starter.has_new_address(&new) && !self.email.is_retry(&starter.actor, &id).await? {
             self.email.admit_address(&caller, &new.visitor)?;
         }
-        let actor = starter.actor;
-        let slot = self.reserve_slot(&principal, (&actor, &id, &origin), &new)?;
 
         let command = prepare_command(self.driver.replica(), Command::StartChat(new));
-        let written = self.driver.write(id, actor, origin, command).await?;
+        let written = self.driver.write(id, starter.actor, origin, command).await;
+        let written = written.map_err(start_error_to_status)?;
         let Answer::Chat { chat, ignored, .. } = written.answer else {
             return Err(Status::internal("a chat was started without an id"));
         };
-        if let Some(slot) = slot {
-            slot.confirm(&chat);
+        if !is_retry {
+            self.source_limits.count_start(source, self.driver.now());
         }
 
         Ok(Response::new(StartChatResponse {
@@ -577,8 +566,11 @@ impl VisitorService for VisitorHandler {
             phone: request.phone,
         };
         let change = typed.parse("")?;
-        if let Some(address) = &change.email {
-            check_link_address(&principal, address)?;
+        if let Scope::Widget(access) = &principal.scope
+            && matches!(**access, VisitorAccess::Link(_))
+        {
+            let linked = self.history.find_chat(&chat).await?;
+            check_link_change(&change, &linked.ok_or_else(foreign_chat)?.details)?;
         }
 
         let actor = format_actor("chat", chat.as_str());
@@ -588,7 +580,7 @@ impl VisitorService for VisitorHandler {
             self.email.admit_change(&caller, &chat, address)?;
         }
 
-        // The holder of a link must not redirect the mail of other chats.
+        // A token for one chat must not redirect the mail of other chats.
         let command = Command::UpdateContact {
             chat: chat.clone(),
             change: Box::new(change),

@@ -29,12 +29,12 @@ pub struct AccessSettings {
     #[arg(long, env = "MERIDIAN_MESSAGES_PER_SECOND", default_value_t = 5, value_parser = clap::value_parser!(u32).range(5..=1_000_000))]
     pub messages_per_second: u32,
     /// Maximum chats per minute that anonymous visitors may start from one address, and the burst
-    /// size. Behind a proxy, also set --trusted-proxies.
+    /// size. A day allows ten times as many. Behind a proxy, also set --trusted-proxies.
     #[arg(long, env = "MERIDIAN_ANONYMOUS_CHATS_PER_MINUTE", default_value_t = 60, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub anonymous_chats_per_minute: u32,
-    /// Maximum queue positions that anonymous visitors from one address may hold, per node. A whole
-    /// office or mobile network may share one address.
-    #[arg(long, env = "MERIDIAN_ANONYMOUS_WAITING_MAX", default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    /// Maximum places in a queue's line that visitors from one address may hold in the cluster.
+    /// Five times as many may wait in all lines and backlogs. A whole office may share one address.
+    #[arg(long, env = "MERIDIAN_ANONYMOUS_WAITING_MAX", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub anonymous_waiting_max: u32,
     /// OpenID Connect (OIDC).
     #[command(flatten)]

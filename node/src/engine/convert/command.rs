@@ -14,7 +14,7 @@ use sha2::{Digest as _, Sha256};
 use self::read::read_command;
 use super::config::{ConfigValue as _, read_stored};
 pub use super::reply::{decode_reply, encode_reply};
-use super::{CodecError, access, chat, contact, conversation, model, nodes, outbox};
+use super::{CodecError, access, block, chat, contact, conversation, model, nodes, outbox};
 
 /// Newest command format this program writes and reads.
 pub const VERSION: u32 = 1;
@@ -193,6 +193,7 @@ fn write_command(command: &Command) -> Wire {
                 preferred_agent: new.preferred_agent.as_ref().map(|a| a.to_string()),
                 lease_ms: new.lease_ms,
                 by_email: new.by_email,
+                source_waiting_max: new.source_waiting_max,
                 visit: Some(conversation::write_visit(&new.visit)),
                 resolved: new
                     .resolved
@@ -438,6 +439,10 @@ fn write_command(command: &Command) -> Wire {
             change,
             all_chats,
         } => Wire::UpdateContact(contact::write_update(chat, change, *all_chats)),
+        Command::BlockVisitor(new) => Wire::BlockVisitor(block::write_new_block(new)),
+        Command::UnblockVisitor { chat } => Wire::UnblockVisitor(log::ChatRef {
+            chat: chat.to_string(),
+        }),
         Command::AdoptChat(adoption) => Wire::AdoptChat(contact::write_adoption(adoption)),
         Command::RevokeBrowser { browser } => Wire::RevokeBrowser(log::RevokeBrowser {
             browser: browser.clone(),

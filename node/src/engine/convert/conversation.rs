@@ -259,6 +259,7 @@ pub(super) fn write_conversation(c: &Conversation) -> log::Conversation {
         last_staff_number: c.last_staff_number,
         last_visitor_number: c.last_visitor_number,
         awaits_visitor: c.awaits_visitor,
+        reopened: c.reopened,
         unanswered_since: c.unanswered_since,
         idle_due: c.idle_due,
         idle_ends: c.idle_ends,
@@ -293,6 +294,7 @@ pub(super) fn read_conversation(c: log::Conversation) -> Conversation {
         last_staff_number: c.last_staff_number,
         last_visitor_number: c.last_visitor_number,
         awaits_visitor: c.awaits_visitor,
+        reopened: c.reopened,
         unanswered_since: c.unanswered_since,
         idle_due: c.idle_due,
         idle_ends: c.idle_ends,
@@ -322,6 +324,8 @@ pub(super) fn write_visit(visit: &VisitContext) -> log::VisitContext {
         previous_chat: visit.previous_chat.clone(),
         widget: visit.widget.clone(),
         signed_out: visit.signed_out,
+        source: visit.source,
+        crowded: visit.crowded,
     }
 }
 
@@ -333,5 +337,7 @@ pub(super) fn read_visit(visit: Option<log::VisitContext>) -> Box<VisitContext> 
         previous_chat: visit.previous_chat,
         widget: visit.widget,
         signed_out: visit.signed_out,
+        source: visit.source,
+        crowded: visit.crowded,
     })
 }

@@ -12,7 +12,7 @@ use meridian_routing::state::{CachedRequest, Entity, EntityKey, LastAgent, Meta,
 use prost::Message as _;
 
 use super::config::{ConfigValue as _, read_stored};
-use super::{CodecError, access, archive, chat, command, model, nodes, outbox, reply};
+use super::{CodecError, access, archive, block, chat, command, model, nodes, outbox, reply};
 
 /// Returns an entity's storage key: one letter for its kind, then its id. Numbers are big-endian,
 /// so keys sort numerically.
@@ -32,6 +32,7 @@ pub fn encode_key(key: &EntityKey) -> Vec<u8> {
         EntityKey::Stats(id) => (b't', id.as_str().as_bytes()),
         EntityKey::EmergencyClose(CloseTarget::Queue(id)) => (b'x', id.as_str().as_bytes()),
         EntityKey::EmergencyClose(CloseTarget::Region(id)) => (b'y', id.as_str().as_bytes()),
+        EntityKey::Block(id) => (b'b', id.as_str().as_bytes()),
         EntityKey::Delivery(id) => {
             return [
                 &b"o"[..],
@@ -98,6 +99,7 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
         Entity::EmergencyClose(what, c) => {
             Out::EmergencyClose(chat::write_emergency_close(what, c))
         }
+        Entity::Block(id, stored) => Out::Block(block::write_block(id, stored)),
         Entity::Language(r) => Out::Language(model::write_resolved_language(r)),
         Entity::Delivery(id, delivery) => Out::Delivery(outbox::write_delivery(id, delivery)),
         Entity::ApiKey(key) => Out::ApiKey(access::write_api_key(key)),
@@ -187,6 +189,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
             let (what, closure) = chat::read_emergency_close(c)?;
             Entity::EmergencyClose(what, closure)
         }
+        In::Block(stored) => block::read_block(stored),
         In::Language(r) => Entity::Language(model::read_resolved_language(r)),
         In::Delivery(delivery) => outbox::read_delivery(delivery)?,
         In::ApiKey(key) => Entity::ApiKey(access::read_api_key(key)?),

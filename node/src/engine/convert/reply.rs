@@ -69,6 +69,7 @@ pub(super) fn write_reply(result: &Result<Answer, Reject>) -> log::Reply {
                     given,
                     current,
                 }),
+                Reject::Blocked => Reason::Blocked(log::Done {}),
                 Reject::Conflict(text) => Reason::Conflict(text),
                 Reject::Message(MessageError::OutOfOrder, text) => Reason::OutOfOrder(text),
                 Reject::Message(MessageError::NotParticipant, text) => Reason::NotParticipant(text),
@@ -139,6 +140,7 @@ pub(super) fn read_reply(reply: log::Reply) -> Result<Result<Answer, Reject>, Co
                         "schedule",
                         "API key",
                         "join token",
+                        "block",
                     ];
                     let kind = kinds.into_iter().find(|k| *k == r.kind);
                     Reject::Unknown {
@@ -152,6 +154,7 @@ pub(super) fn read_reply(reply: log::Reply) -> Result<Result<Answer, Reject>, Co
                     given: r.given,
                     current: r.current,
                 },
+                Reason::Blocked(_) => Reject::Blocked,
                 Reason::Conflict(text) => Reject::Conflict(text),
                 Reason::OutOfOrder(text) => Reject::Message(MessageError::OutOfOrder, text),
                 Reason::NotParticipant(text) => Reject::Message(MessageError::NotParticipant, text),

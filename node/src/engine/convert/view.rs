@@ -649,6 +649,7 @@ mod tests {
         "Duration.nanos",
         "Duration.seconds",
         "EstimateWaitResponse.availability",
+        "EstimateWaitResponse.blocked",
         "EstimateWaitResponse.expected_wait",
         "EstimateWaitResponse.ignored",
         "EstimateWaitResponse.language",

@@ -3,7 +3,7 @@
 mod brand;
 pub(crate) mod code;
 mod compose;
-pub(crate) mod incoming;
+pub mod incoming;
 mod letter;
 pub(crate) mod reply_address;
 pub(crate) mod smtp;

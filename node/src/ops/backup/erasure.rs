@@ -76,7 +76,10 @@ pub(super) fn erase_from_state(
     let mut state = State::restore(entities);
     // A backup of an earlier state also has the tombstones of later erasures.
     let is_pending = |id: &&ChatId| {
-        !tombstones.contains(id) || state.chats().contains_key(id) || owners.contains_key(id)
+        !tombstones.contains(id)
+            || state.chats().contains_key(id)
+            || state.blocks().contains_key(id)
+            || owners.contains_key(id)
     };
     let pending: Vec<ChatId> = erased.iter().filter(is_pending).cloned().collect();
     for chats in pending.chunks(ERASED_CHATS_MAX) {

@@ -175,6 +175,17 @@ async fn replies_after_the_close_share_one_linked_chat_until_their_limit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_reply_of_a_blocked_visitor_bounces() {
+    let dir = tempfile::tempdir().unwrap();
+    let m = MailedChat::start(dir.path()).await;
+
+    let request = json!({"requestId": unique_id(), "chatId": m.chat});
+    m.f.call("ContactService/BlockVisitor", request).await;
+
+    assert_fails(m.reply("Let me in").await, 404, "blocked");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_bounce_marks_the_answer_as_failed() {
     let dir = tempfile::tempdir().unwrap();
     let m = MailedChat::start(dir.path()).await;

@@ -111,6 +111,7 @@ impl Index {
         differ("pages by node", self.pages == other.pages)?;
         differ("assists", self.assists == other.assists)?;
         differ("contacts", self.contacts == other.contacts)?;
+        differ("sources", self.sources == other.sources)?;
         differ("transferred chats", self.transferred == other.transferred)?;
         differ("agents at work", self.at_work == other.at_work)?;
         differ("service", self.slides == other.slides)

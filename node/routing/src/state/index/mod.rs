@@ -61,6 +61,8 @@ pub(crate) enum Deadline {
     Escalated(ChatId),
     /// An emergency close ends.
     Reopen(CloseTarget),
+    /// The block that a chat caused expires.
+    Block(ChatId),
     /// An agent is to be reminded of a break.
     Break(AgentId),
 }
@@ -106,6 +108,8 @@ pub(crate) struct Index {
     pub assists: BTreeMap<ChatId, BTreeSet<(u32, ChatId)>>,
     /// Chats by contact id. Changes only when a chat starts, is adopted or is evicted.
     pub contacts: BTreeSet<(String, ChatId)>,
+    /// Chats by the digest of their network address.
+    pub sources: BTreeSet<(u64, ChatId)>,
     /// Number of chat groups held for each agent.
     pub held_group_counts: BTreeMap<AgentId, usize>,
     /// Chat groups whose overflow conditions depend on a queue, and the queue lengths that trigger
@@ -310,6 +314,7 @@ impl Deadline {
             | Self::Ramp(_)
             | Self::Slide(_)
             | Self::Reopen(_)
+            | Self::Block(_)
             | Self::Break(_) => false,
         }
     }

@@ -39,12 +39,16 @@ impl State {
             let deadline = (closure.until, Deadline::Reopen(what.clone()));
             self.index.deadlines.insert(deadline);
         }
+        for (chat, block) in &self.blocks {
+            let deadline = (block.until, Deadline::Block(chat.clone()));
+            self.index.deadlines.insert(deadline);
+        }
         for id in self.queues.keys().cloned().collect::<Vec<_>>() {
             self.schedule_window_slide(&id);
         }
         for id in self.chats.keys().cloned().collect::<Vec<_>>() {
             self.index_chat(&id);
-            self.index_contact(&id);
+            self.index_visitor(&id);
         }
         let holders: Vec<AgentId> = self.index.holdings.keys().cloned().collect();
         for id in &holders {

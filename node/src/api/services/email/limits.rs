@@ -59,7 +59,10 @@ pub(super) struct EmailSource {
 
 /// The limits on transcripts, codes, changes of address and replies.
 pub(super) struct EmailLimits {
+    /// New addresses and emails. An address gets email only after an answer.
     clients: SourceLimit,
+    /// Emails that need no further act of the staff.
+    senders: SourceLimit,
     contacts: SourceLimit,
     recipients: SourceLimit,
     repliers: SourceLimit,
@@ -69,7 +72,8 @@ impl EmailLimits {
     pub(super) fn new() -> Self {
         Self {
             // An office shares one address.
-            clients: SourceLimit::new("from your network", 60, 1),
+            clients: SourceLimit::new("from your network", 60, 5),
+            senders: SourceLimit::new("from your network", 20, 30),
             contacts: SourceLimit::new("for one visitor", 10, 10),
             // Below the outbox's limit on a mailbox, so that a flood leaves room for answers.
             recipients: SourceLimit::new("to this address", 8, 120),
@@ -85,6 +89,13 @@ impl EmailLimits {
         source
             .client
             .map_or(Ok(()), |client| self.clients.admit(client.to_string()))
+    }
+
+    /// Counts a request that sends an email at once, to an address that may be a stranger's.
+    pub(super) fn admit_sender(&self, source: EmailSource) -> Result<(), Status> {
+        let client = source.client;
+        self.admit_source(source)?;
+        client.map_or(Ok(()), |client| self.senders.admit(client.to_string()))
     }
 
     /// Counts a transcript or a code for its recipient.
@@ -113,6 +124,19 @@ mod tests {
             limits.admit_source(source).is_ok()
         });
         assert_eq!(admitted.count(), 60);
+    }
+
+    #[test]
+    fn a_network_that_has_mailed_strangers_can_still_give_addresses() {
+        let limits = EmailLimits::new();
+        let source = EmailSource {
+            client: Some(IpAddr::from([192, 0, 2, 1])),
+            contact: String::new(),
+        };
+
+        let admitted = (0..30).filter(|_| limits.admit_sender(source.clone()).is_ok());
+        assert_eq!(admitted.count(), 20);
+        assert!(limits.admit_source(source).is_ok());
     }
 
     #[test]

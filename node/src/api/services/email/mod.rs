@@ -25,7 +25,7 @@ use crate::admission::access::widget::WidgetVisit;
 use crate::admission::access::{Principal, Scope};
 use crate::base::protocol::{EMAIL_BYTES_MAX, EMAIL_PATH};
 use crate::base::settings::NodeSettings;
-use crate::base::status::{invalid, overloaded, permission_denied};
+use crate::base::status::{invalid, overloaded, permission_denied, reject_status};
 use crate::engine::convert::command::RequestKey;
 use crate::engine::driver::{Driver, WriteOrigin};
 use crate::engine::history::HistoryReader;
@@ -43,6 +43,8 @@ pub struct EmailHandler {
     from: Option<Address>,
     reply_to: Option<Address>,
     limits: EmailLimits,
+    /// Maximum places of a source in a queue's line.
+    source_waiting_max: u32,
     receiving: Semaphore,
 }
 
@@ -100,6 +102,7 @@ impl EmailHandler {
             from: settings.email.email_from.clone().map(|from| from.email),
             reply_to: settings.email.email_reply_to.clone(),
             limits: EmailLimits::new(),
+            source_waiting_max: settings.access.anonymous_waiting_max,
             receiving: Semaphore::new(RECEIVING_MAX),
         }
     }
@@ -128,7 +131,9 @@ impl EmailHandler {
         chat: &Chat,
         address: &str,
     ) -> Result<(), Status> {
-        self.admit_address(caller, name_contact(chat))?;
+        self.check_not_blocked(chat)?;
+        self.limits
+            .admit_sender(caller.to_source(name_contact(chat)))?;
         self.limits.admit_recipient(address)
     }
 
@@ -140,12 +145,26 @@ impl EmailHandler {
         address: &str,
     ) -> Result<(), Status> {
         let chat = self.driver.state().chats().get(chat).cloned();
-        match chat {
-            Some(chat) if !address.is_empty() && chat.details.email != address => {
-                self.admit_address(caller, name_contact(&chat))
-            }
-            _ => Ok(()),
+        let Some(chat) = chat.filter(|chat| !address.is_empty() && chat.details.email != address)
+        else {
+            return Ok(());
+        };
+        self.check_not_blocked(&chat)?;
+
+        // The new address gets the unread answers again.
+        let has_unread = chat.conversation.last_staff_number > chat.conversation.visitor_read;
+        if has_unread && self.from.is_some() {
+            return self
+                .limits
+                .admit_sender(caller.to_source(name_contact(&chat)));
         }
+        self.admit_address(caller, name_contact(&chat))
+    }
+
+    fn check_not_blocked(&self, chat: &Chat) -> Result<(), Status> {
+        let state = self.driver.state();
+        let allowed = state.check_not_blocked(&chat.visitor, chat.visit.source);
+        allowed.map_err(|reject| reject_status(&reject))
     }
 
     /// Counts a new address that a visitor gives. `contact` may be empty.

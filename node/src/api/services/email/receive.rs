@@ -7,6 +7,7 @@ use meridian_proto::livechat::v1::{EmailResult, ReceiveEmailResponse};
 use meridian_routing::command::{Command, NewChat};
 use meridian_routing::ids::ChatId;
 use meridian_routing::limits::{BATCH_MESSAGES_MAX, MESSAGE_BYTES_MAX};
+use meridian_routing::model::contact::REPLY_NAMESPACE;
 use meridian_routing::model::conversation::*;
 use meridian_routing::model::effect::Answer;
 use meridian_routing::state::Chat;
@@ -27,8 +28,6 @@ use crate::features::email::choose_words;
 use crate::features::email::incoming::{IncomingEmail, IncomingFile, split_into_messages};
 use crate::features::email::reply_address::ReplyClaim;
 
-/// The namespace of contacts that only replies have named. It cannot be configured.
-const REPLY_NAMESPACE: &str = "email/reply";
 /// Number of a contact's closed chats that are searched for a repeated email.
 const SEARCHED_CHATS_MAX: usize = 5;
 /// Number of a chat's newest entries that are searched for a repeated email.
@@ -48,12 +47,8 @@ impl EmailHandler {
         }
 
         let _permit = self.receiving.acquire().await;
-        let mut email = block_in_place(|| IncomingEmail::parse(raw)).ok_or_else(|| {
-            invalid(
-                "message",
-                "names no recipient; give a whole email, with its headers",
-            )
-        })?;
+        let email = block_in_place(|| IncomingEmail::parse(raw));
+        let mut email = email.map_err(|error| invalid("message", &error.to_string()))?;
         self.driver.wait_linearizable().await?;
 
         if email.is_automatic || self.is_own_address(&email.from) {
@@ -63,6 +58,10 @@ impl EmailHandler {
 
         let found = self.find_addressed_chat(caller, &email.recipients).await?;
         let (addressed, claim) = found.ok_or_else(unknown_address)?;
+        // Mail servers bounce this error. They would retry a failed precondition for days.
+        self.check_not_blocked(&addressed)
+            .map_err(|blocked| status_with_reason(StatusReason::Unknown, blocked.message()))?;
+
         let later = self.list_later_chats(&addressed).await?;
         for chat in later.iter().chain([&addressed]) {
             if self.has_email(chat, &email.id).await? {
@@ -184,7 +183,11 @@ impl EmailHandler {
         // Simultaneous replies share the request id, and therefore the new chat.
         let previous = later.last().unwrap_or(addressed);
         let key = RequestKey::from(previous.id.to_string());
-        let new = continue_chat(self.driver.new_id().into(), previous);
+        let new = continue_chat(
+            self.driver.new_id().into(),
+            previous,
+            self.source_waiting_max,
+        );
         match self.write(caller, key, Command::StartChat(new)).await? {
             Answer::Chat { chat, .. } => Ok(chat),
             _ => Err(Status::internal("a chat was started without an id")),
@@ -318,7 +321,7 @@ fn continue_contact(chat: &Chat) -> String {
 }
 
 /// Describes the chat that a reply starts after `previous` has closed.
-fn continue_chat(id: ChatId, previous: &Chat) -> NewChat {
+fn continue_chat(id: ChatId, previous: &Chat, source_waiting_max: u32) -> NewChat {
     NewChat {
         chat: id,
         queue: previous.queue.clone(),
@@ -345,6 +348,7 @@ fn continue_chat(id: ChatId, previous: &Chat) -> NewChat {
         }),
         lease_ms: 0,
         by_email: true,
+        source_waiting_max,
     }
 }
 

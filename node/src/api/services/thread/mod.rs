@@ -80,6 +80,19 @@ impl VisitorThread<'_> {
         Ok(response)
     }
 
+    /// Returns the id of the visitor's contact; empty = none yet.
+    pub(super) async fn find_contact_id(self) -> Result<String, Status> {
+        Ok(match &self.visit.access {
+            None => String::new(),
+            Some(VisitorAccess::Signed(contact)) => contact.clone(),
+            Some(VisitorAccess::Browser(token)) => token.browser.clone(),
+            Some(VisitorAccess::Link(link)) => {
+                let chat = self.history.find_chat(&link.chat.as_str().into()).await?;
+                chat.ok_or_else(invalid_link)?.visitor.clone()
+            }
+        })
+    }
+
     /// Returns the chat of a link, or else the chats of the visitor's contact, newest first.
     async fn list_owned_chats(self) -> Result<Vec<Arc<Chat>>, Status> {
         let contact = match &self.visit.access {

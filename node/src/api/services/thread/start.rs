@@ -6,7 +6,7 @@ use meridian_proto::livechat::v1::StartChatRequest;
 use meridian_routing::command::NewChat;
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::Phase;
-use meridian_routing::model::contact::ContactChange;
+use meridian_routing::model::contact::{ContactChange, ContactDetails};
 use meridian_routing::state::Chat;
 use tonic::Status;
 
@@ -18,11 +18,11 @@ use crate::api::services::format_actor;
 use crate::base::credentials::AccessRole;
 use crate::base::credentials::widget_tokens::{BrowserToken, LinkToken};
 use crate::base::identity::{browser_namespace, is_browser, join_contact_id};
-use crate::base::status::invalid;
+use crate::base::status::{invalid, permission_denied};
 use crate::engine::driver::{Driver, WriteError};
 use crate::engine::history::HistoryReader;
+use crate::features::contacts::find_newest_chat;
 use crate::features::contacts::input::{TypedDetails, merge_change, read_claims};
-use crate::features::contacts::{THREAD_KEPT_MS, find_newest_chat};
 
 /// Actor kind of visitors, and the whole actor of a visitor without a proven id.
 const VISITOR: &str = "visitor";
@@ -167,8 +167,9 @@ impl VisitorThread<'_> {
         starter.actor = format_actor("link", &link.chat);
         starter.contact.clone_from(&linked.visitor);
         starter.newest = Some(newest);
-        // The link proves only the address that it was sent to.
-        starter.typed.email = None;
+        // The linked chat is the only one whose details the holder may learn by guessing.
+        check_link_change(&starter.typed, &linked.details)?;
+        starter.typed = ContactChange::default();
         Ok(())
     }
 
@@ -190,15 +191,9 @@ impl VisitorThread<'_> {
             return Err(invalid_link());
         }
 
-        let now = self.driver.now();
         let state = self.driver.state();
-        // A link must not extend its own life.
-        let until = if link.chat == chat.id.as_str() {
-            link.until
-        } else {
-            now + THREAD_KEPT_MS
-        };
-        let mut next = LinkToken::new(chat, &state, until);
+        // A link must not extend its own life. Only the next email brings a newer one.
+        let mut next = LinkToken::new(chat, &state, link.until);
         next.widget.clone_from(&link.widget);
         Ok(next.sign(&state).ok_or(WriteError::Starting)?)
     }
@@ -221,6 +216,28 @@ impl VisitorThread<'_> {
         token.chat = Some(chat.id.to_string());
         Ok(self.sign_browser(&token)?)
     }
+}
+
+/// Rejects new details from the holder of a link. Emails get forwarded, and the contact's next chat
+/// would inherit the change.
+pub(crate) fn check_link_change(
+    change: &ContactChange,
+    known: &ContactDetails,
+) -> Result<(), Status> {
+    let fields = [
+        ("name", &change.name, &known.name),
+        ("email address", &change.email, &known.email),
+        ("phone number", &change.phone, &known.phone),
+    ];
+
+    for (field, given, known) in fields {
+        if given.as_ref().is_some_and(|given| given != known) {
+            return Err(permission_denied(format!(
+                "a link cannot change the {field}; open the chat on the website"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Parses the details of a request. An empty field keeps the contact's value.

@@ -36,6 +36,7 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             preferred_agent: n.preferred_agent.map(agent),
             lease_ms: n.lease_ms,
             by_email: n.by_email,
+            source_waiting_max: n.source_waiting_max,
             visit: conversation::read_visit(n.visit),
         }),
         Wire::LeaveChat(c) => Command::LeaveChat { chat: id(c.chat) },
@@ -224,6 +225,8 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             visitors: e.visitors,
         },
         Wire::UpdateContact(update) => contact::read_update(update),
+        Wire::BlockVisitor(new) => Command::BlockVisitor(Box::new(block::read_new_block(new))),
+        Wire::UnblockVisitor(c) => Command::UnblockVisitor { chat: id(c.chat) },
         Wire::AdoptChat(adoption) => contact::read_adoption(adoption),
         Wire::RevokeBrowser(r) => Command::RevokeBrowser { browser: r.browser },
         Wire::RewriteClosedChat(r) => Command::RewriteClosedChat {

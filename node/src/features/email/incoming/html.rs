@@ -4,6 +4,8 @@
 
 use mail_parser::decoders::html::add_html_token;
 
+use super::TEXT_BYTES_MAX;
+
 const BLOCKS: [&str; 16] = [
     "div",
     "p",
@@ -122,7 +124,9 @@ impl TextWriter {
 
     fn end_line(&mut self) {
         let line = std::mem::take(&mut self.line);
-        if line.is_empty() && self.text.ends_with("\n\n") {
+        // The caller rejects a longer text.
+        let is_full = self.text.len() > TEXT_BYTES_MAX;
+        if is_full || (line.is_empty() && self.text.ends_with("\n\n")) {
             return;
         }
 

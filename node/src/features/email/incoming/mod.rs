@@ -1,33 +1,55 @@
 //! Parses an email that a mail server has received: its recipients, text, quote and files.
 
 mod html;
+mod mime;
 mod quotes;
 #[cfg(test)]
 mod tests;
 
 use data_encoding::HEXLOWER;
-use mail_parser::{Message, MessageParser, MessagePart, MimeHeaders as _, PartType};
-use meridian_routing::limits::MESSAGE_BYTES_MAX;
+use mail_parser::Message;
+use meridian_routing::limits::{FILE_NAME_BYTES_MAX, MESSAGE_BYTES_MAX};
 use meridian_routing::model::conversation::MessageContent;
 use sha2::{Digest as _, Sha256};
 
+use self::mime::{MimePart, MimeReader};
 use crate::base::credentials::widget_tokens::LINK_TOKEN_PREFIX;
 
 /// The headers that name a recipient. Mail servers add the last three from the envelope.
 const RECIPIENT_HEADERS: [&str; 5] = ["to", "cc", "delivered-to", "x-original-to", "envelope-to"];
 /// Further recipients are ignored, because each may cost a read of the history.
 const RECIPIENTS_MAX: usize = 100;
+/// Maximum size of all text parts. It leaves room for markup and embedded pictures.
+const BODY_BYTES_MAX: usize = 8 << 20;
+/// Maximum size of the text after conversion. A chat takes far less from one email.
+const TEXT_BYTES_MAX: usize = 1 << 20;
+
+/// The reason an email is not read. Its sender sees it in the bounce.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum IncomingError {
+    /// The input is not an email with a recipient.
+    #[error("names no recipient; give a whole email, with its headers")]
+    NoRecipient,
+    /// Parsing would take far more memory or time than the size suggests.
+    #[error("has too many parts or headers; send fewer files, or put them into an archive")]
+    TooComplex,
+    /// The text is far longer than a chat takes.
+    #[error("has too much text; shorten it, or attach it as a file")]
+    TooLong,
+}
 
 /// A file in a received email.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct IncomingFile {
-    pub(crate) name: String,
-    pub(crate) content: Vec<u8>,
+pub struct IncomingFile {
+    /// The sender's name for the file.
+    pub name: String,
+    /// The decoded content.
+    pub content: Vec<u8>,
 }
 
 /// A received email.
 #[derive(Debug)]
-pub(crate) struct IncomingEmail {
+pub struct IncomingEmail {
     /// Identifies the email across repeated deliveries. It is valid as a sender id.
     pub(crate) id: String,
     /// The address in `From`, in lower case. It proves nothing.
@@ -38,25 +60,33 @@ pub(crate) struct IncomingEmail {
     pub(crate) is_automatic: bool,
     /// For a report of a failed delivery: the `Reply-To` of the email that failed.
     pub(crate) bounced_reply_to: Option<String>,
-    pub(crate) text: String,
-    pub(crate) quoted_text: String,
-    pub(crate) files: Vec<IncomingFile>,
+    /// The new text.
+    pub text: String,
+    /// The text of the earlier email.
+    pub quoted_text: String,
+    /// The attachments.
+    pub files: Vec<IncomingFile>,
 }
 
 impl IncomingEmail {
-    /// Parses an email in the format of RFC 5322. Returns `None` if it names no recipient.
-    pub(crate) fn parse(raw: &[u8]) -> Option<Self> {
-        let message = MessageParser::default().parse(skip_mbox_line(raw))?;
+    /// Parses an email in the format of RFC 5322.
+    ///
+    /// # Errors
+    /// [`IncomingError`].
+    pub fn parse(raw: &[u8]) -> Result<Self, IncomingError> {
+        let mut reader = MimeReader::default();
+        let root = reader.read_part(skip_mbox_line(raw))?;
+        let message = root.headers.clone().ok_or(IncomingError::NoRecipient)?;
         let recipients = list_recipients(&message);
         if recipients.is_empty() {
-            return None;
+            return Err(IncomingError::NoRecipient);
         }
 
         let from = message.from().and_then(|from| from.first()?.address());
         let from = from.unwrap_or_default().to_lowercase();
-        let parts: Vec<_> = message.text_bodies().filter_map(read_text).collect();
-        let body = parts.join("\n");
-        let files: Vec<_> = message.attachments().filter_map(read_file).collect();
+        let content = reader.read_content(root, 0)?;
+        let body = read_body(&content.texts)?;
+        let files: Vec<_> = content.files.iter().filter_map(read_file).collect();
 
         let (mut text, mut quoted_text) = quotes::split_quote(&body);
         if text.is_empty() && files.is_empty() {
@@ -64,10 +94,10 @@ impl IncomingEmail {
             std::mem::swap(&mut text, &mut quoted_text);
         }
 
-        Some(Self {
-            id: identify_email(&message, &body),
+        Ok(Self {
+            id: identify_email(&message, &body, &files),
             is_automatic: is_automatic(&message, &from),
-            bounced_reply_to: find_bounced_reply_to(&message),
+            bounced_reply_to: find_bounced_reply_to(&content.files),
             from,
             recipients,
             text,
@@ -78,7 +108,7 @@ impl IncomingEmail {
 
     /// Removes the link and the signature of the reply address that the email quotes. Its readers
     /// could otherwise write as the visitor.
-    pub(crate) fn hide_credentials(&mut self, signature: &str) {
+    pub fn hide_credentials(&mut self, signature: &str) {
         for text in [&mut self.text, &mut self.quoted_text] {
             *text = hide_links(&text.replace(signature, "…"));
         }
@@ -103,22 +133,18 @@ fn hide_links(text: &str) -> String {
 }
 
 /// Reads a delivery report of RFC 3464. A report of a delay or a success names no failure.
-fn find_bounced_reply_to(message: &Message<'_>) -> Option<String> {
-    let mut parts = message.parts.iter();
-    let status = parts.find(|part| has_subtype(part, "delivery-status"))?;
-    let status = String::from_utf8_lossy(status.contents()).to_lowercase();
+fn find_bounced_reply_to(parts: &[MimePart<'_>]) -> Option<String> {
+    let mut parts = parts.iter();
+    let status = parts.find(|part| part.media_type().1 == "delivery-status")?;
+    let status = String::from_utf8_lossy(&status.decode_bytes()).to_lowercase();
     if !status.contains("action: failed") {
         return None;
     }
 
-    let original =
-        parts.find(|part| has_subtype(part, "rfc822") || has_subtype(part, "rfc822-headers"))?;
-    let original = MessageParser::default().parse_headers(original.contents())?;
-    Some(original.reply_to()?.first()?.address()?.to_lowercase())
-}
-
-fn has_subtype(part: &MessagePart<'_>, subtype: &str) -> bool {
-    part.content_type().and_then(|kind| kind.subtype()) == Some(subtype)
+    let original = parts.find(|part| matches!(part.media_type().1, "rfc822" | "rfc822-headers"))?;
+    let original = original.decode_bytes();
+    let headers = MimeReader::default().read_part(&original).ok()?.headers?;
+    Some(headers.reply_to()?.first()?.address()?.to_lowercase())
 }
 
 /// Skips the line `From SENDER DATE`, which local delivery agents put before an email.
@@ -146,13 +172,13 @@ fn is_address_delimiter(c: char) -> bool {
 }
 
 /// Hashes what stays the same in each delivery. Some programs reuse or omit the `Message-ID`.
-fn identify_email(message: &Message<'_>, body: &str) -> String {
+fn identify_email(message: &Message<'_>, body: &str, files: &[IncomingFile]) -> String {
     let mut digest = Sha256::new();
     digest.update(message.message_id().unwrap_or_default());
     digest.update(message.header_raw("Date").unwrap_or_default().trim());
     digest.update(body.trim_end());
-    for file in message.attachments() {
-        digest.update(file.len().to_be_bytes());
+    for file in files {
+        digest.update(file.content.len().to_be_bytes());
     }
     format!("email-{}", HEXLOWER.encode(&digest.finalize()[..16]))
 }
@@ -175,20 +201,37 @@ fn is_automatic(message: &Message<'_>, from: &str) -> bool {
     has_header || from.starts_with("mailer-daemon@")
 }
 
-fn read_text(part: &MessagePart<'_>) -> Option<String> {
-    let text = match &part.body {
-        PartType::Html(html) => html::convert_html(html),
-        PartType::Text(text) if has_parameter(part, "format", "flowed") => {
-            join_flowed_lines(text, has_parameter(part, "delsp", "yes"))
+fn read_body(texts: &[MimePart<'_>]) -> Result<String, IncomingError> {
+    if texts.iter().map(MimePart::size).sum::<usize>() > BODY_BYTES_MAX {
+        return Err(IncomingError::TooLong);
+    }
+
+    let mut parts = Vec::new();
+    let mut bytes = 0;
+    for part in texts {
+        let text = read_text(part);
+        bytes += text.len();
+        if bytes > TEXT_BYTES_MAX {
+            return Err(IncomingError::TooLong);
         }
-        PartType::Text(text) => text.replace("\r\n", "\n"),
-        _ => return None,
-    };
-    Some(text.replace(['\0', '\u{feff}'], ""))
+        parts.push(text.replace(['\0', '\u{feff}'], ""));
+    }
+    Ok(parts.join("\n"))
 }
 
-fn has_parameter(part: &MessagePart<'_>, name: &str, value: &str) -> bool {
-    let given = part.content_type().and_then(|kind| kind.attribute(name));
+fn read_text(part: &MimePart<'_>) -> String {
+    let text = part.decode_text();
+    if part.media_type().1 == "html" {
+        html::convert_html(&text)
+    } else if has_parameter(part, "format", "flowed") {
+        join_flowed_lines(&text, has_parameter(part, "delsp", "yes"))
+    } else {
+        text.replace("\r\n", "\n")
+    }
+}
+
+fn has_parameter(part: &MimePart<'_>, name: &str, value: &str) -> bool {
+    let given = part.parameter(name);
     given.is_some_and(|given| given.eq_ignore_ascii_case(value))
 }
 
@@ -213,9 +256,8 @@ fn join_flowed_lines(text: &str, deletes_space: bool) -> String {
     joined
 }
 
-fn read_file(part: &MessagePart<'_>) -> Option<IncomingFile> {
-    let subtype = part.content_type().and_then(|kind| kind.subtype());
-    let extension = match subtype.unwrap_or("plain") {
+fn read_file(part: &MimePart<'_>) -> Option<IncomingFile> {
+    let extension = match part.media_type().1 {
         // The signature of a signed email is not for the reader.
         "pkcs7-signature" | "x-pkcs7-signature" | "pgp-signature" => return None,
         "plain" => "txt",
@@ -223,15 +265,19 @@ fn read_file(part: &MessagePart<'_>) -> Option<IncomingFile> {
         other => other,
     };
 
-    let name = part.attachment_name().map(str::to_owned);
+    let name = part.file_name().map(str::to_owned);
+    let name = name.unwrap_or_else(|| format!("attachment.{extension}"));
+
+    // A long name keeps its end, which has the extension.
+    let start = name.ceil_char_boundary(name.len().saturating_sub(FILE_NAME_BYTES_MAX));
     Some(IncomingFile {
-        name: name.unwrap_or_else(|| format!("attachment.{extension}")),
-        content: part.contents().to_vec(),
+        name: name[start..].to_owned(),
+        content: part.decode_bytes().into_owned(),
     })
 }
 
 /// Divides a text and its quote among messages that respect the limit on one message.
-pub(crate) fn split_into_messages(mut text: &str, mut quote: &str) -> Vec<MessageContent> {
+pub fn split_into_messages(mut text: &str, mut quote: &str) -> Vec<MessageContent> {
     let mut messages = Vec::new();
 
     while !text.is_empty() || !quote.is_empty() {

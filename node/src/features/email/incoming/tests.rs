@@ -150,7 +150,7 @@ fn finds_recipients_in_headers_of_the_envelope() {
         email.recipients,
         ["reply+a@acme.example", "b@acme.example", "c@acme.example"]
     );
-    assert!(IncomingEmail::parse(b"no email").is_none());
+    assert!(IncomingEmail::parse(b"no email").is_err());
 }
 
 #[test]
@@ -188,4 +188,59 @@ fn only_a_failed_delivery_is_a_bounce() {
             assert_eq!(email.bounced_reply_to.as_deref(), expected, "{kind}");
         }
     }
+}
+
+fn reject(headers: &str, body: &str) -> IncomingError {
+    let raw = format!("To: reply+a@acme.example\n{headers}\n\n{body}");
+    IncomingEmail::parse(raw.as_bytes()).expect_err("a rejection")
+}
+
+#[test]
+fn nested_emails_are_one_file_and_do_not_overflow_the_stack() {
+    let nested = "Content-Type: message/rfc822\n\n".repeat(100_000);
+    let encoded = data_encoding::BASE64.encode(nested.as_bytes());
+
+    for (encoding, body) in [("7bit", nested), ("base64", encoded)] {
+        let headers =
+            format!("Content-Type: message/rfc822\nContent-Transfer-Encoding: {encoding}");
+        let email = parse(&headers, &body);
+        assert_eq!(email.files.len(), 1);
+        assert_eq!(email.files[0].name, "attachment.eml");
+        assert!(email.files[0].content.starts_with(b"Content-Type"));
+    }
+}
+
+#[test]
+fn rejects_emails_that_cost_far_more_than_their_size() {
+    let multipart = "Content-Type: multipart/mixed; boundary=b";
+    let levels =
+        (0..20).map(|n| format!("--b{}\n{multipart}{}\n\n", "x".repeat(n), "x".repeat(n + 1)));
+    let quoted = "<blockquote>".repeat(4) + "<pre>" + &"\n".repeat(200_000);
+
+    let complex = [
+        reject(multipart, &"--b\n\n".repeat(10_000)),
+        reject(multipart, &levels.collect::<String>()),
+        reject(&"a:\n".repeat(100_000), "hello"),
+    ];
+    assert_eq!(complex, [IncomingError::TooComplex; 3]);
+
+    let long = [
+        reject("Subject: lines", &"\n".repeat(2 << 20)),
+        reject("Subject: size", &" ".repeat(9 << 20)),
+        reject("Content-Type: text/html", &quoted),
+    ];
+    assert_eq!(long, [IncomingError::TooLong; 3]);
+}
+
+#[test]
+fn a_text_file_keeps_its_bytes_and_the_end_of_a_long_name() {
+    let name = "ü".repeat(300) + ".csv";
+    let headers = format!(
+        "Content-Type: text/csv; charset=iso-8859-1; name=\"{name}\"\n\
+         Content-Transfer-Encoding: quoted-printable"
+    );
+
+    let file = parse(&headers, "gr=FCn").files.remove(0);
+    assert_eq!(file.content, b"gr\xfcn");
+    assert!(file.name.ends_with("ü.csv") && file.name.len() <= FILE_NAME_BYTES_MAX);
 }

@@ -105,3 +105,26 @@ async fn a_link_cannot_redirect_the_mail_of_later_chats() {
     assert_eq!(contact["details"]["email"], "alice@example.com");
     site.fixture.node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_link_neither_renews_itself_nor_renames_its_contact() {
+    let site = Website::start(&[]).await;
+    let details = json!({"name": "Alice", "email": "alice@example.com"});
+    let chat = play_chat(&mut site.open_browser(), details.clone()).await;
+    let (_, mut stranger) = site.open_link(&chat, DAY_MS);
+
+    for change in [json!({"name": "Mallory"}), json!({"phone": "555 0100"})] {
+        let set = stranger.call(SHOP, SET_DETAILS, about(&chat, change.clone()));
+        assert_eq!(set.await["code"], "permission_denied");
+        let started = stranger.call(SHOP, START, start_request(change));
+        assert_eq!(started.await["code"], "permission_denied");
+    }
+
+    let continued = stranger.call(SHOP, START, start_request(details)).await;
+    let next = &continued["chat"]["chatId"];
+    let stranger = with_bearer(&stranger, continued["token"].as_str().unwrap());
+    assert!(can_open(&stranger, SHOP, next).await);
+    site.fixture.skip_time(DAY_MS).await;
+    assert!(!can_open(&stranger, SHOP, next).await);
+    site.fixture.node.stop().await;
+}

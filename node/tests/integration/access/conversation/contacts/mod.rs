@@ -1,5 +1,6 @@
 //! Tests contacts, identities and threads over the wire.
 
+mod abuse;
 mod identity;
 mod links;
 mod records;

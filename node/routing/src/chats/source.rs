@@ -1,0 +1,68 @@
+//! Keeps one network address from taking the line, the backlog, or all slots of an agent.
+
+use std::sync::Arc;
+
+use crate::command::NewChat;
+use crate::ids::*;
+use crate::limits::{HOUR_MS, SOURCE_FIELD, SOURCE_ORDINARY_CHATS, SOURCE_WAITING_FACTOR};
+use crate::model::Phase;
+use crate::model::effect::Reject;
+use crate::state::{Chat, State};
+
+/// Suggested delay before a source with too many waiting chats retries.
+const SOURCE_RETRY_MS: u32 = 60_000;
+
+impl State {
+    /// Returns the open and recently closed chats that a source has started, oldest first.
+    pub fn chats_of_source(&self, source: u64) -> impl Iterator<Item = &Arc<Chat>> {
+        let rows = self.index.sources.range((source, ChatId::default())..);
+        rows.take_while(move |(owner, _)| *owner == source)
+            .filter_map(|(_, id)| self.chats.get(id))
+    }
+
+    /// Rejects a new chat if its source has its share of the queue's line, or of all waiting chats.
+    pub(super) fn check_source_share(&self, new: &NewChat) -> Result<(), Reject> {
+        if new.source_waiting_max == 0 {
+            return Ok(());
+        }
+
+        let chats = self.chats_of_source(new.visit.source);
+        let waiting: Vec<_> = chats.filter(|chat| awaits_agent(chat)).collect();
+        let present = waiting.iter().filter(|chat| chat.visitor_present());
+        let in_line = present.filter(|chat| chat.queue == new.queue).count() as u64;
+
+        let line_max = u64::from(new.source_waiting_max);
+        let waiting_max = line_max * SOURCE_WAITING_FACTOR;
+        let limit = if waiting.len() as u64 >= waiting_max {
+            waiting_max
+        } else if in_line >= line_max {
+            line_max
+        } else {
+            return Ok(());
+        };
+        Err(Reject::Full {
+            field: SOURCE_FIELD.into(),
+            limit,
+            retry_ms: SOURCE_RETRY_MS,
+        })
+    }
+
+    /// Returns true if a source has several chats that need agents now.
+    ///
+    /// The old chats of absent visitors do not count, because an office leaves some over a weekend.
+    pub(super) fn is_source_crowded(&self, source: u64) -> bool {
+        let recent = self.meta.now - Millis::from(HOUR_MS);
+        let demanding = self
+            .chats_of_source(source)
+            .filter(|chat| awaits_agent(chat) || chat.active_agent().is_some())
+            .filter(|chat| chat.visitor_present() || chat.arrived > recent);
+        demanding.count() >= SOURCE_ORDINARY_CHATS
+    }
+}
+
+fn awaits_agent(chat: &Chat) -> bool {
+    matches!(
+        chat.phase,
+        Phase::Waiting | Phase::Offered { .. } | Phase::Deferred { .. }
+    )
+}

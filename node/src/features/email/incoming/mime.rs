@@ -1,0 +1,206 @@
+//! Divides an email into its texts and files, in time and memory proportional to its size.
+//!
+//! `mail-parser` reads only the headers. Its own division has no limits, and recurses into attached
+//! emails until the stack overflows. Here an attached email is a file like any other.
+
+use std::borrow::Cow;
+
+use mail_parser::decoders::base64::base64_decode;
+use mail_parser::decoders::charsets::map::charset_decoder;
+use mail_parser::decoders::quoted_printable::quoted_printable_decode;
+use mail_parser::{ContentType, Message, MessageParser, MimeHeaders as _};
+
+use super::IncomingError;
+
+/// Maximum size of all headers of an email and its parts.
+const HEADER_BYTES_MAX: usize = 128 << 10;
+/// Maximum parts of an email.
+const PARTS_MAX: usize = 200;
+/// Maximum nesting of parts. A signed email with pictures and files has four levels.
+const DEPTH_MAX: usize = 10;
+
+/// An email or one of its parts.
+pub(super) struct MimePart<'a> {
+    /// `None` if the part has no headers.
+    pub(super) headers: Option<Message<'a>>,
+    body: &'a [u8],
+}
+
+impl<'a> MimePart<'a> {
+    fn content_type(&self) -> Option<&ContentType<'_>> {
+        self.headers.as_ref()?.content_type()
+    }
+
+    /// Returns the type and the subtype, such as `text` and `plain`.
+    pub(super) fn media_type(&self) -> (&str, &str) {
+        self.content_type().map_or(("text", "plain"), |kind| {
+            (kind.ctype(), kind.subtype().unwrap_or("plain"))
+        })
+    }
+
+    /// Returns a parameter of the content type.
+    pub(super) fn parameter(&self, name: &str) -> Option<&str> {
+        self.content_type()?.attribute(name)
+    }
+
+    pub(super) fn file_name(&self) -> Option<&str> {
+        self.headers.as_ref()?.attachment_name()
+    }
+
+    /// Returns the content without its transfer encoding, or unchanged if that is malformed.
+    pub(super) fn decode_bytes(&self) -> Cow<'a, [u8]> {
+        let headers = self.headers.as_ref();
+        let encoding = headers.and_then(|headers| headers.content_transfer_encoding());
+        let decoded = match encoding.unwrap_or_default().to_ascii_lowercase().as_str() {
+            "base64" => base64_decode(self.body),
+            "quoted-printable" => quoted_printable_decode(self.body),
+            _ => None,
+        };
+        decoded.map_or(Cow::Borrowed(self.body), Cow::Owned)
+    }
+
+    pub(super) fn decode_text(&self) -> String {
+        let bytes = self.decode_bytes();
+        let charset = self.parameter("charset");
+        match charset.and_then(|name| charset_decoder(name.as_bytes())) {
+            Some(decode) => decode(&bytes),
+            None => String::from_utf8_lossy(&bytes).into_owned(),
+        }
+    }
+
+    /// Returns the size of the encoded content.
+    pub(super) fn size(&self) -> usize {
+        self.body.len()
+    }
+
+    /// Returns true if a mail program shows the part as the email's text.
+    fn is_inline_text(&self) -> bool {
+        let disposition = self.headers.as_ref().and_then(|h| h.content_disposition());
+        matches!(self.media_type(), ("text", "plain" | "html"))
+            && !disposition.is_some_and(|disposition| disposition.is_attachment())
+            && self.parameter("name").is_none()
+    }
+}
+
+/// The parts of an email that have content, in order.
+#[derive(Default)]
+pub(super) struct MimeContent<'a> {
+    pub(super) texts: Vec<MimePart<'a>>,
+    pub(super) files: Vec<MimePart<'a>>,
+}
+
+/// Reads the parts of one email, and counts them against the limits.
+#[derive(Default)]
+pub(super) struct MimeReader {
+    header_bytes: usize,
+    parts: usize,
+}
+
+impl MimeReader {
+    /// Parses the headers of a part.
+    pub(super) fn read_part<'a>(&mut self, raw: &'a [u8]) -> Result<MimePart<'a>, IncomingError> {
+        let (head, body) = raw.split_at(find_body(raw));
+        self.header_bytes += head.len();
+        self.parts += 1;
+        if self.header_bytes > HEADER_BYTES_MAX || self.parts > PARTS_MAX {
+            return Err(IncomingError::TooComplex);
+        }
+
+        let headers = MessageParser::default().parse_headers(head);
+        Ok(MimePart { headers, body })
+    }
+
+    /// Returns the texts and files within a part that has `depth` parents.
+    pub(super) fn read_content<'a>(
+        &mut self,
+        part: MimePart<'a>,
+        depth: usize,
+    ) -> Result<MimeContent<'a>, IncomingError> {
+        let mut content = MimeContent::default();
+        let (kind, subtype) = part.media_type();
+        let is_alternative = subtype == "alternative";
+        let children = match part.parameter("boundary") {
+            Some(boundary) if kind == "multipart" => split_parts(part.body, boundary),
+            _ => Vec::new(),
+        };
+        if children.is_empty() {
+            if part.is_inline_text() {
+                content.texts.push(part);
+            } else {
+                content.files.push(part);
+            }
+            return Ok(content);
+        }
+        if depth == DEPTH_MAX {
+            return Err(IncomingError::TooComplex);
+        }
+
+        for child in children {
+            let child = self.read_part(child)?;
+            let inner = self.read_content(child, depth + 1)?;
+            content.files.extend(inner.files);
+            if !is_alternative {
+                content.texts.extend(inner.texts);
+            } else if rank_texts(&inner.texts) > rank_texts(&content.texts) {
+                content.texts = inner.texts;
+            }
+        }
+        Ok(content)
+    }
+}
+
+/// Ranks the versions of one text: plain text is best, because its quotes are marked.
+fn rank_texts(texts: &[MimePart<'_>]) -> Option<bool> {
+    texts.first().map(|text| text.media_type().1 == "plain")
+}
+
+fn split_lines(raw: &[u8]) -> impl Iterator<Item = &[u8]> {
+    raw.split_inclusive(|byte| *byte == b'\n')
+}
+
+/// Returns the position after the first empty line.
+fn find_body(raw: &[u8]) -> usize {
+    let mut end = 0;
+    for line in split_lines(raw) {
+        end += line.len();
+        if matches!(line, b"\n" | b"\r\n") {
+            break;
+        }
+    }
+    end
+}
+
+/// Returns the parts between the boundaries. Stops once there are too many.
+fn split_parts<'a>(body: &'a [u8], boundary: &str) -> Vec<&'a [u8]> {
+    let marker = format!("--{boundary}");
+    let mut parts = Vec::new();
+    let mut start = None;
+    let mut end = 0;
+
+    for line in split_lines(body) {
+        let line_start = end;
+        end += line.len();
+        let rest = line.strip_prefix(marker.as_bytes()).map(<[u8]>::trim_ascii);
+        let is_last = match rest {
+            Some(b"") => false,
+            Some(b"--") => true,
+            _ => continue,
+        };
+
+        parts.extend(start.map(|start| trim_line_end(&body[start..line_start])));
+        if is_last || parts.len() > PARTS_MAX {
+            return parts;
+        }
+        start = Some(end);
+    }
+
+    // The email was cut off before its last boundary.
+    parts.extend(start.map(|start| &body[start..]));
+    parts
+}
+
+/// Removes the line break that belongs to the next boundary.
+fn trim_line_end(part: &[u8]) -> &[u8] {
+    let part = part.strip_suffix(b"\n").unwrap_or(part);
+    part.strip_suffix(b"\r").unwrap_or(part)
+}
