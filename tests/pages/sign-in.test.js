@@ -47,6 +47,36 @@ describe("signing in at the desk", () => {
     assert.equal(await page.evaluate(() => document.cookie), "");
   });
 
+  it("asks before a link replaces the session", async (test) => {
+    const [own, other] = await office.hire("links", ["Lena", "Mallory"]);
+    const desk = await office.signIn(test, own);
+    const link = `${office.cluster.origin}/desk#key=${await office.createKey(other)}`;
+    async function openLink() {
+      await desk.page.goto("about:blank");
+      await desk.page.goto(link);
+      await desk.waitForText("Switch accounts?");
+    }
+    await desk.waitForText("Hello, Lena");
+
+    await openLink();
+    await inspect(desk.page, "desk-switch-account");
+    await desk.click(`Stay signed in as ${own}`);
+    await desk.waitForText("Hello, Lena");
+
+    await openLink();
+    await desk.click(`Sign in as ${other}`);
+    await desk.waitForText("Hello, Mallory");
+  });
+
+  it("ends a working desk when its sessions are revoked", async (test) => {
+    const [agent] = await office.hire("revoked", ["Rui"]);
+    const desk = await office.startWork(test, agent, { expectedErrors: /status of 401/ });
+
+    const output = await office.cluster.run("keys", "revoke-sessions", agent);
+    assert.match(output, /still works: meridian keys delete /);
+    await desk.waitForText("Your sign-in has expired");
+  });
+
   it("takes a key, and keeps the draft when the sign-in expires", async (test) => {
     const [agent] = await office.hire("keys", ["Kim"]);
     const desk = await office.createDesk(test, { expectedErrors: /status of 401/ });

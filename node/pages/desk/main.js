@@ -12,7 +12,7 @@ import { startClock } from "./clock.js";
 import { handleKey } from "./commands.js";
 import { closeDialog, currentDialog } from "./controls.js";
 import { Header } from "./header.js";
-import { EmptyDesk, SignInScreen, StartScreen, renderScreen } from "./screens.js";
+import { EmptyDesk, SignInScreen, StartScreen, SwitchScreen, renderScreen } from "./screens.js";
 import { Sidebar } from "./sidebar.js";
 import { checkSignIn, isSupervisor, me, problem, refreshDesk, signedOut } from "./state.js";
 import { pollTeam } from "./supervision.js";
@@ -23,6 +23,10 @@ import { closeSession, findSession, offers, phase, reconnectAfterSleep } from ".
 const REFRESH_MS = 30_000;
 
 const isLoaded = signal(false);
+/** A sign-in link that waits for the user's consent. */
+const pendingLink = signal(
+  /** @type {import("../shared/session.js").SessionSwitch | undefined} */ (undefined),
+);
 
 function Desk() {
   useLayoutEffect(() => {
@@ -43,10 +47,16 @@ function Desk() {
 }
 
 function Page() {
+  if (pendingLink.value) return h(SwitchScreen, { link: pendingLink.value, onDone: settleLink });
   if (signedOut.value) return h(SignInScreen, { onSignIn: loadDesk });
   if (!isLoaded.value) return renderScreen(t("connecting"));
   const showsDesk = phase.value === "working" || (phase.value === "idle" && isSupervisor.value);
   return h(showsDesk ? Desk : StartScreen, {});
+}
+
+function settleLink() {
+  pendingLink.value = undefined;
+  loadDesk();
 }
 
 async function loadDesk() {
@@ -88,6 +98,7 @@ effect(() => {
   document.title = joinParts(news, "Meridian");
 });
 
-const { signedIn, error } = await resumeSession();
-if (signedIn && !error) loadDesk();
+const { signedIn, error, link } = await resumeSession();
+if (link) pendingLink.value = link;
+else if (signedIn && !error) loadDesk();
 else signedOut.value = { error };

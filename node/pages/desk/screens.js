@@ -60,6 +60,25 @@ export function SignInScreen({ onSignIn }) {
   );
 }
 
+/**
+ * Asks before a sign-in link replaces the session.
+ * @param {{ link: import("../shared/session.js").SessionSwitch, onDone: () => void }} props
+ */
+export function SwitchScreen({ link, onDone }) {
+  const stay = { label: t("staySignedIn", { name: link.current }), run: onDone };
+  const change = {
+    label: t("signInAs", { name: link.next }),
+    run: () => signIn(link.key).then(onDone),
+  };
+  return renderScreen(
+    t("switchAccount"),
+    t("switchAccountHint", { name: link.next }),
+    renderButton(stay, "primary"),
+    renderButton(change),
+    renderError(problem.value),
+  );
+}
+
 /** Explains why this tab has no session, and offers to open one. */
 export function StartScreen() {
   const { agentId, agentName = "", name = "" } = me.value;

@@ -7,10 +7,22 @@ function fetchPagePath(path, options) {
   return fetchChecked(`${location.pathname}/${path}`, { ...options, signal });
 }
 
-/** Exchanges an API key for the page's cookie. Throws an `ApiError`. @param {string} key */
-export async function signIn(key) {
+/**
+ * A sign-in link that would replace a session.
+ * @typedef {{ current: string, next: string, key: string }} SessionSwitch
+ */
+
+/**
+ * Exchanges an API key for the page's cookie. Throws an `ApiError`.
+ * @param {string} key
+ * @param {boolean} [keepSession] True to leave another session as it is.
+ * @returns {Promise<SessionSwitch | undefined>} Set if another session was kept.
+ */
+export async function signIn(key, keepSession) {
   const headers = { authorization: `Bearer ${encodeURI(key.trim())}` };
-  await fetchPagePath("sign-in", { method: "POST", headers });
+  const path = keepSession ? "sign-in?keep-session" : "sign-in";
+  const response = await fetchPagePath(path, { method: "POST", headers });
+  return response.status === 200 ? { ...(await response.json()), key } : undefined;
 }
 
 /** Ends the session. It outlasts a change of node. */
@@ -26,16 +38,22 @@ export async function signOut() {
 
 /**
  * Finds the session. Consumes the `#key=` of a sign-in link and the `#error=` of OpenID Connect.
- * @returns {Promise<{ signedIn: boolean, error: string }>} `error` is "key" for a rejected key.
+ * @returns {Promise<{ signedIn: boolean, error: string, link?: SessionSwitch }>} `error` is "key"
+ *   for a rejected key. `link` waits for the user's consent, because any website can open a link.
  */
 export async function resumeSession() {
   const fragment = new URLSearchParams(location.hash.slice(1));
   history.replaceState(history.state, "", location.pathname + location.search);
   const key = fragment.get("key");
   let error = fragment.get("error") ?? "";
-  if (key) await retry(() => signIn(key)).catch(() => (error = "key"));
+  let link;
+  try {
+    if (key) link = await retry(() => signIn(key, true));
+  } catch {
+    error = "key";
+  }
   const { signedIn } = await (await retry(() => fetchPagePath("session"))).json();
-  return { signedIn, error };
+  return { signedIn, error, link };
 }
 
 /**

@@ -29,6 +29,15 @@ pub type StateRecord = (Vec<u8>, Vec<u8>);
 /// Maps a history record to its value at an earlier time, or to `None` if it did not exist yet.
 pub type HistoryFilter = Box<dyn Fn(&[u8], &[u8]) -> Option<Vec<u8>> + Send + Sync>;
 
+/// Keeps secrets out of a backup's state.
+#[derive(Clone, Copy)]
+pub struct StateFilter {
+    /// Maps a key and value to the record in the backup, or to `None` to omit it.
+    pub filter: fn(&[u8], &[u8]) -> Option<StateRecord>,
+    /// Hashes a key and value. The state's hash is the wrapping sum over its records.
+    pub hash: fn(&[u8], &[u8]) -> u64,
+}
+
 /// A state rebuilt by replay, older or newer than the state on disk.
 pub struct ReplayedState {
     /// The last entry in it.
@@ -83,13 +92,23 @@ pub enum RestoreError {
 pub(crate) fn write_backup(
     source: &BackupView,
     replayed: Option<&ReplayedState>,
+    secrets: StateFilter,
     backup: pb::Backup,
     temporary: TempFile,
 ) -> Result<SnapshotFile, StorageError> {
-    let (last_applied, state_hash) = match replayed {
+    let (last_applied, mut state_hash) = match replayed {
         Some(replayed) => (Some(replayed.last_applied), replayed.hash),
         None => (source.last_applied, source.hash),
     };
+    // Adjusting the hash, instead of computing it anew, keeps a damaged state detectable.
+    visit_state(source, replayed, &mut |key, value| {
+        let kept = (secrets.filter)(key, value);
+        let added = kept.map_or(0, |(key, value)| (secrets.hash)(&key, &value));
+        let removed = (secrets.hash)(key, value);
+        state_hash = state_hash.wrapping_sub(removed).wrapping_add(added);
+        Ok(())
+    })?;
+
     let BackupView {
         db, view, group, ..
     } = source;
@@ -111,9 +130,12 @@ pub(crate) fn write_backup(
     };
     let target = temporary.path().with_extension("backup.tmp");
     let mut writer = SnapshotWriter::create(&target, temporary, &header)?;
-    for (key, value) in replayed.iter().flat_map(|f| &f.state) {
-        writer.add_record(pb::Family::State, key, value)?;
-    }
+    visit_state(source, replayed, &mut |key, value| {
+        let kept = (secrets.filter)(key, value);
+        kept.map_or(Ok(()), |(key, value)| {
+            writer.add_record(pb::Family::State, &key, &value)
+        })
+    })?;
     if let Some(replayed) = replayed {
         for file in &newer {
             archive::append_as_rows(source.archive, file, &replayed.history_filter, &mut writer)?;
@@ -124,7 +146,7 @@ pub(crate) fn write_backup(
         *view,
         *group,
         &mut |family, key, value| match (replayed, family) {
-            (Some(_), pb::Family::State) => Ok(()),
+            (_, pb::Family::State) => Ok(()),
             (Some(replayed), _) => match (replayed.history_filter)(key, value) {
                 Some(value) => writer.add_record(family, key, &value),
                 None => Ok(()),
@@ -137,6 +159,22 @@ pub(crate) fn write_backup(
     }
     writer.finish()?;
     SnapshotFile::open_temporary(TempFile::new(target))
+}
+
+/// Visits the records of the replayed state, or else of the state on disk.
+fn visit_state(
+    source: &BackupView,
+    replayed: Option<&ReplayedState>,
+    visit: &mut impl FnMut(&[u8], &[u8]) -> Result<(), StorageError>,
+) -> Result<(), StorageError> {
+    if let Some(replayed) = replayed {
+        let mut records = replayed.state.iter();
+        return records.try_for_each(|(key, value)| visit(key, value));
+    }
+
+    let family = Some(pb::Family::State);
+    let visit = &mut |_: pb::Family, key: &[u8], value: &[u8]| visit(key, value);
+    snapshots::visit_family(source.db, source.view, source.group, family, visit)
 }
 
 /// The first node of a restored cluster.
@@ -385,6 +423,7 @@ impl OfflineStore {
     pub fn write_backup(
         &self,
         replayed: ReplayedState,
+        secrets: StateFilter,
         backup: pb::Backup,
         temporary: TempFile,
     ) -> Result<SnapshotFile, StorageError> {
@@ -398,6 +437,6 @@ impl OfflineStore {
             membership: self.applied.membership.clone(),
             hash: 0,
         };
-        write_backup(&source, Some(&replayed), backup, temporary)
+        write_backup(&source, Some(&replayed), secrets, backup, temporary)
     }
 }

@@ -25,7 +25,7 @@ use rustix::fs::StatVfs;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::backup::ReplayedState;
+use crate::backup::{ReplayedState, StateFilter};
 use crate::campaign::LeaderContact;
 use crate::clocks::{self, CLOCK_OFFSET_MAX, ClockReading};
 use crate::error::{MemberError, ProposeError, ReadError};
@@ -293,6 +293,7 @@ impl RaftGroup {
     pub async fn write_backup(
         &self,
         replayed: Option<ReplayedState>,
+        secrets: StateFilter,
         at_ms: i64,
     ) -> Result<SnapshotFile, StorageError> {
         let status = self.status();
@@ -312,9 +313,10 @@ impl RaftGroup {
             let reader = self.reader.clone();
             let replayed = replayed.clone();
             let backup = backup.clone();
-            let written =
-                spawn_blocking(move || reader.write_backup(replayed.as_ref().as_ref(), backup))
-                    .await;
+            let written = spawn_blocking(move || {
+                reader.write_backup(replayed.as_ref().as_ref(), secrets, backup)
+            })
+            .await;
             let written =
                 written.map_err(|panicked| backup_error(std::io::Error::other(panicked)))?;
             if let Some(file) = written? {

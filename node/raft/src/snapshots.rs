@@ -208,10 +208,24 @@ pub fn visit_records(
     group: u32,
     visit: &mut RecordVisitor<'_>,
 ) -> Result<(), StorageError> {
+    visit_family(db, view, group, None, visit)
+}
+
+/// Visits the live records of one family, or of all for `None`.
+pub(crate) fn visit_family(
+    db: &Db,
+    view: &dyn ReadView,
+    group: u32,
+    only: Option<pb::Family>,
+    visit: &mut RecordVisitor<'_>,
+) -> Result<(), StorageError> {
     let generation = read_applied(db, view, group)?.generation;
     let from = keys::generation(group, generation);
     let to = keys::generation(group, generation + 1);
     for (family, name) in FAMILIES {
+        if only.is_some_and(|only| only != family) {
+            continue;
+        }
         for item in view.range(name, &from, &to) {
             let (key, value) = item.map_err(|e| db.engine_error(e))?;
             let data_key = keys::data_key(&key);

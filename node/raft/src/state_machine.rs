@@ -24,7 +24,7 @@ use tokio::sync::{oneshot, watch};
 
 pub use self::archive::ArchiveEditor;
 use crate::applied_index::AppliedIndex;
-use crate::backup::{self, BackupView, ReplayedState};
+use crate::backup::{self, BackupView, ReplayedState, StateFilter};
 use crate::convert::{self, MalformedMessage};
 use crate::log_cache::command_bytes;
 use crate::log_store::LogStore;
@@ -194,6 +194,7 @@ impl StateReader {
     pub fn write_backup(
         &self,
         replayed: Option<&ReplayedState>,
+        secrets: StateFilter,
         backup: pb::Backup,
     ) -> Result<Option<SnapshotFile>, StorageError> {
         let StoreInner { db, group, .. } = &*self.0;
@@ -217,7 +218,7 @@ impl StateReader {
             membership,
             hash,
         };
-        backup::write_backup(&source, replayed, backup, self.0.dir.temp_file()).map(Some)
+        backup::write_backup(&source, replayed, secrets, backup, self.0.dir.temp_file()).map(Some)
     }
 
     pub(crate) fn pacer(&self) -> &Arc<SnapshotPacer> {

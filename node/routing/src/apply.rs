@@ -181,9 +181,11 @@ impl State {
                 chat,
                 escalation,
             } => self.escalate(agent, *epoch, chat, escalation),
-            Command::ResolveEscalation { chat, outcome } => {
-                self.resolve_escalation(chat, outcome, actor)
-            }
+            Command::ResolveEscalation {
+                agent,
+                chat,
+                outcome,
+            } => self.resolve_escalation(agent.as_ref(), chat, outcome, actor),
             Command::EmergencyClose { target, until, why } => {
                 self.set_emergency_close(target, *until, why, actor)
             }
@@ -241,9 +243,11 @@ impl State {
                 Ok(Answer::Done)
             }
             Command::SignTokens { secret, replace } => {
-                if self.keyring.set_token_secret(*secret, *replace) {
-                    self.work.dirty.push(EntityKey::TokenSecret);
-                }
+                self.sign_tokens(*secret, *replace);
+                Ok(Answer::Done)
+            }
+            Command::RevokeSessions { name, session } => {
+                self.revoke_sessions(name, session.as_deref());
                 Ok(Answer::Done)
             }
             Command::DrainNodes { nodes, within_ms } => {

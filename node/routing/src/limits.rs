@@ -59,6 +59,10 @@ pub const LANGUAGE_WAIT_MS: Millis = 345_600_000;
 
 /// Maximum API keys. Guards against accidental creation, since the list is not paginated.
 pub const API_KEYS_MAX: usize = 1_000;
+/// Time for which a revocation of sessions is kept: longer than any accepted token lives.
+pub const REVOCATION_KEPT_MS: Millis = 3 * 86_400_000;
+/// Sign-outs that are kept for one person. One more ends all of that person's sessions.
+pub const SIGN_OUTS_MAX: usize = 64;
 /// Maximum role name length in bytes.
 pub const ROLE_BYTES_MAX: usize = 32;
 /// Maximum objects named in the audit record of a configuration change. Its version lists all of

@@ -309,7 +309,11 @@ async fn restore_cluster(
 
         let steps = first.describe_next_steps(backup.header(), &node);
         let keys = describe_keys(&keys);
-        Ok(format!("Restored {}.\n{steps}{files}{keys}", download.name))
+        let tokens = backup::RESTORE_NOTICE;
+        Ok(format!(
+            "Restored {}.\n{steps}{files}{keys}\n{tokens}",
+            download.name
+        ))
     })
     .await
 }

@@ -7,6 +7,9 @@ use meridian_routing::model::Widget;
 use meridian_routing::model::access::ApiKey;
 use meridian_routing::model::contact::BROWSER_PREFIX;
 
+/// The actor of a visitor without a proven id. Its request ids are secrets: a retry opens the chat.
+pub const UNPROVEN_VISITOR_ACTOR: &str = "visitor";
+
 /// Returns the namespace of the ids that a widget's website signs.
 pub fn widget_namespace(widget: &Widget) -> String {
     match widget.namespace.as_str() {

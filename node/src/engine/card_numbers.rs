@@ -95,6 +95,7 @@ pub fn mask_command<S: Deref<Target = State>>(
         | Command::ResolveEscalation {
             chat,
             outcome: text,
+            ..
         } => (TextOwner::Chat(chat), vec![text]),
         _ => return None,
     };

@@ -12,6 +12,7 @@ use meridian_routing::state::{Chat, State};
 use prost::Message as _;
 
 use crate::base::credentials::tokens::{sign_value, verify_value};
+use crate::base::credentials::visitor_tokens::{sign_visitor_value, verify_visitor_value};
 use crate::base::credentials::widget_tokens::LinkToken;
 use crate::base::protocol::TRANSCRIPT_PATH;
 use crate::engine::convert::conversation::{read_attachment, write_attachment, write_person};
@@ -36,7 +37,8 @@ impl UploadScope<'_> {
     /// Signs the receipt of a completed upload. It never expires, so a late retry still succeeds.
     pub fn sign_receipt(self, state: &State, file: &Attachment) -> Option<String> {
         let file = BASE64.encode(write_attachment(file).encode_to_vec());
-        sign_value(RECEIPT_PREFIX, &(self.to_claim(), file), state, Millis::MAX)
+        // Receipts are always verified for the time 0.
+        sign_value(RECEIPT_PREFIX, &(self.to_claim(), file), state, 1)
     }
 
     /// Returns the attachment of a receipt, or `None` if it is forged or has another scope.
@@ -74,7 +76,7 @@ pub struct TranscriptLink {
 impl TranscriptLink {
     /// Returns the signed link below `public_url`, which has no trailing slash.
     pub fn sign_url(&self, state: &State, public_url: &str, until: Millis) -> Option<String> {
-        let token = sign_value(
+        let token = sign_visitor_value(
             LINK_PREFIX,
             &(self.chat.as_str(), self.last_number),
             state,
@@ -89,7 +91,8 @@ impl TranscriptLink {
         let token = query
             .split('&')
             .find_map(|pair| pair.strip_prefix("token="))?;
-        let (chat, last_number): (String, u32) = verify_value(LINK_PREFIX, token, state, now)?;
+        let (chat, last_number): (String, u32) =
+            verify_visitor_value(LINK_PREFIX, token, state, now, LINK_LIFETIME_MS.into())?;
         Some(Self {
             chat: chat.into(),
             last_number,

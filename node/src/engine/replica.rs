@@ -219,7 +219,7 @@ pub fn hash_records(records: impl IntoIterator<Item = impl Borrow<(Vec<u8>, Vec<
 }
 
 /// FNV-1a over the key's length, the key and the value, then mixed so that sums do not cancel.
-fn fingerprint(key: &[u8], value: &[u8]) -> u64 {
+pub(crate) fn fingerprint(key: &[u8], value: &[u8]) -> u64 {
     let length = (key.len() as u64).to_be_bytes();
     let mut hash = 0xcbf2_9ce4_8422_2325_u64;
     for byte in length.iter().chain(key).chain(value) {
@@ -288,8 +288,10 @@ impl StateMachine for RoutingStateMachine {
         }
         drop(state);
 
-        if let Command::PutApiKey(_) | Command::RemoveApiKey { .. } | Command::SignTokens { .. } =
-            stamped.command
+        if let Command::PutApiKey(_)
+        | Command::RemoveApiKey { .. }
+        | Command::SignTokens { .. }
+        | Command::RevokeSessions { .. } = stamped.command
         {
             self.subscriptions.notify_credentials();
         }

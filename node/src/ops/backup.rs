@@ -6,6 +6,7 @@ mod attachments;
 mod erasure;
 mod pause;
 pub mod schedule;
+mod secrets;
 pub mod source;
 
 use std::collections::BTreeSet;
@@ -32,6 +33,7 @@ use crate::ops::replay::{ReplayPoint, state_at, to_stamp_time};
 
 pub use self::api_keys::RestoredKeys;
 pub use self::attachments::SentFile;
+pub use self::secrets::RESTORE_NOTICE;
 pub use meridian_raft::backup::ensure_empty;
 
 #[cfg(test)]
@@ -55,7 +57,9 @@ async fn create_backup(
     }
     let Some(moment) = moment else {
         let now = driver.state().meta().now;
-        let file = group.write_backup(None, now).await?;
+        let file = group
+            .write_backup(None, secrets::REMOVE_SECRETS, now)
+            .await?;
         return Ok(file);
     };
     let moment = to_stamp_time(driver, moment);
@@ -82,7 +86,9 @@ async fn create_backup(
         Ok((former, now))
     });
     let (former, now) = then.await?;
-    let file = group.write_backup(Some(former), now).await?;
+    let file = group
+        .write_backup(Some(former), secrets::REMOVE_SECRETS, now)
+        .await?;
     Ok(file)
 }
 
@@ -251,7 +257,7 @@ impl VerifiedBackup {
         changes.history.extend(audit_records);
 
         let edits = RestoreEdits {
-            state: Some(state),
+            state: Some(secrets::ensure_secret(state)),
             history: changes.history,
             archive_folder,
             keep_row: &|key| archive::chat_of_key(key).is_none_or(|id| !erased.contains(&id)),
@@ -319,5 +325,5 @@ pub fn salvage(
         version: env!("CARGO_PKG_VERSION").to_owned(),
         state_hash: 0,
     };
-    Ok(remains.write_backup(whole, backup, TempFile::new(into))?)
+    Ok(remains.write_backup(whole, secrets::KEEP_SECRETS, backup, TempFile::new(into))?)
 }

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use crate::engine::{Batch, Engine, EngineStats, RawRecord, ReadView, Storage};
 use crate::error::{EngineError, StorageError};
-use crate::files::FileSyncer;
+use crate::files::{FileSyncer, restrict_dirs};
 use crate::flusher::{Flusher, OnSynced};
 use crate::identity::{self, DirectoryState};
 use crate::keys::{self, MetaKey};
@@ -43,6 +43,7 @@ impl Db {
         let state = identity::check_directory(storage, data_dir)?;
         let files = storage.files();
         files.make_dir(&dir)?;
+        restrict_dirs(data_dir, &dir)?;
         if state == DirectoryState::New {
             identity::write_owner(&files, data_dir, None)?;
         }

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
-use std::fs::File;
+use std::fs::{DirBuilder, File, Permissions};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::sync::Arc;
@@ -17,6 +17,22 @@ use crate::error::StorageError;
 
 /// Size of an atomic disk write, in bytes.
 const SECTOR: usize = 512;
+/// The mode of a directory that only its owner can enter.
+const PRIVATE_MODE: u32 = 0o700;
+
+/// Closes a data directory and its database to other users.
+///
+/// A mounted volume may belong to another user. It then keeps its mode, and the private folders in
+/// it protect the data.
+pub(crate) fn restrict_dirs(data_dir: &Path, db_dir: &Path) -> Result<(), StorageError> {
+    for dir in [data_dir, db_dir] {
+        match std::fs::set_permissions(dir, Permissions::from_mode(PRIVATE_MODE)) {
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => {}
+            done => done.map_err(StorageError::io(dir))?,
+        }
+    }
+    Ok(())
+}
 
 /// Makes files durable. The default uses real fsyncs. Clones share one disk.
 #[derive(Clone, Debug, Default)]
@@ -47,7 +63,7 @@ impl FileSyncer {
         self.sync(&open, dir)
     }
 
-    /// Durably creates a directory and any missing parents.
+    /// Durably creates a directory and any missing parents, for this user alone.
     ///
     /// # Errors
     /// [`StorageError::Io`].
@@ -58,7 +74,7 @@ impl FileSyncer {
         let parent = dir.parent().filter(|parent| *parent != Path::new(""));
         let parent = parent.unwrap_or(Path::new("."));
         self.make_dir(parent)?;
-        match std::fs::create_dir(dir) {
+        match DirBuilder::new().mode(PRIVATE_MODE).create(dir) {
             // Another node created it concurrently.
             Err(made) if made.kind() == ErrorKind::AlreadyExists && dir.is_dir() => {}
             done => done.map_err(StorageError::io(dir))?,

@@ -216,9 +216,6 @@ async fn restores_current_and_past_backups_as_new_clusters() {
     assert_eq!(of_then.log_index, stays.log_index);
     let status = nodes[2].status().await.expect("it answers");
     assert_eq!(of_now.cluster_uuid, status.cluster_uuid);
-    if status.applied_index == of_now.log_index {
-        assert_eq!(of_now.state_hash, status.state_hash);
-    }
 
     let path = |file: &PathBuf| file.display().to_string();
     let whole = run_offline(&["verify", &path(&now)]);

@@ -29,6 +29,7 @@ mod pages;
 mod replay;
 mod scenarios;
 mod sessions;
+mod stolen_backup;
 mod trace;
 mod visitors;
 mod web;

@@ -2,19 +2,24 @@
 
 mod sign_in;
 
+use std::time::Duration;
+
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use axum::Router;
 use axum::routing::get;
 use jsonwebtoken::jwk::{Jwk, JwkSet};
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode, get_current_timestamp};
+use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
+use meridian_proto::livechat::v1::page_service_client::PageServiceClient;
 use meridian_proto::livechat::v1::*;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
+use tokio::time::timeout;
 use tonic::{Code, Request};
 
 use crate::cluster::world::{always_open, support_agent};
@@ -172,6 +177,34 @@ async fn oidc_token_is_the_only_credential_needed() {
     ] {
         assert_eq!(try_open_session(&node, &token).await, code, "{token}");
     }
+
+    // A revocation ends the streams and the tokens that the provider has issued so far.
+    let bruno = first.sign(&claims_for("bruno", "helpers"));
+    let mut pages = PageServiceClient::new(node.channel.clone());
+    let watch = |token| with_token(WatchWallboardRequest::default(), token);
+    let mut stream = pages
+        .watch_wallboard(watch(&bruno))
+        .await
+        .unwrap()
+        .into_inner();
+    let revoke = RevokeSessionsRequest {
+        request_id: "revoke".into(),
+        name: "bruno".into(),
+        ..Default::default()
+    };
+    let mut access = AccessServiceClient::new(node.channel.clone());
+    access
+        .revoke_sessions(with_token(revoke, &operator))
+        .await
+        .unwrap();
+    let ended = async { while let Ok(Some(_)) = stream.message().await {} };
+    timeout(Duration::from_secs(30), ended).await.unwrap();
+    let rejected = pages.watch_wallboard(watch(&bruno)).await.unwrap_err();
+    assert!(rejected.message().contains("revoked"), "{rejected}");
+    let mut claims = claims_for("bruno", "helpers");
+    claims["iat"] = json!(get_current_timestamp() + 5);
+    let renewed = first.sign(&claims);
+    pages.watch_wallboard(watch(&renewed)).await.unwrap();
 
     publish.send_replace(second.jwks());
     let later = second.sign(&claims_for("anna", "helpers"));

@@ -7,6 +7,7 @@ use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
 use meridian_node::admission::access::Scope;
 use meridian_node::admission::access::oidc::{OidcError, OidcProvider};
 use meridian_node::base::credentials::AccessRole;
+use meridian_node::base::credentials::sessions::StaffSession;
 use meridian_node::base::credentials::tokens::{self, Credential};
 use meridian_node::base::env::Environment;
 use meridian_node::base::settings::access::OidcSettings;
@@ -95,12 +96,9 @@ fn token_fixture() -> (State, [(String, Credential); 4]) {
         state.apply(&stamped).result.expect("the command succeeds");
     }
     let chat = tokens::issue_chat_token(&ChatId::from("c1"), &state).expect("a secret");
-    let session = tokens::StaffSession {
-        name: "anna".into(),
-        role: "agent".into(),
-    };
+    let session = StaffSession::new("anna".into(), AccessRole::Agent, &state);
     let all = [
-        tokens::sign_value(tokens::SESSION_PREFIX, &session, &state, EXPIRES_AT).expect("a secret"),
+        session.sign(&state, 0).expect("a secret"),
         chat,
         "mkey.web.site.s3cret".to_owned(),
         "mjoin.4.s3cret".to_owned(),

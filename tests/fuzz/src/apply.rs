@@ -424,6 +424,10 @@ impl ApplyFuzzer {
                     node: gen_node_id(source),
                     why: gen_text(source),
                 },
+                _ if source.once_in(2) => Command::RevokeSessions {
+                    name: gen_text(source),
+                    session: source.once_in(2).then(|| gen_text(source)),
+                },
                 _ => Command::Record {
                     what: gen_text(source),
                 },
@@ -493,6 +497,7 @@ impl ApplyFuzzer {
                 },
             },
             53 => Command::ResolveEscalation {
+                agent: source.once_in(2).then_some((agent, epoch)),
                 chat,
                 outcome: gen_text(source),
             },

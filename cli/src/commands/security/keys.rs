@@ -28,7 +28,9 @@ pub enum KeysCommand {
     List(WatchArgs),
     /// Delete an API key; new requests with it are rejected
     Delete(DeleteKeyArgs),
-    /// Revoke all visitor tokens and OIDC sessions; widgets lose their chats
+    /// Sign one person out everywhere, and end their open streams
+    RevokeSessions(RevokeSessionsArgs),
+    /// Revoke all visitor tokens and staff sessions; widgets lose their chats
     RevokeTokens(RevokeTokensArgs),
 }
 
@@ -70,6 +72,15 @@ pub struct DeleteKeyArgs {
     /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,
+    #[command(flatten)]
+    actor: ActorArgs,
+}
+
+/// Arguments of `meridian keys revoke-sessions`.
+#[derive(Debug, Args)]
+pub struct RevokeSessionsArgs {
+    /// The agent's id or the supervisor's name
+    name: String,
     #[command(flatten)]
     actor: ActorArgs,
 }
@@ -153,11 +164,12 @@ pub async fn run(context: &Context, command: KeysCommand) -> Result<(), CliError
             answer.await?;
             context
                 .output
-                .print_note("Deleted the key. Streams that already use it stay open.");
+                .print_note("Deleted the key. Its sessions and streams end.");
             Ok(())
         }
+        KeysCommand::RevokeSessions(revoke) => revoke_sessions(context, revoke).await,
         KeysCommand::RevokeTokens(revoke) => {
-            confirm("Revoke all visitor tokens and OIDC sessions?", revoke.yes)?;
+            confirm("Revoke all visitor tokens and staff sessions?", revoke.yes)?;
             let request = api::RevokeTokensRequest {
                 request_id: new_request_id(),
                 actor: revoke.actor.name,
@@ -168,10 +180,42 @@ pub async fn run(context: &Context, command: KeysCommand) -> Result<(), CliError
                     .await
             });
             answer.await?;
-            context.output.print_note("Revoked all visitor tokens.");
+            context
+                .output
+                .print_note("Revoked all visitor tokens and staff sessions.");
             Ok(())
         }
     }
+}
+
+async fn revoke_sessions(context: &Context, revoke: RevokeSessionsArgs) -> Result<(), CliError> {
+    let request = api::RevokeSessionsRequest {
+        request_id: new_request_id(),
+        name: revoke.name.clone(),
+        actor: revoke.actor.name,
+    };
+    let answer = context.cluster.call(request, async |channel, request| {
+        AccessServiceClient::new(channel)
+            .revoke_sessions(request)
+            .await
+    });
+    let person = answer.await?.value;
+
+    let describe = || describe_revocation(&revoke.name, &person);
+    context.output.print_document(&person, describe)
+}
+
+fn describe_revocation(name: &str, person: &api::RevokeSessionsResponse) -> String {
+    let mut text = format!("Revoked the sessions of '{name}'.\n");
+    if !person.known {
+        text += "No agent, key or queue has this name. Check its spelling.\n";
+    }
+
+    text += "To keep them out, disable their account at the identity provider, if they have one.\n";
+    for key in &person.api_key_ids {
+        text += &format!("A key of theirs still works: meridian keys delete {key}\n");
+    }
+    text
 }
 
 async fn fetch_keys(context: &Context) -> Result<Vec<api::ApiKey>, CliError> {

@@ -30,6 +30,10 @@ export default {
   signInHint: "Der Meridian-Arbeitsplatz für Agenten und Teamleitung.",
   signInOidc: "Firmenkonto verwenden",
   accessKey: "Zugangsschlüssel",
+  switchAccount: "Konto wechseln?",
+  switchAccountHint: "Dieser Link meldet Sie als {name} an und beendet Ihre aktuelle Sitzung. Fahren Sie nur fort, wenn Sie ihn erwartet haben.",
+  staySignedIn: "Als {name} angemeldet bleiben",
+  signInAs: "Als {name} anmelden",
   signOut: "Abmelden",
   signIn_key:
     "Dieser Schlüssel gilt hier nicht. Bitten Sie die Administration um einen persönlichen Schlüssel.",

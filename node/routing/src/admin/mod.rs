@@ -5,5 +5,6 @@ mod checks;
 mod configure;
 mod emergency_close;
 pub mod feature_level;
+mod revocation;
 mod set_time;
 mod undo;

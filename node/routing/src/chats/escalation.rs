@@ -40,19 +40,29 @@ impl State {
         Ok(self.chat_answer(id))
     }
 
-    /// Resolves an escalated chat.
+    /// Resolves an escalated chat. An agent may resolve only the chats that they escalated.
     pub(crate) fn resolve_escalation(
         &mut self,
+        agent: Option<&(AgentId, Epoch)>,
         id: &ChatId,
         outcome: &str,
         actor: &str,
     ) -> Result<Answer, Reject> {
+        if let Some((agent, epoch)) = agent {
+            self.check_session(agent, *epoch)?;
+            if self.chat(id)?.parked_by() != Some(agent) {
+                return Err(Reject::Conflict(format!(
+                    "chat '{id}' was not escalated by agent '{agent}'; ask a supervisor"
+                )));
+            }
+        }
         self.check_visitor_chat(id)?;
         let Phase::Escalated { .. } = self.chat(id)?.phase else {
             return Err(Reject::Conflict(format!(
                 "chat '{id}' is not escalated; look at the chat again"
             )));
         };
+
         let event = self.new_event(EventKind::Ended, None, &format!("by {actor}: {outcome}"));
         self.edit_chat(id, |c| {
             c.ended_by = Some(Party::Staff);

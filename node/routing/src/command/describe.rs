@@ -65,6 +65,10 @@ pub(crate) fn describe_command(
         }
         Command::RemoveApiKey { id } => format!("deleted API key '{id}'"),
         Command::SignTokens { replace: true, .. } => "ended all tokens of visitors".to_owned(),
+        Command::RevokeSessions {
+            name,
+            session: None,
+        } => format!("revoked all sessions for '{name}'"),
         Command::DrainNodes { nodes, within_ms } => match within_ms {
             Some(_) => format!("drained {}", describe_nodes(nodes)),
             None => format!("ended the drain of {}", describe_nodes(nodes)),

@@ -258,6 +258,8 @@ pub enum Command {
     },
     /// An agent, a supervisor or the external system resolves an escalated chat.
     ResolveEscalation {
+        /// The agent and their session; `None` for a supervisor or the external system.
+        agent: Option<(AgentId, Epoch)>,
         /// The chat.
         chat: ChatId,
         /// The outcome, at most `limits::TEXT_BYTES_MAX`.
@@ -409,6 +411,13 @@ pub enum Command {
         /// True to replace an existing secret, which invalidates all tokens.
         replace: bool,
     },
+    /// Ends sessions of a staff member's browsers.
+    RevokeSessions {
+        /// The person, 1..=`limits::ACTOR_BYTES_MAX` bytes.
+        name: String,
+        /// The id of the session that signs out; `None` = all sessions so far.
+        session: Option<String>,
+    },
     /// Audits an action that has no command of its own, such as a backup; see
     /// [`crate::model::audit`].
     Record {
@@ -508,6 +517,7 @@ impl Command {
             Self::PutApiKey(_) => "put_api_key",
             Self::RemoveApiKey { .. } => "remove_api_key",
             Self::SignTokens { .. } => "set_token_secret",
+            Self::RevokeSessions { .. } => "revoke_sessions",
             Self::Record { .. } => "record_audit",
             Self::DrainNodes { .. } => "drain_nodes",
             Self::SetNodeUrl { .. } => "set_node_url",

@@ -178,7 +178,7 @@ impl Command {
                 check_range("due_in", due, least.into(), most.into())?;
                 check_length("note", &escalation.note, 0, TEXT_BYTES_MAX)
             }
-            Self::ResolveEscalation { chat, outcome } => {
+            Self::ResolveEscalation { chat, outcome, .. } => {
                 chat_id(chat)?;
                 check_length("outcome", outcome, 0, TEXT_BYTES_MAX)
             }
@@ -260,6 +260,10 @@ impl Command {
                 check_length("subject", &key.subject, 0, NAME_BYTES_MAX)
             }
             Self::RemoveApiKey { id: key } => id("id", key),
+            Self::RevokeSessions { name, session } => {
+                check_length("name", name, 1, ACTOR_BYTES_MAX)?;
+                session.as_ref().map_or(Ok(()), |own| id("session", own))
+            }
             Self::Record { what } => check_length("action", what, 1, AUDIT_BYTES_MAX),
             Self::DrainNodes { nodes, within_ms } => {
                 check_range("nodes", nodes.len() as u64, 1, NODES_MAX as u64)?;

@@ -108,6 +108,10 @@ fn session_of(command: &Command) -> Option<(&AgentId, Epoch)> {
         | Command::FinishWrapUp { agent, epoch, .. }
         | Command::TransferChat { agent, epoch, .. }
         | Command::RequestAssist { agent, epoch, .. }
+        | Command::ResolveEscalation {
+            agent: Some((agent, epoch)),
+            ..
+        }
         | Command::Escalate { agent, epoch, .. } => Some((agent, *epoch)),
         _ => None,
     }

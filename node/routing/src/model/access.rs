@@ -1,18 +1,21 @@
-//! API keys and the secret that signs visitor tokens.
+//! API keys, the secret that signs tokens, and revoked sessions.
 //!
 //! The core only replicates them; nodes do the authorization. They are not configuration: files
 //! hold no secrets, and applying a file leaves them unchanged.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::{Millis, QueueId};
-use crate::limits::{API_KEYS_MAX, TIME_MAX};
+use crate::limits::{API_KEYS_MAX, REVOCATION_KEPT_MS, SIGN_OUTS_MAX, TIME_MAX};
 use crate::model::effect::Reject;
 use crate::model::shift_time;
 use crate::model::validate::{check_not_expired, unknown_object};
 
 /// A SHA-256 digest.
 pub type Digest = [u8; 32];
+
+/// An Ed25519 public key, which verifies visitors' tokens and cannot sign any.
+pub type PublicKey = [u8; 32];
 
 /// The signing key for visitor tokens: 32 random bytes, never printed.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -47,11 +50,26 @@ pub struct ApiKey {
     pub at: Millis,
 }
 
+/// The revoked sessions of one staff member.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RevokedSessions {
+    /// Sessions that began before this log index are revoked; 0 = none.
+    pub before_index: u64,
+    /// The time of `before_index`, for the tokens of an identity provider.
+    pub before: Millis,
+    /// The ids of later sessions that have signed out.
+    pub signed_out: BTreeSet<String>,
+    /// Time of the last revocation.
+    pub changed: Millis,
+}
+
 /// The cluster's API keys and its signing key for visitor tokens.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Keyring {
     api_keys: BTreeMap<String, ApiKey>,
     token_secret: Option<Secret>,
+    restored_keys: BTreeSet<PublicKey>,
+    revoked_sessions: BTreeMap<String, RevokedSessions>,
 }
 
 impl Keyring {
@@ -63,6 +81,24 @@ impl Keyring {
     /// Returns the signing key for visitor tokens, if set.
     pub fn token_secret(&self) -> Option<Secret> {
         self.token_secret
+    }
+
+    /// Returns the public keys of the clusters from whose backups this one was restored.
+    pub fn restored_keys(&self) -> &BTreeSet<PublicKey> {
+        &self.restored_keys
+    }
+
+    /// Returns the revoked sessions by the person's name.
+    pub fn revoked_sessions(&self) -> &BTreeMap<String, RevokedSessions> {
+        &self.revoked_sessions
+    }
+
+    pub(crate) fn insert_restored_key(&mut self, key: PublicKey) {
+        self.restored_keys.insert(key);
+    }
+
+    pub(crate) fn insert_revoked_sessions(&mut self, name: String, revoked: RevokedSessions) {
+        self.revoked_sessions.insert(name, revoked);
     }
 
     /// Adds a key, idempotently, and returns true if it is new. Rejects a different key of the same
@@ -133,6 +169,43 @@ impl Keyring {
         true
     }
 
+    /// Removes the public keys from before a restore, and returns them.
+    pub(crate) fn take_restored_keys(&mut self) -> BTreeSet<PublicKey> {
+        std::mem::take(&mut self.restored_keys)
+    }
+
+    /// Revokes one session of a person, or all that began before the log `index`.
+    pub(crate) fn revoke_sessions(
+        &mut self,
+        name: &str,
+        session: Option<&str>,
+        index: u64,
+        now: Millis,
+    ) {
+        let revoked = self.revoked_sessions.entry(name.to_owned()).or_default();
+        revoked.changed = now;
+        revoked.signed_out.extend(session.map(str::to_owned));
+
+        if session.is_none() || revoked.signed_out.len() > SIGN_OUTS_MAX {
+            revoked.before_index = index;
+            revoked.before = now;
+            revoked.signed_out.clear();
+        }
+    }
+
+    /// Forgets the revocations whose sessions have expired, and returns the people's names.
+    pub(crate) fn evict_revocations(&mut self, now: Millis) -> Vec<String> {
+        let mut evicted = Vec::new();
+        self.revoked_sessions.retain(|name, revoked| {
+            let is_needed = now < revoked.changed.saturating_add(REVOCATION_KEPT_MS);
+            if !is_needed {
+                evicted.push(name.clone());
+            }
+            is_needed
+        });
+        evicted
+    }
+
     pub(crate) fn move_times(&mut self, by: Millis) {
         for key in self.api_keys.values_mut() {
             key.at = shift_time(key.at, by);
@@ -196,6 +269,38 @@ mod tests {
         apply(&mut state, remove()).expect("it goes");
         assert!(apply(&mut state, remove()).is_err());
         assert!(state.keyring().api_keys().is_empty());
+    }
+
+    fn sign_out(name: &str, number: usize) -> Command {
+        Command::RevokeSessions {
+            name: name.into(),
+            session: Some(number.to_string()),
+        }
+    }
+
+    #[test]
+    fn revocations_are_bounded_in_number_and_in_time() {
+        let mut state = State::default();
+        for number in 0..SIGN_OUTS_MAX {
+            apply(&mut state, sign_out("anna", number)).expect("signed out");
+        }
+        let revoked = &state.keyring().revoked_sessions()["anna"];
+        assert_eq!(revoked.signed_out.len(), SIGN_OUTS_MAX);
+        assert_eq!(revoked.before_index, 0);
+
+        apply(&mut state, sign_out("anna", SIGN_OUTS_MAX)).expect("signed out");
+        let revoked = &state.keyring().revoked_sessions()["anna"];
+        assert!(revoked.signed_out.is_empty());
+        assert_eq!(revoked.before_index, state.meta().index);
+
+        let parts = state.keys();
+        let again = State::restore(parts.iter().filter_map(|key| state.entity(key)));
+        assert_eq!(again.keyring(), state.keyring());
+
+        let to = 1_000 + REVOCATION_KEPT_MS;
+        apply(&mut state, Command::SetTime { to }).expect("a time");
+        apply(&mut state, sign_out("bruno", 0)).expect("signed out");
+        assert!(state.keyring().revoked_sessions().keys().eq(["bruno"]));
     }
 
     #[test]

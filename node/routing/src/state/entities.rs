@@ -5,7 +5,7 @@ use std::sync::Arc;
 use meridian_mutants::{self as mutants, Mutant};
 
 use crate::ids::*;
-use crate::model::access::{ApiKey, Secret};
+use crate::model::access::{ApiKey, PublicKey, RevokedSessions, Secret};
 use crate::model::audit::AuditChain;
 use crate::model::block::VisitorBlock;
 use crate::model::contact::{ContactDetails, ContactProfile};
@@ -345,6 +345,10 @@ pub enum EntityKey {
     ApiKey(String),
     /// The signing key for visitor tokens.
     TokenSecret,
+    /// The public key of a cluster from whose backup this one was restored.
+    RestoredKey(PublicKey),
+    /// [`RevokedSessions`] by the person's name.
+    RevokedSessions(String),
 }
 
 /// One durable part of the state. Restoring from all of them gives the same state.
@@ -382,6 +386,10 @@ pub enum Entity {
     ApiKey(ApiKey),
     /// See [`EntityKey::TokenSecret`].
     TokenSecret(Secret),
+    /// See [`EntityKey::RestoredKey`].
+    RestoredKey(PublicKey),
+    /// See [`EntityKey::RevokedSessions`].
+    RevokedSessions(String, RevokedSessions),
 }
 
 impl Chat {

@@ -116,6 +116,10 @@ impl State {
                 Entity::Stats(queue, stats) => state.statistics.insert(queue, stats),
                 Entity::Delivery(id, delivery) => state.outbox.insert(id, delivery),
                 Entity::ApiKey(key) => state.keyring.insert_api_key(key),
+                Entity::RestoredKey(key) => state.keyring.insert_restored_key(key),
+                Entity::RevokedSessions(name, revoked) => {
+                    state.keyring.insert_revoked_sessions(name, revoked);
+                }
                 Entity::TokenSecret(secret) => {
                     state.keyring.set_token_secret(secret, true);
                 }
@@ -152,6 +156,13 @@ impl State {
             }
             EntityKey::ApiKey(id) => Entity::ApiKey(self.keyring.api_keys().get(id)?.clone()),
             EntityKey::TokenSecret => Entity::TokenSecret(self.keyring.token_secret()?),
+            EntityKey::RestoredKey(key) => {
+                Entity::RestoredKey(*self.keyring.restored_keys().get(key)?)
+            }
+            EntityKey::RevokedSessions(name) => {
+                let revoked = self.keyring.revoked_sessions().get(name)?;
+                Entity::RevokedSessions(name.clone(), revoked.clone())
+            }
         })
     }
 
@@ -196,6 +207,10 @@ impl State {
                 .map(EntityKey::ApiKey),
         );
         keys.extend(self.keyring.token_secret().map(|_| EntityKey::TokenSecret));
+        let restored = self.keyring.restored_keys().iter().copied();
+        keys.extend(restored.map(EntityKey::RestoredKey));
+        let people = self.keyring.revoked_sessions().keys().cloned();
+        keys.extend(people.map(EntityKey::RevokedSessions));
         keys
     }
 

@@ -353,6 +353,11 @@ impl Play {
                 }
             }
             "resolve" => Command::ResolveEscalation {
+                agent: args.named.get("agent").map(|agent| {
+                    let agent = AgentId::from(*agent);
+                    let newest = self.epochs.get(&agent).copied().unwrap_or(0);
+                    (agent, args.number("epoch", newest))
+                }),
                 chat: args.word(1).into(),
                 outcome: "solved".into(),
             },

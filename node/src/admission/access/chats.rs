@@ -10,6 +10,7 @@ use meridian_routing::model::timeline::EventKind;
 use meridian_routing::state::{Chat, State};
 use tonic::Status;
 
+use super::audit::record_action;
 use super::{Principal, Scope};
 use crate::base::credentials::AccessRole;
 use crate::base::identity::{join_contact_id, split_contact_id};
@@ -134,7 +135,72 @@ impl ChatCaller {
             }
     }
 
+    /// Returns true if the caller takes part in a chat, or did so.
+    fn takes_part(&self, state: &State, chat: &Chat) -> bool {
+        let principal = &self.principal;
+        let person = &self.participant.person;
+        let is_own_name =
+            matches!(person, Person::Agent(id) if principal.scope == Scope::One(id.to_string()));
+        // An operator can pose as anybody. Only operators name contacts without a namespace.
+        let is_operators_chat =
+            !chat.visitor.is_empty() && split_contact_id(&chat.visitor).0.is_empty();
+        let is_genuine = principal.role != AccessRole::Operator || is_own_name || is_operators_chat;
+
+        match person {
+            Person::Visitor => is_genuine,
+            Person::Agent(id) => {
+                is_genuine && (holds_chat(state, chat, id) || has_answered(chat, id))
+            }
+            Person::Supervisor(actor) => chat.supervisions.iter().any(|own| own.who == *actor),
+        }
+    }
+
+    /// Audits that the caller passes a conversation on, unless they are its visitor.
+    ///
+    /// `occasion` tells a new action from a retry.
+    ///
+    /// # Errors
+    /// The record cannot be written. The action must then not happen.
+    pub async fn audit_sharing(
+        &self,
+        driver: &Driver,
+        chat: &Chat,
+        action: &str,
+        occasion: &str,
+    ) -> Result<(), Status> {
+        if self.participant.person == Person::Visitor && self.takes_part(&driver.state(), chat) {
+            return Ok(());
+        }
+        self.audit_action(driver, chat, action, occasion).await
+    }
+
+    async fn audit_action(
+        &self,
+        driver: &Driver,
+        chat: &Chat,
+        action: &str,
+        occasion: &str,
+    ) -> Result<(), Status> {
+        // Without authentication, a record could name nobody.
+        if self.principal.name.is_empty() {
+            return Ok(());
+        }
+
+        let given = match &self.participant.person {
+            Person::Visitor => "",
+            Person::Agent(id) => id.as_str(),
+            Person::Supervisor(actor) => actor.strip_prefix(SUPERVISOR_PREFIX).unwrap_or_default(),
+        };
+        let name = self.principal.audit_name(given.to_owned());
+        let actor = format!("{}:{name}", self.principal.role.as_str());
+        let action = format!("{action} chat '{}'", chat.id);
+        // Boxed to keep the future of a participant's read small.
+        Ok(Box::pin(record_action(driver, actor, action, occasion)).await?)
+    }
+
     /// Returns an open or closed chat if the caller may read one of its lists.
+    ///
+    /// The audit log records the read first, unless the caller takes part in the chat.
     ///
     /// # Errors
     /// - PERMISSION_DENIED. Only unrestricted callers get NOT_FOUND for an unknown chat.
@@ -155,7 +221,13 @@ impl ChatCaller {
             }
             Ok(())
         };
-        self.find_checked_chat(driver, history, id, check).await
+        let chat = self.find_checked_chat(driver, history, id, check).await?;
+
+        let takes_part = self.takes_part(&driver.state(), &chat);
+        if !takes_part {
+            self.audit_action(driver, &chat, "read", "").await?;
+        }
+        Ok(chat)
     }
 
     /// Returns a chat if the caller may append to a list now. For work that bypasses the log.
@@ -227,24 +299,58 @@ impl ChatCaller {
 }
 
 /// Returns true if an agent holds, assists or answered a chat, or serves its visitor in a later
-/// one.
+/// one. In a restricted queue, the last two count only for the queue's own agents.
 fn concerns_agent(state: &State, chat: &Chat, agent: &AgentId) -> bool {
+    if holds_chat(state, chat, agent) || is_last_owner(chat, agent) {
+        return true;
+    }
+
+    // Deleting a queue must not open its chats.
+    let queue = state.queues().get(&chat.queue);
+    let is_open = queue.is_some_and(|queue| queue.supervisors.is_empty());
+    let mut assignments = state
+        .agents()
+        .get(agent)
+        .into_iter()
+        .flat_map(|own| &own.config.queues);
+    let is_member = assignments.any(|assignment| assignment.queue == chat.queue);
+    (is_open || is_member) && (has_answered(chat, agent) || serves_visitor(state, chat, agent))
+}
+
+/// Returns true if an agent has a chat or one of its assists now, or an offer of either.
+fn holds_chat(state: &State, chat: &Chat, agent: &AgentId) -> bool {
     let holds = |chat: &Chat| chat.holders().contains(agent);
-    let mut events = chat
-        .events
-        .iter()
-        .filter(|event| event.agent.as_ref() == Some(agent));
-    let continues = |later: &Chat| {
-        later.agent() == Some(agent)
-            && later.assist.is_none()
-            && later.visitor == chat.visitor
-            && later.arrived >= chat.arrived
-    };
-    holds(chat)
-        || state.assists_of(&chat.id).any(holds)
-        || chat.answered_by.as_ref() == Some(agent)
-        || events.any(|event| matches!(event.kind, EventKind::Accepted | EventKind::HandedOver))
-        || !chat.visitor.is_empty() && state.held_chats(agent).any(continues)
+    holds(chat) || chat.parked_by() == Some(agent) || state.assists_of(&chat.id).any(holds)
+}
+
+/// Returns true if an agent answered a chat last, and nobody has transferred or moved it since.
+fn is_last_owner(chat: &Chat, agent: &AgentId) -> bool {
+    let mut events = chat.events.iter().rev();
+    let is_kept = events.find_map(|event| match event.kind {
+        EventKind::Accepted | EventKind::HandedOver => Some(true),
+        EventKind::Transferred | EventKind::Moved => Some(false),
+        _ => None,
+    });
+    chat.answered_by.as_ref() == Some(agent) && is_kept == Some(true)
+}
+
+fn has_answered(chat: &Chat, agent: &AgentId) -> bool {
+    chat.answered_by.as_ref() == Some(agent)
+        || chat.events.iter().any(|event| {
+            event.agent.as_ref() == Some(agent)
+                && matches!(event.kind, EventKind::Accepted | EventKind::HandedOver)
+        })
+}
+
+/// Returns true if an agent owns a later chat of the same visitor.
+fn serves_visitor(state: &State, chat: &Chat, agent: &AgentId) -> bool {
+    !chat.visitor.is_empty()
+        && state.held_chats(agent).any(|later| {
+            later.agent() == Some(agent)
+                && later.assist.is_none()
+                && later.visitor == chat.visitor
+                && later.arrived >= chat.arrived
+        })
 }
 
 fn require_access(allowed: bool) -> Result<(), Status> {

@@ -158,6 +158,7 @@ const SERVICES: &[(&str, Methods)] = &[
             ("CreateApiKey", OPERATORS_ONLY),
             ("DeleteApiKey", OPERATORS_ONLY),
             ("RevokeTokens", OPERATORS_ONLY),
+            ("RevokeSessions", OPERATORS_ONLY),
         ],
     ),
 ];

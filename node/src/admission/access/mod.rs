@@ -5,6 +5,7 @@
 //!
 //! Calls are rejected before any lookup, so an error does not reveal which objects exist.
 
+mod audit;
 pub mod chats;
 pub mod methods;
 pub mod oidc;
@@ -23,6 +24,7 @@ use governor::clock::MonotonicClock;
 use governor::state::keyed::HashMapStateStore;
 use governor::{Quota, RateLimiter};
 use meridian_routing::ids::{ChatId, NodeId, QueueId};
+use meridian_routing::limits::REVOCATION_KEPT_MS;
 use meridian_runtime::log_throttle::LogThrottle;
 use meridian_tls::Identity;
 use tonic::Status;
@@ -34,6 +36,7 @@ use self::revocation::StreamToken;
 use self::visitor_calls::VisitorCallLimits;
 use self::widget::{VisitorAccess, WidgetVisit};
 use crate::base::credentials::AccessRole;
+use crate::base::credentials::sessions::SESSION_ROLE_MAX;
 use crate::base::credentials::tokens::{self, Credential};
 use crate::base::identity::{certificate_namespace, key_namespace};
 use crate::base::metrics;
@@ -149,7 +152,7 @@ impl Principal {
             }
             Credential::Session(session) => {
                 return Some(Self {
-                    role: AccessRole::from_name(&session.role)?.min(tokens::SESSION_ROLE_MAX),
+                    role: AccessRole::from_name(&session.role)?.min(SESSION_ROLE_MAX),
                     scope: Scope::One(session.name.clone()),
                     name: session.name,
                     queues: Vec::new(),
@@ -369,11 +372,11 @@ impl AccessControl {
     }
 
     /// Returns the principal of a token from this cluster or from the OIDC provider.
-    fn authenticate_token(&self, token: &str) -> Result<Principal, Status> {
+    pub(crate) fn authenticate_token(&self, token: &str) -> Result<Principal, Status> {
         if let Some(oidc) = &self.oidc
             && !tokens::is_cluster_token(token)
         {
-            let principal = oidc.authenticate(token, self.driver.now());
+            let principal = self.authenticate_oidc_token(oidc, token);
             return principal.map_err(|reason| self.reject_oidc_token(&reason));
         }
 
@@ -382,6 +385,24 @@ impl AccessControl {
             .filter(|found| self.oidc.is_some() || !matches!(found, Credential::Session(_)))
             .and_then(Principal::from_credential)
             .ok_or_else(|| self.reject_cluster_token())
+    }
+
+    /// Verifies a token of the provider. One without `iat` counts as older than any revocation.
+    fn authenticate_oidc_token(
+        &self,
+        oidc: &OidcProvider,
+        token: &str,
+    ) -> Result<Principal, OidcError> {
+        let now = self.driver.now();
+        let (principal, issued) = oidc.verify_token(token, now, self.driver.wall_clock())?;
+
+        let state = self.driver.state();
+        let revoked = state.keyring().revoked_sessions().get(&principal.name);
+        let before = revoked.map_or(0, |revoked| revoked.before);
+        if issued.unwrap_or(0) < before && now < before + REVOCATION_KEPT_MS {
+            return Err(OidcError::Revoked);
+        }
+        Ok(principal)
     }
 
     /// Returns the status for an unverified token. Counts and logs it if this node is ready.

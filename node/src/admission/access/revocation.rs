@@ -1,4 +1,4 @@
-//! Ends open streams when their key is deleted or their token is revoked.
+//! Ends open streams when their key is deleted, or their token or session is revoked.
 //!
 //! A widget's stream also ends when the website's token or the link expires.
 
@@ -18,8 +18,8 @@ use meridian_routing::model::access::Secret;
 use tokio::time::sleep;
 
 use super::methods::is_stream;
-use super::parse_bearer;
 use super::widget::WidgetVisit;
+use super::{Principal, parse_bearer};
 use crate::base::credentials::tokens;
 use crate::base::status::unauthenticated;
 use crate::engine::driver::Driver;
@@ -35,8 +35,10 @@ pub(super) struct StreamToken {
 enum StreamProof {
     /// The token is verified for the time `opened`, so its expiry does not end the stream.
     Bearer { token: String, opened: Millis },
-    /// A widget's visit, and the signing secret at its start.
-    Widget {
+    /// An OIDC token of this person, and the log index at the stream's start.
+    Person { name: String, index: u64 },
+    /// A chat token or a widget's visit, and the signing secret at the stream's start.
+    Visitor {
         secret: Option<Secret>,
         expiry: Option<Millis>,
     },
@@ -49,19 +51,27 @@ impl StreamToken {
             return None;
         }
 
-        let proof = match request.headers().get(header::AUTHORIZATION) {
-            Some(value) => StreamProof::Bearer {
-                token: parse_bearer(value)
-                    .filter(|token| tokens::is_cluster_token(token))?
-                    .to_owned(),
+        let secret = driver.state().keyring().token_secret();
+        let header = request.headers().get(header::AUTHORIZATION);
+        let proof = match header.and_then(parse_bearer) {
+            Some(token) if tokens::is_chat_token(token) => StreamProof::Visitor {
+                secret,
+                expiry: None,
+            },
+            Some(token) if tokens::is_cluster_token(token) => StreamProof::Bearer {
+                token: token.to_owned(),
                 opened: driver.now(),
             },
-            None => StreamProof::Widget {
+            Some(_) => StreamProof::Person {
+                name: request.extensions().get::<Arc<Principal>>()?.name.clone(),
+                index: driver.state().meta().index,
+            },
+            None => StreamProof::Visitor {
+                secret,
                 expiry: request
                     .extensions()
                     .get::<Arc<WidgetVisit>>()?
                     .find_expiry(),
-                secret: driver.state().keyring().token_secret(),
             },
         };
         Some(Self {
@@ -92,12 +102,16 @@ impl StreamToken {
             StreamProof::Bearer { token, opened } => {
                 tokens::verify_token(token, &state, *opened).is_some()
             }
-            StreamProof::Widget { secret, .. } => *secret == state.keyring().token_secret(),
+            StreamProof::Person { name, index } => {
+                let revoked = state.keyring().revoked_sessions().get(name);
+                revoked.is_none_or(|revoked| revoked.before_index <= *index)
+            }
+            StreamProof::Visitor { secret, .. } => *secret == state.keyring().token_secret(),
         }
     }
 
     async fn wait_expired(&self) {
-        let StreamProof::Widget {
+        let StreamProof::Visitor {
             expiry: Some(expiry),
             ..
         } = self.proof

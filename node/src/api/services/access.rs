@@ -7,6 +7,7 @@ use meridian_proto::livechat::v1::*;
 use meridian_routing::command::Command;
 use meridian_routing::limits::TIME_MAX;
 use meridian_routing::model::access::{self, Secret};
+use meridian_routing::state::State;
 use tonic::{Request, Response, Status};
 
 use super::{audit_actor, origin_of, parse_digest, principal_of, request_key};
@@ -63,6 +64,19 @@ fn new_key(request: &CreateApiKeyRequest) -> Result<access::ApiKey, Status> {
         by: String::new(),
         at: 0,
     })
+}
+
+/// Lists the keys with which a person can sign in again.
+fn describe_person(state: &State, name: &str) -> RevokeSessionsResponse {
+    let keys = state.keyring().api_keys().values();
+    let own = keys.filter(|key| key.subject == name || key.subject.is_empty() && key.id == name);
+    let api_key_ids: Vec<_> = own.map(|key| key.id.clone()).collect();
+
+    let mut supervisors = state.queues().values().flat_map(|queue| &queue.supervisors);
+    let known = !api_key_ids.is_empty()
+        || state.agents().contains_key(&name.into())
+        || supervisors.any(|supervisor| supervisor == name);
+    RevokeSessionsResponse { api_key_ids, known }
 }
 
 #[tonic::async_trait]
@@ -133,6 +147,27 @@ impl AccessService for AccessHandler {
         let command = prepare_command(self.driver.replica(), command);
         self.driver.write(id, actor, origin, command).await?;
         Ok(Response::new(RevokeTokensResponse {}))
+    }
+
+    async fn revoke_sessions(
+        &self,
+        request: Request<RevokeSessionsRequest>,
+    ) -> Result<Response<RevokeSessionsResponse>, Status> {
+        let origin = origin_of(&request);
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let actor = audit_actor(&principal, request.actor)?;
+
+        let command = Command::RevokeSessions {
+            name: request.name.clone(),
+            session: None,
+        };
+        let command = prepare_command(self.driver.replica(), command);
+        self.driver.write(id, actor, origin, command).await?;
+
+        let response = describe_person(&self.driver.state(), &request.name);
+        Ok(Response::new(response))
     }
 
     async fn list_audit_records(

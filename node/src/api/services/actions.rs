@@ -112,6 +112,7 @@ pub(super) fn action_to_command(
             },
         },
         Action::ResolveEscalation(c) => Command::ResolveEscalation {
+            agent: Some((agent, epoch)),
             chat: ChatId::from(c.chat_id),
             outcome: c.outcome,
         },
@@ -168,14 +169,6 @@ pub(super) async fn execute_action(
     origin: WriteOrigin,
     command: Command,
 ) -> Result<u64, Status> {
-    if matches!(command, Command::ResolveEscalation { .. }) {
-        // Supervisors also use this command, so it has no session for the core to check.
-        // Boxed to keep every session's future small.
-        Box::pin(driver.wait_linearizable()).await?;
-        let session = driver.state().check_session(agent, epoch);
-        session.map_err(|r| reject_status(&r))?;
-    }
-
     let origin = with_chat_trace(driver, &command, origin);
     let actor = session_actor(agent, epoch);
     let command = prepare_command(driver.replica(), command);

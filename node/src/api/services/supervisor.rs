@@ -600,6 +600,7 @@ impl SupervisorService for SupervisorHandler {
         let supervisor = principal.audit_name(request.supervisor_id);
         let chat = ChatId::from(request.chat_id);
         let command = Command::ResolveEscalation {
+            agent: None,
             chat: chat.clone(),
             outcome: request.outcome,
         };

@@ -629,11 +629,17 @@ impl VisitorService for VisitorHandler {
         self.authorize_chat(&principal, &chat).await?;
         self.load_visitor_chat(&chat).await?;
         let found = self.history.find_chat(&chat).await?;
-        if !found.is_some_and(|found| is_in_thread(&found, self.driver.now())) {
+        let Some(found) = found.filter(|found| is_in_thread(found, self.driver.now())) else {
             return Err(conflict(
                 "cannot issue a token: the chat was closed more than 30 days ago",
             ));
-        }
+        };
+
+        let caller = ChatCaller::identify(principal, None)?;
+        let action = "issued a token for";
+        caller
+            .audit_sharing(&self.driver, &found, action, "")
+            .await?;
 
         let issued = tokens::issue_chat_token(&chat, &self.driver.state());
         let token = issued.ok_or(WriteError::Starting)?;

@@ -5,7 +5,6 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderValue, Method, Uri, header};
@@ -21,7 +20,7 @@ use super::branding::{has_remote_pictures, serve_image, serve_launcher};
 use super::cookies::{WebPage, is_same_origin};
 use super::errors::error_response;
 use super::failover::{Failover, answer_preflight};
-use super::sign_in::SignIn;
+use super::sign_in::{SIGN_OUT_TIMEOUT, SignIn};
 use crate::admission::access::oidc::code_flow::{CALLBACK_PATH, CodeFlow};
 use crate::admission::access::widget::{WidgetCredentials, WidgetVisit, find_widget};
 use crate::admission::access::{AccessControl, parse_bearer};
@@ -41,8 +40,6 @@ const VISITOR_HEADER: &str = "meridian-visitor";
 const VERSION_HEADER: &str = "meridian-pages";
 /// The method whose token would outlast a visitor's sign-out.
 const ISSUE_TOKEN: &str = "/livechat.v1.VisitorService/IssueToken";
-/// Longest wait for a revocation. The cookie must go even while the cluster has no leader.
-const SIGN_OUT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Serves the desk, the wallboard and the widget.
 pub struct PageServer {
@@ -135,7 +132,7 @@ impl PageServer {
             (WebPage::Embed(widget), "/sign-out", false) => {
                 Ok(self.sign_out_visitor(widget, headers).await)
             }
-            (_, "/sign-out", false) => Ok((page.store_token("", 0), NoContent).into_response()),
+            (_, "/sign-out", false) => Ok(self.sign_in.sign_out(page, headers).await),
             (WebPage::Embed(widget), "/launcher", true) => {
                 let nodes = self.failover.list_origins().nodes;
                 Ok(serve_launcher(&self.driver, widget, &nodes, headers))

@@ -1,28 +1,39 @@
 //! Signs the staff in to the desk and the wallboard, with a key or with OpenID Connect.
 //!
-//! Nodes store nothing. All state is in cookies, so any node can continue a sign-in.
+//! Nodes store only sign-outs. All other state is in cookies, so any node can continue a sign-in.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::Request;
 use axum::http::{HeaderMap, Uri, header};
 use axum::response::{AppendHeaders, IntoResponse as _, NoContent, Redirect, Response};
 use cookie::SameSite;
+use meridian_routing::command::Command;
 use meridian_routing::ids::Millis;
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
 use tonic::{Code, Status};
 
 use super::cookies::{SetCookie, WebPage, read_cookie, set_cookie};
-use super::errors::JSON;
+use super::errors::{JSON, error_response};
 use crate::admission::access::oidc::OidcError;
 use crate::admission::access::oidc::code_flow::{CodeFlow, SignInAttempt, SignInError};
-use crate::admission::access::{AccessControl, Scope, parse_bearer};
+use crate::admission::access::{AccessControl, Principal, Scope, parse_bearer};
 use crate::base::credentials::AccessRole;
-use crate::base::credentials::tokens::{self, SESSION_PREFIX, SESSION_ROLE_MAX, StaffSession};
+use crate::base::credentials::sessions::{
+    SESSION_MS, SESSION_PREFIX, SESSION_ROLE_MAX, StaffSession,
+};
+use crate::base::credentials::tokens::{self, API_KEY_PREFIX};
 use crate::base::status::{permission_denied, unauthenticated};
-use crate::engine::driver::Driver;
+use crate::engine::driver::{Driver, WriteError};
 
-/// Lifetime of a session: one long shift.
-pub(super) const SESSION_MS: Millis = 12 * 3_600_000;
+/// Longest wait for a revocation. The cookie must go even while the cluster has no leader.
+pub(super) const SIGN_OUT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Pause between the attempts to revoke a session.
+const REVOCATION_PAUSE: Duration = Duration::from_secs(1);
+/// The query of a sign-in by link, which must not replace a session unasked.
+const KEEP_SESSION_QUERY: &str = "keep-session";
 /// Lifetime of a wallboard's cookie: the longest that browsers allow.
 pub(super) const WALLBOARD_COOKIE_MS: Millis = 400 * 86_400_000;
 /// Time allowed at the provider.
@@ -56,7 +67,9 @@ impl SignIn {
         Ok(([(header::CONTENT_TYPE, JSON)], body).into_response())
     }
 
-    /// Moves a key into the page's cookie. Deleting the key ends the session.
+    /// Exchanges a key for the page's cookie. Deleting the key ends the session.
+    ///
+    /// A link leaves another session as it is, and gets both names for a question to the user.
     pub(super) fn accept_key(
         &self,
         page: WebPage<'_>,
@@ -69,22 +82,86 @@ impl SignIn {
         let key = key.filter(|key| !key.contains(';'));
         let key = key.ok_or_else(|| unauthenticated("send the key as `authorization: Bearer`"))?;
         let principal = self.access.authenticate(request)?;
-        let lifetime = match page {
-            WebPage::Wall if principal.role == AccessRole::Wallboard => WALLBOARD_COOKIE_MS,
-            WebPage::Wall => {
+        if page == WebPage::Wall {
+            if principal.role != AccessRole::Wallboard {
                 return Err(permission_denied(
                     "an unattended screen needs a key that can only watch: meridian keys create \
                      NAME --role wallboard",
                 ));
             }
-            _ if principal.role.is_staff() && principal.scope != Scope::Any => SESSION_MS,
-            _ => {
-                return Err(permission_denied(
-                    "the desk needs a personal key: meridian keys create NAME --role agent --for ID",
-                ));
-            }
+            return Ok((page.store_token(key, WALLBOARD_COOKIE_MS), NoContent).into_response());
+        }
+        if !principal.role.is_staff() || principal.scope == Scope::Any {
+            return Err(permission_denied(
+                "the desk needs a personal key: meridian keys create NAME --role agent --for ID",
+            ));
+        }
+
+        let former = page
+            .read_token(request.headers())
+            .filter(|former| former != key);
+        if request.uri().query() == Some(KEEP_SESSION_QUERY)
+            && let Some(former) = &former
+            && let Some(current) = self.find_principal(former)?
+        {
+            return Ok(describe_switch(&current, &principal));
+        }
+
+        let token = self.exchange_key(key, &principal);
+        let token = token.ok_or(WriteError::Starting)?;
+        if let Some(former) = former {
+            // Other nodes' cookies may hold copies, which the next sign-out would not end.
+            self.revoke_session(&former);
+        }
+        Ok((page.store_token(&token, SESSION_MS), NoContent).into_response())
+    }
+
+    /// Returns the principal of a cookie's token, or `None` if that is no longer valid.
+    fn find_principal(&self, token: &str) -> Result<Option<Principal>, Status> {
+        match self.access.authenticate_token(token) {
+            Ok(principal) => Ok(Some(principal)),
+            Err(status) if status.code() == Code::Unavailable => Err(status),
+            Err(_) => Ok(None),
+        }
+    }
+
+    /// Returns a session for an API key or an OIDC token, or `None` without a signing secret.
+    fn exchange_key(&self, key: &str, principal: &Principal) -> Option<String> {
+        // A session must not extend its own life.
+        if key.starts_with(SESSION_PREFIX) {
+            return Some(key.to_owned());
+        }
+
+        let now = self.driver.now();
+        let state = self.driver.state();
+        let name = principal.audit_name(String::new());
+        let mut session = StaffSession::new(name, principal.role, &state);
+        if key.starts_with(API_KEY_PREFIX) {
+            session = session.with_key(key, &state)?;
+        }
+        session.sign(&state, now)
+    }
+
+    /// Ends the page's session on every node. Deletes the cookie even if that takes longer.
+    pub(super) async fn sign_out(&self, page: WebPage<'_>, request: &HeaderMap) -> Response {
+        let cookie = page.store_token("", 0);
+        let token = page.read_token(request).unwrap_or_default();
+        let Some(revocation) = self.revoke_session(&token) else {
+            return (cookie, NoContent).into_response();
         };
-        Ok((page.store_token(key, lifetime), NoContent).into_response())
+
+        match timeout(SIGN_OUT_TIMEOUT, revocation).await {
+            Ok(Ok(true)) => (cookie, NoContent).into_response(),
+            _ => (cookie, error_response(&WriteError::Busy.into())).into_response(),
+        }
+    }
+
+    /// Starts the task that revokes a session. Returns `None` if the token is no valid session.
+    fn revoke_session(&self, token: &str) -> Option<JoinHandle<bool>> {
+        let now = self.driver.now();
+        let session = StaffSession::verify(token, &self.driver.state(), now)?;
+        let revocation = write_revocation(self.driver.clone(), session, now + SESSION_MS);
+        Some(tokio::spawn(revocation))
     }
 
     /// Redirects the browser to the provider.
@@ -151,10 +228,7 @@ impl SignIn {
             WebPage::Wall => AccessRole::Wallboard,
             _ => principal.role.min(SESSION_ROLE_MAX),
         };
-        let session = StaffSession {
-            name: principal.name,
-            role: role.as_str().to_owned(),
-        };
+        let session = StaffSession::new(principal.name, role, &self.driver.state());
         let token = self.sign_token(SESSION_PREFIX, &session, SESSION_MS)?;
         tracing::info!(name = session.name, role = session.role, "signed in");
         Ok(page.store_token(&token, SESSION_MS))
@@ -190,4 +264,38 @@ impl SignIn {
         };
         Redirect::to(&format!("/{}#error={code}", page.folder())).into_response()
     }
+}
+
+/// Responds to a link that would replace a session: with both names, unless nothing would change.
+fn describe_switch(current: &Principal, next: &Principal) -> Response {
+    if current == next {
+        return NoContent.into_response();
+    }
+
+    let body = serde_json::json!({
+        "current": current.audit_name(String::new()),
+        "next": next.audit_name(String::new()),
+    });
+    ([(header::CONTENT_TYPE, JSON)], body.to_string()).into_response()
+}
+
+/// Revokes a session, and returns true if that succeeded. Retries until the session has expired.
+async fn write_revocation(driver: Arc<Driver>, session: StaffSession, until: Millis) -> bool {
+    let command = Command::RevokeSessions {
+        name: session.name,
+        session: Some(session.id),
+    };
+
+    while driver.now() < until {
+        match driver.write_as_node(command.clone()).await {
+            Ok(_) => return true,
+            Err(WriteError::Rejected(_)) => break,
+            Err(error) => tracing::debug!(%error, "a session is not revoked yet"),
+        }
+        tokio::select! {
+            () = sleep(REVOCATION_PAUSE) => {}
+            () = driver.lifecycle().stopped() => break,
+        }
+    }
+    false
 }

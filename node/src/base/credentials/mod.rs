@@ -1,7 +1,9 @@
 //! Roles and the formats of tokens.
 
+pub mod sessions;
 pub mod tokens;
 pub mod visitor_jwt;
+pub mod visitor_tokens;
 pub mod widget_tokens;
 
 /// The role of a principal, ordered from least to most privileged.

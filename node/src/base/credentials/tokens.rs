@@ -8,43 +8,34 @@ use hmac::{Hmac, KeyInit as _, Mac as _};
 use meridian_routing::ids::{ChatId, Millis, NodeId};
 use meridian_routing::model::access::{ApiKey, Digest, Secret};
 use meridian_routing::state::State;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use super::AccessRole;
+use super::sessions::{SESSION_PREFIX, StaffSession};
+use super::visitor_tokens::{sign_payload, verify_payload};
 
 /// Prefix of API keys. It makes a leaked key recognizable in a log or repository.
-const API_KEY_PREFIX: &str = "mkey.";
+pub const API_KEY_PREFIX: &str = "mkey.";
 /// Prefix of node join tokens.
 pub const JOIN_TOKEN_PREFIX: &str = "mjoin.";
 /// Prefix of chat tokens.
 const CHAT_PREFIX: &str = "mchat.";
-/// Prefix of staff sessions.
-pub const SESSION_PREFIX: &str = "msession.";
-/// The highest role of a session. Every backup has the signing secret, which must not grant control
-/// of the cluster.
-pub const SESSION_ROLE_MAX: AccessRole = AccessRole::Supervisor;
-
-/// A person who signed in with OpenID Connect.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StaffSession {
-    /// The user name.
-    pub name: String,
-    /// The name of the role.
-    pub role: String,
-}
+/// The longest lifetime of a token from [`sign_value`]: twelve hours.
+pub const VALUE_MS_MAX: Millis = 12 * 3_600_000;
+/// Allowed difference between the times of the node that signs and the node that verifies.
+const CLOCK_SKEW_MS: Millis = 5 * 60_000;
 
 /// A verified token.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Credential {
-    /// An API key.
+    /// An API key, or a browser's session that began with it.
     Key(ApiKey),
     /// The join token of this node.
     Node(NodeId),
     /// A visitor's token for this chat.
     Chat(ChatId),
-    /// A browser's session.
+    /// A browser's session that began at the identity provider.
     Session(StaffSession),
 }
 
@@ -66,12 +57,15 @@ pub fn verify_token(token: &str, state: &State, now: Millis) -> Option<Credentia
         return right.then_some(Credential::Node(id));
     }
     if token.starts_with(SESSION_PREFIX) {
-        return verify_value(SESSION_PREFIX, token, state, now).map(Credential::Session);
+        let session = StaffSession::verify(token, state, now)?;
+        if !session.has_key() {
+            return Some(Credential::Session(session));
+        }
+        let key = session.unseal_key(state);
+        let key = key.filter(|key| key.starts_with(API_KEY_PREFIX))?;
+        return verify_token(&key, state, now);
     }
-    let (chat, signature) = token.strip_prefix(CHAT_PREFIX)?.rsplit_once('.')?;
-    let signature = decode_hex(signature)?;
-    let signed = signer(state.keyring().token_secret()?, chat);
-    signed.verify_slice(&signature).ok()?;
+    let chat = verify_payload(CHAT_PREFIX, token, state)?;
     Some(Credential::Chat(ChatId::from(chat)))
 }
 
@@ -96,22 +90,20 @@ pub fn is_chat_token(token: &str) -> bool {
 ///
 /// The token has no expiry. Services accept it until 30 days after the chat has closed.
 pub fn issue_chat_token(chat: &ChatId, state: &State) -> Option<String> {
-    let signer = signer(state.keyring().token_secret()?, chat.as_str());
-    let signature = signer.finalize().into_bytes();
-    let hex: String = signature.iter().map(|b| format!("{b:02x}")).collect();
-    Some(format!("{CHAT_PREFIX}{chat}.{hex}"))
+    sign_payload(CHAT_PREFIX, chat.as_str(), state)
 }
 
 /// Signs a value, or returns `None` if there is no signing secret yet. The value stays readable.
 ///
-/// The signature covers `prefix`, so one kind of token never passes as another.
+/// The signature covers `prefix`, so one kind of token never passes as another. A restore ends the
+/// token.
 pub fn sign_value(
     prefix: &str,
     value: &impl Serialize,
     state: &State,
     until: Millis,
 ) -> Option<String> {
-    let payload = URL_SAFE_NO_PAD.encode(serde_json::to_vec(&(until, value)).ok()?);
+    let payload = encode_payload(value, until)?;
     let signature = signer(
         state.keyring().token_secret()?,
         &format!("{prefix}\0{payload}"),
@@ -123,7 +115,9 @@ pub fn sign_value(
     ))
 }
 
-/// Returns the value of a token from [`sign_value`], unless it is forged, revoked or expired.
+/// Returns the value of a token from [`sign_value`].
+///
+/// Returns `None` if it is forged, revoked, expired or valid for longer than [`VALUE_MS_MAX`].
 pub fn verify_value<T: DeserializeOwned>(
     prefix: &str,
     token: &str,
@@ -138,16 +132,40 @@ pub fn verify_value<T: DeserializeOwned>(
     signed
         .verify_slice(&URL_SAFE_NO_PAD.decode(signature).ok()?)
         .ok()?;
-    let (until, value): (Millis, T) =
-        serde_json::from_slice(&URL_SAFE_NO_PAD.decode(payload).ok()?).ok()?;
-    (now < until).then_some(value)
+    decode_payload(payload, now, VALUE_MS_MAX)
+}
+
+pub(super) fn encode_payload(value: &impl Serialize, until: Millis) -> Option<String> {
+    Some(URL_SAFE_NO_PAD.encode(serde_json::to_vec(&(until, value)).ok()?))
+}
+
+/// Returns a payload's value, unless it has expired or stays valid for longer than `lifetime_max`.
+pub(super) fn decode_payload<T: DeserializeOwned>(
+    payload: &str,
+    now: Millis,
+    lifetime_max: Millis,
+) -> Option<T> {
+    let json = URL_SAFE_NO_PAD.decode(payload).ok()?;
+    let (until, value): (Millis, T) = serde_json::from_slice(&json).ok()?;
+
+    let left = until.saturating_sub(now);
+    (1..=lifetime_max + CLOCK_SKEW_MS)
+        .contains(&left)
+        .then_some(value)
 }
 
 /// Derives a secret for one purpose and subject, or returns `None` if there is no signing secret.
 pub fn derive_secret(purpose: &str, subject: &str, state: &State) -> Option<Digest> {
-    let message = format!("{purpose}\0{subject}");
-    let signer = signer(state.keyring().token_secret()?, &message);
-    Some(signer.finalize().into_bytes().into())
+    Some(derive_key(
+        state.keyring().token_secret()?,
+        purpose,
+        subject,
+    ))
+}
+
+pub(super) fn derive_key(secret: Secret, purpose: &str, subject: &str) -> Digest {
+    let signer = signer(secret, &format!("{purpose}\0{subject}"));
+    signer.finalize().into_bytes().into()
 }
 
 /// Compares a guess with a secret. Its timing does not reveal how much of the guess is right.
@@ -162,12 +180,6 @@ fn signer(secret: Secret, message: &str) -> Hmac<Sha256> {
     let mut signer = Hmac::<Sha256>::new(&key.into());
     signer.update(message.as_bytes());
     signer
-}
-
-fn decode_hex(text: &str) -> Option<Vec<u8>> {
-    let digits = text.as_bytes().chunks(2);
-    let byte = |two: &[u8]| u8::from_str_radix(std::str::from_utf8(two).ok()?, 16).ok();
-    digits.map(byte).collect()
 }
 
 #[cfg(test)]
@@ -238,6 +250,8 @@ mod tests {
         assert_eq!(verify("a.", &token, &ours, 4_999), Some(7));
         assert_eq!(verify("a.", &token, &ours, 5_000), None);
         assert_eq!(verify("a.", &token, &revoked, 0), None);
+        let too_long = sign_value("a.", &7, &ours, 2 * VALUE_MS_MAX).unwrap();
+        assert_eq!(verify("a.", &too_long, &ours, 0), None);
         assert_eq!(verify("b.", &token.replacen('a', "b", 1), &ours, 0), None);
         let [signed, forged] = ["[5000,7]", "[5000,8]"].map(|json| URL_SAFE_NO_PAD.encode(json));
         assert_eq!(

@@ -9,7 +9,7 @@ use meridian_routing::state::{Chat, State};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use super::tokens::{sign_value, verify_value};
+use super::visitor_tokens::{VISITOR_TOKEN_MS_MAX, sign_visitor_value, verify_visitor_value};
 use crate::base::address::normalize_address;
 use crate::base::identity::{browser_namespace, split_contact_id};
 
@@ -36,12 +36,18 @@ pub struct BrowserToken {
 impl BrowserToken {
     /// Signs the token. Returns `None` until the cluster has its secret.
     pub fn sign(&self, state: &State, until: Millis) -> Option<String> {
-        sign_value(BROWSER_TOKEN_PREFIX, self, state, until)
+        sign_visitor_value(BROWSER_TOKEN_PREFIX, self, state, until)
     }
 
     /// Returns `None` if a token is forged, expired or of another widget.
     pub fn verify(token: &str, widget: &str, state: &State, now: Millis) -> Option<Self> {
-        let token: Self = verify_value(BROWSER_TOKEN_PREFIX, token, state, now)?;
+        let token: Self = verify_visitor_value(
+            BROWSER_TOKEN_PREFIX,
+            token,
+            state,
+            now,
+            VISITOR_TOKEN_MS_MAX,
+        )?;
         (split_contact_id(&token.browser).0 == browser_namespace(widget)).then_some(token)
     }
 
@@ -87,12 +93,13 @@ impl LinkToken {
 
     /// Signs the token. Returns `None` until the cluster has its secret.
     pub fn sign(&self, state: &State) -> Option<String> {
-        sign_value(LINK_TOKEN_PREFIX, self, state, self.until)
+        sign_visitor_value(LINK_TOKEN_PREFIX, self, state, self.until)
     }
 
     /// Returns `None` if a token is forged, expired or of another widget.
     pub fn verify(token: &str, widget: &str, state: &State, now: Millis) -> Option<Self> {
-        verify_value(LINK_TOKEN_PREFIX, token, state, now).filter(|t: &Self| t.widget == widget)
+        verify_visitor_value(LINK_TOKEN_PREFIX, token, state, now, VISITOR_TOKEN_MS_MAX)
+            .filter(|t: &Self| t.widget == widget)
     }
 
     /// Returns true if the link was sent to this address.

@@ -379,6 +379,7 @@ fn masks_every_text_of_the_staff() {
             escalation,
         },
         Command::ResolveEscalation {
+            agent: None,
             chat: "c1".into(),
             outcome: CARD.into(),
         },

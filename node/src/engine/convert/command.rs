@@ -371,12 +371,16 @@ fn write_command(command: &Command) -> Wire {
             due_ms: escalation.due_ms,
             note: escalation.note.clone(),
         }),
-        Command::ResolveEscalation { chat, outcome } => {
-            Wire::ResolveEscalation(log::ResolveEscalation {
-                chat: chat.to_string(),
-                outcome: outcome.clone(),
-            })
-        }
+        Command::ResolveEscalation {
+            agent,
+            chat,
+            outcome,
+        } => Wire::ResolveEscalation(log::ResolveEscalation {
+            agent: agent.as_ref().map(|(agent, _)| agent.to_string()),
+            epoch: agent.as_ref().map_or(0, |(_, epoch)| *epoch),
+            chat: chat.to_string(),
+            outcome: outcome.clone(),
+        }),
         Command::EmergencyClose {
             target: what,
             until,
@@ -465,6 +469,10 @@ fn write_command(command: &Command) -> Wire {
         Command::SignTokens { secret, replace } => Wire::SetTokenSecret(log::SetTokenSecret {
             secret: secret.0.to_vec(),
             replace: *replace,
+        }),
+        Command::RevokeSessions { name, session } => Wire::RevokeSessions(log::RevokeSessions {
+            name: name.clone(),
+            session: session.clone(),
         }),
         Command::Record { what } => Wire::RecordAudit(log::RecordAudit {
             action: what.clone(),

@@ -43,6 +43,8 @@ pub fn encode_key(key: &EntityKey) -> Vec<u8> {
         }
         EntityKey::ApiKey(id) => (b'k', id.as_bytes()),
         EntityKey::TokenSecret => (b'z', &b""[..]),
+        EntityKey::RestoredKey(key) => (b'K', &key[..]),
+        EntityKey::RevokedSessions(name) => (b'R', name.as_bytes()),
         EntityKey::Request(number) => return [&b"n"[..], &number.to_be_bytes()].concat(),
     };
     [&[kind], id].concat()
@@ -104,6 +106,10 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
         Entity::Delivery(id, delivery) => Out::Delivery(outbox::write_delivery(id, delivery)),
         Entity::ApiKey(key) => Out::ApiKey(access::write_api_key(key)),
         Entity::TokenSecret(secret) => Out::TokenSecret(secret.0.to_vec()),
+        Entity::RestoredKey(key) => Out::RestoredKey(key.to_vec()),
+        Entity::RevokedSessions(name, revoked) => {
+            Out::RevokedSessions(access::write_revoked_sessions(name, revoked))
+        }
         Entity::Visitor(visitor, last) => Out::Visitor(log::LastAgent {
             visitor: visitor.clone(),
             agent: last.agent.to_string(),
@@ -193,6 +199,13 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
         In::Language(r) => Entity::Language(model::read_resolved_language(r)),
         In::Delivery(delivery) => outbox::read_delivery(delivery)?,
         In::ApiKey(key) => Entity::ApiKey(access::read_api_key(key)?),
+        In::RestoredKey(key) => {
+            Entity::RestoredKey(access::read_exact_digest(&key, "restored_key")?)
+        }
+        In::RevokedSessions(stored) => {
+            let (name, revoked) = access::read_revoked_sessions(stored);
+            Entity::RevokedSessions(name, revoked)
+        }
         In::TokenSecret(secret) => {
             Entity::TokenSecret(Secret(access::read_exact_digest(&secret, "token_secret")?))
         }

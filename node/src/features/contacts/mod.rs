@@ -12,6 +12,7 @@ use meridian_routing::ids::{ChatId, Millis};
 use meridian_routing::state::Chat;
 use tonic::Status;
 
+use crate::base::credentials::visitor_tokens::VISITOR_TOKEN_MS_MAX;
 use crate::engine::convert::command::RequestKey;
 use crate::engine::driver::{Driver, WriteError, WriteOrigin};
 use crate::engine::history::{HistoryError, HistoryReader};
@@ -19,7 +20,7 @@ use crate::engine::prepare::prepare_command;
 use crate::engine::rewrite::rewrite_closed_chat;
 
 /// Time for which a visitor can read a closed chat, and for which a cookie lasts: 30 days.
-pub(crate) const THREAD_KEPT_MS: Millis = 30 * 86_400_000;
+pub(crate) const THREAD_KEPT_MS: Millis = VISITOR_TOKEN_MS_MAX;
 /// Maximum closed chats in a visitor's thread.
 pub(crate) const THREAD_CHATS_MAX: usize = 20;
 

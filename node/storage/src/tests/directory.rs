@@ -1,6 +1,8 @@
 //! Tests that a foreign or incomplete database is neither used nor treated as new.
 
 use std::collections::BTreeMap;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use meridian_proto::log::v1 as pb;
@@ -202,4 +204,21 @@ fn rejects_data_of_another_build() {
         .expect("it is refused");
     assert!(matches!(error, StorageError::OtherBuild { .. }), "{error}");
     assert!(error.to_string().contains("To start over"), "{error}");
+}
+
+#[test]
+fn new_and_existing_directories_are_private() {
+    let existing = TempDir::new().unwrap();
+    std::fs::set_permissions(existing.path(), Permissions::from_mode(0o755)).unwrap();
+    let parent = TempDir::new().unwrap();
+
+    for data in [existing.path(), &parent.path().join("new")] {
+        let db = Db::open(&RocksStorage, data).unwrap();
+        db.files().make_dir(&data.join("snapshots")).unwrap();
+
+        for folder in ["", "db", "snapshots"] {
+            let mode = data.join(folder).metadata().unwrap().permissions().mode();
+            assert_eq!(mode & 0o777, 0o700, "{folder} in {}", data.display());
+        }
+    }
 }

@@ -1,7 +1,9 @@
 //! Tests the conversation service on a real node that requires authentication.
 
 mod contacts;
+mod oversight;
 mod permissions;
+mod sessions;
 mod streams;
 mod waiting;
 

@@ -175,6 +175,19 @@ async fn sign_in_is_bound_to_one_browser_but_to_no_node() {
     };
     assert_eq!(identify(&olga, "desk").await["name"], "olga");
 
+    // A sign-out at one node ends a copy of the cookie at another, and no other session.
+    let (mut laptop, state, code) = authorize("desk", "roles", json!("agent")).await;
+    assert_eq!(finish(&mut laptop, &state, &code).await, "/desk");
+    let mut copy = laptop.clone();
+    copy.node = nodes[1].listen;
+    assert_eq!(identify(&copy, "desk").await["name"], "olga");
+    assert_eq!(laptop.post("/desk/sign-out", "").await.status(), 204);
+    wait_until("the copy is rejected", async || {
+        identify(&copy, "desk").await["code"] == "unauthenticated"
+    })
+    .await;
+    assert_eq!(identify(&olga, "desk").await["name"], "olga");
+
     let (mut screen, state, code) = authorize("wall", "roles", json!("operator")).await;
     assert_eq!(finish(&mut screen, &state, &code).await, "/wall");
     assert_eq!(identify(&screen, "wall").await["role"], "wallboard");

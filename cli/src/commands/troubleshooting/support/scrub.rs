@@ -21,7 +21,15 @@ const NAME_PREFIXES: [&str; 3] = ["agent '", "API key '", "for '"];
 /// Role prefixes of actor names.
 const ROLE_PREFIXES: [&str; 5] = ["operator:", "supervisor:", "auditor:", "agent:", "visitor:"];
 /// Prefixes of tokens.
-const TOKEN_PREFIXES: [&str; 3] = ["mkey.", "mchat.", "mjoin."];
+const TOKEN_PREFIXES: [&str; 7] = [
+    "mkey.",
+    "mchat.",
+    "mjoin.",
+    "msession.",
+    "mbrowser.",
+    "mopen.",
+    "mlink.",
+];
 
 /// Replaces names with pseudonyms, and redacts free text, tokens and addresses.
 pub struct Scrubber {

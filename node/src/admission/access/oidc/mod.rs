@@ -19,6 +19,9 @@ use crate::base::settings::access::OidcSettings;
 /// Allowed clock skew between the provider and the cluster, in seconds.
 const CLOCK_SKEW_S: f64 = 30.0;
 
+/// Longest lifetime of a token, in seconds: two days. A revocation is kept for longer.
+const LIFETIME_S_MAX: f64 = 172_800.0;
+
 /// Longest part of a claim that an error shows.
 const CLAIM_CHARS_MAX: usize = 200;
 
@@ -53,6 +56,12 @@ pub enum OidcError {
     /// The token has expired or is not valid yet.
     #[error("the token has expired or is not valid yet: sign in again")]
     OutsideValidity,
+    /// The token is valid for too long.
+    #[error("the token is valid for more than two days; shorten its lifetime at the OIDC provider")]
+    Lifetime,
+    /// The person's sessions were revoked after the token was issued.
+    #[error("the token was revoked: sign in again")]
+    Revoked,
     /// The named claim is missing or unusable.
     #[error("the token has no usable `{0}` claim; see docs/operate/security.md")]
     MissingClaim(String),
@@ -161,21 +170,45 @@ impl OidcProvider {
     /// # Errors
     /// [`OidcError`].
     pub fn authenticate(&self, token: &str, now: Millis) -> Result<Principal, OidcError> {
+        Ok(self.verify_token(token, now, now)?.0)
+    }
+
+    /// Verifies a token. Returns its principal, and the time of its issue if it states one.
+    ///
+    /// The cluster time `now` lags before a cluster has a leader. `wall_clock` then keeps a new
+    /// token from seeming to live too long.
+    pub(super) fn verify_token(
+        &self,
+        token: &str,
+        now: Millis,
+        wall_clock: Millis,
+    ) -> Result<(Principal, Option<Millis>), OidcError> {
         let claims = self.keys.verify_token(token)?;
         if !is_valid_at(&claims, now) {
             return Err(OidcError::OutsideValidity);
         }
-        let name = self.user_name(&claims)?;
-        match self.highest_role(&claims) {
-            Some(role) => Ok(Principal {
-                role,
-                scope: Scope::One(name.clone()),
-                queues: Vec::new(),
-                namespace: String::new(),
-                name,
-            }),
-            None => Err(self.no_role_error(&claims, name)),
+        let issued = claims.get("iat").and_then(Value::as_f64);
+        let until = claims.get("exp").and_then(Value::as_f64).unwrap_or(0.0);
+        let from = issued
+            .unwrap_or(f64::MAX)
+            .min(now.max(wall_clock) as f64 / 1_000.0);
+        if until - from > LIFETIME_S_MAX + CLOCK_SKEW_S {
+            return Err(OidcError::Lifetime);
         }
+
+        let name = self.user_name(&claims)?;
+        let Some(role) = self.highest_role(&claims) else {
+            return Err(self.no_role_error(&claims, name));
+        };
+
+        let principal = Principal {
+            role,
+            scope: Scope::One(name.clone()),
+            queues: Vec::new(),
+            namespace: String::new(),
+            name,
+        };
+        Ok((principal, issued.map(|issued| (issued * 1_000.0) as Millis)))
     }
 
     /// Explains why a user has no role.
@@ -201,8 +234,10 @@ impl OidcProvider {
         let name = name.filter(|name| !name.is_empty());
         let name = name.ok_or_else(|| missing(&self.name_claim))?;
         // With self-registration, a user could claim any address.
-        let unverified = claims.get("email_verified") == Some(&Value::Bool(false));
-        if unverified && self.name_claim == "email" {
+        let verified = claims.get("email_verified");
+        // Some providers send a string. Others omit the claim, because they assign all addresses.
+        let is_verified = verified.is_none_or(|claim| *claim == true || *claim == "true");
+        if !is_verified && self.name_claim == "email" {
             return Err(missing("email_verified"));
         }
         let Some(domain) = &self.domain else {

@@ -122,6 +122,8 @@ fn maps_claims_to_a_principal() {
     let groups = |groups: Value| json!({"realm": {"groups": groups}});
     for (claims, role) in [
         (json!({}), AccessRole::Agent),
+        (json!({"email_verified": true}), AccessRole::Agent),
+        (json!({"email_verified": "true"}), AccessRole::Agent),
         (groups(json!("team=leads")), AccessRole::Supervisor),
         (
             groups(json!(["x", "team=leads", "helpers"])),
@@ -146,6 +148,11 @@ fn maps_claims_to_a_principal() {
     for (claims, why) in [
         (json!({"email": null, "sub": "anna"}), lacks("email")),
         (json!({"email_verified": false}), lacks("email_verified")),
+        (json!({"email_verified": "false"}), lacks("email_verified")),
+        (json!({"email_verified": "False"}), lacks("email_verified")),
+        (json!({"email_verified": 0}), lacks("email_verified")),
+        (json!({"exp": NOW / 1_000 + 200_000}), OidcError::Lifetime),
+        (json!({"iat": NOW / 1_000 - 200_000}), OidcError::Lifetime),
         (json!({"aud": null}), lacks("aud")),
         (json!({"exp": null}), lacks("exp")),
         (json!({"exp": NOW / 1_000 - 60}), OidcError::OutsideValidity),

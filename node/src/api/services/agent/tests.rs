@@ -27,6 +27,7 @@ async fn resolve_escalation_on_a_stream_checks_the_session() {
     let (commands, pending) = mpsc::channel(1);
     let (done, mut replies) = mpsc::channel(1);
     let close = Command::ResolveEscalation {
+        agent: Some(("anna".into(), 1)),
         chat: "c1".into(),
         outcome: "solved".into(),
     };

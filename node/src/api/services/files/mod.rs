@@ -187,6 +187,11 @@ impl FileService for FileHandler {
         let expires_ms = self.driver.now() + Millis::from(lifetime_ms).min(lifetime_max_ms);
         let url = link.sign_url(&self.driver.state(), &self.public_url, expires_ms);
         let url = url.ok_or(WriteError::Starting)?;
+
+        let action = "made a transcript link for";
+        caller
+            .audit_sharing(&self.driver, &chat, action, &url)
+            .await?;
         Ok(Response::new(CreateTranscriptLinkResponse {
             url,
             expires_at: to_timestamp(expires_ms),
@@ -230,6 +235,13 @@ impl FileService for FileHandler {
         if origin.visitor && !self.email.is_retry(&actor, &key).await? {
             self.email.admit_email(&source, &found, &address)?;
         }
+
+        // Erasure cannot reach the audit log, so the record omits the address.
+        let action = "mailed the transcript of";
+        let occasion = format!("{} {address}", key.id);
+        caller
+            .audit_sharing(&self.driver, &found, action, &occasion)
+            .await?;
 
         let command = prepare_command(
             self.driver.replica(),

@@ -17,7 +17,9 @@ use crate::admission::access::{Principal, Scope};
 use crate::api::services::format_actor;
 use crate::base::credentials::AccessRole;
 use crate::base::credentials::widget_tokens::{BrowserToken, LinkToken};
-use crate::base::identity::{browser_namespace, is_browser, join_contact_id};
+use crate::base::identity::{
+    UNPROVEN_VISITOR_ACTOR, browser_namespace, is_browser, join_contact_id,
+};
 use crate::base::status::{invalid, permission_denied};
 use crate::engine::driver::{Driver, WriteError};
 use crate::engine::history::HistoryReader;
@@ -25,7 +27,7 @@ use crate::features::contacts::find_newest_chat;
 use crate::features::contacts::input::{TypedDetails, merge_change, read_claims};
 
 /// Actor kind of visitors, and the whole actor of a visitor without a proven id.
-const VISITOR: &str = "visitor";
+const VISITOR: &str = UNPROVEN_VISITOR_ACTOR;
 
 /// The visitor who starts a chat.
 pub(crate) struct ChatStarter {
@@ -54,6 +56,10 @@ impl ChatStarter {
         let may_vouch = principal.scope == Scope::Any || principal.role == AccessRole::Operator;
         let typed = parse_details(request, may_vouch)?;
         let contact = join_contact_id(&principal.namespace, &request.visitor_id);
+        if !request.previous_chat_id.is_empty() {
+            let previous = ChatId::from(request.previous_chat_id.as_str());
+            check_previous_chat(driver, history, principal, &contact, &previous).await?;
+        }
 
         Ok(Self {
             actor: format_actor(VISITOR, &contact),
@@ -236,6 +242,35 @@ pub(crate) fn check_link_change(
                 "a link cannot change the {field}; open the chat on the website"
             )));
         }
+    }
+    Ok(())
+}
+
+/// Rejects a previous chat unless it is the same visitor's. The error hides whether it exists.
+async fn check_previous_chat(
+    driver: &Driver,
+    history: &HistoryReader,
+    principal: &Principal,
+    contact: &str,
+    id: &ChatId,
+) -> Result<(), Status> {
+    const FIELD: &str = "previous_chat_id";
+    if principal.scope == Scope::Anonymous {
+        return Err(invalid(
+            FIELD,
+            "cannot be set by anonymous visitors; leave it empty",
+        ));
+    }
+
+    driver.wait_linearizable().await?;
+    let is_own = history.find_chat(id).await?.is_some_and(|chat| {
+        chat.visitor == contact
+            && chat.assist.is_none()
+            && principal.covers_queue(chat.queue.as_str())
+    });
+    if !is_own {
+        let problem = "is not a chat of this visitor; give the same visitor_id, or leave it empty";
+        return Err(invalid(FIELD, problem));
     }
     Ok(())
 }

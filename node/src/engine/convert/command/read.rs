@@ -171,6 +171,7 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             },
         },
         Wire::ResolveEscalation(c) => Command::ResolveEscalation {
+            agent: c.agent.map(|name| (agent(name), c.epoch)),
             chat: id(c.chat),
             outcome: c.outcome,
         },
@@ -243,6 +244,10 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
         Wire::SetTokenSecret(s) => Command::SignTokens {
             secret: Secret(access::read_exact_digest(&s.secret, "sign_tokens.secret")?),
             replace: s.replace,
+        },
+        Wire::RevokeSessions(r) => Command::RevokeSessions {
+            name: r.name,
+            session: r.session,
         },
         Wire::RecordAudit(r) => Command::Record { what: r.action },
         Wire::DrainNodes(d) => Command::DrainNodes {

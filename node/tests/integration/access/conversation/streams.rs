@@ -1,6 +1,6 @@
 //! Tests positions, sizes, leases and the end of streams.
 
-use meridian_node::base::credentials::tokens::{SESSION_PREFIX, StaffSession, sign_value};
+use meridian_node::base::credentials::sessions::StaffSession;
 use meridian_routing::ids::AgentId;
 use meridian_routing::limits::MESSAGE_BYTES_MAX;
 use meridian_routing::model::{PageState, Presence};
@@ -326,16 +326,10 @@ async fn revocation_ends_the_session_of_an_agent_who_does_not_read() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_without_oidc_rejects_signed_sessions() {
     let fixture = AuthFixture::new(&[]).await;
-    let session = StaffSession {
-        name: "thief".into(),
-        role: "supervisor".into(),
-    };
-    let token = sign_value(
-        SESSION_PREFIX,
-        &session,
-        &fixture.node.driver().state(),
-        TIME_MAX,
-    );
+    let driver = fixture.node.driver();
+    let now = driver.now();
+    let session = StaffSession::new("thief".into(), AccessRole::Supervisor, &driver.state());
+    let token = session.sign(&driver.state(), now);
     let path = "/livechat.v1.SupervisorService/WatchQueues";
     let code = fixture
         .call_status(path, Some(&token.expect("a token")))

@@ -1,0 +1,106 @@
+//! Signs the tokens that visitors keep for days: cookies, links and chat tokens.
+//!
+//! They use Ed25519, and a backup holds only the public key. A restored cluster thus accepts them,
+//! but a thief of the backup cannot sign any.
+
+use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair as _, UnparsedPublicKey};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use meridian_routing::ids::Millis;
+use meridian_routing::model::access::{PublicKey, Secret};
+use meridian_routing::state::State;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::tokens::{decode_payload, derive_key, encode_payload};
+
+/// The longest lifetime of a visitor's cookie or link.
+pub const VISITOR_TOKEN_MS_MAX: Millis = 30 * 86_400_000;
+
+/// Returns the key that verifies the visitors' tokens of a signing secret.
+pub fn derive_public_key(secret: Secret) -> Option<PublicKey> {
+    let pair = derive_key_pair(secret)?;
+    pair.public_key().as_ref().try_into().ok()
+}
+
+fn derive_key_pair(secret: Secret) -> Option<Ed25519KeyPair> {
+    Ed25519KeyPair::from_seed_unchecked(&derive_key(secret, "mvisitor.", "")).ok()
+}
+
+/// Signs a readable payload, or returns `None` if there is no signing secret yet.
+pub(super) fn sign_payload(prefix: &str, payload: &str, state: &State) -> Option<String> {
+    let pair = derive_key_pair(state.keyring().token_secret()?)?;
+    let signature = pair.sign(format!("{prefix}\0{payload}").as_bytes());
+    let signature = URL_SAFE_NO_PAD.encode(signature);
+    Some(format!("{prefix}{payload}.{signature}"))
+}
+
+/// Returns the payload of a token that this cluster signed, or one from which it was restored.
+pub(super) fn verify_payload<'a>(prefix: &str, token: &'a str, state: &State) -> Option<&'a str> {
+    let (payload, signature) = token.strip_prefix(prefix)?.rsplit_once('.')?;
+    let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
+    let message = format!("{prefix}\0{payload}");
+
+    let keyring = state.keyring();
+    let own = keyring.token_secret().and_then(derive_public_key);
+    let mut keys = own.iter().chain(keyring.restored_keys());
+    let is_signed = keys.any(|key| {
+        let key = UnparsedPublicKey::new(&ED25519, key);
+        key.verify(message.as_bytes(), &signature).is_ok()
+    });
+    is_signed.then_some(payload)
+}
+
+/// Signs a value, or returns `None` if there is no signing secret yet. The value stays readable.
+pub fn sign_visitor_value(
+    prefix: &str,
+    value: &impl Serialize,
+    state: &State,
+    until: Millis,
+) -> Option<String> {
+    sign_payload(prefix, &encode_payload(value, until)?, state)
+}
+
+/// Returns the value of a token from [`sign_visitor_value`].
+///
+/// Returns `None` if it is forged, revoked, expired or valid for longer than `lifetime_max`.
+pub fn verify_visitor_value<T: DeserializeOwned>(
+    prefix: &str,
+    token: &str,
+    state: &State,
+    now: Millis,
+    lifetime_max: Millis,
+) -> Option<T> {
+    decode_payload(verify_payload(prefix, token, state)?, now, lifetime_max)
+}
+
+#[cfg(test)]
+mod tests {
+    use meridian_routing::state::Entity;
+
+    use super::*;
+
+    #[test]
+    fn a_public_key_verifies_tokens_of_a_bounded_lifetime_and_signs_none() {
+        let secret = Secret([1; 32]);
+        let live = State::restore([Entity::TokenSecret(secret)]);
+        let backup = State::restore([Entity::RestoredKey(derive_public_key(secret).unwrap())]);
+        let other = State::restore([Entity::TokenSecret(Secret([2; 32]))]);
+        let until = 2 * VISITOR_TOKEN_MS_MAX;
+        let token = sign_visitor_value("a.", &7, &live, until).unwrap();
+        let verify = |state, now| {
+            verify_visitor_value::<u32>("a.", &token, state, now, VISITOR_TOKEN_MS_MAX)
+        };
+
+        assert_eq!(verify(&live, until - 1), Some(7));
+        assert_eq!(verify(&backup, VISITOR_TOKEN_MS_MAX), Some(7));
+        assert_eq!(verify(&other, until - 1), None);
+        assert_eq!(verify(&live, until), None, "expired");
+        assert_eq!(verify(&live, 0), None, "valid for too long");
+        assert_eq!(
+            verify_payload("b.", &token.replacen('a', "b", 1), &live),
+            None
+        );
+        assert_eq!(sign_visitor_value("a.", &7, &backup, until), None);
+    }
+}
