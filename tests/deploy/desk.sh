@@ -113,7 +113,7 @@ lose() { # MACHINE...
 
 # One server, which grows to three while a chat continues.
 test_single() {
-  local deploy=(meridian deploy chat.example.com --website https://www.example.com)
+  local n deploy=(meridian deploy chat.example.com --website https://www.example.com)
   run_page start/quickstart Install
 
   assert_rejected "add an A or AAAA record" "${deploy[@]}"
@@ -140,6 +140,14 @@ test_single() {
   assert_rejected "did not install" "${deploy[@]}" --name staging
   assert_rejected "--backup-to:" env AWS_SECRET_ACCESS_KEY=wrong meridian deploy --backup-to s3://acme-chat/backups
 
+  # From here on, the command uses an account with sudo.
+  for n in 1 2 3; do
+    ssh "root@10.0.0.$n" 'useradd -m admin; cp -r .ssh ~admin; chown -R admin: ~admin; echo "admin ALL=NOPASSWD: ALL" >>/etc/sudoers'
+  done
+  echo hunter2 >smtp-password
+  meridian deploy --ssh-user admin --secret smtp-password --website shop.example.com
+  meridian config show | grep -F https://shop.example.com || fail "the second website is missing"
+
   run_page start/quickstart Backups
   wait_for_scheduled_backup
 
@@ -151,6 +159,7 @@ test_single() {
   outside continueChat two
   outside downloadFile
   ssh root@10.0.0.1 '[ ! -e /var/lib/meridian/attachments ]' || fail "the attachments stayed on the first server"
+  ssh root@10.0.0.3 runuser -u meridian cat /etc/meridian/secrets/smtp-password | cmp - smtp-password
   assert_keys_stay_here 1 2 3
 
   close_chats

@@ -24,12 +24,12 @@ PATH="$(bash tests/deploy/tools.sh):$TOOLS/seaweedfs/bin:$PATH"
 
 # Build the base image once, from the OS release on which the binaries were linked.
 suite="$(. /etc/os-release && echo "$VERSION_CODENAME")"
-clean="$TOOLS/clean-$suite"
+clean="$TOOLS/machine-$suite"
 mkdir -p "$TOOLS" "$TARGET/tmp"
 if [ ! -d "$clean" ]; then
   echo "test-deploy: making a clean $suite in $clean"
   rm -rf "$clean.new"
-  debootstrap --variant=minbase --include=systemd-sysv,dbus,iproute2,openssh-server,ca-certificates "$suite" "$clean.new" >"$TARGET/tmp/debootstrap.log" || {
+  debootstrap --variant=minbase --include=systemd-sysv,dbus,iproute2,openssh-server,sudo,ca-certificates "$suite" "$clean.new" >"$TARGET/tmp/debootstrap.log" || {
     tail -n 5 "$TARGET/tmp/debootstrap.log" >&2
     exit 1
   }

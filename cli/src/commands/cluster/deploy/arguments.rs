@@ -1,7 +1,7 @@
 //! Parses the arguments of `meridian deploy`, and merges them into the deployment's record.
 
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 
@@ -51,6 +51,9 @@ pub struct DeployCommand {
     /// Set a variable on every node; an empty value removes it; repeatable
     #[arg(long = "set", value_name = "NAME=VALUE", value_parser = parse_setting)]
     settings: Vec<(String, String)>,
+    /// Give every node this secret file, such as smtp-password; repeatable
+    #[arg(long = "secret", value_name = "FILE", value_parser = read_secret)]
+    secrets: Vec<(String, String)>,
     /// Install this package, one server at a time; by default only new servers get one, from the
     /// current directory
     #[arg(long, value_name = "FILE")]
@@ -84,6 +87,7 @@ impl DeployCommand {
     ) -> Result<Vec<ServerRecord>, DeployError> {
         let omitted = self.update_servers(record)?;
         self.update_settings(record)?;
+        record.secrets.extend(self.secrets.iter().cloned());
 
         if !self.websites.is_empty() {
             record.websites.clone_from(&self.websites);
@@ -278,4 +282,11 @@ fn parse_setting(text: &str) -> Result<(String, String), ArgumentError> {
         return Err(ArgumentError::Reserved);
     }
     Ok((name.to_owned(), value.to_owned()))
+}
+
+/// Returns a secret's name and content.
+fn read_secret(path: &str) -> Result<(String, String), ArgumentError> {
+    let name = Path::new(path).file_name().unwrap_or_default();
+    let name = parse_name(&name.to_string_lossy())?;
+    Ok((name, std::fs::read_to_string(path)?))
 }

@@ -13,14 +13,15 @@ done
 
 previous="$(mktemp -d)"
 trap 'rm -rf "$previous"' EXIT
-files=(node.env ca.pem node.pem node.key)
+files=(node.env ca.pem node.pem node.key secrets)
 cp -a "${files[@]}" "$previous" 2>/dev/null || true
 was_running="$(systemctl is-active meridian-node || true)"
 
 # The digest follows the restart, so that an interrupted run restarts the node again.
 echo "$1" >deployed
+install -d -m 750 secrets
 tar -x --touch
-chown root:meridian "${files[@]}"
+chown -R root:meridian "${files[@]}"
 # Restored data may belong to another account.
 [ "$was_running" = active ] || [ ! -d /var/lib/meridian ] || chown -R meridian: /var/lib/meridian
 
@@ -30,8 +31,8 @@ if ! systemctl restart meridian-node 2>/dev/null; then
   journalctl --sync
   journalctl --identifier meridian-node --since "@$since" --lines 10 --output cat >&2
 
-  rm -f "${files[@]}"
-  find "$previous" -type f -exec cp -a -t . {} +
+  rm -rf "${files[@]}"
+  find "$previous" -mindepth 1 -maxdepth 1 -exec cp -a -t . {} +
   [ "$was_running" != active ] || systemctl start meridian-node
   exit 1
 fi

@@ -21,6 +21,8 @@ pub enum ArgumentError {
     Setting,
     #[error("differs between the nodes, and is chosen by this command")]
     Reserved,
+    #[error("cannot read the file: {0}")]
+    Unreadable(#[from] std::io::Error),
 }
 
 /// A finding that prevents the deployment on one server.

@@ -43,6 +43,7 @@ pub fn collect_variables(
         ("MERIDIAN_PEER_LISTEN", format!("{any}:{PEER_PORT}")),
         ("MERIDIAN_CERT", "/etc/meridian/node.pem".to_owned()),
         ("MERIDIAN_KEY", "/etc/meridian/node.key".to_owned()),
+        ("MERIDIAN_SECRETS", "/etc/meridian/secrets".to_owned()),
         ("MERIDIAN_ACME", "true".to_owned()),
         ("MERIDIAN_ROUND_TRIP_MS", record.round_trip_ms.to_string()),
         ("MERIDIAN_BACKUP_RECIPIENT", recipient),

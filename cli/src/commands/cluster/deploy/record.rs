@@ -53,6 +53,8 @@ pub struct DeploymentRecord {
     pub backup_recipient: String,
     /// Variables for all nodes. An empty value removes the variable.
     pub settings: BTreeMap<String, String>,
+    /// The contents of the files in the nodes' `--secrets`, by name.
+    pub secrets: BTreeMap<String, String>,
     /// The servers, in the order of the command line.
     pub servers: Vec<ServerRecord>,
 }
@@ -170,14 +172,14 @@ impl Deployment {
         Ok(())
     }
 
-    /// Returns the names and contents of a node's certificate files. Issues missing ones.
+    /// Returns the names and contents of a node's certificates and secrets. Issues what is missing.
     ///
     /// # Errors
     /// Fails if a file cannot be read or written.
     pub fn read_node_files(
         &self,
         server: &ServerRecord,
-    ) -> Result<Vec<(&'static str, Vec<u8>)>, CliError> {
+    ) -> Result<Vec<(String, Vec<u8>)>, CliError> {
         let stem = format!("node-{}", server.node_id);
         if !self.certificate_path(&format!("{stem}.pem")).exists() {
             let subject = (CLUSTER, server.node_id);
@@ -195,7 +197,10 @@ impl Deployment {
         ] {
             let path = self.certificate_path(&source);
             let content = std::fs::read(&path).map_err(|why| DeployError::file(&path, why))?;
-            files.push((name, content));
+            files.push((name.to_owned(), content));
+        }
+        for (name, content) in &self.record.secrets {
+            files.push((format!("secrets/{name}"), content.clone().into_bytes()));
         }
         Ok(files)
     }

@@ -379,7 +379,7 @@ impl<'a> Rollout<'a> {
         let node_env = merge_variables(&state.node_env, &variables);
 
         let mut files = self.deployment.read_node_files(server)?;
-        files.push(("node.env", node_env.clone().into_bytes()));
+        files.push(("node.env".to_owned(), node_env.clone().into_bytes()));
         let mut builder = tar::Builder::new(Vec::new());
         for (name, content) in files {
             let mut header = tar::Header::new_gnu();
