@@ -59,6 +59,10 @@ test-backup-s3: setup-tests ## destroy all nodes and attachments, and restore th
 	@$(INSTALL) seaweedfs
 	bash tests/scripts/with-s3.sh cargo test --workspace --locked --test integration files::disaster -- --ignored
 
+test-acme: setup ## test the issue and renewal of public certificates against pebble
+	@$(INSTALL) system pebble
+	cargo test --workspace --locked --test integration tls::acme -- --ignored
+
 test-openapi: build ## send a node requests that its OpenAPI schema allows; OPENAPI="--examples 500 --seed 2 --only StartChat"
 	@bash tests/openapi/run.sh $(OPENAPI)
 

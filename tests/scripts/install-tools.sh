@@ -97,6 +97,11 @@ install_browser() {
   install_packages "${packages[@]}"
 }
 
+# Installs pebble, an ACME CA for tests, and its DNS server.
+install_pebble() {
+  has_command pebble || install_packages pebble
+}
+
 # Installs the systems that the benchmarks compare against, and valgrind to count instructions.
 install_benchmarks() {
   local packages=()

@@ -1,5 +1,7 @@
 //! Tests TLS between real nodes, the CLI and untrusted clients.
 
+mod acme;
+
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -113,20 +115,30 @@ struct TlsTestNode {
     client: SocketAddr,
     peer: SocketAddr,
     log: watch::Receiver<String>,
-    _data: tempfile::TempDir,
+    data: tempfile::TempDir,
 }
 
 impl TlsTestNode {
     fn start(id: u64, arguments: &[&str]) -> Self {
         let data = tempfile::tempdir().unwrap();
         let ports = meridian_local_cluster::free_ports(2).unwrap();
-        let mut child = Command::new(node_binary())
+        let mut command = Command::new(node_binary());
+        command.args(arguments);
+        Self::spawn(command, id, (ports[0], ports[1]), data)
+    }
+
+    fn spawn(
+        mut command: Command,
+        id: u64,
+        (client, peer): (SocketAddr, SocketAddr),
+        data: tempfile::TempDir,
+    ) -> Self {
+        let mut child = command
             .args(["--node-id", &id.to_string(), "--region", "eu-west"])
-            .args(["--listen", &ports[0].to_string()])
-            .args(["--peer-listen", &ports[1].to_string()])
+            .args(["--listen", &client.to_string()])
+            .args(["--peer-listen", &peer.to_string()])
             .arg("--data-dir")
             .arg(data.path())
-            .args(arguments)
             .stdin(Stdio::null())
             .stderr(Stdio::piped())
             .kill_on_drop(true)
@@ -141,10 +153,10 @@ impl TlsTestNode {
         });
         Self {
             child,
-            client: ports[0],
-            peer: ports[1],
+            client,
+            peer,
             log,
-            _data: data,
+            data,
         }
     }
 

@@ -13,11 +13,14 @@ use meridian_routing::model::{CloseTarget, Presence, Queue, WantedLanguage};
 use meridian_routing::state::State;
 use meridian_storage::archive::DamageReport;
 
+use crate::base::dial::PeerDialer;
 use crate::base::metrics;
+use crate::base::tls::acme_status::AcmeStatus;
 use crate::engine::language;
 use crate::ops::background::timers::days_left;
 use crate::ops::replay::ReplayCheck;
 
+mod acme;
 mod archive;
 mod backups;
 mod deliveries;
@@ -65,6 +68,8 @@ pub struct NodeFacts {
     pub certificate_left: Option<Duration>,
     /// Time until the certificate that browsers see expires, if there is one.
     pub public_certificate_left: Option<Duration>,
+    /// The state of the ACME certificates, if the node obtains any.
+    pub acme: Option<AcmeStatus>,
     /// Free space on the data disk, in percent, if known.
     pub disk_free: Option<u64>,
     /// Number of the last thousand fsyncs that exceeded the configured time.
@@ -89,7 +94,7 @@ impl NodeFacts {
     /// Collects the current facts.
     pub fn collect(
         group: &RaftGroup,
-        (certificate_left, public_certificate_left): (Option<Duration>, Option<Duration>),
+        dial: &PeerDialer,
         replay_check: Option<Result<ReplayCheck, String>>,
         times: TimeFacts,
         files: FileFacts,
@@ -106,8 +111,9 @@ impl NodeFacts {
             unreached: group.ping_failures(),
             round_trips: group.round_trip_matrix(),
             timing: group.timing().clone(),
-            certificate_left,
-            public_certificate_left,
+            certificate_left: dial.certificate_expires_in(),
+            public_certificate_left: dial.public_certificate_expires_in(),
+            acme: dial.acme_status(),
             disk_free: disk.map(|disk| disk.f_bavail * 100 / disk.f_blocks),
             slow_syncs: metrics::slow_syncs(group.timing().slowest_sync()),
             archived_index: group
@@ -144,6 +150,7 @@ pub fn diagnose(state: &State, facts: &NodeFacts) -> Vec<Finding> {
     nodes::check_leader_pin(state, facts, &mut found);
     nodes::check_drains(state, facts, &mut found);
     check_certificates(facts, &mut found);
+    acme::check_acme(facts, &mut found);
     check_disk(facts, &mut found);
     archive::check_run(state, facts, &mut found);
     archive::check_damage(facts, &mut found);
@@ -277,7 +284,9 @@ fn check_api_keys(state: &State, found: &mut Vec<Finding>) {
 /// Reports certificates that expire soon.
 fn check_certificates(facts: &NodeFacts, found: &mut Vec<Finding>) {
     let soon = Duration::from_millis(EXPIRES_SOON_MS.unsigned_abs());
-    if let Some(left) = facts.public_certificate_left.filter(|left| *left < soon) {
+    if facts.acme.is_none()
+        && let Some(left) = facts.public_certificate_left.filter(|left| *left < soon)
+    {
         let days = left.as_secs() / 86_400 + 1;
         add_findings(
             found,

@@ -48,6 +48,7 @@ use crate::features::attachments::AttachmentStore;
 use crate::features::email::Mailer;
 use crate::features::email::smtp::{SmtpRelay, SmtpSettingsError};
 use crate::features::visitor_presence::VisitorPresence;
+use crate::ops::acme::{AcmeClient, AcmeSettingsError};
 use crate::ops::background::join_request::JoinClient;
 use crate::ops::background::node_urls::announce_node_url;
 use crate::ops::background::outbox::email::{EmailSender, announce_email_node};
@@ -84,6 +85,9 @@ pub enum NodeError {
     /// The certificates cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
+    /// The ACME settings are invalid.
+    #[error(transparent)]
+    Acme(#[from] AcmeSettingsError),
     /// A port would be reachable from other machines without TLS.
     #[error(
         "{flag} {address}: other machines can reach this address, and there is no TLS. Listen on \
@@ -169,6 +173,7 @@ impl Node {
     async fn assemble(settings: &NodeSettings, env: Environment) -> Result<Self, NodeError> {
         let timing = Timing::derive(settings.worst_round_trip_ms(), settings.fsync_p999_ms)?;
         let tls = Tls::open(settings)?;
+        let acme = AcmeClient::open(settings, tls.as_ref())?;
         let network = env.network.clone();
         let listeners = [
             ("--listen", Some(settings.listen)),
@@ -280,6 +285,10 @@ impl Node {
         meridian_storage::set_sync_observer(metrics::observe_sync);
         let group = RaftGroup::start(config, machine).await?;
         replica.attach_group(group.clone());
+
+        if let Some(tls) = &tls {
+            driver.attach_challenges(tls.challenges());
+        }
 
         let mut tasks = Tasks::default();
         let peer_server = meridian_raft::peers::server()
@@ -394,6 +403,9 @@ impl Node {
             tasks.spawn(join_client.run(driver.clone()));
         }
         tasks.spawn(announce_start(driver.clone()));
+        if let Some(acme) = acme {
+            tasks.spawn(acme.run(driver.clone()));
+        }
         match tls {
             Some(tls) => tasks.spawn(tls.run_reload()),
             None if settings.access.require_auth => tracing::warn!(

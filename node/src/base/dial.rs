@@ -12,6 +12,7 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::base::env::Network;
 use crate::base::tls::Tls;
+use crate::base::tls::acme_status::AcmeStatus;
 
 /// Timeout for connecting to another node's client port.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -48,6 +49,11 @@ impl PeerDialer {
     /// Time until the certificate that browsers see expires, if there is one.
     pub fn public_certificate_expires_in(&self) -> Option<Duration> {
         self.tls.as_ref().and_then(|tls| tls.public_expires_in())
+    }
+
+    /// Returns the state of the ACME certificates. `None` without `--acme`.
+    pub fn acme_status(&self) -> Option<AcmeStatus> {
+        self.tls.as_ref().and_then(|tls| tls.acme_status())
     }
 
     /// Returns true if a connection to the member would be encrypted or private.

@@ -1,6 +1,7 @@
 //! The node's settings. Each flag has an environment variable; the flag takes precedence.
 
 pub mod access;
+pub mod acme;
 pub mod backup;
 pub mod files;
 pub mod join;
@@ -18,6 +19,7 @@ use meridian_routing::admin::feature_level;
 use meridian_tls::address::parse_address;
 
 use crate::base::settings::access::AccessSettings;
+use crate::base::settings::acme::AcmeSettings;
 use crate::base::settings::backup::BackupSettings;
 use crate::base::settings::files::{AttachmentSettings, EmailSettings};
 use crate::base::settings::join::JoinSettings;
@@ -89,6 +91,9 @@ pub struct NodeSettings {
         requires = "listen_cert"
     )]
     pub listen_key: Option<PathBuf>,
+    /// Public certificates by ACME.
+    #[command(flatten)]
+    pub acme: AcmeSettings,
     /// Reject clients without a certificate signed by --ca.
     #[arg(long, env = "MERIDIAN_REQUIRE_CLIENT_CERTS")]
     pub require_client_certs: bool,

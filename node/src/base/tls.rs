@@ -2,6 +2,10 @@
 //!
 //! Without certificates a node uses plaintext, and only on the local machine.
 
+pub mod acme_status;
+pub mod challenges;
+
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,20 +13,28 @@ use std::time::Duration;
 use jiff::Timestamp;
 use meridian_runtime::blocking::spawn_blocking;
 use meridian_runtime::log_throttle::LogThrottle;
+use meridian_tls::challenge::challenged_host;
 use meridian_tls::config::{
-    add_public_certificate, check_node_certificate, client_config, server_config, web_server_config,
+    add_public_certificates, check_node_certificate, client_config, server_config,
+    web_server_config,
 };
 use meridian_tls::dial::{Dialler, HandshakeError, describe_handshake_error};
 use meridian_tls::files::Pem;
 use meridian_tls::identity::node_name;
 use meridian_tls::x509::CertificateInfo;
-use meridian_tls::{ClientConfig, Identity, ServerConfig, ServerName, TlsAcceptor, TlsError};
+use meridian_tls::{
+    Acceptor, CertifiedKey, ClientConfig, Identity, LazyConfigAcceptor, PublicCertificates,
+    ServerConfig, ServerName, TlsError, TlsStream,
+};
 use parking_lot::RwLock;
+use tokio::io::AsyncWriteExt as _;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::{Channel, Endpoint, Uri};
 use tower::Service as _;
 
+use self::acme_status::AcmeStatus;
+use self::challenges::ChallengeBoard;
 use crate::base::env::{IncomingConnection, client_prefix};
 use crate::base::metrics;
 use crate::base::settings::NodeSettings;
@@ -52,6 +64,10 @@ pub struct Tls {
     node_id: u64,
     require_client_certs: bool,
     configs: RwLock<Arc<TlsConfigs>>,
+    /// The certificates that browsers see, from `--listen-cert` or by ACME.
+    public: Arc<PublicCertificates>,
+    acme_status: RwLock<Option<AcmeStatus>>,
+    challenges: Arc<ChallengeBoard>,
     log_throttle: LogThrottle,
 }
 
@@ -109,8 +125,14 @@ impl Tls {
         };
         let (cluster, node_id) = (settings.cluster.clone(), settings.node_id);
         let require_client_certs = settings.require_client_certs;
-        let in_use =
-            TlsConfigs::load_if_changed(&files, (&cluster, node_id), require_client_certs, None)?;
+        let public = Arc::default();
+        let in_use = TlsConfigs::load_if_changed(
+            &files,
+            (&cluster, node_id),
+            require_client_certs,
+            &public,
+            None,
+        )?;
         Ok(in_use.map(|in_use| {
             Arc::new(Self {
                 files,
@@ -118,6 +140,9 @@ impl Tls {
                 node_id,
                 require_client_certs,
                 configs: RwLock::new(Arc::new(in_use)),
+                public,
+                acme_status: RwLock::default(),
+                challenges: Arc::new(ChallengeBoard::new(node_id, &settings.web)),
                 log_throttle: LogThrottle::default(),
             })
         }))
@@ -132,9 +157,30 @@ impl Tls {
         self.configs().own.expires_in()
     }
 
-    /// Time until the certificate that browsers see expires, if there is one.
+    /// Returns the time until a certificate that browsers see expires, if the node uses any.
+    /// Returns zero while one is missing.
     pub fn public_expires_in(&self) -> Option<Duration> {
-        self.configs().public.as_ref().map(Validity::expires_in)
+        let Some(status) = self.acme_status() else {
+            return self.configs().public.as_ref().map(Validity::expires_in);
+        };
+
+        Some(status.earliest_expiry().map_or(Duration::ZERO, time_until))
+    }
+
+    /// Returns the state of the ACME certificates. `None` without `--acme`.
+    pub fn acme_status(&self) -> Option<AcmeStatus> {
+        self.acme_status.read().clone()
+    }
+
+    /// Presents these certificates to browsers from now on.
+    pub fn set_acme_certificates(&self, certificates: Vec<Arc<CertifiedKey>>, status: AcmeStatus) {
+        self.public.replace(certificates);
+        *self.acme_status.write() = Some(status);
+    }
+
+    /// Returns the ACME challenges that the client port answers.
+    pub fn challenges(&self) -> Arc<ChallengeBoard> {
+        self.challenges.clone()
     }
 
     /// Performs the server handshake. Returns `None` on failure, and logs failures other than
@@ -144,15 +190,11 @@ impl Tls {
         listener: ListenerKind,
         connection: IncomingConnection,
     ) -> Option<IncomingConnection> {
-        let (address, in_use) = (connection.address(), self.configs());
-        let config = match listener {
-            ListenerKind::Peers => &in_use.peers,
-            ListenerKind::Clients => &in_use.clients,
-            ListenerKind::Metrics => &in_use.metrics,
-        };
-        let handshake = TlsAcceptor::from(config.clone()).accept(connection);
+        let address = connection.address();
+        let handshake = self.shake_hands(listener, connection);
         let reason = match timeout(HANDSHAKE_TIMEOUT, handshake).await {
-            Ok(Ok(stream)) => {
+            Ok(Ok(None)) => return None,
+            Ok(Ok(Some(stream))) => {
                 let chain = stream.get_ref().1.peer_certificates();
                 let leaf = chain.and_then(|shown| shown.first());
                 match leaf
@@ -181,6 +223,37 @@ impl Tls {
             tracing::warn!(?listener, ?address, reason, "TLS connection rejected");
         }
         None
+    }
+
+    /// Performs the server handshake. Returns `None` if it only answered an ACME challenge.
+    async fn shake_hands(
+        &self,
+        listener: ListenerKind,
+        connection: IncomingConnection,
+    ) -> io::Result<Option<TlsStream<IncomingConnection>>> {
+        let start = LazyConfigAcceptor::new(Acceptor::default(), connection).await?;
+
+        let host = challenged_host(&start.client_hello());
+        if listener == ListenerKind::Clients
+            && let Some(host) = host
+            && let Some((owner, answer)) = self.challenges.find_answer(&host)
+        {
+            let mut stream = start.into_stream(answer).await?;
+            if self.log_throttle.should_log(format!("ACME {host} {owner}")) {
+                tracing::info!(host, for_node = owner, "answered an ACME challenge");
+            }
+            // The CA may have closed the connection already.
+            let _ = stream.shutdown().await;
+            return Ok(None);
+        }
+
+        let in_use = self.configs();
+        let config = match listener {
+            ListenerKind::Peers => &in_use.peers,
+            ListenerKind::Clients => &in_use.clients,
+            ListenerKind::Metrics => &in_use.metrics,
+        };
+        start.into_stream(config.clone()).await.map(Some)
     }
 
     /// Returns a channel to node `id`, which must present that node's certificate.
@@ -283,6 +356,7 @@ impl Tls {
             &self.files,
             owner,
             self.require_client_certs,
+            &self.public,
             Some(&former.files),
         )?;
         let Some(new) = new else { return Ok(false) };
@@ -292,11 +366,13 @@ impl Tls {
 }
 
 impl TlsConfigs {
-    /// Loads the files. Returns `None` if they are unchanged.
+    /// Loads the files, and puts that of `--listen-cert` into `shown`. Returns `None` if they are
+    /// unchanged.
     fn load_if_changed(
         paths: &NodePemFiles<PathBuf>,
         owner: (&str, u64),
         require_client_certs: bool,
+        shown: &Arc<PublicCertificates>,
         before: Option<&NodePemFiles<Pem>>,
     ) -> Result<Option<Self>, TlsError> {
         let files = paths.read()?;
@@ -307,11 +383,11 @@ impl TlsConfigs {
         let (roots, own) = (ca.root_store()?, cert.with_key(key)?);
         check_node_certificate(cert, &own, &roots, owner)?;
         let mut clients = web_server_config(own.clone(), roots.clone(), require_client_certs)?;
+        add_public_certificates(&mut clients, own.clone(), shown.clone(), &roots);
         let mut public = None;
         if let Some((cert, key)) = &files.public {
-            let shown = cert.with_key(key)?;
-            add_public_certificate(&mut clients, own.clone(), shown, &roots);
             public = Some(Validity::new(&cert.certificate_infos()?, &[]));
+            shown.replace(vec![cert.with_key(key)?]);
         }
         Ok(Some(Self {
             peers: server_config(own.clone(), roots.clone(), true, &["h2"])?,
@@ -323,6 +399,13 @@ impl TlsConfigs {
             files,
         }))
     }
+}
+
+/// Returns the time until `end`, or zero after it.
+fn time_until(end: Timestamp) -> Duration {
+    let left = Timestamp::now().duration_until(end);
+
+    left.try_into().unwrap_or_default()
 }
 
 /// The time in which a certificate can be used.
@@ -347,8 +430,7 @@ impl Validity {
     }
 
     fn expires_in(&self) -> Duration {
-        let left = Timestamp::now().duration_until(self.until);
-        left.try_into().unwrap_or_default()
+        time_until(self.until)
     }
 
     /// Returns true if less than a tenth of the lifetime is left.

@@ -1,5 +1,6 @@
-//! Maintains the cluster and its data: background tasks, backups and replay.
+//! Maintains the cluster and its data: background tasks, certificates, backups and replay.
 
+pub mod acme;
 pub mod background;
 pub mod backup;
 pub(crate) mod replay;

@@ -146,6 +146,7 @@ fn reject_unknown_files(data_dir: &Path) -> Result<(), StorageError> {
         "db",
         "snapshots",
         "archive",
+        "acme",
         NAME,
         &unfinished,
         watermark::NAME,

@@ -14,9 +14,9 @@ use crate::crypto::provider;
 use crate::error::{TlsError, describe_certificate_error};
 use crate::files::Pem;
 use crate::identity::{Identity, node_name};
-use crate::selection::{CaHintVerifier, CertificateSelector};
+use crate::selection::{CaHintVerifier, CertificateSelector, PublicCertificates};
 
-fn library_error(error: impl std::fmt::Display) -> TlsError {
+pub(crate) fn library_error(error: impl std::fmt::Display) -> TlsError {
     TlsError::Library(error.to_string())
 }
 
@@ -73,12 +73,12 @@ fn build_server_config(
     Ok(Arc::new(config))
 }
 
-/// Presents `public` to clients that request its host name and do not announce a cluster CA. Client
-/// verification is unchanged.
-pub fn add_public_certificate(
+/// Presents one of `public` to clients that request its host name and do not announce a cluster CA.
+/// Client verification is unchanged.
+pub fn add_public_certificates(
     config: &mut Arc<ServerConfig>,
     own: Arc<CertifiedKey>,
-    public: Arc<CertifiedKey>,
+    public: Arc<PublicCertificates>,
     roots: &RootCertStore,
 ) {
     let both = CertificateSelector::new(own, public, roots);

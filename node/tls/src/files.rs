@@ -20,6 +20,11 @@ pub struct Pem {
 }
 
 impl Pem {
+    /// Wraps content that belongs at `path`, which errors name.
+    pub fn new(path: PathBuf, bytes: Vec<u8>) -> Self {
+        Self { path, bytes }
+    }
+
     /// Reads a file.
     ///
     /// # Errors

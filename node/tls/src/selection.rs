@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use parking_lot::RwLock;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -17,11 +18,39 @@ use rustls::{DigitallySignedStruct, DistinguishedName, Error, RootCertStore, Sig
 /// handshake.
 const CA_HINTS_MAX: usize = 16;
 
-/// The two certificates of a listener.
+/// The certificates that browsers trust. They can change while a listener runs.
+#[derive(Debug, Default)]
+pub struct PublicCertificates(RwLock<Vec<Arc<CertifiedKey>>>);
+
+impl PublicCertificates {
+    /// Replaces all certificates. Open connections are not affected.
+    pub fn replace(&self, certificates: Vec<Arc<CertifiedKey>>) {
+        *self.0.write() = certificates;
+    }
+
+    /// Returns the first certificate that names `host`.
+    fn find(&self, host: &str) -> Option<Arc<CertifiedKey>> {
+        let name = ServerName::try_from(host).ok()?;
+        let certificates = self.0.read();
+
+        certificates
+            .iter()
+            .find(|key| has_name(key, &name))
+            .cloned()
+    }
+}
+
+fn has_name(key: &CertifiedKey, name: &ServerName<'_>) -> bool {
+    let parsed = key.end_entity_cert().and_then(ParsedCertificate::try_from);
+
+    parsed.is_ok_and(|parsed| verify_server_name(&parsed, name).is_ok())
+}
+
+/// The certificates of a listener.
 #[derive(Debug)]
 pub(crate) struct CertificateSelector {
     own: Arc<CertifiedKey>,
-    public: Arc<CertifiedKey>,
+    public: Arc<PublicCertificates>,
     ca_names: Vec<DistinguishedName>,
 }
 
@@ -29,7 +58,7 @@ impl CertificateSelector {
     /// Creates a selector. `own` must be signed by one of `roots`.
     pub(crate) fn new(
         own: Arc<CertifiedKey>,
-        public: Arc<CertifiedKey>,
+        public: Arc<PublicCertificates>,
         roots: &RootCertStore,
     ) -> Self {
         Self {
@@ -37,16 +66,6 @@ impl CertificateSelector {
             public,
             ca_names: roots.subjects(),
         }
-    }
-
-    /// True if the public certificate is valid for `host`.
-    fn is_public(&self, host: &str) -> bool {
-        let (Some(certificate), Ok(name)) = (self.public.cert.first(), ServerName::try_from(host))
-        else {
-            return false;
-        };
-        let parsed = ParsedCertificate::try_from(certificate);
-        parsed.is_ok_and(|parsed| verify_server_name(&parsed, &name).is_ok())
     }
 }
 
@@ -57,11 +76,12 @@ impl ResolvesServerCert for CertificateSelector {
             let mut own = self.ca_names.iter();
             own.any(|own| own.as_ref() == name.as_ref())
         };
-        let public = hello.server_name().is_some_and(|host| self.is_public(host));
-        match public && !trusted.iter().any(is_cluster) {
-            true => Some(self.public.clone()),
-            false => Some(self.own.clone()),
+        if trusted.iter().any(is_cluster) {
+            return Some(self.own.clone());
         }
+
+        let public = hello.server_name().and_then(|host| self.public.find(host));
+        Some(public.unwrap_or_else(|| self.own.clone()))
     }
 }
 

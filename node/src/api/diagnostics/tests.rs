@@ -33,6 +33,7 @@ impl DiagnosticsFixture {
                 timing: Timing::derive(220, 50).expect("they fit"),
                 certificate_left: None,
                 public_certificate_left: None,
+                acme: None,
                 disk_free: Some(DISK_FREE_MIN),
                 slow_syncs: SLOW_SYNCS_MAX,
                 archived_index: 0,
@@ -481,6 +482,43 @@ fn reports_expiring_api_keys() {
     replace(&mut world, 1);
     world.apply_at(NOW + DAY_MS + 1, Command::Tick);
     world.assert_one_finding(Severity::Notice, "API key site", "has expired");
+}
+
+#[test]
+fn reports_acme_certificates_that_are_missing_or_not_renewed() {
+    use crate::base::tls::acme_status::AcmeFailure;
+
+    let mut world = DiagnosticsFixture::new();
+    let host = "chat.example.com".to_owned();
+    let mut status = AcmeStatus {
+        hosts: vec![(host.clone(), None)],
+        failure: None,
+    };
+    world.facts.public_certificate_left = Some(Duration::ZERO);
+    world.facts.acme = Some(status.clone());
+    world.assert_one_finding(Severity::Notice, "node 1", "still requesting");
+
+    // A short lifetime is no problem while renewals work.
+    status.hosts[0].1 = Some(jiff::Timestamp::MAX);
+    world.facts.public_certificate_left = Some(Duration::from_secs(3 * 86_400));
+    world.facts.acme = Some(status.clone());
+    assert_eq!(world.findings(), []);
+
+    status.failure = Some(AcmeFailure {
+        host,
+        reason: "the CA cannot be reached".to_owned(),
+        fix: "wait",
+        retry_at: jiff::Timestamp::UNIX_EPOCH,
+    });
+    world.facts.acme = Some(status);
+    world.assert_one_finding(
+        Severity::Warning,
+        "node 1",
+        "4 days; for chat.example.com, the CA",
+    );
+
+    world.facts.public_certificate_left = Some(Duration::ZERO);
+    world.assert_one_finding(Severity::Critical, "node 1", "lacks a valid certificate");
 }
 
 #[test]

@@ -661,10 +661,6 @@ impl AdminService for AdminHandler {
         let log_index = copy.meta().index;
         let replayed = check_replay(&self.driver, copy.clone()).await;
         let replayed = replayed.map_err(|e| e.to_string()).transpose();
-        let certificates = (
-            self.dial.certificate_expires_in(),
-            self.dial.public_certificate_expires_in(),
-        );
         let times = TimeFacts {
             cluster: self.driver.now(),
             agreed: group.agreed_time(),
@@ -676,7 +672,7 @@ impl AdminService for AdminHandler {
             .and_then(|age| to_duration(age.as_millis() as u64));
         let facts = NodeFacts {
             backups,
-            ..NodeFacts::collect(group, certificates, replayed, times, files, deliveries)
+            ..NodeFacts::collect(group, &self.dial, replayed, times, files, deliveries)
         };
         // Hold the lock until the work ends, even if the caller has disconnected.
         let findings = spawn_blocking(move || {

@@ -75,6 +75,9 @@ impl Driver {
                 let copied = history.copy_chats(request).await;
                 response.chats = copied.map_err(|e| AttemptError::Internal(e.to_string()))?;
             }
+            LeaderRequest::AcmeChallenge(challenge) => {
+                response.challenge_owner = self.store_challenge(from, &challenge);
+            }
             LeaderRequest::Promote(id) => group.promote(id).await?,
             LeaderRequest::CheckQuorumWithout(spare) => {
                 let nodes = spare.nodes.into_iter().collect();

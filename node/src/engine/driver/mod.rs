@@ -5,6 +5,7 @@
 //! before it.
 
 pub mod adaptive_limit;
+mod challenges;
 mod error;
 mod forward;
 mod leader;
@@ -27,6 +28,7 @@ use parking_lot::RwLockReadGuard;
 use tokio::sync::watch;
 
 use crate::base::env::Environment;
+use crate::base::tls::challenges::ChallengeBoard;
 use crate::engine::cluster_time::ClusterTime;
 use crate::engine::driver::write_queue::FairWriteQueue;
 use crate::engine::leadership::LeadershipTracker;
@@ -69,6 +71,7 @@ pub struct Driver {
     time: ClusterTime,
     leadership: LeadershipTracker,
     sessions: Arc<Sessions>,
+    challenges: OnceLock<Arc<ChallengeBoard>>,
 }
 
 impl Driver {
@@ -101,6 +104,7 @@ impl Driver {
             time: ClusterTime::default(),
             leadership,
             sessions: Arc::default(),
+            challenges: OnceLock::new(),
         })
     }
 
