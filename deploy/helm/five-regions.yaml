@@ -7,11 +7,14 @@ regions:
   - {name: ap-northeast, first: 5, nodes: 1, nodeSelector: {topology.kubernetes.io/region: ap-northeast-1}}
 roundTripMs: 300
 storage: {className: fast}
-certificates: {public: chat-example-com}
+hosts: {public: chat.example.com, node: "node-{id}.chat.example.com"}
+ingress:
+  enabled: true
+  className: nginx
+  annotations: {cert-manager.io/cluster-issuer: letsencrypt}
 settings:
   MERIDIAN_LOG_JSON: "true"
   MERIDIAN_OTLP: https://collector.observe:4317
-  MERIDIAN_PUBLIC_URL: https://chat.example.com
   MERIDIAN_ATTACHMENTS: s3://example-chat/attachments
   MERIDIAN_EMAIL_FROM: help@example.com
   MERIDIAN_SMTP: smtp://mail.example.com
@@ -25,3 +28,4 @@ network:
   clients: [{namespaceSelector: {matchLabels: {meridian/clients: "yes"}}}]
   metrics: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
   peers: [{ipBlock: {cidr: 10.8.0.0/16}}]
+  trustedProxies: [10.42.0.0/16]

@@ -59,7 +59,7 @@ spec:
     app.kubernetes.io/name: meridian
     app.kubernetes.io/instance: meridian
   ports:
-    - {name: grpc, port: 7001, targetPort: clients}
+    - {name: https, port: 7001, targetPort: clients, appProtocol: https}
 
 ---
 # Source: meridian/templates/services.yaml
@@ -106,14 +106,14 @@ spec:
     matchLabels:
       app.kubernetes.io/name: meridian
       app.kubernetes.io/instance: meridian
-      meridian/region: eu
+      meridian/region: "eu"
   template:
     metadata:
       labels:
         app.kubernetes.io/name: meridian
         app.kubernetes.io/instance: meridian
         app.kubernetes.io/version: "0.1.0"
-        meridian/region: eu
+        meridian/region: "eu"
     spec:
       automountServiceAccountToken: false
       # The node transfers leadership and agents before it stops.
@@ -232,14 +232,14 @@ spec:
     matchLabels:
       app.kubernetes.io/name: meridian
       app.kubernetes.io/instance: meridian
-      meridian/region: us
+      meridian/region: "us"
   template:
     metadata:
       labels:
         app.kubernetes.io/name: meridian
         app.kubernetes.io/instance: meridian
         app.kubernetes.io/version: "0.1.0"
-        meridian/region: us
+        meridian/region: "us"
     spec:
       automountServiceAccountToken: false
       # The node transfers leadership and agents before it stops.
@@ -358,14 +358,14 @@ spec:
     matchLabels:
       app.kubernetes.io/name: meridian
       app.kubernetes.io/instance: meridian
-      meridian/region: ap
+      meridian/region: "ap"
   template:
     metadata:
       labels:
         app.kubernetes.io/name: meridian
         app.kubernetes.io/instance: meridian
         app.kubernetes.io/version: "0.1.0"
-        meridian/region: ap
+        meridian/region: "ap"
     spec:
       automountServiceAccountToken: false
       # The node transfers leadership and agents before it stops.

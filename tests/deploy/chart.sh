@@ -19,7 +19,24 @@ valid
 for line in 'name: meridian-s3' 'secretName: meridian-secrets' 'mountPath: /secrets'; do
   grep -q "$line" "$made" || { echo "chart: five-regions.yaml renders no '$line'" >&2; exit 1; }
 done
-helm template meridian helm/meridian --namespace meridian --set platformAssignsUser=true >"$made"
+# Values files turn numbers into floats, and YAML reads a bare `no` as false.
+helm template meridian helm/meridian --values - >"$made" <<'END'
+regions: [{name: "no", first: 10000000, nodes: 1}]
+settings: {MERIDIAN_ATTACHMENT_BYTES_MAX: 10000000, MERIDIAN_LOG_JSON: true}
+END
+valid
+for line in 'value: "10000000"' 'start: 10000000' 'value: "true"' 'meridian/region: "no"'; do
+  grep -q "$line" "$made" || { echo "chart: numbers and words render no '$line'" >&2; exit 1; }
+done
+rejects() { # VALUES ERROR
+  ! helm template meridian helm/meridian --set "$1" &>"$made" && grep -qF "$2" "$made" && return
+  echo "chart: $1 is not rejected with '$2'" >&2
+  exit 1
+}
+rejects ingress.enabled=true 'hosts.public: the Ingress needs'
+rejects ingress.enabled=true,hosts.public=chat.example.com 'network.trustedProxies: name'
+rejects settings.MERIDIAN_NODE_URL=https://chat.example.com "use 'hosts.node'"
+helm template meridian helm/meridian --namespace meridian --set platformAssignsUser=true,certificates.public=chat >"$made"
 valid
 if grep -E 'runAsUser|runAsGroup|fsGroup:' "$made"; then
   echo "chart: a user or group is set despite platformAssignsUser" >&2

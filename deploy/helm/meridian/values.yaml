@@ -17,6 +17,30 @@ regions:
 # Worst round trip between any two voters, in ms.
 roundTripMs: 250
 
+# Host names at which browsers reach the nodes, with HTTPS.
+hosts:
+  # The name of all nodes, such as chat.example.com. Mail, links and sign-in use it.
+  public: ""
+  # The name of each node, such as "node-{id}.chat.example.com". Pages use it to leave a failed node.
+  # Node N gets the service RELEASE-node-N.
+  node: ""
+
+# Routes `hosts` to the nodes. Needs `network.trustedProxies`.
+ingress:
+  enabled: false
+  # If empty, Kubernetes uses the default ingress class.
+  className: ""
+  # Secret with the certificate for all hosts. Defaults to RELEASE-ingress. cert-manager creates it
+  # if you add the annotation cert-manager.io/cluster-issuer.
+  secretName: ""
+  # The controller must use TLS to the nodes, and pass streams and uploads through.
+  annotations:
+    haproxy.org/server-ssl: "true"
+    nginx.ingress.kubernetes.io/backend-protocol: HTTPS
+    nginx.ingress.kubernetes.io/proxy-body-size: "0"
+    nginx.ingress.kubernetes.io/proxy-buffering: "off"
+    nginx.ingress.kubernetes.io/proxy-request-buffering: "off"
+
 # Extra environment variables from `meridian-node --help`.
 # Example: MERIDIAN_OTLP: https://collector:4317
 settings: {}
@@ -60,3 +84,5 @@ network:
   # Nodes in other Kubernetes clusters, such as {ipBlock: {cidr: 10.8.0.0/16}}. An empty list allows
   # none.
   peers: []
+  # Networks of proxies that report each client's address, such as the ingress controller's pods.
+  trustedProxies: []

@@ -13,3 +13,8 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 {{- define "meridian.numbers" -}}
 {{ range untilStep (int .first) (int (add .first .nodes)) 1 }}{{ . }} {{ end }}
 {{- end }}
+
+{{- /* A value as a quoted string. Helm reads numbers as floats, and would print 10000000 as 1e+07. */ -}}
+{{- define "meridian.text" -}}
+{{ if kindIs "string" . }}{{ quote . }}{{ else }}{{ toJson . | quote }}{{ end }}
+{{- end }}

@@ -11,7 +11,7 @@ metadata:
 spec:
   secretName: {{ $.Release.Name }}-node-{{ . }}
   issuerRef:
-    name: {{ $.Values.certificates.issuer }}
+    name: {{ $.Values.certificates.issuer | quote }}
     kind: {{ $.Values.certificates.issuerKind }}
   privateKey:
     algorithm: ECDSA

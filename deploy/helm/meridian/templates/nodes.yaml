@@ -1,3 +1,7 @@
+{{- $owned := dict "MERIDIAN_NODE_ID" "regions" "MERIDIAN_REGION" "regions" "MERIDIAN_CLUSTER" "cluster" "MERIDIAN_ROUND_TRIP_MS" "roundTripMs" "MERIDIAN_PUBLIC_URL" "hosts.public" "MERIDIAN_NODE_URL" "hosts.node" "MERIDIAN_TRUSTED_PROXIES" "network.trustedProxies" }}
+{{- range $name, $value := $owned }}
+{{- if hasKey $.Values.settings $name }}{{ fail (printf "settings.%s: the chart sets this variable; use '%s'" $name $value) }}{{ end }}
+{{- end }}
 {{- $taken := dict }}
 {{- range $region := .Values.regions }}
 {{- $numbers := include "meridian.numbers" $region | trim | splitList " " }}
@@ -14,9 +18,9 @@ metadata:
     {{- include "meridian.labels" $ | nindent 4 }}
 spec:
   serviceName: {{ $.Release.Name }}-nodes
-  replicas: {{ $region.nodes }}
+  replicas: {{ int64 $region.nodes }}
   ordinals:
-    start: {{ $region.first }}
+    start: {{ int64 $region.first }}
   podManagementPolicy: Parallel
   # Rolling updates would restart all regions at once. Restart one pod at a time instead; see
   # docs/operate/deployment.md.
@@ -25,12 +29,12 @@ spec:
   selector:
     matchLabels:
       {{- include "meridian.selector" $ | nindent 6 }}
-      meridian/region: {{ $region.name }}
+      meridian/region: {{ $region.name | quote }}
   template:
     metadata:
       labels:
         {{- include "meridian.labels" $ | nindent 8 }}
-        meridian/region: {{ $region.name }}
+        meridian/region: {{ $region.name | quote }}
     spec:
       automountServiceAccountToken: false
       # The node transfers leadership and agents before it stops.
@@ -83,9 +87,21 @@ spec:
             - name: MERIDIAN_LISTEN_KEY
               value: /public/tls.key
             {{- end }}
+            {{- with $.Values.hosts.public }}
+            - name: MERIDIAN_PUBLIC_URL
+              value: https://{{ . }}
+            {{- end }}
+            {{- with $.Values.hosts.node }}
+            - name: MERIDIAN_NODE_URL
+              value: https://{{ replace "{id}" "$(MERIDIAN_NODE_ID)" . }}
+            {{- end }}
+            {{- with $.Values.network.trustedProxies }}
+            - name: MERIDIAN_TRUSTED_PROXIES
+              value: {{ join "," . | quote }}
+            {{- end }}
             {{- range $name, $value := $.Values.settings }}
             - name: {{ $name }}
-              value: {{ $value | quote }}
+              value: {{ include "meridian.text" $value }}
             {{- end }}
           {{- with $.Values.extraEnvFrom }}
           envFrom:
@@ -144,7 +160,7 @@ spec:
         {{- with $.Values.certificates.public }}
         - name: public
           secret:
-            secretName: {{ . }}
+            secretName: {{ . | quote }}
             defaultMode: 0440
         {{- end }}
         {{- with $.Values.extraVolumes }}
@@ -156,7 +172,7 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         {{- with $.Values.storage.className }}
-        storageClassName: {{ . }}
+        storageClassName: {{ . | quote }}
         {{- end }}
         resources:
           requests:
