@@ -78,6 +78,22 @@ deb: $(SHIPPED) ## build the Debian package
 image: $(SHIPPED) ## build the container image with docker, podman or buildah
 	@bash deploy/container/build.sh
 
+dist: $(SHIPPED) ## build a release in target/dist: archive, package, image, chart and checksums
+	@command -v docker >/dev/null || $(INSTALL) podman
+	@bash deploy/dist.sh
+
+test-dist: dist ## check the files of `make dist`, and run their programs
+	@$(INSTALL) podman
+	@bash tests/deploy/dist.sh
+
+workflows: ## lint the release workflow; needs a conda client
+	@$(INSTALL) actionlint
+	$(TARGET)/tools/actionlint/bin/actionlint .github/workflows/*.yml
+
+test-kubernetes: ## install and upgrade the chart on a real API server; needs a conda client
+	@$(INSTALL) kubernetes
+	@bash tests/deploy/kubernetes.sh
+
 test-deploy: $(SHIPPED) ## test the quick start and runbooks on clean machines, and the Compose cluster; needs root; DEPLOY=single
 	@bash tests/deploy/run.sh $(DEPLOY)
 

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Usage: build.sh [IMAGE]
+# Usage: build.sh [IMAGE [FILE]]
 # Builds the container image with docker, podman or buildah, without contacting a registry. IMAGE
 # defaults to meridian:VERSION. Uses the binaries in MERIDIAN_BIN, or those from `make release`.
+# Also saves the image in FILE, for `docker load` or `podman load`.
 set -euo pipefail
 
 bin="$(realpath "${MERIDIAN_BIN:-${CARGO_TARGET_DIR:-$(dirname "$0")/../../target}/release}")"
@@ -33,6 +34,11 @@ for tool in ${MERIDIAN_BUILD_WITH:-docker podman buildah}; do
   # Skip a tool whose engine is not running.
   "$tool" info >/dev/null 2>&1 || continue
   "$tool" build -f "$here/Containerfile" -t "$image" "$work"
+  if [ $# = 2 ] && [ "$tool" = buildah ]; then
+    buildah push "$image" "docker-archive:$2:$image"
+  elif [ $# = 2 ]; then
+    "$tool" save --output "$2" "$image"
+  fi
   exit
 done
 echo "container: no working docker, podman or buildah found" >&2

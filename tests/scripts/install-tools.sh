@@ -102,6 +102,31 @@ install_pebble() {
   has_command pebble || install_packages pebble
 }
 
+# Installs the tools that build and run the container image.
+install_podman() {
+  has_command podman || install_packages podman runc
+}
+
+# Installs a Kubernetes API server with its controllers, its store and kubectl.
+install_kubernetes() {
+  has_command jq || install_packages jq
+  has_command openssl || install_packages openssl
+  install_from_conda kubernetes kubernetes=1.34.3
+  install_from_conda etcd etcd=3.4.16
+}
+
+# Installs the linter for the forge's workflows.
+install_actionlint() {
+  install_from_conda actionlint actionlint=1.7.12
+}
+
+install_from_conda() { # NAME PACKAGE
+  try_install_from_conda "$TOOLS/$1" "$2" && return
+
+  echo "setup: $2 comes from conda-forge. Install micromamba, mamba or conda." >&2
+  exit 1
+}
+
 # Installs the systems that the benchmarks compare against, and valgrind to count instructions.
 install_benchmarks() {
   local packages=()

@@ -1,0 +1,76 @@
+# Tests and builds a tag such as v0.1.0, and drafts its release. A maintainer publishes the draft.
+# A manual run builds the same files without a release.
+name: release
+
+on:
+  push:
+    tags: ["v*"]
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    container:
+      image: rust:1-bookworm
+      # The tests create network namespaces.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: make check test test-acme
+
+  build:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    container:
+      # The programs run on this Debian release and on newer systems.
+      image: rust:1-bookworm
+      # Podman builds and runs the image.
+      options: --privileged --init
+    env:
+      STORAGE_DRIVER: vfs
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - name: Check that the tag names the version
+        if: github.ref_type == 'tag'
+        run: |
+          grep -qxF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml ||
+            { echo "::error::Cargo.toml does not have the version of $GITHUB_REF_NAME"; exit 1; }
+      - run: make test-dist
+      - uses: actions/upload-artifact@v4
+        with:
+          name: dist
+          path: target/dist
+          if-no-files-found: error
+
+  draft:
+    if: github.ref_type == 'tag'
+    needs: [test, build]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      attestations: write
+      contents: write
+      id-token: write
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          name: dist
+      - run: sha256sum --check --strict SHA256SUMS
+      - uses: actions/attest-build-provenance@v3
+        with:
+          subject-checksums: SHA256SUMS
+      - name: Draft the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+        run: |
+          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "Meridian ${GITHUB_REF_NAME#v}" \
+            --notes "See [the changelog]($GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/CHANGELOG.md)." ./*

@@ -1,0 +1,36 @@
+#!/usr/bin/env bash
+# Checks the files of `make dist` as their users meet them. Needs podman.
+set -euo pipefail
+. "$(dirname "$0")/../scripts/common.sh"
+PATH="$(bash "$ROOT/tests/deploy/tools.sh"):$PATH"
+
+work="$(mktemp -d)"
+trap 'rm -rf "$work"' EXIT
+cd "$TARGET/dist"
+version="$(dpkg-deb --field meridian_*.deb Version)"
+
+expect() { # SUBJECT EXPECTED ACTUAL
+  [ "$2" = "$3" ] && echo "dist: $1: ok" && return
+  echo "dist: $1: expected '$2', found '$3'" >&2
+  exit 1
+}
+
+# Runs podman with an empty store, so that only the image of the file is there.
+run_podman() { # ARGUMENT...
+  podman --root "$work/store" --runroot "$work/run" --storage-driver vfs --log-level error "$@"
+}
+
+sha256sum --check --strict --quiet SHA256SUMS
+expect "files with a checksum" 4 "$(wc -l <SHA256SUMS)"
+
+tar --extract --file meridian-*-linux-*.tar.gz --directory "$work" --strip-components 1
+for program in meridian meridian-node; do
+  expect "$program in the archive" "$program $version" "$("$work/bin/$program" --version)"
+done
+
+run_podman load --quiet --input meridian-image-*.tar >/dev/null
+image="$(helm template meridian meridian-chart-*.tgz | sed -n 's/^ *image: "\(.*\)"/\1/p' | sort -u)"
+# A container's limits cannot exceed those of its parent.
+limits=(--ulimit nofile=1024:1024 --ulimit nproc=1024:1024)
+expect "the chart's image" "meridian-node $version" \
+  "$(run_podman run --rm --pull never --network none "${limits[@]}" "$image" --version)"

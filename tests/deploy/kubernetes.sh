@@ -1,0 +1,128 @@
+#!/usr/bin/env bash
+# Installs and upgrades the chart on a real API server, on loopback. Its controllers create the pods
+# under the Pod Security level "restricted". No kubelet runs them.
+set -euo pipefail
+. "$(dirname "$0")/../scripts/common.sh"
+PATH="$(bash "$ROOT/tests/deploy/tools.sh"):$TOOLS/kubernetes/bin:$TOOLS/etcd/bin:$PATH"
+cd "$ROOT/deploy"
+
+main() {
+  work="$(mktemp -d)"
+  trap stop_servers EXIT
+  export KUBECONFIG="$work/kubeconfig"
+  start_servers
+
+  create_namespace plain
+  kubectl apply --namespace plain --validate=strict --warnings-as-errors -f kubernetes/meridian.yaml >/dev/null
+  wait_for_pods plain 3
+
+  # The upgrade fails if it changes a field that Kubernetes treats as immutable.
+  create_namespace chat
+  local release=(chat helm/meridian --namespace chat --values helm/five-regions.yaml)
+  helm install "${release[@]}" --set ingress.enabled=false,hosts.node= >/dev/null
+  wait_for_pods chat 5
+  helm upgrade "${release[@]}" >/dev/null
+  kubectl delete pods --namespace chat --all >/dev/null
+  wait_for_pods chat 5
+
+  check_ingress
+  echo "kubernetes: the API server accepts the chart, and each host reaches its node"
+}
+
+fail() { # MESSAGE
+  echo "kubernetes: $1" >&2
+  tail -n 5 "$work"/*.log >&2
+  exit 1
+}
+
+# Repeats a command until it succeeds, for at most three minutes.
+wait_until() { # COMMAND...
+  local deadline=$((SECONDS + 180))
+  until "$@" &>/dev/null; do
+    [ $SECONDS -lt $deadline ] || fail "timed out waiting for: $*"
+    sleep 0.5
+  done
+}
+
+find_free_port() {
+  python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])'
+}
+
+start_servers() {
+  local store peers port token
+  store="http://127.0.0.1:$(find_free_port)"
+  peers="http://127.0.0.1:$(find_free_port)"
+  etcd --data-dir "$work/etcd" --listen-client-urls "$store" --advertise-client-urls "$store" \
+    --listen-peer-urls "$peers" &>"$work/etcd.log" &
+
+  port="$(find_free_port)"
+  token="$(openssl rand -hex 16)"
+  echo "$token,admin,admin,system:masters" >"$work/tokens.csv"
+  openssl genrsa -out "$work/accounts.key" 2048 2>/dev/null
+  kube-apiserver --etcd-servers "$store" --bind-address 127.0.0.1 --secure-port "$port" --cert-dir "$work" \
+    --advertise-address 127.0.0.1 --endpoint-reconciler-type none --service-cluster-ip-range 10.96.0.0/24 \
+    --token-auth-file "$work/tokens.csv" --authorization-mode RBAC --service-account-issuer test \
+    --service-account-key-file "$work/accounts.key" --service-account-signing-key-file "$work/accounts.key" \
+    &>"$work/apiserver.log" &
+
+  {
+    kubectl config set-cluster test --server "https://127.0.0.1:$port" --certificate-authority "$work/apiserver.crt"
+    kubectl config set-credentials admin --token "$token"
+    kubectl config set-context test --cluster test --user admin
+    kubectl config use-context test
+  } >/dev/null
+  wait_until kubectl get --raw /readyz
+
+  kube-controller-manager --kubeconfig "$KUBECONFIG" --controllers statefulset,serviceaccount \
+    --leader-elect=false --secure-port 0 &>"$work/controllers.log" &
+}
+
+stop_servers() {
+  # The shell would report each killed job.
+  {
+    jobs -p | xargs -r kill -KILL
+    wait
+  } 2>/dev/null
+  rm -rf "$work"
+}
+
+create_namespace() { # NAME
+  kubectl create namespace "$1" >/dev/null
+  kubectl label namespace "$1" pod-security.kubernetes.io/enforce=restricted >/dev/null
+}
+
+has_pods() { # NAMESPACE COUNT
+  [ "$(kubectl get pods --namespace "$1" --output name | wc -l)" = "$2" ]
+}
+
+wait_for_pods() { # NAMESPACE COUNT
+  wait_until has_pods "$@"
+}
+
+# Prints a variable of each pod that the Ingress routes a host to. Expands it as a kubelet would.
+read_setting_behind() { # HOST VARIABLE
+  local backend selector
+  backend="$(kubectl get ingress chat --namespace chat --output json |
+    jq --arg host "$1" '.spec.rules[] | select(.host == $host) | .http.paths[0].backend.service')"
+  selector="$(kubectl get service "$(jq -r .name <<<"$backend")" --namespace chat --output json |
+    jq -er --argjson backend "$backend" '.spec | select(any(.ports[]; .name == $backend.port.name))
+      | .selector | to_entries | map("\(.key)=\(.value)") | join(",")')" || return
+
+  kubectl get pods --namespace chat --selector "$selector" --output json | jq -r --arg name "$2" '
+    .items[] | .metadata.labels["apps.kubernetes.io/pod-index"] as $id
+    | .spec.containers[0].env[] | select(.name == $name) | .value | sub("\\$\\(MERIDIAN_NODE_ID\\)"; $id)'
+}
+
+check_ingress() {
+  local id host found
+  for id in 1 2 3 4 5; do
+    host="node-$id.chat.example.com"
+    found="$(read_setting_behind "$host" MERIDIAN_NODE_URL)"
+    [ "$found" = "https://$host" ] || fail "$host reaches the nodes with these URLs: $found"
+  done
+
+  found="$(read_setting_behind chat.example.com MERIDIAN_PUBLIC_URL | grep -cxF https://chat.example.com || true)"
+  [ "$found" = 5 ] || fail "chat.example.com reaches $found of 5 nodes"
+}
+
+main
