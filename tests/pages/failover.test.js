@@ -8,6 +8,8 @@ import { Visitor } from "./harness/shop.js";
 import { eventually } from "./harness/wait.js";
 
 const faulty = { expectedErrors: NETWORK_ERRORS };
+/** A desk's write is fenced while its session resumes, and then repeated. */
+const resuming = { expectedErrors: [NETWORK_ERRORS, /status of 409.*SendMessages$/] };
 const PICTURE = `data:image/svg+xml;base64,${btoa('<svg xmlns="http://www.w3.org/2000/svg" width="7" height="7"/>')}`;
 /** A page without failover would notice silence only after this time. */
 const STREAM_TIMEOUT_MS = 20_000;
@@ -32,13 +34,14 @@ describe("pages that change their node", () => {
   const provider = new IdentityProvider({ "company-0@acme.example": ["agent"] });
   before(() => provider.start());
   after(() => provider.stop());
+  let oidcFlags;
   // The third node is on another site, where browsers treat cookies differently.
   const hosts = ["eu.chat.test", "us.chat.test", "ap.other.test"];
   const office = new Office({
     size: 3,
     nodeUrls: hosts,
     flags: (shared) => [
-      ...provider.register(shared),
+      ...(oidcFlags ??= provider.register(shared)),
       ...["--oidc-domain=acme.example", "--attachments=files"],
     ],
   });
@@ -62,7 +65,7 @@ describe("pages that change their node", () => {
 
   async function startChat(test, queueId, options) {
     const [agentId] = await office.hire(queueId, ["Bruno"], options);
-    const desk = await office.startWork(test, agentId, faulty);
+    const desk = await office.startWork(test, agentId, resuming);
     const visitor = await Visitor.openWidget(await browse(test, { origins: [eu.origin] }));
     await visitor.say("Hello");
     await desk.accept("Hello");

@@ -69,9 +69,9 @@ function savePicture(page, name) {
 }
 
 describe("Firefox", () => {
-  const office = new Office();
+  const office = new Office({ size: 2, nodeUrls: true });
 
-  it("carries a chat between widget and desk, across a page load and a close", async (test) => {
+  it("carries a chat between widget and desk, across a silent node, a page load and a close", async (test) => {
     const [agentId] = await office.hire("firefox", ["Ana"]);
     const browser = await launchFirefox(test);
     const deskUrl = `${office.cluster.origin}/desk#key=${await office.createKey(agentId)}`;
@@ -79,10 +79,8 @@ describe("Firefox", () => {
     await desk.locator("body > main .primary").click();
     await desk.waitForSelector("header .PRESENCE_AVAILABLE");
 
-    const shop = await openWindow(test, browser, office.website.publish(), {
-      width: 640,
-      height: 680,
-    });
+    const address = office.website.publish({ origins: [office.cluster.origin] });
+    const shop = await openWindow(test, browser, address, { width: 640, height: 680 });
     await shop.locator("meridian-chat >>> button").click();
     let widget = await findWidget(shop);
     await say(shop, widget, "Where is my parcel?");
@@ -90,6 +88,13 @@ describe("Firefox", () => {
     await desk.locator("article .primary").click();
     await say(desk, desk, "It arrives tomorrow.");
     await waitForText(widget, "It arrives tomorrow.");
+
+    const [{ network }] = office.cluster.nodes;
+    network.freeze();
+    await say(desk, desk, "Before noon.");
+    await waitForText(widget, "Before noon.");
+    network.cut();
+    network.restore();
 
     await shop.goto(office.website.publish());
     widget = await findWidget(shop);
