@@ -260,4 +260,16 @@ describe("pages that change their node", () => {
     await visitor.page.goto(office.website.publish());
     await (await Visitor.openWidget(visitor.page)).waitForThread([...texts, "All here"]);
   });
+
+  it("forgets the origin of a removed node", async (test) => {
+    if (office.cluster.nodes.includes(eu)) await office.cluster.kill(eu);
+    await office.cluster.run("cluster", "members", "remove", `${eu.id}`, "--yes");
+    const page = await openPage(test, office.browser);
+
+    await eventually(async () => {
+      await page.goto(`${us.origin}/wall`);
+      const nodes = await page.locator("html").getAttribute("data-nodes");
+      assert.equal(nodes, `${ap.origin} ${us.origin}`);
+    });
+  });
 });

@@ -18,7 +18,6 @@ import {
   current,
   ended,
   fileOptions,
-  findQueue,
   isBlocked,
   isInLine,
   notice,
@@ -130,17 +129,9 @@ function Widget() {
   );
 }
 
-/** Tells the website's developer about settings that have no effect. */
-async function checkSettings() {
-  if (context.queue && panel.value && findQueue()?.queueId !== context.queue)
-    console.warn(`Meridian chat: the widget has no queue "${context.queue}", so it uses its first`);
-  if (!panel.value?.texts) return;
-
-  const words = (await import("../words/embed/en.js")).default;
-  for (const { key = "" } of panel.value.texts) {
-    if (!(key in words) && !key.startsWith("email."))
-      console.warn(`Meridian chat: the widget has no text with the key "${key}"`);
-  }
+function checkSettings() {
+  if (context.queue || panel.value?.texts)
+    import("./settings-check.js").then((module) => module.checkSettings());
 }
 
 addEventListener("keydown", (event) => {

@@ -6,12 +6,12 @@ import { parseDuration } from "./time.js";
 export const API = `${location.pathname}/api`;
 
 const { dataset } = document.documentElement;
-/** The choice of a node, if the other nodes accept this page's origin. */
+/** Set if other nodes accept this origin. */
 export const nodes = `${dataset.nodes} ${dataset.public}`.split(" ").includes(location.origin)
   ? await import("./nodes.js")
   : undefined;
 
-/** Returns the address of a path at the current node. */
+/** Returns a path at the current node. */
 export const locate = (path = "") => (path[0] === "/" ? (nodes?.origin ?? "") + path : path);
 export const reloadPage = () => (nodes ?? location).reload();
 

@@ -30,7 +30,8 @@ export default {
   signInOidc: "استخدام حساب الشركة",
   accessKey: "مفتاح الوصول",
   switchAccount: "هل تريد تبديل الحساب؟",
-  switchAccountHint: "يسجّل هذا الرابط دخولك باسم {name} وينهي جلستك الحالية. تابع فقط إذا كنت تتوقعه.",
+  switchAccountHint:
+    "يسجّل هذا الرابط دخولك باسم {name} وينهي جلستك الحالية. تابع فقط إذا كنت تتوقعه.",
   staySignedIn: "البقاء باسم {name}",
   signInAs: "تسجيل الدخول باسم {name}",
   signOut: "تسجيل الخروج",

@@ -31,7 +31,8 @@ export default {
   signInOidc: "Firmenkonto verwenden",
   accessKey: "Zugangsschlüssel",
   switchAccount: "Konto wechseln?",
-  switchAccountHint: "Dieser Link meldet Sie als {name} an und beendet Ihre aktuelle Sitzung. Fahren Sie nur fort, wenn Sie ihn erwartet haben.",
+  switchAccountHint:
+    "Dieser Link meldet Sie als {name} an und beendet Ihre aktuelle Sitzung. Fahren Sie nur fort, wenn Sie ihn erwartet haben.",
   staySignedIn: "Als {name} angemeldet bleiben",
   signInAs: "Als {name} anmelden",
   signOut: "Abmelden",
@@ -204,7 +205,8 @@ export default {
   endQuestion: "Den Chat mit {name} beenden?",
   endAndBlock: "Beenden und sperren",
   blockQuestion: "Den Chat beenden und {name} sperren?",
-  blockHint: "Auch die anderen Chats dieser Person werden geschlossen. Die Sperre lässt sich in den Befehlen unter „Gesperrte Besucher“ aufheben.",
+  blockHint:
+    "Auch die anderen Chats dieser Person werden geschlossen. Die Sperre lässt sich in den Befehlen unter „Gesperrte Besucher“ aufheben.",
   blockAddress: "Auch anonyme Besucher mit dieser IP-Adresse sperren",
   blockDone: "Der Besucher ist gesperrt.",
   blockedVisitors: "Gesperrte Besucher",

@@ -31,7 +31,8 @@ export default {
   signInOidc: "Use your company account",
   accessKey: "Access key",
   switchAccount: "Switch accounts?",
-  switchAccountHint: "This link signs you in as {name} and ends your current session. Continue only if you expected it.",
+  switchAccountHint:
+    "This link signs you in as {name} and ends your current session. Continue only if you expected it.",
   staySignedIn: "Stay signed in as {name}",
   signInAs: "Sign in as {name}",
   signOut: "Sign out",
@@ -201,7 +202,8 @@ export default {
   endQuestion: "End the chat with {name}?",
   endAndBlock: "End and block",
   blockQuestion: "End the chat and block {name}?",
-  blockHint: "Their other chats close too. You can undo the block under “Blocked visitors” in Commands.",
+  blockHint:
+    "Their other chats close too. You can undo the block under “Blocked visitors” in Commands.",
   blockAddress: "Also block anonymous visitors at this IP address",
   blockDone: "The visitor is blocked.",
   blockedVisitors: "Blocked visitors",

@@ -31,7 +31,8 @@ export default {
   signInOidc: "Usar la cuenta de empresa",
   accessKey: "Clave de acceso",
   switchAccount: "¿Cambiar de cuenta?",
-  switchAccountHint: "Este enlace inicia sesión como {name} y cierra la sesión actual. Conviene continuar solo si el enlace era esperado.",
+  switchAccountHint:
+    "Este enlace inicia sesión como {name} y cierra la sesión actual. Conviene continuar solo si el enlace era esperado.",
   staySignedIn: "Seguir como {name}",
   signInAs: "Iniciar sesión como {name}",
   signOut: "Cerrar sesión",
@@ -201,7 +202,8 @@ export default {
   endQuestion: "¿Terminar el chat con {name}?",
   endAndBlock: "Terminar y bloquear",
   blockQuestion: "¿Terminar el chat y bloquear a {name}?",
-  blockHint: "Sus otros chats también se cierran. El bloqueo se puede deshacer en «Visitantes bloqueados», en los comandos.",
+  blockHint:
+    "Sus otros chats también se cierran. El bloqueo se puede deshacer en «Visitantes bloqueados», en los comandos.",
   blockAddress: "Bloquear también a los visitantes anónimos con esta dirección IP",
   blockDone: "El visitante está bloqueado.",
   blockedVisitors: "Visitantes bloqueados",

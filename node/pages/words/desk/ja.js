@@ -30,7 +30,8 @@ export default {
   signInOidc: "会社のアカウントを使う",
   accessKey: "アクセスキー",
   switchAccount: "アカウントを切り替えますか？",
-  switchAccountHint: "このリンクは現在のセッションを終了し、{name} としてサインインします。心当たりがある場合のみ続行してください。",
+  switchAccountHint:
+    "このリンクは現在のセッションを終了し、{name} としてサインインします。心当たりがある場合のみ続行してください。",
   staySignedIn: "{name} のまま続ける",
   signInAs: "{name} としてサインイン",
   signOut: "サインアウト",
@@ -201,7 +202,8 @@ export default {
   endQuestion: "{name} とのチャットを終了しますか？",
   endAndBlock: "終了してブロック",
   blockQuestion: "チャットを終了して {name} をブロックしますか？",
-  blockHint: "この訪問者の他のチャットも終了します。ブロックはコマンドの「ブロック中の訪問者」から解除できます。",
+  blockHint:
+    "この訪問者の他のチャットも終了します。ブロックはコマンドの「ブロック中の訪問者」から解除できます。",
   blockAddress: "この IP アドレスの匿名の訪問者もブロックする",
   blockDone: "訪問者をブロックしました。",
   blockedVisitors: "ブロック中の訪問者",

@@ -31,7 +31,8 @@ export default {
   signInOidc: "Bruk jobbkontoen",
   accessKey: "Tilgangsnøkkel",
   switchAccount: "Bytte konto?",
-  switchAccountHint: "Denne lenken logger deg inn som {name} og avslutter økten din. Fortsett bare hvis du ventet den.",
+  switchAccountHint:
+    "Denne lenken logger deg inn som {name} og avslutter økten din. Fortsett bare hvis du ventet den.",
   staySignedIn: "Fortsett som {name}",
   signInAs: "Logg inn som {name}",
   signOut: "Logg ut",
@@ -201,7 +202,8 @@ export default {
   endQuestion: "Avslutte chatten med {name}?",
   endAndBlock: "Avslutt og blokker",
   blockQuestion: "Avslutte chatten og blokkere {name}?",
-  blockHint: "Personens andre chatter lukkes også. Du kan oppheve blokkeringen under «Blokkerte besøkende» i kommandoene.",
+  blockHint:
+    "Personens andre chatter lukkes også. Du kan oppheve blokkeringen under «Blokkerte besøkende» i kommandoene.",
   blockAddress: "Blokker også anonyme besøkende med denne IP-adressen",
   blockDone: "Den besøkende er blokkert.",
   blockedVisitors: "Blokkerte besøkende",

@@ -31,7 +31,8 @@ export default {
   signInOidc: "Użyj konta firmowego",
   accessKey: "Klucz dostępu",
   switchAccount: "Zmienić konto?",
-  switchAccountHint: "Ten link loguje jako {name} i kończy bieżącą sesję. Kontynuuj tylko wtedy, gdy się go spodziewasz.",
+  switchAccountHint:
+    "Ten link loguje jako {name} i kończy bieżącą sesję. Kontynuuj tylko wtedy, gdy się go spodziewasz.",
   staySignedIn: "Pozostań jako {name}",
   signInAs: "Zaloguj się jako {name}",
   signOut: "Wyloguj się",
@@ -201,7 +202,8 @@ export default {
   endQuestion: "Zakończyć czat ({name})?",
   endAndBlock: "Zakończ i zablokuj",
   blockQuestion: "Zakończyć czat i zablokować ({name})?",
-  blockHint: "Pozostałe czaty tej osoby też zostaną zamknięte. Blokadę można cofnąć w poleceniach, w „Zablokowani goście”.",
+  blockHint:
+    "Pozostałe czaty tej osoby też zostaną zamknięte. Blokadę można cofnąć w poleceniach, w „Zablokowani goście”.",
   blockAddress: "Zablokuj też anonimowych gości z tego adresu IP",
   blockDone: "Gość został zablokowany.",
   blockedVisitors: "Zablokowani goście",

@@ -106,7 +106,8 @@ export default {
   thanks: "Vielen Dank!",
   offline: "Verbindung wird hergestellt. Sie können weiterschreiben.",
   blocked: "Der Chat ist für Sie nicht verfügbar",
-  blockedHelp: "Unser Team hat Chats von Ihnen oder aus Ihrem Netzwerk vorerst gesperrt. Bitte kontaktieren Sie uns auf anderem Weg.",
+  blockedHelp:
+    "Unser Team hat Chats von Ihnen oder aus Ihrem Netzwerk vorerst gesperrt. Bitte kontaktieren Sie uns auf anderem Weg.",
   limited: "Zu viele Anfragen. Bitte versuchen Sie es in {duration} erneut.",
   unverified:
     "Wir können Sie nicht erkennen. Bitte laden Sie die Seite neu oder melden Sie sich an.",

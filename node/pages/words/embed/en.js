@@ -106,7 +106,8 @@ export default {
   thanks: "Thank you!",
   offline: "Reconnecting. You can keep writing.",
   blocked: "Chat is not available to you",
-  blockedHelp: "Our team has blocked chats from you or your network for now. Please contact us in another way.",
+  blockedHelp:
+    "Our team has blocked chats from you or your network for now. Please contact us in another way.",
   limited: "There are too many requests. Please try again in {duration}.",
   unverified: "We cannot confirm who you are. Please reload the page or sign in.",
   lost: "This chat’s link has expired. Please write to us on our website.",

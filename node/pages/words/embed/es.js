@@ -106,7 +106,8 @@ export default {
   thanks: "¡Gracias!",
   offline: "Reconectando. Puedes seguir escribiendo.",
   blocked: "El chat no está disponible",
-  blockedHelp: "Nuestro equipo ha bloqueado por ahora los chats desde este dispositivo o esta red. Hay otras formas de contactarnos.",
+  blockedHelp:
+    "Nuestro equipo ha bloqueado por ahora los chats desde este dispositivo o esta red. Hay otras formas de contactarnos.",
   limited: "Hay demasiadas solicitudes. Inténtalo en {duration}.",
   unverified: "No podemos identificarte. Recarga la página o inicia sesión.",
   lost: "El enlace de este chat ha caducado. Escríbenos en nuestro sitio web.",

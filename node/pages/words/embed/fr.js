@@ -106,7 +106,8 @@ export default {
   thanks: "Merci !",
   offline: "Reconnexion en cours. Vous pouvez continuer à écrire.",
   blocked: "Le chat n’est pas disponible pour vous",
-  blockedHelp: "Notre équipe a bloqué pour le moment les chats venant de vous ou de votre réseau. Merci de nous contacter autrement.",
+  blockedHelp:
+    "Notre équipe a bloqué pour le moment les chats venant de vous ou de votre réseau. Merci de nous contacter autrement.",
   limited: "Il y a trop de demandes. Réessayez dans {duration}.",
   unverified: "Nous ne pouvons pas vous identifier. Rechargez la page ou connectez-vous.",
   lost: "Le lien de ce chat a expiré. Écrivez-nous sur notre site.",

@@ -106,7 +106,8 @@ export default {
   thanks: "Takk!",
   offline: "Kobler til igjen. Du kan skrive videre.",
   blocked: "Chatten er ikke tilgjengelig for deg",
-  blockedHelp: "Teamet vårt har inntil videre blokkert chatter fra deg eller nettverket ditt. Kontakt oss på en annen måte.",
+  blockedHelp:
+    "Teamet vårt har inntil videre blokkert chatter fra deg eller nettverket ditt. Kontakt oss på en annen måte.",
   limited: "For mange henvendelser. Prøv igjen om {duration}.",
   unverified: "Vi kan ikke bekrefte hvem du er. Last siden på nytt eller logg inn.",
   lost: "Lenken til chatten er utløpt. Skriv til oss på nettstedet vårt.",

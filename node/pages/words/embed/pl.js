@@ -106,7 +106,8 @@ export default {
   thanks: "Dziękujemy!",
   offline: "Łączymy ponownie. Możesz pisać dalej.",
   blocked: "Czat jest dla Ciebie niedostępny",
-  blockedHelp: "Nasz zespół tymczasowo zablokował czaty od Ciebie lub z Twojej sieci. Skontaktuj się z nami w inny sposób.",
+  blockedHelp:
+    "Nasz zespół tymczasowo zablokował czaty od Ciebie lub z Twojej sieci. Skontaktuj się z nami w inny sposób.",
   limited: "Zbyt wiele zapytań. Spróbuj za {duration}.",
   unverified: "Nie możemy potwierdzić tożsamości. Odśwież stronę lub zaloguj się.",
   lost: "Link do tego czatu wygasł. Napisz do nas na naszej stronie.",

@@ -106,7 +106,8 @@ export default {
   thanks: "Obrigado!",
   offline: "Sem rede no momento. Pode continuar a escrever.",
   blocked: "O chat não está disponível para você",
-  blockedHelp: "Nossa equipe bloqueou por enquanto os chats vindos de você ou da sua rede. Entre em contato de outra forma.",
+  blockedHelp:
+    "Nossa equipe bloqueou por enquanto os chats vindos de você ou da sua rede. Entre em contato de outra forma.",
   limited: "Há pedidos a mais. Tente de novo daqui a {duration}.",
   unverified:
     "Não conseguimos confirmar a sua identidade. Recarregue a página ou entre na sua conta.",

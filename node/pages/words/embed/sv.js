@@ -106,7 +106,8 @@ export default {
   thanks: "Tack!",
   offline: "Återansluter. Du kan fortsätta skriva.",
   blocked: "Chatten är inte tillgänglig för dig",
-  blockedHelp: "Vårt team har tills vidare blockerat chattar från dig eller ditt nätverk. Kontakta oss på ett annat sätt.",
+  blockedHelp:
+    "Vårt team har tills vidare blockerat chattar från dig eller ditt nätverk. Kontakta oss på ett annat sätt.",
   limited: "Det är för många förfrågningar. Försök igen om {duration}.",
   unverified: "Vi kan inte bekräfta vem du är. Ladda om sidan eller logga in.",
   lost: "Länken till chatten har gått ut. Skriv till oss på vår webbplats.",

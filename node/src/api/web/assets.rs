@@ -221,7 +221,7 @@ pub(super) fn read_page_files(root: &Path) -> io::Result<PageFiles> {
     Ok(files)
 }
 
-/// Replaces the placeholders that depend only on the files.
+/// Replaces the placeholders that depend only on the files, and drops the indentation.
 fn expand_template(files: &PageFiles, template: &str, version: &str) -> String {
     let mut html = String::from_utf8_lossy(&files[template]).into_owned();
     for (name, content) in files {
@@ -238,6 +238,9 @@ fn expand_template(files: &PageFiles, template: &str, version: &str) -> String {
             html = html.replace(&preload, &links);
         }
     }
+
+    let lines = html.lines().map(str::trim_start);
+    let html = Vec::from_iter(lines.filter(|line| !line.is_empty())).join("\n");
     html.replace("{{assets}}", "/assets/{{version}}")
         .replace("{{version}}", version)
 }

@@ -75,3 +75,45 @@ fn parse_origin(text: &str) -> Result<String, OriginError> {
 
     normalize_pattern(text)
 }
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Flags {
+        #[command(flatten)]
+        web: WebSettings,
+    }
+
+    fn parse_flags(line: &str) -> Result<WebSettings, clap::Error> {
+        let words = ["meridian-node"].into_iter().chain(line.split(' '));
+
+        Flags::try_parse_from(words).map(|flags| flags.web)
+    }
+
+    #[test]
+    fn the_public_url_defaults_to_the_node_url() {
+        let alone = parse_flags("--node-url https://EU.example.com/ --oidc-scope openid").unwrap();
+        assert_eq!(alone.public_url(), Some("https://eu.example.com"));
+
+        let both =
+            parse_flags("--node-url https://eu.example.com --public-url https://example.com");
+        assert_eq!(both.unwrap().public_url(), Some("https://example.com"));
+        assert!(parse_flags("--oidc-scope openid").is_err());
+    }
+
+    #[test]
+    fn a_node_url_is_one_secure_origin() {
+        assert!(parse_node_url("http://localhost:7001").is_ok());
+        for (url, error) in [
+            ("https://*.example.com", OriginError::Malformed),
+            ("https://example.com/chat", OriginError::Malformed),
+            ("http://example.com", OriginError::Insecure),
+        ] {
+            assert_eq!(parse_node_url(url), Err(error), "{url}");
+        }
+    }
+}
