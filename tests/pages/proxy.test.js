@@ -80,9 +80,10 @@ function testFaults(shop, startProxy) {
   }
 
   async function talk(visitor, agent) {
-    await visitor.say("Still there?");
+    // A page that only listens is the last to notice a fault.
+    await agent.say("Still there?");
     await visitor.waitForThread(["Hello", "Still there?"]);
-    await agent.say("Yes");
+    await visitor.say("Yes");
     await visitor.waitForThread(["Hello", "Still there?", "Yes"]);
   }
 

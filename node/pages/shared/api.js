@@ -28,6 +28,8 @@ export const credentials = {
 
 /** Every stream starts with an event. If it takes longer than this, a proxy holds it back. */
 const FIRST_EVENT_MS = 5000;
+/** A node sends an event each second. A proxy in front of a frozen node sends nothing. */
+const SILENCE_MS = 4000;
 /** New streams poll for this long after one was held back. */
 const POLLING_MS = 600_000;
 let pollUntil = 0;
@@ -200,7 +202,9 @@ export function watch(method, buildRequest, onMessage, { onEnd, silenceMs = 20_0
           if (type === "end" || isEnded()) return;
           if (type === "error") throw new ApiError(data);
           clearTimeout(watchdog);
-          watchdog = setTimeout(reconnect, silenceMs);
+          // The second timer lets a page that was busy read its events first.
+          const expire = () => (watchdog = setTimeout(reconnect, 500));
+          watchdog = setTimeout(expire, poll ? silenceMs : Math.min(silenceMs, SILENCE_MS));
           nodes?.hear();
           attempt = 0;
           state.value = "live";

@@ -96,13 +96,14 @@ impl Failover {
         let (page, rest) = WebPage::split_path(request.uri().path())?;
         let cookie = page.cookie_name();
         let is_method = rest.starts_with("/api/livechat.");
+        request.extensions_mut().insert(PAGE_ALIVE_INTERVAL);
+
         let NodeOrigins { nodes, public } = self.list_origins();
         if nodes.is_empty() {
             return None;
         }
 
         let is_direct = self.is_addressed(request);
-        request.extensions_mut().insert(PAGE_ALIVE_INTERVAL);
         let headers = request.headers_mut();
         let origin = headers.get(header::ORIGIN).cloned().filter(|origin| {
             !origin.is_empty() && nodes.iter().chain([&public]).any(|known| origin == known)
