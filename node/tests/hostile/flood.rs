@@ -55,6 +55,8 @@ struct Attacker<'a> {
     text_bytes: Cell<u64>,
     chats: Cell<u64>,
     rejections: Cell<u64>,
+    /// The most downloads that one connection has stalled.
+    stalled_downloads: Cell<usize>,
 }
 
 /// The highest use of resources by any node.
@@ -100,6 +102,7 @@ impl<'a> Attacker<'a> {
             text_bytes: Cell::new(5 * MESSAGE_BYTES as u64),
             chats: Cell::new(1),
             rejections: Cell::new(0),
+            stalled_downloads: Cell::new(0),
         }
     }
 
@@ -136,7 +139,7 @@ impl<'a> Attacker<'a> {
             let mut unread = Vec::new();
             let began = Instant::now();
 
-            while began.elapsed() < STALL_TIME {
+            while is_stalling(&client, began).await {
                 for method in ["ListMessages", "WatchConversation"] {
                     let path = format!("/livechat.v1.ConversationService/{method}");
                     unread.push(post_json(&client, &path, &self.visitor.token, chat.clone()).await);
@@ -238,14 +241,21 @@ impl<'a> Attacker<'a> {
             let mut uploads = Vec::new();
             let began = Instant::now();
 
-            while began.elapsed() < STALL_TIME {
+            while is_stalling(&client, began).await {
                 uploads.push(visitor.start_upload(&client, 1_000).await);
-                let more = (0..5).map(|_| visitor.start_download(&client, self.file_number));
-                downloads.extend(join_all(more).await);
+                let more = (0..20).map(|_| visitor.start_download(&client, self.file_number));
+                downloads.extend(join_all(more).await.into_iter().flatten());
+                let stalled = downloads.iter().filter(|d| d.status() == 200).count();
+                self.stalled_downloads.update(|most| most.max(stalled));
                 sleep(ROUND_PAUSE).await;
             }
         }
     }
+}
+
+/// Returns false once a stalled connection is old, or the node has closed it.
+async fn is_stalling(client: &SendRequest<Bytes>, began: Instant) -> bool {
+    began.elapsed() < STALL_TIME && client.clone().ready().await.is_ok()
 }
 
 async fn request_schema(client: &SendRequest<Bytes>) -> Result<ResponseFuture, h2::Error> {
@@ -434,6 +444,8 @@ async fn an_honest_chat_goes_on_during_all_attacks() {
     );
 
     let addresses = ATTACKERS.len() as u64;
+    // The lower bounds show that the attacks have reached the limits.
+    assert!(attackers.iter().all(|a| a.stalled_downloads.get() >= 64));
     assert!((TEXT_BYTES_MAX / 2..=TEXT_BYTES_MAX).contains(&(text / addresses)));
     assert!((FILE_BYTES_MAX / 2..=FILE_BYTES_MAX).contains(&(files / addresses)));
     assert!(memory <= MEMORY_GROWTH_MIB_MAX);

@@ -327,6 +327,8 @@ pub async fn read_body(response: Response<RecvStream>) -> anyhow::Result<Vec<u8>
 pub async fn connect_stalling(last: u8, node: &Process) -> SendRequest<Bytes> {
     let mut builder = h2::client::Builder::new();
     builder.initial_window_size(1);
+    // With a small connection window, h2 takes many tiny frames for an attack and disconnects.
+    builder.initial_connection_window_size(1 << 30);
 
     let connected = builder.handshake(tcp_from(last, node.listen).await).await;
     let (client, connection) = connected.expect("it speaks HTTP/2");

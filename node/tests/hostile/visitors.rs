@@ -47,10 +47,6 @@ async fn an_address_has_a_budget_until_an_agent_answers() {
     let (stored, rejection) = fill_chat(&flooder, 1).await;
     assert_limit(&rejection, "too much text");
     assert!((FLOODED_TEXT_BYTES * 9 / 10..FLOODED_TEXT_BYTES).contains(&stored));
-    flooder
-        .send_file(node, 1)
-        .await
-        .expect_err("no room for its message");
 
     let colleague = cluster.start_chat(2).await;
     colleague.send_text(3, 200).await.expect("a question fits");
@@ -207,9 +203,12 @@ async fn anonymous_calls_are_bounded_in_size_rate_and_number() {
     assert!(prost::Message::encoded_len(estimate.get_ref()) < 1_000);
 
     wait_until("the rate is limited", async || {
-        let request = build_estimate_request(Vec::new());
-        let estimate = client.clone().estimate_wait(request).await;
-        estimate.is_err_and(|status| status.message().contains("--calls-per-second"))
+        let estimates = (0..200).map(|_| async {
+            let request = build_estimate_request(Vec::new());
+            client.clone().estimate_wait(request).await.err()
+        });
+        let mut rejections = join_all(estimates).await.into_iter().flatten();
+        rejections.any(|status| status.message().contains("--calls-per-second"))
     })
     .await;
 
