@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
+use meridian_blob_store::{BackupIdentity, BackupPart, BackupReader};
 use serde_json::Value;
 
 use crate::support;
@@ -269,4 +270,62 @@ async fn an_isolated_node_gives_a_backup_only_on_request() {
     let stale = parse_json(&out(&stale));
     assert_eq!(stale["stale"], true);
     assert!(support::read_u64(&stale["logIndex"]).unwrap() < chat_index);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_manual_backup_has_the_key_and_the_files_of_a_scheduled_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let [key, files, scheduled, manual] = ["key", "files", "scheduled", "manual"]
+        .map(|name| dir.path().join(name).display().to_string());
+    let recipient = out(&meridian(&["backup", "keygen", &key]).await);
+    let mut start = Command::new(node_binary());
+    start.args(["--attachments", &files, "--backup-to", &scheduled]);
+    start.env("MERIDIAN_BACKUP_RECIPIENT", recipient);
+    let ports = meridian_local_cluster::free_ports(2).unwrap();
+    let data = dir.path().join("data");
+    let node = RealNode::start_command(start, 1, "eu-west", &data, (ports[0], ports[1]));
+    let member = format!("1=eu-west@{}", node.peer);
+    run_cli(&node, &["cluster", "init", "--member", &member]).await;
+    run_cli(&node, &["apply", "-f", &test_config_path()]).await;
+    let start = ["chats", "start", "--queue=support", "--language=en", "-q"];
+    let chat = out(&run_cli(&node, &start).await);
+    let folder = Path::new(&files).join("chats").join(chat.trim());
+    std::fs::create_dir_all(&folder).unwrap();
+    std::fs::write(folder.join("visitor-1"), "a file").unwrap();
+
+    for copied in [1, 0] {
+        let created = run_cli(&node, &["backup", "create", &manual, "-o", "json"]).await;
+        let created = parse_json(&out(&created));
+        assert_eq!(created["encrypted"], true, "{created}");
+        assert_eq!(created["parts"], 1, "{created}");
+        assert_eq!(created["copiedParts"], copied, "{created}");
+    }
+    let identity = BackupIdentity::read_file(key.as_ref()).unwrap();
+    let reader = BackupReader::open(manual.as_ref(), Some(identity), dir.path()).await;
+    let reader = reader.unwrap();
+    let part = BackupPart::attachment(chat.trim(), "visitor-1", 6).unwrap();
+    let mut content = Vec::new();
+    reader.read_part(&part, &mut content).await.unwrap();
+    assert_eq!(content, b"a file");
+
+    let doctor = ["doctor", "--endpoint", &node.url()];
+    let aged = async { while !err(&meridian(&doctor).await).contains("the newest backup is") {} };
+    let aged = tokio::time::timeout(Duration::from_secs(60), aged);
+    aged.await.expect("doctor shows the backup's age");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_rejects_a_private_key_without_printing_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let key = dir.path().join("key");
+    meridian(&["backup", "keygen", key.to_str().unwrap()]).await;
+    let text = std::fs::read_to_string(&key).unwrap();
+    let private = text.lines().last().unwrap();
+
+    let mut start = Command::new(node_binary());
+    start.args(["--node-id=1", "--data-dir=/dev/null"]);
+    start.env("MERIDIAN_BACKUP_RECIPIENT", private);
+    let printed = err(&support::run(start).await);
+    assert!(printed.contains("is not a public key"), "{printed}");
+    assert!(!printed.contains(private));
 }
