@@ -73,6 +73,7 @@ describe("meridian try", () => {
     await email.getByLabel("Your reply").fill("Order 77");
     await email.getByRole("button", { name: "Reply" }).click();
     await email.getByText("Your reply is in the chat.").waitFor();
+    await inspect(mailbox, "mailbox");
 
     const opened = mailbox.context().waitForEvent("page");
     await email.frameLocator("iframe").getByRole("link", { name: "Continue the chat" }).click();
