@@ -6,7 +6,6 @@ import { after, describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { NETWORK_ERRORS } from "../harness/browser.js";
 import { Office } from "../harness/office.js";
-import { Visitor } from "../harness/shop.js";
 import { eventually } from "../harness/wait.js";
 import { ROUND_TRIP_MS, Regions } from "./regions.js";
 
@@ -18,15 +17,15 @@ const WORST_MAX_MS = 10_000;
 /** Writes are fenced between the loss of a session and its resumption. */
 const expectedErrors = new RegExp(`${NETWORK_ERRORS.source}|status of 409`);
 
-/** One side of the chat. It records its messages and the node that it last sent one to. */
+/** One side of the chat. It records its messages and the node that it last called. */
 class Side {
   sent = [];
 
   /** `view` is a `Desk` or a `Visitor`. */
   constructor(name, view) {
-    Object.assign(this, { name, view });
+    Object.assign(this, { name, view, frame: view.frame ?? view.page });
     view.page.on("request", (request) => {
-      if (request.url().endsWith("/SendMessages")) this.origin = new URL(request.url()).origin;
+      if (request.url().includes("/api/livechat.")) this.origin = new URL(request.url()).origin;
     });
   }
 
@@ -38,7 +37,17 @@ class Side {
   }
 
   readScreen() {
-    return (this.view.frame ?? this.view.page).locator("[role=log] .bubble").allTextContents();
+    return this.frame.locator("[role=log] .bubble").allTextContents();
+  }
+
+  /** Waits until the page uses `home`. The event saves the wait for its next search. */
+  returnTo(home) {
+    return eventually(async () => {
+      if (this.origin === home.origin) return;
+      await this.frame.evaluate(() => dispatchEvent(new Event("online")));
+      await sleep(1000);
+      assert.equal(this.origin, home.origin);
+    });
   }
 
   waitForMessage(text) {
@@ -58,22 +67,6 @@ class Chat {
     await desk.accept(await visitor.say());
     const [{ chatId }] = await office.listChats();
     return Object.assign(new Chat(), { cluster: office.cluster, chatId, agentId, agent, visitor });
-  }
-
-  /** Reloads the pages that still use another node than `home`. */
-  async returnTo(home) {
-    const { agent, visitor } = this;
-    if (agent.origin !== home.origin) {
-      await agent.view.page.goto(`${home.origin}/desk`);
-      await agent.view.waitForPresence("AVAILABLE");
-    }
-    if (visitor.origin !== home.origin) {
-      await visitor.view.page.reload();
-      visitor.view = await Visitor.openWidget(visitor.view.page);
-    }
-
-    await this.exchange();
-    assert.deepEqual([agent.origin, visitor.origin], [home.origin, home.origin]);
   }
 
   sayBoth() {
@@ -98,16 +91,13 @@ class Chat {
   }
 
   /** Checks that each message is stored and shown once, and that the agent has the chat. */
-  async check(newestCount) {
+  async check() {
     const stored = await this.listStored();
     for (const side of [this.agent, this.visitor]) {
       const own = stored.filter((text) => text.startsWith(side.name));
       assert.deepEqual(own, side.sent);
 
-      await eventually(async () => {
-        const shown = await side.readScreen();
-        assert.deepEqual(shown, stored.slice(-Math.max(shown.length, newestCount)));
-      });
+      await eventually(async () => assert.deepEqual(await side.readScreen(), stored));
     }
 
     const { chatId } = this;
@@ -121,10 +111,13 @@ class Chat {
 async function measureOutage(regions, chat, injectFault) {
   const { cluster } = chat;
   const term = await regions.leadFromHome(cluster);
-  await chat.returnTo(regions.home);
+  const sides = [chat.agent, chat.visitor];
+  await Promise.all(sides.map((side) => side.returnTo(regions.home)));
   await chat.exchange();
+
   const status = await cluster.call("AdminService/ClusterStatus");
   assert.equal(status.term, term, "there is no election without a fault");
+  for (const side of sides) assert.equal(side.origin, regions.home.origin, side.name);
 
   // The fault hits these messages before, during or after their commit.
   await chat.sayBoth();
@@ -137,7 +130,7 @@ async function measureOutage(regions, chat, injectFault) {
 
     cluster.prefer(cluster.nodes.find((node) => node !== regions.home));
     await chat.exchange();
-    await chat.check(8);
+    await chat.check();
     return outageMs;
   } finally {
     await repair();
@@ -174,7 +167,7 @@ describe(`three regions, ${ROUND_TRIP_MS} ms apart`, () => {
 
     // The last repair must not bring back a message either.
     await regions.leadFromHome(office.cluster);
-    await chat.check(8);
+    await chat.check();
     const count = chat.agent.sent.length + chat.visitor.sent.length;
     console.log(`${count} messages, none lost or doubled; the agent kept the chat`);
 
