@@ -6,7 +6,7 @@ use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
-use meridian_wan_proxy::{LinkId, LinkShape, LinkSpec, Wan};
+use meridian_wan_proxy::{Cut, LinkId, LinkShape, LinkSpec, Wan};
 use tokio::time::timeout;
 use tonic::Code;
 
@@ -142,6 +142,26 @@ async fn lagging_node_sends_clients_away_and_still_gets_entries() {
     wait_ready(follower).await;
     let listed = list_local_chats(follower).await;
     assert!(!listed.metadata().contains_key("meridian-stale-ms"));
+
+    check_prompt_isolation(&cluster, follower).await;
+}
+
+/// Checks that a node without peers sends its clients away before an election could have ended.
+async fn check_prompt_isolation(cluster: &LinkedCluster, node: &Process) {
+    const WARNING: &str = "no leader with a majority has answered it for ";
+    let logged = node.log().len();
+
+    cluster.wan.cut_where(Cut::Hold, |_| true);
+    wait_until("the node is isolated", async || {
+        node.log()[logged..].contains(WARNING)
+    })
+    .await;
+
+    // The node's own measure is independent of the test's pace. It waits 7 s for an election.
+    let log = node.log();
+    let (_, rest) = log.rsplit_once(WARNING).unwrap();
+    let seconds: u64 = rest.split(' ').next().unwrap().parse().unwrap();
+    assert!(seconds < 7, "{seconds}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -196,6 +196,16 @@ impl RaftGroup {
             .await
     }
 
+    /// Returns true if a majority of the voters responds to this node, with or without a leader.
+    pub async fn reaches_majority(&self) -> bool {
+        let status = self.status();
+        let voters = voter_ids(&status);
+        let excluded = BTreeSet::new();
+        self.check_majority(&status, &voters, &excluded)
+            .await
+            .is_ok()
+    }
+
     /// Checks that a majority of `voters` responds without `excluded`. Pings them, because a
     /// recently heard voter may have failed since.
     async fn check_majority(

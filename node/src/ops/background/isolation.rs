@@ -4,9 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_raft::Timing;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use crate::engine::driver::{Driver, ISOLATED_TIMEOUT};
+
+/// Minimum time for a majority to answer pings. A busy machine may be silent for less.
+const MAJORITY_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 /// Tracks the latest instant at which this replica is known to have had every acknowledged write.
 #[derive(Default)]
@@ -75,8 +78,9 @@ pub fn isolation_rejection_bound(timing: &Timing) -> Duration {
 /// Probes for a leader with a majority. Runs until the node stops.
 ///
 /// After [`Timing::isolated_after`] without one, writes are rejected. Later the streams end too,
-/// because the other nodes then declare these sessions lost. They also end if a leader responds,
-/// but this node lags behind it. Clients are accepted again once the cause is gone.
+/// because the other nodes then declare these sessions lost. Both happen sooner if no majority
+/// responds at all. The streams also end if a leader responds, but this node lags behind it.
+/// Clients are accepted again once the cause is gone.
 pub async fn monitor_isolation(driver: Arc<Driver>, timing: Timing) {
     let isolated_after = timing.isolated_after();
     let leave_after = timing.disconnect_agents_after();
@@ -123,12 +127,14 @@ pub async fn monitor_isolation(driver: Arc<Driver>, timing: Timing) {
         } else {
             // No entry arrives during an election, which is not this node's fault.
             pace_tracker = PaceTracker::default();
+            let is_alone =
+                lifecycle.is_ready() && is_in_minority(&driver, &timing, last_contact).await;
             silence = last_contact.elapsed();
 
-            if silence >= isolated_after {
+            if is_alone || silence >= isolated_after {
                 lifecycle.set_isolated_since(Some(current_at));
             }
-            clients_evicted || silence >= leave_after
+            clients_evicted || is_alone || silence >= leave_after
         };
 
         if is_unfit && lifecycle.is_ready() {
@@ -144,6 +150,28 @@ pub async fn monitor_isolation(driver: Arc<Driver>, timing: Timing) {
             lifecycle.set_ready();
         }
     }
+}
+
+/// Returns true if no majority of the voters responds. No election can help this node then, so its
+/// clients need not wait for one.
+async fn is_in_minority(driver: &Driver, timing: &Timing, last_contact: Instant) -> bool {
+    let Ok(group) = driver.group() else {
+        return false;
+    };
+
+    let earliest = Instant::now() + timing.election_max().max(MAJORITY_TIMEOUT_MIN);
+    let deadline = earliest.max(last_contact + timing.node_lost_after());
+    // The wait must not delay the rejection of writes.
+    if deadline > last_contact + timing.isolated_after() {
+        return false;
+    }
+
+    let reached = async {
+        while !group.reaches_majority().await {
+            sleep(timing.heartbeat()).await;
+        }
+    };
+    timeout_at(deadline, reached).await.is_err()
 }
 
 /// Marks this node as lagging, or clears the mark. A leader never lags, because no other node is
