@@ -14,9 +14,9 @@ use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
-use tonic::Streaming;
 use tonic::codegen::Bytes;
 use tonic::codegen::http::Request;
+use tonic::{Code, Status, Streaming};
 
 use crate::cluster::Process;
 use crate::public::*;
@@ -273,15 +273,36 @@ async fn write_after_end(visitor: &Participant) {
     }
 }
 
-async fn watch_conversation(visitor: &Participant) -> Streaming<ConversationUpdate> {
-    let request = WatchConversationRequest {
-        chat_id: visitor.chat.clone(),
-        after_number: 0,
-    };
+/// Repeats a call while the node is unavailable, as a page does. A limit must never reject it.
+async fn retry_unavailable<T>(call: impl AsyncFn() -> Result<T, Status>) -> T {
+    loop {
+        match call().await {
+            Err(status) if status.code() == Code::Unavailable => sleep(ROUND_PAUSE).await,
+            result => return result.expect("an honest call succeeds"),
+        }
+    }
+}
 
-    let mut client = ConversationServiceClient::new(visitor.channel.clone());
-    let stream = client.watch_conversation(authorize(&visitor.token, request));
-    stream.await.expect("a stream").into_inner()
+async fn watch_conversation(
+    visitor: &Participant,
+    after_number: u32,
+) -> Streaming<ConversationUpdate> {
+    let stream = retry_unavailable(async || {
+        let request = WatchConversationRequest {
+            chat_id: visitor.chat.clone(),
+            after_number,
+        };
+        let mut client = ConversationServiceClient::new(visitor.channel.clone());
+        client
+            .watch_conversation(authorize(&visitor.token, request))
+            .await
+    });
+    stream.await.into_inner()
+}
+
+async fn send_message(sender: &Participant) -> u32 {
+    let request = sender.build_messages(build_texts(1, 100));
+    retry_unavailable(async || sender.send_request(request.clone()).await).await
 }
 
 /// Sends a question and its answer, and waits until the visitor's stream has the answer.
@@ -290,20 +311,21 @@ async fn exchange_messages(
     agent: &Participant,
     updates: &mut Streaming<ConversationUpdate>,
 ) {
-    let question = visitor
-        .send_text(1, 100)
-        .await
-        .expect("the question is stored");
-    let answer = agent.send_text(1, 100).await.expect("the answer is stored");
+    let question = send_message(visitor).await;
+    let answer = send_message(agent).await;
     assert_eq!(answer, question + 1);
 
     loop {
-        let update = updates.message().await.expect("the stream goes on");
-        let entries = update
-            .expect("an update")
-            .messages
-            .unwrap_or_default()
-            .entries;
+        let update = match updates.message().await {
+            // A node ends its streams while it lags.
+            Err(status) if status.code() == Code::Unavailable => {
+                *updates = watch_conversation(visitor, question).await;
+                continue;
+            }
+            update => update.expect("the stream goes on").expect("an update"),
+        };
+
+        let entries = update.messages.unwrap_or_default().entries;
         if entries.iter().any(|entry| entry.number == answer) {
             return;
         }
@@ -318,7 +340,7 @@ async fn chat_honestly(
     duration: Duration,
 ) -> Vec<Duration> {
     const FILE_BYTES: usize = 200_000;
-    let mut updates = watch_conversation(visitor).await;
+    let mut updates = watch_conversation(visitor, 0).await;
     let mut times = Vec::new();
     let mut files = 0;
     let began = Instant::now();
