@@ -45,8 +45,10 @@ const HEADER_BYTES_MAX: usize = 32 << 10;
 const UNSENT_BYTES_MAX: usize = 64 << 10;
 /// Interval and timeout of HTTP/2 keep-alive pings.
 const PING: Duration = Duration::from_secs(10);
-/// The method whose client stops reading while it uploads to a store.
+/// The method that streams the state of a backup.
 const BACKUP: &str = "/livechat.v1.AdminService/Backup";
+/// The method whose client stops reading while it uploads to a store.
+const READ_BACKUP_PART: &str = "/livechat.v1.AdminService/ReadBackupPart";
 /// Time for the client of a backup to take the next chunk.
 const BACKUP_SEND_TIMEOUT: Duration = Duration::from_secs(600);
 /// Maximum size of an error's message in a header. Errors may quote the request.
@@ -148,7 +150,7 @@ where
     };
 
     let timeout = match request.uri().path() {
-        BACKUP => BACKUP_SEND_TIMEOUT,
+        BACKUP | READ_BACKUP_PART => BACKUP_SEND_TIMEOUT,
         _ => SEND_TIMEOUT,
     };
     let exchange = limits
