@@ -32,6 +32,7 @@ impl State {
     pub(crate) fn block_visitor(&mut self, new: &NewBlock, actor: &str) -> Result<Answer, Reject> {
         if let Some((agent, epoch)) = &new.agent {
             self.check_may_block(agent, *epoch, &new.chat)?;
+            self.check_may_replace_block(&new.chat, actor)?;
         }
         if self.blocks.len() >= BLOCKS_MAX && !self.blocks.contains_key(&new.chat) {
             return Err(Reject::Full {
@@ -93,6 +94,16 @@ impl State {
         }
         Err(Reject::Conflict(format!(
             "chat '{id}' is not with agent '{agent}'; ask a supervisor to block its visitor"
+        )))
+    }
+
+    /// Rejects an agent's change to another person's block. The agent could then shorten or end it.
+    fn check_may_replace_block(&self, id: &ChatId, actor: &str) -> Result<(), Reject> {
+        if self.blocks.get(id).is_none_or(|block| block.by == actor) {
+            return Ok(());
+        }
+        Err(Reject::Conflict(format!(
+            "the visitor of chat '{id}' is already blocked; ask a supervisor to change the block"
         )))
     }
 

@@ -98,6 +98,22 @@ async fn an_agent_blocks_a_browser_and_its_address_but_no_customer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_agent_cannot_replace_the_block_of_another_person() {
+    let site = Website::start(&[BEHIND_PROXY]).await;
+    let mut anna = site.fixture.log_in("anna").await;
+    let chat = start_chat(&mut site.open_browser_at(1), json!({})).await;
+    anna.accept_offer(&site.fixture).await;
+    site.operate(BLOCK, about(&chat, json!({}))).await;
+    let desk = site
+        .fixture
+        .json_caller("agent", json!({"staff": anna.to_staff()}));
+
+    let shorter = about(&chat, json!({"duration": "60s"}));
+    assert_eq!(desk.call_rejected(BLOCK, shorter).await, "CONFLICT");
+    site.fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_block_of_an_archived_chat_ends_with_its_time_or_an_erasure() {
     let site = Website::start(&[BEHIND_PROXY]).await;
     let mut eve = site.sign_in(&site.open_browser_at(1), json!({"sub": "eve"}));
