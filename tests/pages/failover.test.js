@@ -263,7 +263,7 @@ describe("pages that change their node", () => {
 
   it("forgets the origin of a removed node", async (test) => {
     if (office.cluster.nodes.includes(eu)) await office.cluster.kill(eu);
-    await office.cluster.run("cluster", "members", "remove", `${eu.id}`, "--yes");
+    await office.cluster.run("cluster", "members", "delete", `${eu.id}`, "--yes");
     const page = await openPage(test, office.browser);
 
     await eventually(async () => {
