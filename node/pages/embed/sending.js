@@ -46,7 +46,7 @@ export const isStranded = ({ error }) =>
 /** @param {Unsent} unsent @returns {Message} */
 const toMessage = ({ message, file }) => ({ text: message.text, file });
 
-/** Puts messages back into the field. @param {Message[]} messages */
+/** @param {Message[]} messages */
 function returnToDraft(messages) {
   const texts = messages.flatMap(({ text }) => text || []);
   draft.text.value = [...texts, draft.text.value].join("\n").trim();

@@ -19,7 +19,6 @@ export const isMine = ({ author }) => author?.role === "AUTHOR_ROLE_VISITOR";
 /** @param {Api.VisitorChat} [chat] */
 export const isRunning = (chat) => !!chat?.phase && chat.phase !== "CHAT_PHASE_CLOSED";
 
-/** One chat of the thread. */
 export class ThreadChat {
   /** The last number that this page has shown to the visitor. */
   readNumber = signal(0);
@@ -174,7 +173,7 @@ function updateChat(info) {
   return known;
 }
 
-/** Appends a chat to the thread. @param {Api.VisitorChat} info */
+/** @param {Api.VisitorChat} info */
 export function addChat(info) {
   const added = updateChat(info);
   thread.value = [...thread.value.filter((item) => item !== added), added];

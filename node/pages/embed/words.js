@@ -32,7 +32,6 @@ export const t = await loadWords("embed", (key) =>
 
 export const findGreeting = () => pickText(panel.value?.greetings ?? [], textLanguages);
 
-/** Formats a day of the week with its date and time. */
 export const dates = new Intl.DateTimeFormat(locale, {
   weekday: "short",
   day: "numeric",

@@ -148,7 +148,7 @@ export async function retry(action, onRetry) {
   }
 }
 
-/** Yields server-sent events. @param {Response} response */
+/** @param {Response} response */
 async function* readEvents(response) {
   const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
   for (let rest = "", chunk; (chunk = (await reader?.read())?.value);) {

@@ -168,7 +168,7 @@ const RENDERERS = {
     text && details({ class: "quote" }, summary({}, t("quotedText")), h(Text, { text, t })),
 };
 
-/** Renders the inside of a message's bubble. @param {Content} content @param {Context} context */
+/** @param {Content} content @param {Context} context */
 export function renderContent(content, context) {
   if (content.removed) return p({ class: "text" }, context.t("removed"));
   return Object.values(RENDERERS).map((render) => render(content, context));

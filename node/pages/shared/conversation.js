@@ -160,7 +160,6 @@ export class Conversation {
     return `${API}/attachments?${new URLSearchParams(query)}`;
   }
 
-  /** Marks all public entries as read. */
   markRead() {
     const number = this.messages.last;
     if (number <= this.#readNumber) return;

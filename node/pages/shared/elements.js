@@ -1,4 +1,4 @@
-// Typed element functions, as in `tags.p({ class: "soft" }, "Hello")`, and small interface parts.
+// Typed element functions, such as `tags.p`, icons and the chime.
 import { h } from "preact";
 
 /** @import { ComponentChildren, JSX, VNode } from "preact" */

@@ -1,4 +1,4 @@
-// Converts between the API's times and milliseconds, which the pages compute with.
+// Converts between the API's times and milliseconds.
 
 /** Returns milliseconds since 1970; 0 if unset. @param {Api.Timestamp | undefined} timestamp */
 export function parseTimestamp(timestamp) {

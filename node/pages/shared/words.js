@@ -68,7 +68,7 @@ export async function loadWords(page, findReplacement) {
   };
 }
 
-/** Formats a time of day. @param {number} ms @param {string} [timeZone] */
+/** @param {number} ms @param {string} [timeZone] */
 export function formatTime(ms, timeZone) {
   return new Date(ms).toLocaleTimeString(locale, { timeStyle: "short", timeZone });
 }
