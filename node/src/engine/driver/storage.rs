@@ -111,7 +111,12 @@ impl Driver {
             }
             _ => return Ok(StorageCharge::default()),
         };
-        if self.state().requests().find(actor, &request.id).is_some() {
+        let earlier = self
+            .state()
+            .requests()
+            .find(actor, &request.id)
+            .map(|r| r.digest);
+        if earlier == Some(request.digest) {
             return Ok(StorageCharge::default());
         }
 
