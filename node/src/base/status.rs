@@ -12,6 +12,8 @@ use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
 const DOMAIN: &str = "meridian";
+/// The subject of the limit that a nearly full disk causes.
+pub(crate) const DISK_SUBJECT: &str = "disk";
 
 /// The machine-readable reason in `google.rpc.ErrorInfo`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -310,6 +312,12 @@ pub(crate) fn limit_exceeded(subject: &str, message: &str) -> Status {
         d.add_quota_failure_violation(subject, message);
         d.set_retry_info(Some(Duration::from_secs(60)));
     })
+}
+
+/// Returns true if an error says that a disk is nearly full.
+pub(crate) fn is_disk_low(status: &Status) -> bool {
+    let failure = status.get_details_quota_failure();
+    failure.is_some_and(|failure| failure.violations.iter().any(|v| v.subject == DISK_SUBJECT))
 }
 
 /// Returns a STARTING error for a request that needs data this node lacks so far.

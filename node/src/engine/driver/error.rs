@@ -5,7 +5,7 @@ use meridian_routing::model::effect::Reject;
 use tonic::Status;
 
 use crate::base::status::{
-    StatusReason, conflict, limit_exceeded, reject_status, status_with_reason,
+    DISK_SUBJECT, StatusReason, conflict, limit_exceeded, reject_status, status_with_reason,
 };
 use crate::engine::local_replica::ReplicaError;
 use crate::engine::storage_budget::StorageRefusal;
@@ -79,6 +79,9 @@ impl From<WriteError> for Status {
     fn from(error: WriteError) -> Self {
         let reason = match &error {
             WriteError::Rejected(reject) => return reject_status(reject),
+            WriteError::Storage(StorageRefusal::DiskLow) => {
+                return limit_exceeded(DISK_SUBJECT, &error.to_string());
+            }
             WriteError::Storage(_) => return limit_exceeded("storage", &error.to_string()),
             WriteError::Busy => StatusReason::Overloaded,
             WriteError::NoLeader(_) => StatusReason::NoLeader,

@@ -19,7 +19,9 @@ use super::{EmailCaller, EmailHandler};
 use crate::api::services::format_actor;
 use crate::base::address::normalize_address;
 use crate::base::identity::join_contact_id;
-use crate::base::status::{StatusReason, conflict, invalid, overloaded, status_with_reason};
+use crate::base::status::{
+    StatusReason, conflict, invalid, is_disk_low, overloaded, status_with_reason,
+};
 use crate::engine::convert::command::RequestKey;
 use crate::engine::grants::UploadScope;
 use crate::engine::prepare::prepare_command;
@@ -250,6 +252,8 @@ impl EmailHandler {
             .await
         {
             Ok(stored) => Ok(Some(stored)),
+            // The mail server retries, so a full disk loses no file.
+            Err(status) if is_disk_low(&status) => Err(status),
             Err(status) if status.code() == Code::ResourceExhausted => Ok(None),
             Err(status) if status.get_details_retry_info().is_some() => Err(status),
             Err(_) => Ok(None),
