@@ -259,6 +259,26 @@ fn thinning_spares_manual_backups_other_lineages_and_the_last_complete_one() {
     assert_eq!(days, [2, 90]);
 }
 
+#[test]
+fn an_empty_new_cluster_spares_the_last_backup_of_its_predecessor() {
+    let mut kept = vec![
+        stored_at(DAY_MS, BackupKind::Scheduled),
+        stored_at(2 * DAY_MS, BackupKind::Scheduled),
+    ];
+    let last = kept[1].clone();
+
+    for day in 40..=70 {
+        let mut empty = stored_at(day * DAY_MS, BackupKind::Scheduled);
+        let id = empty.id.as_mut().unwrap();
+        id.lineage = "bbbb".into();
+        id.log_index = 4;
+        kept.push(empty);
+
+        thin(&mut kept);
+        assert_eq!(kept[0] == last, day < 70, "day {day}");
+    }
+}
+
 #[tokio::test]
 async fn a_cluster_time_far_ahead_expires_nothing() {
     let f = StoreFixture::new().await;

@@ -36,6 +36,7 @@ pub(crate) fn select_obsolete(
     keep_ms: i64,
 ) -> Vec<&StoredBackup> {
     let newest_complete = backups.iter().rfind(|b| b.kind != BackupKind::Partial);
+    let spared = [newest_complete, find_predecessor(backups, now_ms, keep_ms)];
 
     let mut periods = BTreeSet::new();
     let mut obsolete = Vec::new();
@@ -48,11 +49,31 @@ pub(crate) fn select_obsolete(
         let is_last_of_period = periods.insert((lineage, backup.kind, period_ms, period));
 
         let is_wanted = age_ms < HOUR_MS || backup.kind == BackupKind::Manual || is_last_of_period;
-        if Some(backup) != newest_complete && (age_ms >= keep_ms || !is_wanted) {
+        if !spared.contains(&Some(backup)) && (age_ms >= keep_ms || !is_wanted) {
             obsolete.push(backup);
         }
     }
     obsolete
+}
+
+/// Returns the last complete backup of an earlier cluster whose log was longer than the current
+/// one's. The current cluster may be an empty one that was started by mistake, so that backup stays
+/// until the current cluster's own backups expire.
+fn find_predecessor(backups: &[StoredBackup], now_ms: i64, keep_ms: i64) -> Option<&StoredBackup> {
+    let current = backups.last()?.id.as_ref()?;
+    let oldest_own = backups.iter().find(|backup| {
+        let id = backup.id.as_ref();
+        id.is_some_and(|id| id.lineage == current.lineage)
+    })?;
+    if now_ms - oldest_own.taken_ms() >= keep_ms {
+        return None;
+    }
+
+    let mut complete = backups.iter().filter(|b| b.kind != BackupKind::Partial);
+    complete.rfind(|backup| {
+        let id = backup.id.as_ref();
+        id.is_some_and(|id| id.lineage != current.lineage && id.log_index > current.log_index)
+    })
 }
 
 impl BackupStore {
