@@ -46,7 +46,7 @@ pub async fn run(
     let omitted = command.update_record(&mut deployment.record)?;
 
     checks::check_omitted(output, &deployment, &omitted).await?;
-    attachments::check_stores(command).await?;
+    attachments::check_stores(command, &deployment.record).await?;
     let servers = checks::check_servers(output, &mut deployment.record).await?;
     let package = package::choose_package(command.package.as_deref(), &servers)?;
 

@@ -108,8 +108,30 @@ impl DeployCommand {
         Ok(omitted)
     }
 
+    /// Lists the S3 stores that get this run's credentials, with their flags. A node has one set of
+    /// credentials, so naming one store also replaces those of the other.
+    pub(super) fn list_affected_stores<'a>(
+        &'a self,
+        record: &'a DeploymentRecord,
+    ) -> Vec<(&'static str, &'a str)> {
+        let mut stores = self.list_stores();
+        if stores.is_empty() {
+            return stores;
+        }
+
+        for (flag, variable) in [("--attachments", ATTACHMENTS), ("--backup-to", BACKUP_TO)] {
+            if let Some(store) = record.find_setting(variable)
+                && store.starts_with("s3://")
+                && !stores.contains(&(flag, store))
+            {
+                stores.push((flag, store));
+            }
+        }
+        stores
+    }
+
     /// Lists the S3 stores among the arguments, with their flags.
-    pub(super) fn list_stores(&self) -> Vec<(&'static str, &str)> {
+    fn list_stores(&self) -> Vec<(&'static str, &str)> {
         let stores = [
             ("--attachments", self.attachments.as_deref()),
             ("--backup-to", self.backup_to.as_deref()),

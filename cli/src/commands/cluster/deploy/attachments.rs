@@ -8,6 +8,7 @@ use meridian_blob_store::BlobStore;
 use super::DeployCommand;
 use super::error::DeployError;
 use super::node_env::LOCAL_ATTACHMENTS;
+use super::record::DeploymentRecord;
 use super::ssh::{RemoteScript, SshTarget};
 use crate::error::CliError;
 
@@ -25,12 +26,15 @@ const DELETE: RemoteScript = RemoteScript {
     text: r#"rm -r "$1""#,
 };
 
-/// Checks that the credentials can write to the stores on the command line, and delete there.
+/// Checks that the credentials can write to the stores that will get them, and delete there.
 ///
 /// # Errors
 /// Fails if the credentials are missing or temporary, or if a store rejects them.
-pub async fn check_stores(command: &DeployCommand) -> Result<(), DeployError> {
-    for (flag, location) in command.list_stores() {
+pub async fn check_stores(
+    command: &DeployCommand,
+    record: &DeploymentRecord,
+) -> Result<(), DeployError> {
+    for (flag, location) in command.list_affected_stores(record) {
         if std::env::var_os("AWS_SESSION_TOKEN").is_some_and(|token| !token.is_empty()) {
             return Err(DeployError::TemporaryCredentials);
         }

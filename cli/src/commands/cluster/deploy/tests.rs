@@ -241,3 +241,16 @@ fn starter_team_serves_the_websites() {
     assert_eq!(team.agents[0].name, "Ana");
     assert_eq!(team.agents[0].queues, widget.queues);
 }
+
+#[test]
+fn new_credentials_are_checked_against_the_recorded_store_too() {
+    let record = record_of(&format!("{SINGLE} --attachments s3://a/b"));
+    let plain = DeployLine::parse_from(["deploy"]).command;
+    let backups = DeployLine::parse_from(["deploy", "--backup-to", "s3://c/d"]).command;
+
+    assert!(plain.list_affected_stores(&record).is_empty());
+    assert_eq!(
+        backups.list_affected_stores(&record),
+        [("--backup-to", "s3://c/d"), ("--attachments", "s3://a/b")]
+    );
+}
