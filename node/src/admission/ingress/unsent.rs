@@ -162,7 +162,7 @@ impl SendLedger {
         while self.bytes > UNSENT_BYTES_MAX
             && let Some((address, turn)) = self.choose_victim()
         {
-            metrics::observe_rejection("response", "node");
+            metrics::observe_rejection("response", "displaced");
             self.cancel_response(address, turn);
         }
     }

@@ -148,7 +148,7 @@ const REJECTIONS: [(&str, &str); 19] = [
     ("message", "rate_limit"),
     ("message", "node"),
     ("message", "slow"),
-    ("response", "node"),
+    ("response", "displaced"),
     ("response", "slow"),
 ];
 
