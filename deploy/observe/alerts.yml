@@ -260,3 +260,11 @@ groups:
         annotations:
           summary: "No complete backup for {{ $value | humanizeDuration }}"
           runbook_url: docs/operate/runbooks/backup-overdue.md
+
+      - alert: MeridianBackupFailing
+        expr: max by (meridian_cluster) (max_over_time(meridian_backup_failures[20m])) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The store of the backups keeps failing"
+          runbook_url: docs/operate/runbooks/backup-failing.md

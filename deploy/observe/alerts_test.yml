@@ -432,3 +432,17 @@ tests:
             exp_annotations:
               summary: No complete backup for 1h 2m 0s
               runbook_url: docs/operate/runbooks/backup-overdue.md
+
+  - interval: 1m
+    input_series:
+      - {series: 'meridian_backup_failures{meridian_cluster="c", meridian_node="1"}', values: '1x30 0 1x40'}
+      - {series: 'meridian_backup_failures{meridian_cluster="brief", meridian_node="1"}', values: '1x15 0x55'}
+    alert_rule_test:
+      - {alertname: MeridianBackupFailing, eval_time: 59m}
+      - alertname: MeridianBackupFailing
+        eval_time: 61m
+        exp_alerts:
+          - exp_labels: {severity: warning, meridian_cluster: c}
+            exp_annotations:
+              summary: The store of the backups keeps failing
+              runbook_url: docs/operate/runbooks/backup-failing.md

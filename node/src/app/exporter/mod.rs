@@ -181,6 +181,13 @@ fn register_backup_age(meter: &Meter, driver: &Arc<Driver>, schedule: Arc<Backup
     let info = ("meridian_backup_interval", "s", about);
     register_gauge(meter, driver, info, move |_, emit| emit(interval, &[]));
 
+    let about = "Current failures of this node to write, thin or update backups.";
+    let info = ("meridian_backup_failures", "{failure}", about);
+    let observed = schedule.clone();
+    register_gauge(meter, driver, info, move |_, emit| {
+        emit(observed.report_status().failures.len() as f64, &[]);
+    });
+
     let about = "Age of the newest complete backup. Without one, the time since the node started.";
     let info = ("meridian_backup_age", "s", about);
     register_gauge(meter, driver, info, move |_, emit| {
