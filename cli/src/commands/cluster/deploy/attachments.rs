@@ -18,8 +18,10 @@ const PROBE_KEY: &str = "deploy-probe";
 const PACK: RemoteScript = RemoteScript {
     action: "read the attachments",
     text: r#"cd "$1"
-find . -path './chats/*' -type f -newermt "@$2" -printf '%P\0' |
-  tar -c --null --ignore-failed-read -T - || [ $? = 1 ]"#,
+list=$(mktemp)
+trap 'rm -f "$list"' EXIT
+find . -path './chats/*' -type f -newermt "@$2" -printf '%P\0' >"$list"
+tar -c --null -T "$list" || [ $? = 1 ]"#,
 };
 const DELETE: RemoteScript = RemoteScript {
     action: "delete the moved attachments",
