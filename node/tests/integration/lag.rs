@@ -178,3 +178,25 @@ async fn default_timing_replaces_a_frozen_leader_across_continents() {
     assert!(outage < Duration::from_secs(10), "{outage:?}");
     assert_eq!(list_local_chats(follower).await.get_ref().chats.len(), 2);
 }
+
+/// A new leader commits a blank entry, which no command follows in an idle cluster.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn idle_nodes_do_not_lag_after_an_election() {
+    let cluster = LinkedCluster::start(0).await;
+    let (leader, follower) = cluster.find_roles().await;
+    leader.signal("KILL");
+    wait_until("another node leads", async || {
+        let status = follower.status().await;
+        status.is_some_and(|status| ![0, leader.id].contains(&status.leader_id))
+    })
+    .await;
+
+    // A node counts as lagging after about three seconds.
+    let elected_at = Instant::now();
+    while elected_at.elapsed() < Duration::from_secs(6) {
+        for node in cluster.nodes.iter().filter(|node| node.id != leader.id) {
+            assert!(!fetch_not_ready_reason(node).await.contains("lags behind"));
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}

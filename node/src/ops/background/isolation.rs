@@ -86,7 +86,6 @@ pub async fn monitor_isolation(driver: Arc<Driver>, timing: Timing) {
     let leave_after = timing.disconnect_agents_after();
     let interval = probe_interval(isolated_after);
     let lifecycle = driver.lifecycle();
-    let progress = driver.progress();
 
     let mut last_contact = Instant::now();
     let mut freshness = Freshness::default();
@@ -109,7 +108,10 @@ pub async fn monitor_isolation(driver: Arc<Driver>, timing: Timing) {
         let left = due.map_or(interval, |due| due.saturating_duration_since(probed_at));
         let probe_timeout = left.clamp(interval, isolated_after / 2);
         let confirmed = timeout(probe_timeout, driver.confirm_leader()).await;
-        let applied = progress.borrow().index;
+        // The index of the last command would omit a new leader's blank entry.
+        let applied = driver
+            .group()
+            .map_or(0, |group| *group.watch_applied().borrow());
         // If no probe ever succeeded, the state may be as old as its last command.
         let current_at = freshness
             .as_of(applied)
