@@ -264,7 +264,8 @@ describe("pages that change their node", () => {
   it("forgets the origin of a removed node", async (test) => {
     if (office.cluster.nodes.includes(eu)) await office.cluster.kill(eu);
     await office.cluster.run("cluster", "members", "delete", `${eu.id}`, "--yes");
-    const page = await openPage(test, office.browser);
+    // A page that loads before the list changes still probes the dead node.
+    const page = await openPage(test, office.browser, faulty);
 
     await eventually(async () => {
       await page.goto(`${us.origin}/wall`);
