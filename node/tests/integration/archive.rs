@@ -393,7 +393,7 @@ async fn damaged_files_are_repaired_from_other_nodes() {
         [] as [PathBuf; 0]
     );
 
-    // The scrub of a start finds a missing file that nobody reads.
+    // The scrub at startup finds a missing file without any read.
     nodes[1].kill();
     let names = archive_names(dir, 2);
     std::fs::remove_dir_all(dir.join("2/archive")).expect("the archive is removed");

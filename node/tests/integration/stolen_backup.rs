@@ -64,12 +64,12 @@ async fn a_backup_verifies_visitors_tokens_and_signs_none() {
     let dir = tempfile::tempdir().unwrap();
     let mut live = start_cluster(dir.path()).await;
     apply_anna_config(&live).await;
-    let nobody = &Value::Null;
+    let no_token = &Value::Null;
     let start = json!({"requestId": REQUEST_ID, "queueId": "support"});
-    let started = call(&live[0], nobody, "VisitorService/StartChat", &start).await;
+    let started = call(&live[0], no_token, "VisitorService/StartChat", &start).await;
     let chat = &json!({"chatId": started["chat"]["chatId"]});
-    let issued = call(&live[0], nobody, "VisitorService/IssueToken", chat).await;
-    let link = call(&live[0], nobody, "FileService/CreateTranscriptLink", chat).await;
+    let issued = call(&live[0], no_token, "VisitorService/IssueToken", chat).await;
+    let link = call(&live[0], no_token, "FileService/CreateTranscriptLink", chat).await;
 
     let backup = dir.path().join("stolen.backup");
     let head = download_backup(&live[0], None, &backup).await;
@@ -81,7 +81,7 @@ async fn a_backup_verifies_visitors_tokens_and_signs_none() {
     // A thief restores the backup, and lets that cluster sign.
     let from = backup.display().to_string();
     let (mut restored, _) = restore_and_start(dir.path(), 11, &["restore", "--from", &from]);
-    let forged = call(&restored, nobody, "VisitorService/IssueToken", chat).await;
+    let forged = call(&restored, no_token, "VisitorService/IssueToken", chat).await;
     require_auth(&mut restored);
     require_auth(&mut live[2]);
 
@@ -109,7 +109,7 @@ async fn a_backup_verifies_visitors_tokens_and_signs_none() {
     restored.arguments.pop();
     restored.restart();
     let revoke = json!({"requestId": "revoke"});
-    call(&restored, nobody, "AccessService/RevokeTokens", &revoke).await;
+    call(&restored, no_token, "AccessService/RevokeTokens", &revoke).await;
     require_auth(&mut restored);
     assert_eq!(read(&restored, &issued).await, "unauthenticated");
 }

@@ -57,7 +57,7 @@ pub struct RevokedSessions {
     pub before_index: u64,
     /// The time of `before_index`, for the tokens of an identity provider.
     pub before: Millis,
-    /// The ids of later sessions that have signed out.
+    /// The ids of sessions that began at or after `before_index` and ended by a sign-out.
     pub signed_out: BTreeSet<String>,
     /// Time of the last revocation.
     pub changed: Millis,

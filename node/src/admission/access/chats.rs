@@ -181,7 +181,7 @@ impl ChatCaller {
         action: &str,
         occasion: &str,
     ) -> Result<(), Status> {
-        // Without authentication, a record could name nobody.
+        // An unauthenticated caller has no name for the audit record.
         if self.principal.name.is_empty() {
             return Ok(());
         }
@@ -323,7 +323,7 @@ fn holds_chat(state: &State, chat: &Chat, agent: &AgentId) -> bool {
     holds(chat) || chat.parked_by() == Some(agent) || state.assists_of(&chat.id).any(holds)
 }
 
-/// Returns true if an agent answered a chat last, and nobody has transferred or moved it since.
+/// Returns true if the agent was the chat's last owner, with no transfer or move since.
 fn is_last_owner(chat: &Chat, agent: &AgentId) -> bool {
     let mut events = chat.events.iter().rev();
     let is_kept = events.find_map(|event| match event.kind {

@@ -194,7 +194,7 @@ fn split_parts<'a>(body: &'a [u8], boundary: &str) -> Vec<&'a [u8]> {
         start = Some(end);
     }
 
-    // The email was cut off before its last boundary.
+    // A truncated email lacks its closing boundary.
     parts.extend(start.map(|start| &body[start..]));
     parts
 }
