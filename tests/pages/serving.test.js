@@ -7,6 +7,7 @@ import { buffer } from "node:stream/consumers";
 import { describe, it } from "node:test";
 import { connect } from "node:tls";
 import { openPage } from "./harness/browser.js";
+import { Forwarder } from "./harness/forwarder.js";
 import { Office } from "./harness/office.js";
 import { eventually } from "./harness/wait.js";
 
@@ -81,6 +82,23 @@ describe("a node's web server", () => {
     ]) {
       assert.match((await readLauncher(widget, origin)).message, reason);
     }
+  });
+
+  it("does not ask a browser for a certificate, which would make it reconnect", async (test) => {
+    let connections = 0;
+    const network = await Forwarder.start(() => {
+      connections++;
+      return office.cluster.nodes[0].port;
+    });
+    test.after(() => network.stop());
+    const page = await openPage(test, office.browser);
+    await page.goto(office.website.serve("<title>Shop</title>"));
+
+    const options = { mode: "no-cors", credentials: "include" };
+    const request = [`https://chat.test:${network.port}/widget.js`, options];
+    await page.evaluate(async (request) => (await fetch(...request)).text(), request);
+
+    assert.equal(connections, 1);
   });
 
   it("lets exactly those websites frame the widget that get its button", async (test) => {

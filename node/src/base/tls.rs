@@ -15,8 +15,7 @@ use meridian_runtime::blocking::spawn_blocking;
 use meridian_runtime::log_throttle::LogThrottle;
 use meridian_tls::challenge::challenged_host;
 use meridian_tls::config::{
-    add_public_certificates, check_node_certificate, client_config, server_config,
-    web_server_config,
+    ClientPortConfigs, check_node_certificate, client_config, server_config,
 };
 use meridian_tls::dial::{Dialler, HandshakeError, describe_handshake_error};
 use meridian_tls::files::Pem;
@@ -97,7 +96,7 @@ struct TlsConfigs {
     /// The file contents, for detecting changes.
     files: NodePemFiles<Pem>,
     peers: Arc<ServerConfig>,
-    clients: Arc<ServerConfig>,
+    clients: ClientPortConfigs,
     metrics: Arc<ServerConfig>,
     outgoing: Arc<ClientConfig>,
     own: Validity,
@@ -250,7 +249,7 @@ impl Tls {
         let in_use = self.configs();
         let config = match listener {
             ListenerKind::Peers => &in_use.peers,
-            ListenerKind::Clients => &in_use.clients,
+            ListenerKind::Clients => in_use.clients.select(&start.client_hello()),
             ListenerKind::Metrics => &in_use.metrics,
         };
         start.into_stream(config.clone()).await.map(Some)
@@ -382,8 +381,12 @@ impl TlsConfigs {
         let (ca, (cert, key)) = (&files.ca, &files.own);
         let (roots, own) = (ca.root_store()?, cert.with_key(key)?);
         check_node_certificate(cert, &own, &roots, owner)?;
-        let mut clients = web_server_config(own.clone(), roots.clone(), require_client_certs)?;
-        add_public_certificates(&mut clients, own.clone(), shown.clone(), &roots);
+        let clients = ClientPortConfigs::new(
+            own.clone(),
+            shown.clone(),
+            roots.clone(),
+            require_client_certs,
+        )?;
         let mut public = None;
         if let Some((cert, key)) = &files.public {
             public = Some(Validity::new(&cert.certificate_infos()?, &[]));

@@ -5,7 +5,10 @@ use std::sync::Arc;
 use rustls::client::danger::ServerCertVerifier as _;
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::pki_types::UnixTime;
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{
+    ClientHello, NoServerSessionStorage, ResolvesServerCert, WebPkiClientVerifier,
+};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion};
@@ -31,58 +34,109 @@ pub fn server_config(
     required: bool,
     protocols: &[&str],
 ) -> Result<Arc<ServerConfig>, TlsError> {
-    build_server_config(own, roots, required, protocols, &[&TLS13])
+    let certificate = Arc::new(SingleCertAndKey::from(own));
+    let verifier = build_client_verifier(roots, required)?;
+
+    build_server_config(certificate, verifier, protocols, &[&TLS13])
 }
 
-/// Builds the server configuration of the client port, which browsers and proxies also use.
+/// The server configurations of the client port, which browsers and proxies also use.
 ///
-/// It adds HTTP/1.1 and TLS 1.2, because nginx before 1.23.4 offers nothing newer by default.
+/// They add HTTP/1.1 and TLS 1.2, because nginx before 1.23.4 offers nothing newer by default.
 /// rustls limits TLS 1.2 to forward secrecy and authenticated encryption.
+pub struct ClientPortConfigs {
+    browsers: Arc<ServerConfig>,
+    programs: Arc<ServerConfig>,
+}
+
+impl ClientPortConfigs {
+    /// Builds the configurations. Client certificates must chain to `roots`.
+    ///
+    /// A client gets one of `public` if it requests that host name and announces no cluster CA.
+    /// Others get `own`.
+    ///
+    /// Browsers are asked for a certificate only if one is `required`. The question makes Chromium
+    /// close its connections to the host, which can fail the other requests of a page.
+    ///
+    /// # Errors
+    /// [`TlsError::Library`].
+    pub fn new(
+        own: Arc<CertifiedKey>,
+        public: Arc<PublicCertificates>,
+        roots: Arc<RootCertStore>,
+        required: bool,
+    ) -> Result<Self, TlsError> {
+        let selector = Arc::new(CertificateSelector::new(own, public, &roots));
+        let for_programs = build_client_verifier(roots, required)?;
+        let for_browsers = if required {
+            for_programs.clone()
+        } else {
+            WebPkiClientVerifier::no_client_auth()
+        };
+
+        Ok(Self {
+            browsers: build_web_config(selector.clone(), for_browsers)?,
+            programs: build_web_config(selector, for_programs)?,
+        })
+    }
+
+    /// Returns the configuration for the client that sent `hello`.
+    pub fn select(&self, hello: &ClientHello<'_>) -> &Arc<ServerConfig> {
+        if is_browser(hello) {
+            &self.browsers
+        } else {
+            &self.programs
+        }
+    }
+}
+
+/// Recognises Chromium and Safari. They offer HTTP/1.1 and a reserved cipher suite (RFC 8701).
 ///
-/// # Errors
-/// [`TlsError::Library`].
-pub fn web_server_config(
-    own: Arc<CertifiedKey>,
+/// A program that imitates them only loses the use of its certificate.
+fn is_browser(hello: &ClientHello<'_>) -> bool {
+    let mut protocols = hello.alpn().into_iter().flatten();
+    let mut suites = hello.cipher_suites().iter().map(|suite| u16::from(*suite));
+
+    protocols.any(|name| name == b"http/1.1") && suites.any(|suite| suite & 0x0f0f == 0x0a0a)
+}
+
+fn build_web_config(
+    selector: Arc<CertificateSelector>,
+    verifier: Arc<dyn ClientCertVerifier>,
+) -> Result<Arc<ServerConfig>, TlsError> {
+    build_server_config(selector, verifier, &["h2", "http/1.1"], &[&TLS13, &TLS12])
+}
+
+fn build_client_verifier(
     roots: Arc<RootCertStore>,
     required: bool,
-) -> Result<Arc<ServerConfig>, TlsError> {
-    build_server_config(own, roots, required, &["h2", "http/1.1"], &[&TLS13, &TLS12])
+) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
+    let mut verifier = WebPkiClientVerifier::builder_with_provider(roots, provider());
+    if !required {
+        verifier = verifier.allow_unauthenticated();
+    }
+
+    verifier.build().map_err(library_error)
 }
 
 fn build_server_config(
-    own: Arc<CertifiedKey>,
-    roots: Arc<RootCertStore>,
-    required: bool,
+    certificates: Arc<dyn ResolvesServerCert>,
+    verifier: Arc<dyn ClientCertVerifier>,
     protocols: &[&str],
     versions: &[&'static SupportedProtocolVersion],
 ) -> Result<Arc<ServerConfig>, TlsError> {
-    let mut clients = WebPkiClientVerifier::builder_with_provider(roots, provider());
-    if !required {
-        clients = clients.allow_unauthenticated();
-    }
     let mut config = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(versions)
         .map_err(library_error)?
-        .with_client_cert_verifier(clients.build().map_err(library_error)?)
-        .with_cert_resolver(Arc::new(SingleCertAndKey::from(own)));
+        .with_client_cert_verifier(verifier)
+        .with_cert_resolver(certificates);
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     // The extended master secret binds a TLS 1.2 session to its handshake (RFC 7627).
     config.require_ems = true;
     config.alpn_protocols = protocols.iter().map(|name| (*name).into()).collect();
-    Ok(Arc::new(config))
-}
 
-/// Presents one of `public` to clients that request its host name and do not announce a cluster CA.
-/// Client verification is unchanged.
-pub fn add_public_certificates(
-    config: &mut Arc<ServerConfig>,
-    own: Arc<CertifiedKey>,
-    public: Arc<PublicCertificates>,
-    roots: &RootCertStore,
-) {
-    let both = CertificateSelector::new(own, public, roots);
-    Arc::make_mut(config).cert_resolver = Arc::new(both);
+    Ok(Arc::new(config))
 }
 
 /// Builds an HTTP/2 client configuration that trusts `roots` and presents `own`, if given.
