@@ -134,7 +134,7 @@ impl BackupKind {
 }
 
 /// An immutable file that several backups share.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum BackupPart {
     /// An archive file.
     Archive {

@@ -87,6 +87,12 @@ impl StoreFixture {
         written.await.unwrap()
     }
 
+    /// Writes a backup whose parts no longer exist at their source.
+    async fn write_without_parts(&self, job: &BackupJob) -> WrittenBackup {
+        let written = self.store.write_backup(job, content(), async |_| Ok(None));
+        written.await.unwrap()
+    }
+
     async fn write_and_thin(&self, job: &BackupJob) {
         self.write(job).await;
         self.store.thin_backups(&job.id, KEEP_MS).await.unwrap();
@@ -208,6 +214,29 @@ async fn a_lost_archive_file_fails_the_backup_and_a_lost_attachment_does_not() {
     let unreadable = unreadable.await.unwrap();
     assert!(unreadable.name.ends_with("-partial.backup"));
     assert!(unreadable.attachments_problem.unwrap().contains("no mount"));
+}
+
+#[tokio::test]
+async fn a_lost_attachment_keeps_its_copy_or_makes_the_backup_partial() {
+    let f = StoreFixture::new().await;
+    let parts = [attachment("c1")];
+    f.write(&job_at(0, &parts)).await;
+
+    let later = job_at(40 * DAY_MS, &parts);
+    let written = f.write_without_parts(&later).await;
+    assert_eq!(written.attachments_problem, None);
+    let deleted = f.store.thin_backups(&later.id, KEEP_MS).await.unwrap();
+    assert_eq!(deleted.len(), 1);
+    assert!(f.has_part(&parts[0]));
+
+    let mut new_key = job_at(41 * DAY_MS, &parts);
+    new_key.recipients = vec![create_key_file(&f.dir.path().join("key")).unwrap()];
+    let mut manual = job_at(42 * DAY_MS, &[attachment("c2")]);
+    manual.kind = BackupKind::Manual;
+    for job in [new_key, manual] {
+        let name = f.write_without_parts(&job).await.name;
+        assert!(name.ends_with("-partial.backup"), "{name}");
+    }
 }
 
 /// Thins `kept` as the newest of them would.

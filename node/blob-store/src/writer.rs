@@ -28,7 +28,7 @@ pub struct BackupJob {
     pub recipients: Vec<BackupRecipient>,
     /// The archive files and attachments that it needs.
     pub parts: Vec<BackupPart>,
-    /// The reason that the attachments could not be listed, if any.
+    /// The reason that the attachments may be incomplete, if any.
     pub attachments_problem: Option<String>,
     /// The length of the state file.
     pub state_bytes: u64,
@@ -106,9 +106,13 @@ impl BackupStore {
             copied_parts: 0,
             attachments_problem: job.attachments_problem.clone(),
         };
+        let mut absent = BTreeSet::new();
         for parts in [archive, attachments] {
-            self.copy_parts(job, folder, parts, open_part, &mut written)
-                .await?;
+            let copied = self.copy_parts(job, folder, parts, open_part, &mut written);
+            absent.extend(copied.await?);
+        }
+        if written.attachments_problem.is_none() {
+            written.attachments_problem = self.describe_gap(job, &absent).await?;
         }
 
         written.name = match written.attachments_problem {
@@ -125,8 +129,37 @@ impl BackupStore {
         Ok(written)
     }
 
-    /// Copies parts concurrently. An unreadable attachment must not cost the backup of the chats,
-    /// so it only makes the backup partial.
+    /// Returns the reason that the `absent` attachments make a backup partial, if they do.
+    ///
+    /// A file without any copy leaves a scheduled backup complete. Otherwise none would be complete
+    /// again, and the last complete one would keep erased data forever.
+    async fn describe_gap(
+        &self,
+        job: &BackupJob,
+        absent: &BTreeSet<String>,
+    ) -> Result<Option<String>, BackupStoreError> {
+        let Some(first) = absent.first() else {
+            return Ok(None);
+        };
+        if job.kind == BackupKind::Manual {
+            return Ok(Some(format!("the attachment store lacks {first}")));
+        }
+
+        for folder in self.list_part_folders().await? {
+            for file in self.blobs.list_tree(&folder).await? {
+                if absent.contains(&file.key) {
+                    let name = file.key;
+                    return Ok(Some(format!(
+                        "the attachment store lacks {name}, which only backups for another key have"
+                    )));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Copies parts concurrently, and returns the names of the attachments that do not exist. An
+    /// unreadable attachment must not cost the backup of the chats, so it only makes it partial.
     async fn copy_parts(
         &self,
         job: &BackupJob,
@@ -134,7 +167,7 @@ impl BackupStore {
         parts: Vec<&BackupPart>,
         open_part: &impl AsyncFn(&BackupPart) -> io::Result<Option<BlobStream>>,
         written: &mut WrittenBackup,
-    ) -> Result<(), BackupStoreError> {
+    ) -> Result<Vec<String>, BackupStoreError> {
         let stop = &job.stop.child_token();
         let mut copies = stream::iter(parts)
             .take_while(|_| ready(!stop.is_cancelled()))
@@ -146,12 +179,15 @@ impl BackupStore {
 
         let mut failure = None;
         let mut unreadable = 0;
+        let mut absent = Vec::new();
         while let Some((part, copied)) = copies.next().await {
             let is_attachment = matches!(part, BackupPart::Attachment { .. });
             match copied {
                 Ok(()) => written.copied_parts += 1,
                 Err(BackupStoreError::Stopped) => {}
-                Err(error) if is_attachment && is_changed_file(&error) => {}
+                // The file was still being uploaded when it was listed.
+                Err(BackupStoreError::Incomplete { .. }) if is_attachment => {}
+                Err(error) if is_attachment && is_absent(&error) => absent.push(part.to_string()),
                 Err(error @ BackupStoreError::Source { .. }) if is_attachment => {
                     written.attachments_problem = Some(error.to_string());
                     unreadable += 1;
@@ -167,7 +203,7 @@ impl BackupStore {
         match failure {
             Some(error) => Err(error),
             None if job.stop.is_cancelled() => Err(BackupStoreError::Stopped),
-            None => Ok(()),
+            None => Ok(absent),
         }
     }
 
@@ -197,10 +233,7 @@ impl BackupStore {
     }
 }
 
-/// True if a file was deleted after it was listed, or was still being uploaded.
-fn is_changed_file(error: &BackupStoreError) -> bool {
-    match error {
-        BackupStoreError::Source { why, .. } => why.kind() == ErrorKind::NotFound,
-        other => matches!(other, BackupStoreError::Incomplete { .. }),
-    }
+/// True if a file is lost, or was deleted after it was listed.
+fn is_absent(error: &BackupStoreError) -> bool {
+    matches!(error, BackupStoreError::Source { why, .. } if why.kind() == ErrorKind::NotFound)
 }

@@ -41,6 +41,7 @@ use crate::engine::history::HistoryReader;
 use crate::engine::storage_budget::{Payer, StorageCharge, StorageClaim, StorageKind};
 
 pub use self::sweep::SharingProblem;
+pub(crate) use self::sweep::list_sent_ids;
 
 const CHATS_FOLDER: &str = "chats";
 /// Number of received uploads that are scanned and stored at once. Only these are in memory.

@@ -14,6 +14,7 @@ use meridian_routing::state::Chat;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{AttachmentStore, CHATS_FOLDER, chat_folder, record_store_failure};
+use crate::engine::history::HistoryReader;
 use crate::features::transcript::TranscriptReader;
 
 const CLUSTERS_FOLDER: &str = "clusters";
@@ -92,7 +93,7 @@ impl AttachmentStore {
             None => BTreeSet::new(),
             // The receipts of an open chat can still be sent.
             Some(chat) if !chat.is_closed() || chat.closed < recently => return Ok(()),
-            Some(chat) => self.list_sent_files(chat).await?,
+            Some(chat) => list_sent_ids(&self.history, chat).await?,
         };
         let folder = chat_folder(id);
         for file in self.blobs.list_folder(&folder).await? {
@@ -102,16 +103,6 @@ impl AttachmentStore {
         }
         self.blobs.prune_folder(&folder).await;
         Ok(())
-    }
-
-    async fn list_sent_files(&self, chat: Arc<Chat>) -> anyhow::Result<BTreeSet<String>> {
-        let mut reader = TranscriptReader::for_staff(chat, Default::default());
-        let mut files = BTreeSet::new();
-        while !reader.is_finished() {
-            let lines = reader.read_page(&self.history).await?.into_iter();
-            files.extend(lines.filter_map(|line| Some(line.entry.content?.attachment?.id)));
-        }
-        Ok(files)
     }
 
     /// Checks that the store is writable, and that exactly this cluster's members use it.
@@ -162,4 +153,18 @@ impl AttachmentStore {
         let folders = names.iter().map(|name| format!("{CLUSTERS_FOLDER}/{name}"));
         Ok(folders.filter(|folder| folder != own).collect())
     }
+}
+
+/// Lists the ids of the files that a chat's messages and notes refer to.
+pub(crate) async fn list_sent_ids(
+    history: &HistoryReader,
+    chat: Arc<Chat>,
+) -> anyhow::Result<BTreeSet<String>> {
+    let mut reader = TranscriptReader::for_staff(chat, Default::default());
+    let mut files = BTreeSet::new();
+    while !reader.is_finished() {
+        let lines = reader.read_page(history).await?.into_iter();
+        files.extend(lines.filter_map(|line| Some(line.entry.content?.attachment?.id)));
+    }
+    Ok(files)
 }

@@ -15,11 +15,12 @@ use tokio::fs::File;
 use tokio::runtime::Handle;
 
 use super::api_keys::fingerprint_key;
+use super::attachments::AttachmentIndex;
 use super::{VerifiedBackup, create_backup, last_applied_index};
 use crate::base::settings::NodeSettings;
 use crate::engine::driver::Driver;
 use crate::engine::history::{HistoryError, HistoryReader};
-use crate::features::attachments::AttachmentStore;
+use crate::features::attachments::{AttachmentStore, list_sent_ids};
 use crate::ops::replay::ReplayPoint;
 
 const ERASED_PAGE_CHATS: usize = 10_000;
@@ -31,6 +32,7 @@ pub struct BackupSource {
     pub(crate) driver: Arc<Driver>,
     history: HistoryReader,
     attachments: Option<Arc<AttachmentStore>>,
+    index: Arc<AttachmentIndex>,
     cluster: String,
     /// The public keys to encrypt for; empty = none.
     pub(crate) recipients: Vec<BackupRecipient>,
@@ -41,7 +43,7 @@ pub(crate) struct PreparedBackup {
     pub id: BackupId,
     pub state: SnapshotFile,
     pub parts: Vec<BackupPart>,
-    /// The reason that the attachments could not be listed, if any.
+    /// The reason that the attachments may be incomplete, if any.
     pub attachments_problem: Option<String>,
 }
 
@@ -61,6 +63,7 @@ impl BackupSource {
             driver: driver.clone(),
             history,
             attachments,
+            index: Arc::default(),
             cluster: BackupId::cluster_label(&settings.cluster),
             recipients: settings.backup.backup_recipient.clone(),
         })
@@ -98,11 +101,8 @@ impl BackupSource {
         });
         let mut parts: Vec<BackupPart> = archive.collect();
         // The listing follows the state, so it has every file that a message names.
-        let mut attachments_problem = None;
-        match self.list_attachments().await {
-            Ok(attachments) => parts.extend(attachments),
-            Err(error) => attachments_problem = Some(error.to_string()),
-        }
+        let added = self.add_attachments(&state, &mut parts).await;
+        let attachments_problem = added.err().map(|error| error.to_string());
 
         Ok(PreparedBackup {
             id,
@@ -110,6 +110,70 @@ impl BackupSource {
             parts,
             attachments_problem,
         })
+    }
+
+    /// Adds the stored attachments to `parts`, and those that their store has lost. The backup thus
+    /// keeps the copies that earlier backups made. An error makes the backup partial.
+    async fn add_attachments(
+        &self,
+        state: &SnapshotFile,
+        parts: &mut Vec<BackupPart>,
+    ) -> anyhow::Result<()> {
+        let stored = self.list_attachments().await?;
+        let is_store_empty = self.attachments.is_some() && stored.is_empty();
+        parts.extend(stored);
+
+        let lost = self.list_lost_attachments(state, parts).await?;
+        let Some(first) = lost.first().map(ToString::to_string) else {
+            return Ok(());
+        };
+        let count = lost.len();
+        parts.extend(lost);
+
+        tracing::warn!(count, first, "the attachment store lacks files of chats");
+        anyhow::ensure!(
+            !is_store_empty,
+            "the attachment store is empty, but chats have files; check that it is mounted"
+        );
+        Ok(())
+    }
+
+    /// Lists the attachments that `state` names and `stored` lacks, unless they were deleted on
+    /// purpose.
+    async fn list_lost_attachments(
+        &self,
+        state: &SnapshotFile,
+        stored: &[BackupPart],
+    ) -> anyhow::Result<Vec<BackupPart>> {
+        let reader = self.driver.group()?.state_reader().clone();
+        let index = self.index.clone();
+        let state = state.clone();
+        let named = spawn_blocking(move || index.list_named_parts(&state, reader.archive()));
+        let mut absent = named.await??;
+        for part in stored {
+            absent.remove(part);
+        }
+
+        let mut lost = Vec::new();
+        for part in absent {
+            if self.is_in_use(&part).await? {
+                lost.push(part);
+            }
+        }
+        Ok(lost)
+    }
+
+    /// True for an attachment, unless its chat is erased or expired, or its message is removed.
+    async fn is_in_use(&self, part: &BackupPart) -> anyhow::Result<bool> {
+        let BackupPart::Attachment { chat, id, .. } = part else {
+            return Ok(false);
+        };
+        let chat_id = ChatId::from(chat.as_str());
+        let Some(chat) = self.history.find_chat(&chat_id).await? else {
+            return Ok(false);
+        };
+
+        Ok(list_sent_ids(&self.history, chat).await?.contains(id))
     }
 
     async fn list_attachments(&self) -> anyhow::Result<Vec<BackupPart>> {

@@ -272,6 +272,54 @@ async fn a_real_s3_server_brings_back_chats_and_files() {
     disaster.check_early_backup().await;
 }
 
+/// Returns the names of the parts that a backup needs.
+fn read_manifest(backup: &str) -> String {
+    let (id, _kind) = backup.rsplit_once('-').unwrap();
+    std::fs::read_to_string(format!("{id}.parts")).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backups_keep_lost_files_until_they_are_erased() {
+    let dir = tempfile::tempdir().unwrap();
+    let backups = dir.path().join("backups");
+    let recipient = create_key_file(&dir.path().join("backup.key")).unwrap();
+    let flags = [
+        format!("--backup-to={}", backups.display()),
+        format!("--backup-recipient={recipient}"),
+        "--backup-interval-seconds=2".to_owned(),
+        "--archive-interval-ms=2000".to_owned(),
+    ];
+    let mut f = FilesFixture::start(dir.path(), &flags, 0).await;
+    let store = BackupStore::new(&backups).unwrap();
+
+    let (archived, _) = f.start_chat_with_file("archived", WORD).await;
+    f.close_chat(&archived).await;
+    let (open, _) = f.start_chat_with_file("open", WORD).await;
+    let (erased, _) = f.start_chat_with_file("erased", WORD).await;
+    wait_until("every node has archived the chat", async || {
+        let folders = [1, 2, 3].map(|id| dir.path().join(format!("{id}/archive")));
+        folders.iter().all(|folder| !list_files(folder).is_empty())
+    })
+    .await;
+    wait_for_backup(&store, &f.nodes[0]).await;
+
+    let files = dir.path().join("store/chats");
+    std::fs::rename(files, dir.path().join("unmounted")).unwrap();
+    wait_until("doctor reports the empty store", async || {
+        let findings = f.read_findings().await;
+        findings.contains("the attachment store is empty")
+    })
+    .await;
+
+    // A new file hides the loss.
+    f.call("PrivacyService/EraseVisitor", json!({"chatId": erased}))
+        .await;
+    f.start_chat_with_file("new", WORD).await;
+    let manifest = read_manifest(&wait_for_backup(&store, &f.nodes[0]).await);
+    let are_kept = [archived, open, erased].map(|chat| manifest.contains(chat.as_str()));
+    assert_eq!(are_kept, [true, true, false], "{manifest}");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn doctor_reports_a_store_that_fails() {
     let dir = tempfile::tempdir().unwrap();
