@@ -315,7 +315,32 @@ async fn a_cluster_time_far_ahead_expires_nothing() {
 
     f.write(&job_at(now_ms - DAY_MS, &[])).await;
     f.write_and_thin(&job_at(now_ms + 400 * DAY_MS, &[])).await;
+    let ahead_ms = now_ms + 400 * DAY_MS;
+    let thinned = f.store.thin_after_failure("eu-1", "n", ahead_ms, KEEP_MS);
+    thinned.await.unwrap();
     assert_eq!(f.store.list().await.unwrap().len(), 2);
+}
+
+#[tokio::test]
+async fn backups_expire_without_a_new_one_except_the_newest_good_one() {
+    for problem in [None, Some("no mount".to_owned())] {
+        let f = StoreFixture::new().await;
+        let parts = [attachment("erased"), attachment("c1")];
+        for mut job in [job_at(0, &parts), job_at(DAY_MS, &parts[1..])] {
+            job.attachments_problem.clone_from(&problem);
+            f.write(&job).await;
+        }
+
+        for (day, kept) in [(29, 2), (30, 1), (90, 1)] {
+            let thinned = f
+                .store
+                .thin_after_failure("eu-1", "n", day * DAY_MS, KEEP_MS);
+            thinned.await.unwrap();
+            assert_eq!(f.store.list().await.unwrap().len(), kept, "day {day}");
+            assert_eq!(f.has_part(&parts[0]), day < 30, "day {day}");
+            assert!(f.has_part(&parts[1]), "day {day}");
+        }
+    }
 }
 
 #[tokio::test]
@@ -362,7 +387,7 @@ async fn a_sweep_spares_the_parts_of_a_backup_in_progress() {
     let job = job_at(0, &[archive(1), attachment("c1")]);
 
     let written = f.store.write_backup(&job, content(), async |_| {
-        f.store.sweep_parts(&id_at(1_000)).await.unwrap();
+        f.store.sweep_parts("other").await.unwrap();
         Ok(Some(content()))
     });
     written.await.unwrap();

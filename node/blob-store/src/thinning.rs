@@ -29,14 +29,15 @@ const MARKER_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Selects the obsolete ones among a cluster's backups, which are sorted oldest first.
 ///
 /// Keeps all of the last hour, the last of each hour for a day, and then the last of each day.
-/// Manual backups only expire. The newest complete backup always stays.
+/// Manual backups only expire. The newest complete backup always stays, or else the newest one.
 pub(crate) fn select_obsolete(
     backups: &[StoredBackup],
     now_ms: i64,
     keep_ms: i64,
 ) -> Vec<&StoredBackup> {
     let newest_complete = backups.iter().rfind(|b| b.kind != BackupKind::Partial);
-    let spared = [newest_complete, find_predecessor(backups, now_ms, keep_ms)];
+    let newest_good = newest_complete.or(backups.last());
+    let spared = [newest_good, find_predecessor(backups, now_ms, keep_ms)];
 
     let mut periods = BTreeSet::new();
     let mut obsolete = Vec::new();
@@ -87,11 +88,7 @@ impl BackupStore {
         written: &BackupId,
         keep_ms: i64,
     ) -> Result<Vec<String>, BackupStoreError> {
-        let mut backups = self.list().await?;
-        backups.retain(|b| {
-            b.id.as_ref()
-                .is_some_and(|id| id.cluster == written.cluster)
-        });
+        let backups = self.list_of_cluster(&written.cluster).await?;
         let manifest = written.manifest_name();
         let Some(own) = backups.iter().find(|b| b.manifest_name() == manifest) else {
             return Ok(Vec::new());
@@ -99,10 +96,7 @@ impl BackupStore {
         let now_ms = own.taken_ms();
 
         let obsolete = select_obsolete(&backups, now_ms, keep_ms);
-        for backup in &obsolete {
-            self.blobs.delete_blob(&backup.file.key).await?;
-            self.blobs.delete_blob(&backup.manifest_name()).await?;
-        }
+        self.delete_backups(&obsolete).await?;
 
         // A sweep may read every manifest, so it runs about once a day.
         let today = now_ms.div_euclid(DAY_MS);
@@ -110,11 +104,66 @@ impl BackupStore {
         let is_first_today = others.all(|b| b.taken_ms().div_euclid(DAY_MS) != today);
         if is_first_today || obsolete.iter().any(|b| now_ms - b.taken_ms() >= keep_ms) {
             self.delete_abandoned_files(now_ms).await?;
-            self.sweep_parts(written).await?;
+            self.sweep_parts(&written.to_string()).await?;
         }
 
         let deleted = obsolete.iter().map(|b| self.full_name(&b.file.key));
         Ok(deleted.collect())
+    }
+
+    /// Thins a cluster's backups without a new one. `nonce` must be unique, and fit a file's name.
+    ///
+    /// # Errors
+    /// Fails if the store cannot be read or rejects a deletion.
+    pub async fn thin_after_failure(
+        &self,
+        cluster: &str,
+        nonce: &str,
+        cluster_ms: i64,
+        keep_ms: i64,
+    ) -> Result<(), BackupStoreError> {
+        let backups = self.list_of_cluster(cluster).await?;
+        if select_obsolete(&backups, cluster_ms, keep_ms).is_empty() {
+            return Ok(());
+        }
+
+        // The store's clock corrects a cluster time that is ahead. A full store must be thinned too.
+        let store_ms = self.read_clock(nonce).await.unwrap_or(cluster_ms);
+        let now_ms = cluster_ms.min(store_ms);
+        let obsolete = select_obsolete(&backups, now_ms, keep_ms);
+        self.delete_backups(&obsolete).await?;
+
+        if !obsolete.is_empty() {
+            self.delete_abandoned_files(now_ms).await?;
+            self.sweep_parts(nonce).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the store's time, unless the store rejects an empty file.
+    async fn read_clock(&self, nonce: &str) -> Option<i64> {
+        let key = format!("{UNFINISHED_PREFIX}{nonce}");
+        self.write_lines(&key, &[]).await.ok()?;
+        let files = self.list_root().await.ok()?;
+        // A file that remains is deleted as abandoned.
+        let _ = self.blobs.delete_blob(&key).await;
+
+        let probe = files.iter().find(|file| file.key == key)?;
+        Some(probe.written_ms)
+    }
+
+    async fn list_of_cluster(&self, cluster: &str) -> Result<Vec<StoredBackup>, BackupStoreError> {
+        let mut backups = self.list().await?;
+        backups.retain(|b| b.id.as_ref().is_some_and(|id| id.cluster == cluster));
+        Ok(backups)
+    }
+
+    async fn delete_backups(&self, backups: &[&StoredBackup]) -> Result<(), BackupStoreError> {
+        for backup in backups {
+            self.blobs.delete_blob(&backup.file.key).await?;
+            self.blobs.delete_blob(&backup.manifest_name()).await?;
+        }
+        Ok(())
     }
 
     /// Deletes the leftovers of killed writers. Fails if a backup has lost its manifest.
@@ -140,8 +189,8 @@ impl BackupStore {
         Ok(())
     }
 
-    /// Deletes the parts that no manifest names.
-    pub(crate) async fn sweep_parts(&self, written: &BackupId) -> Result<(), BackupStoreError> {
+    /// Deletes the parts that no manifest names. `sweep_id` must be unique.
+    pub(crate) async fn sweep_parts(&self, sweep_id: &str) -> Result<(), BackupStoreError> {
         let mut unused = BTreeSet::new();
         for folder in self.list_part_folders().await? {
             let files = self.blobs.list_tree(&folder).await?.into_iter();
@@ -151,7 +200,7 @@ impl BackupStore {
         self.exclude_needed(&mut unused, &mut manifests).await?;
 
         while !unused.is_empty() {
-            let marker = format!("{written}-{}{MARKER_EXTENSION}", unused.len());
+            let marker = format!("{sweep_id}-{}{MARKER_EXTENSION}", unused.len());
             let batch = self.delete_batch(&marker, &mut unused, &mut manifests);
             // After a failure the marker stays, because deletions may still be in flight.
             timeout(MARKER_LIFETIME, batch)

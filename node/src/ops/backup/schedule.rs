@@ -197,14 +197,36 @@ impl BackupSchedule {
                 return;
             };
             let wait = *planned.as_ref().unwrap_or(&self.interval);
+            let mut has_failed = planned.is_err();
             self.progress.lock().store_failure = planned.err().map(log_failure);
 
             if wait.is_zero() {
-                last = Some(self.attempt_backup(stop).await);
+                let attempt = self.attempt_backup(stop).await;
+                has_failed |= attempt.nonce.is_none();
+                last = Some(attempt);
             } else {
                 stop.run_until_cancelled(sleep(wait.min(CHECK_INTERVAL)))
                     .await;
             }
+            if has_failed {
+                stop.run_until_cancelled(self.thin_after_failure()).await;
+            }
+        }
+    }
+
+    /// Thins the backups, so that erased data leaves them on time while new ones fail.
+    async fn thin_after_failure(&self) {
+        let cluster = &self.source.cluster;
+        let nonce = self.source.driver.new_id();
+        let now_ms = self.source.driver.now();
+        let keep_ms = days_to_ms(BACKUP_DAYS);
+
+        let thinned = self
+            .store
+            .thin_after_failure(cluster, &nonce, now_ms, keep_ms);
+        if let Err(error) = thinned.await {
+            // `doctor` already reports the failure before this one.
+            tracing::warn!(%error, "old backups were not thinned");
         }
     }
 

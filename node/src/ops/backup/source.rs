@@ -33,7 +33,7 @@ pub struct BackupSource {
     history: HistoryReader,
     attachments: Option<Arc<AttachmentStore>>,
     index: Arc<AttachmentIndex>,
-    cluster: String,
+    pub(super) cluster: String,
     /// The public keys to encrypt for; empty = none.
     pub(crate) recipients: Vec<BackupRecipient>,
 }
