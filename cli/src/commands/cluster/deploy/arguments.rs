@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use super::error::{ArgumentError, DeployError};
-use super::node_env::{ATTACHMENTS, BACKUP_TO, PER_NODE};
+use super::node_env::{ATTACHMENTS, BACKUP_TO, LOCAL_ATTACHMENTS, PER_NODE};
 use super::record::{DeploymentRecord, ServerRecord};
 
 /// The value of `--attachments` that turns them off.
@@ -193,14 +193,14 @@ impl DeployCommand {
     }
 
     fn update_settings(&self, record: &mut DeploymentRecord) -> Result<(), DeployError> {
+        if let Some(store) = &self.attachments {
+            check_store_change(record, store)?;
+        }
+
         let settings = &mut record.settings;
         if let Some(store) = &self.attachments {
             let store = if store == OFF { "" } else { store };
-            if let Some(old) = settings.insert(ATTACHMENTS.to_owned(), store.to_owned())
-                && !(old.is_empty() || store.is_empty() || old == store)
-            {
-                return Err(DeployError::StoreChanged(old));
-            }
+            settings.insert(ATTACHMENTS.to_owned(), store.to_owned());
         }
         if let Some(store) = &self.backup_to {
             settings.insert(BACKUP_TO.to_owned(), store.clone());
@@ -221,6 +221,24 @@ impl DeployCommand {
         }
         Ok(())
     }
+}
+
+/// Rejects a value of `--attachments` that leaves files where no erasure reaches them.
+fn check_store_change(record: &DeploymentRecord, new: &str) -> Result<(), DeployError> {
+    let recorded = record.settings.get(ATTACHMENTS);
+    let old = recorded.map_or(LOCAL_ATTACHMENTS, String::as_str);
+    if old.is_empty() || old == new {
+        return Ok(());
+    }
+
+    if new == OFF && record.is_formed {
+        return Err(DeployError::StoreAbandoned(old.to_owned()));
+    }
+    // The rollout moves the files of the default store by itself.
+    if new != OFF && recorded.is_some() {
+        return Err(DeployError::StoreChanged(old.to_owned()));
+    }
+    Ok(())
 }
 
 /// Returns the login name, if it names a person.

@@ -84,10 +84,15 @@ pub enum DeployError {
     #[error("--attachments: several servers need a shared store; give s3://BUCKET/PREFIX, or off")]
     NoSharedStore,
     #[error(
-        "--attachments: the files are in {0}; copy them to the new store, then give it with --set \
-         MERIDIAN_ATTACHMENTS=LOCATION"
+        "--attachments: the files are in {0}; copy them to the new store, and give it with --set \
+         MERIDIAN_ATTACHMENTS=LOCATION. Then delete the old files, which no erasure reaches"
     )]
     StoreChanged(String),
+    #[error(
+        "--attachments off: erasure and retention would no longer reach the files in {0}; keep a \
+         store, or give --set MERIDIAN_ATTACHMENTS= instead and then delete those files"
+    )]
+    StoreAbandoned(String),
     #[error(
         "AWS_SESSION_TOKEN: the servers need credentials that do not expire; use an access key"
     )]

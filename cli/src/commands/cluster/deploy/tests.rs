@@ -105,6 +105,26 @@ fn growing_keeps_the_first_server_and_the_options() {
 }
 
 #[test]
+fn turning_attachments_off_never_strands_files_silently() {
+    for (option, place) in [
+        ("", "/var/lib/meridian/attachments"),
+        ("--attachments s3://a/b", "s3://a/b"),
+    ] {
+        let mut record = record_of(&format!("{SINGLE} {option}"));
+        run_line(&mut record.clone(), "--attachments off").unwrap();
+
+        record.is_formed = true;
+        run_line(&mut record.clone(), "--attachments s3://a/b").unwrap();
+        let error = run_line(&mut record, "--attachments off").unwrap_err();
+        assert!(error.to_string().contains(place), "{error}");
+
+        run_line(&mut record, "--set MERIDIAN_ATTACHMENTS=").unwrap();
+        run_line(&mut record, "--attachments off").unwrap();
+        assert_eq!(record.find_setting("MERIDIAN_ATTACHMENTS"), None);
+    }
+}
+
+#[test]
 fn node_env_keeps_other_lines_and_settles() {
     let set = r#"--set 'MERIDIAN_EMAIL_FROM="A" <a@example.com>' --set MERIDIAN_OTLP="#;
     let record = record_of(&format!("{SINGLE} --attachments off {set}"));
