@@ -16,6 +16,7 @@ mod summary;
 mod team;
 #[cfg(test)]
 mod tests;
+mod waits;
 
 pub use self::arguments::DeployCommand;
 use self::record::Deployment;
@@ -66,7 +67,7 @@ pub async fn run(
 
     let context = deployment.connect(output, &deployment.record.list_hosts())?;
     let widget = team::set_up_team(&context, &deployment.record, &command.websites).await?;
-    rollout::wait_for_certificates(output, &deployment.record).await?;
+    waits::wait_for_certificates(output, &deployment.record).await?;
 
     let mut key = None;
     if command.new_link || !deployment.record.has_printed_link {

@@ -4,7 +4,6 @@
 //! and a replaced machine therefore take the same path.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 use meridian_proto::livechat::v1 as api;
 use sha2::{Digest as _, Sha256};
@@ -13,14 +12,12 @@ use super::checks::ServerState;
 use super::error::DeployError;
 use super::node_env::{ATTACHMENTS, collect_variables, merge_variables};
 use super::package::DebianPackage;
-use super::record::{Deployment, DeploymentRecord, ServerRecord, format_endpoints};
-use super::ssh::{RemoteScript, SshTarget};
-use super::{CLIENT_PORT, attachments};
-use crate::client::ClusterClient;
+use super::record::{Deployment, ServerRecord};
+use super::ssh::RemoteScript;
+use super::{CLIENT_PORT, attachments, waits};
 use crate::commands::Context;
 use crate::commands::cluster::nodes::create_join_token;
-use crate::commands::cluster::{admin_client, collect_status, failure_reason, fetch_status, ready};
-use crate::credentials::CredentialArgs;
+use crate::commands::cluster::{admin_client, fetch_status};
 use crate::error::CliError;
 use crate::output::{Output, pluralize};
 
@@ -32,18 +29,6 @@ const CONFIGURE: RemoteScript = RemoteScript {
     action: "start the node with these settings",
     text: include_str!("configure.sh"),
 };
-const READ_CERTIFICATE_LOG: RemoteScript = RemoteScript {
-    action: "read the log",
-    text: "journalctl --unit meridian-node --output cat --lines 1000 |
-  grep -iE 'acme|certificate' | tail -n 3",
-};
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Longest wait for a healthy cluster, or for a certificate.
-const SETTLE_TIMEOUT: Duration = Duration::from_secs(120);
-/// Longest wait for new nodes, which first receive all data.
-const JOIN_TIMEOUT: Duration = Duration::from_secs(600);
-/// Longest time for one attempt within a wait.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 const JOIN_TOKEN_MS: u64 = 3_600_000;
 
 /// The step that makes a server a voter.
@@ -429,9 +414,7 @@ impl<'a> Rollout<'a> {
             self.output.print_note("waiting for the new nodes to vote");
         }
 
-        let check = async || check_votes(&context, records).await;
-        let waited = poll_until_ok(JOIN_TIMEOUT, check).await;
-        waited.map_err(|why| to_timeout("the new nodes", &why))?;
+        waits::wait_for_voters(&context, records).await?;
 
         for server in &mut self.deployment.record.servers {
             server.has_joined = true;
@@ -440,11 +423,7 @@ impl<'a> Rollout<'a> {
     }
 
     async fn wait_healthy(&self, servers: &[usize]) -> Result<(), CliError> {
-        let mut context = self.connect(servers)?;
-        context.cluster = context.cluster.with_max_timeout(ATTEMPT_TIMEOUT);
-
-        let waited = poll_until_ok(SETTLE_TIMEOUT, async || check_health(&context).await).await;
-        waited.map_err(|why| to_timeout("a healthy cluster", &why).into())
+        waits::wait_for_health(self.connect(servers)?).await
     }
 
     fn list_hosts(&self, servers: &[usize]) -> Vec<String> {
@@ -460,84 +439,5 @@ impl<'a> Rollout<'a> {
     fn print_step(&self, index: usize, step: &str) {
         let host = &self.states[index].ssh.host;
         self.output.print_note(&format!("{host}: {step}"));
-    }
-}
-
-/// Waits until every server presents a certificate that this computer trusts, as a browser would.
-///
-/// # Errors
-/// Returns [`DeployError::NoCertificate`] with the end of the node's log.
-pub async fn wait_for_certificates(
-    output: &Output,
-    record: &DeploymentRecord,
-) -> Result<(), CliError> {
-    for host in record.list_hosts() {
-        output.print_note(&format!("{host}: checking the public certificate"));
-        let endpoints = format_endpoints(std::slice::from_ref(&host));
-        let anonymous = CredentialArgs::default();
-        let context = Context {
-            cluster: ClusterClient::new(&endpoints, &anonymous, ATTEMPT_TIMEOUT, false)?,
-            output: output.clone(),
-        };
-        let check = async || ready::run(&context).await;
-        let Err(error) = poll_until_ok(SETTLE_TIMEOUT, check).await else {
-            continue;
-        };
-
-        let ssh = SshTarget {
-            user: record.ssh_user.clone(),
-            host: host.clone(),
-        };
-        let log = ssh.run(&READ_CERTIFICATE_LOG, &[], b"").await;
-        return Err(CliError::from(DeployError::NoCertificate {
-            host,
-            why: failure_reason(&error),
-            log: log.unwrap_or_default(),
-        }));
-    }
-    Ok(())
-}
-
-async fn check_health(context: &Context) -> Result<(), CliError> {
-    let report = collect_status(context).await?;
-    if !report.is_healthy() {
-        return Err(CliError::Failed(report.problems().join("; ")));
-    }
-    Ok(())
-}
-
-async fn check_votes(context: &Context, servers: &[ServerRecord]) -> Result<(), CliError> {
-    let members = fetch_status(&context.cluster).await?.value.members;
-    for server in servers {
-        if !members
-            .iter()
-            .any(|m| m.voter && m.node_id == server.node_id)
-        {
-            let host = &server.host;
-            return Err(CliError::Failed(format!("{host} is not a voter")));
-        }
-    }
-    Ok(())
-}
-
-/// Repeats a check until it passes. Returns its last error after `limit`.
-async fn poll_until_ok(
-    limit: Duration,
-    check: impl AsyncFn() -> Result<(), CliError>,
-) -> Result<(), CliError> {
-    let began = Instant::now();
-    loop {
-        let result = check().await;
-        if result.is_ok() || began.elapsed() > limit {
-            return result;
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-}
-
-fn to_timeout(goal: &'static str, error: &CliError) -> DeployError {
-    DeployError::TimedOut {
-        goal,
-        why: error.to_string(),
     }
 }
