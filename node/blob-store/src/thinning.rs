@@ -127,7 +127,7 @@ impl BackupStore {
             return Ok(());
         }
 
-        // The store's clock corrects a cluster time that is ahead. A full store must be thinned too.
+        // The store's clock corrects a cluster time that is ahead. A full store is thinned too.
         let store_ms = self.read_clock(nonce).await.unwrap_or(cluster_ms);
         let now_ms = cluster_ms.min(store_ms);
         let obsolete = select_obsolete(&backups, now_ms, keep_ms);
