@@ -133,3 +133,29 @@ for (const role of ["follower", "leader"]) {
     });
   });
 }
+
+describe("the widget at a storage limit", () => {
+  const shop = new Shop();
+
+  it("says that a message was not sent, and keeps it for another try", async (test) => {
+    const { visitor, agent } = await shop.startChat(test, faulty);
+    // The real budget takes megabytes of text to use up.
+    await visitor.frame.evaluate(() => {
+      const original = fetch;
+      window.fetch = async (url, options) => {
+        if (!url.endsWith("SendMessages")) return original(url, options);
+        window.fetch = original;
+        const details = [{ debug: { reason: "LIMIT_EXCEEDED" } }, { debug: { retryDelay: "60s" } }];
+        return Response.json({ code: "resource_exhausted", details }, { status: 429 });
+      };
+    });
+
+    await visitor.say("My order is 77");
+    await visitor.waitForText(/Not sent\. .* Please try again in 1 min/);
+    await visitor.waitForText("My order is 77");
+    assert.deepEqual(await agent.listTexts(), ["Hello"]);
+
+    await visitor.click("Try again");
+    await visitor.waitForThread(["Hello", "My order is 77"]);
+  });
+});

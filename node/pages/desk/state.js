@@ -99,7 +99,7 @@ export function sendCommand(send) {
   return retry(
     () => send(requestId),
     (error) => {
-      if (error.reason === "LIMIT_EXCEEDED" || Date.now() > deadline) throw error;
+      if (Date.now() > deadline) throw error;
     },
   );
 }

@@ -117,7 +117,7 @@ export function callPatiently(method, request) {
   return retry(
     () => call(method, request),
     (error) => {
-      if (error.reason === "LIMIT_EXCEEDED" || error.retryMs > REFRESH_MS) throw error;
+      if (error.retryMs > REFRESH_MS) throw error;
       retrying.value = true;
     },
   ).finally(() => (retrying.value = false));

@@ -128,7 +128,7 @@ export async function call(method, request) {
 }
 
 /**
- * Repeats an idempotent call while its error is transient. `onRetry` may throw to give up.
+ * Repeats an idempotent call after transient errors, except limits. `onRetry` may throw.
  * @template T
  * @param {() => Promise<T>} action
  * @param {(error: ApiError) => void} [onRetry]
@@ -140,6 +140,7 @@ export async function retry(action, onRetry) {
       return await action();
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
+      if (error.reason === "LIMIT_EXCEEDED") throw error;
       // An agent is also fenced while the desk resumes its session.
       if (!error.transient && error.reason !== "SESSION_FENCED") throw error;
       onRetry?.(error);
