@@ -176,7 +176,7 @@ impl OidcProvider {
     /// Verifies a token. Returns its principal, and the time of its issue if it states one.
     ///
     /// The cluster time `now` lags before a cluster has a leader. `wall_clock` then keeps a new
-    /// token from seeming to live too long.
+    /// token from seeming to live too long. It replaces `now` while that is 0, which means unknown.
     pub(super) fn verify_token(
         &self,
         token: &str,
@@ -184,6 +184,7 @@ impl OidcProvider {
         wall_clock: Millis,
     ) -> Result<(Principal, Option<Millis>), OidcError> {
         let claims = self.keys.verify_token(token)?;
+        let now = if now == 0 { wall_clock } else { now };
         if !is_valid_at(&claims, now) {
             return Err(OidcError::OutsideValidity);
         }

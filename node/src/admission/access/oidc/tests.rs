@@ -248,6 +248,21 @@ fn groups_that_were_left_out_are_reported_as_too_many() {
 }
 
 #[test]
+fn checks_validity_by_the_wall_clock_until_the_cluster_has_a_time() {
+    let file = NamedTempFile::new().unwrap();
+    let key = SigningKey::new(Algorithm::EdDSA);
+    publish(&file, vec![key.public_jwk()]);
+    let company = provider_with_keys(&file, &[]);
+    let token = key.sign(&json!({"roles": "operator", "nbf": NOW / 1_000}));
+    let later = NOW + 3_600_000;
+
+    let expired = company.verify_token(&token, 0, later);
+    assert_eq!(expired.err(), Some(OidcError::OutsideValidity));
+    assert!(company.verify_token(&token, 0, NOW).is_ok());
+    assert!(company.verify_token(&token, NOW, later).is_ok());
+}
+
+#[test]
 fn accepts_only_the_providers_signing_keys() {
     let kinds = [Algorithm::RS256, Algorithm::ES256, Algorithm::EdDSA];
     let (file, keys) = (NamedTempFile::new().unwrap(), kinds.map(SigningKey::new));
