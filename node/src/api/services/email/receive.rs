@@ -9,8 +9,8 @@ use meridian_routing::ids::ChatId;
 use meridian_routing::limits::{BATCH_MESSAGES_MAX, MESSAGE_BYTES_MAX};
 use meridian_routing::model::contact::REPLY_NAMESPACE;
 use meridian_routing::model::conversation::*;
-use meridian_routing::model::effect::Answer;
-use meridian_routing::state::Chat;
+use meridian_routing::model::effect::{Answer, Reject};
+use meridian_routing::state::{Chat, State};
 use meridian_runtime::blocking::block_in_place;
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
@@ -61,8 +61,9 @@ impl EmailHandler {
         let found = self.find_addressed_chat(caller, &email.recipients).await?;
         let (addressed, claim) = found.ok_or_else(unknown_address)?;
         // Mail servers bounce this error. They would retry a failed precondition for days.
-        self.check_not_blocked(&addressed)
-            .map_err(|blocked| status_with_reason(StatusReason::Unknown, blocked.message()))?;
+        let contact = continue_contact(&addressed);
+        check_sender(&self.driver.state(), &addressed.id, &contact)
+            .map_err(|blocked| status_with_reason(StatusReason::Unknown, blocked.to_string()))?;
 
         let later = self.list_later_chats(&addressed).await?;
         for chat in later.iter().chain([&addressed]) {
@@ -185,11 +186,13 @@ impl EmailHandler {
         // Simultaneous replies share the request id, and therefore the new chat.
         let previous = later.last().unwrap_or(addressed);
         let key = RequestKey::from(previous.id.to_string());
-        let new = continue_chat(
+        let mut new = continue_chat(
             self.driver.new_id().into(),
             previous,
             self.source_waiting_max,
         );
+        clear_blocked_source(&self.driver.state(), &mut new);
+
         match self.write(caller, key, Command::StartChat(new)).await? {
             Answer::Chat { chat, .. } => Ok(chat),
             _ => Err(Status::internal("a chat was started without an id")),
@@ -316,6 +319,24 @@ impl EmailHandler {
     }
 }
 
+/// Rejects a reply if its own chat or contact is blocked. Colleagues share a blocked address.
+fn check_sender(state: &State, chat: &ChatId, contact: &str) -> Result<(), Reject> {
+    if state.blocks().contains_key(chat) {
+        return Err(Reject::Blocked);
+    }
+    state.check_not_blocked(contact, 0)
+}
+
+/// Removes a blocked source from the chat that a reply starts. The core would reject the chat.
+fn clear_blocked_source(state: &State, new: &mut NewChat) {
+    if state
+        .check_not_blocked(&new.visitor, new.visit.source)
+        .is_err()
+    {
+        new.visit.source = 0;
+    }
+}
+
 /// Returns the contact of the chats that continue `chat`. A chat without one gives them its own id.
 fn continue_contact(chat: &Chat) -> String {
     match chat.visitor.as_str() {
@@ -385,4 +406,59 @@ fn respond(result: EmailResult, chat: &str) -> ReceiveEmailResponse {
 fn unknown_address() -> Status {
     let problem = "this address belongs to no chat; reply to the newest email, or use the website";
     status_with_reason(StatusReason::Unknown, problem)
+}
+
+#[cfg(test)]
+mod tests {
+    use meridian_routing::command::StampedCommand;
+    use meridian_routing::limits::DAY_MS;
+    use meridian_routing::model::block::{BlockTarget, NewBlock};
+
+    use super::*;
+
+    /// Returns a state that blocks the chat `rude`, its contact `eve` and the source 7.
+    fn build_blocked_state() -> State {
+        let block = NewBlock {
+            chat: "rude".into(),
+            queue: "q".into(),
+            target: BlockTarget {
+                visitor: "eve".into(),
+                source: 7,
+            },
+            duration_ms: DAY_MS,
+            ..NewBlock::default()
+        };
+        let stamped = StampedCommand {
+            index: 1,
+            at: 0,
+            request_id: String::new(),
+            request_digest: [0; 32],
+            actor: "operator".into(),
+            command: Command::BlockVisitor(Box::new(block)),
+        };
+
+        let mut state = State::default();
+        state.apply(&stamped).result.expect("applied");
+        state
+    }
+
+    #[test]
+    fn a_block_stops_the_replies_of_its_contact_but_not_of_its_address() {
+        let state = build_blocked_state();
+        let colleague = join_contact_id(REPLY_NAMESPACE, "polite");
+
+        assert!(check_sender(&state, &"older".into(), "eve").is_err());
+        assert!(check_sender(&state, &"rude".into(), "").is_err());
+        assert!(check_sender(&state, &"polite".into(), &colleague).is_ok());
+
+        for (source, kept) in [(7, 0), (8, 8)] {
+            let mut new = NewChat {
+                visitor: colleague.clone(),
+                ..NewChat::default()
+            };
+            new.visit.source = source;
+            clear_blocked_source(&state, &mut new);
+            assert_eq!(new.visit.source, kept);
+        }
+    }
 }
