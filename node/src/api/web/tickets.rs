@@ -5,14 +5,16 @@
 
 use std::collections::BTreeSet;
 
-use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use aws_lc_rs::aead::Aad;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use meridian_routing::ids::Millis;
 use meridian_routing::state::State;
 
-use crate::base::credentials::tokens::derive_secret;
+use crate::base::credentials::tokens::derive_cipher;
 
+/// The purpose of the cipher that encrypts a ticket.
+const TICKET_PURPOSE: &str = "ticket";
 /// Lifetime of a ticket.
 const TICKET_MS: Millis = 60_000;
 /// Number of used tickets that a node remembers. Beyond it, tickets expire early.
@@ -38,7 +40,7 @@ impl Ticket {
 
     /// Encrypts the ticket for one cookie. Returns `None` until the cluster has its secret.
     pub(super) fn seal(&self, cookie: &str, state: &State) -> Option<String> {
-        let (key, nonce) = derive_key(self.id, state)?;
+        let (key, nonce) = derive_cipher(TICKET_PURPOSE, &self.id.to_string(), state)?;
         let mut content = serde_json::to_vec(&(self.issued_at, &self.token)).ok()?;
         key.seal_in_place_append_tag(nonce, Aad::from(cookie), &mut content)
             .ok()?;
@@ -53,7 +55,7 @@ impl Ticket {
         let id = u128::from_str_radix(id, 16).ok()?;
         let mut content = URL_SAFE_NO_PAD.decode(content).ok()?;
 
-        let (key, nonce) = derive_key(id, state)?;
+        let (key, nonce) = derive_cipher(TICKET_PURPOSE, &id.to_string(), state)?;
         let plain = key.open_in_place(nonce, Aad::from(cookie), &mut content);
         let (issued_at, token) = serde_json::from_slice(plain.ok()?).ok()?;
         Some(Self {
@@ -62,15 +64,6 @@ impl Ticket {
             token,
         })
     }
-}
-
-/// Returns the key of one ticket. It encrypts once, so its nonce can be constant.
-fn derive_key(id: u128, state: &State) -> Option<(LessSafeKey, Nonce)> {
-    let secret = derive_secret("ticket", &id.to_string(), state)?;
-    let key = UnboundKey::new(&AES_256_GCM, &secret).ok()?;
-
-    let nonce = Nonce::assume_unique_for_key([0; NONCE_LEN]);
-    Some((LessSafeKey::new(key), nonce))
 }
 
 /// The tickets that this node no longer accepts.

@@ -3,7 +3,7 @@
 //! A session is signed, not stored. Only its revocation enters the replicated state, so a sign-out
 //! ends every copy of the cookie on every node.
 
-use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use aws_lc_rs::aead::Aad;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use meridian_routing::ids::Millis;
@@ -11,7 +11,7 @@ use meridian_routing::state::State;
 use serde::{Deserialize, Serialize};
 
 use super::AccessRole;
-use super::tokens::{VALUE_MS_MAX, derive_secret, sign_value, verify_value};
+use super::tokens::{VALUE_MS_MAX, derive_cipher, sign_value, verify_value};
 
 /// Prefix of staff sessions.
 pub const SESSION_PREFIX: &str = "msession.";
@@ -20,6 +20,8 @@ pub const SESSION_MS: Millis = VALUE_MS_MAX;
 /// The highest role of a session without an API key. Every node's disk has the signing secret,
 /// which must not grant control of the cluster.
 pub const SESSION_ROLE_MAX: AccessRole = AccessRole::Supervisor;
+/// The purpose of the cipher that encrypts a session's API key.
+const SEAL_PURPOSE: &str = "mseal.";
 
 /// One sign-in of a person.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,7 +54,7 @@ impl StaffSession {
     ///
     /// Returns `None` if there is no signing secret yet.
     pub fn with_key(mut self, key: &str, state: &State) -> Option<Self> {
-        let (cipher, nonce) = self.derive_cipher(state)?;
+        let (cipher, nonce) = derive_cipher(SEAL_PURPOSE, &self.id, state)?;
         let mut bytes = key.as_bytes().to_vec();
         let sealed = cipher.seal_in_place_append_tag(nonce, Aad::empty(), &mut bytes);
         sealed.ok()?;
@@ -67,17 +69,10 @@ impl StaffSession {
     }
 
     pub(super) fn unseal_key(&self, state: &State) -> Option<String> {
-        let (cipher, nonce) = self.derive_cipher(state)?;
+        let (cipher, nonce) = derive_cipher(SEAL_PURPOSE, &self.id, state)?;
         let mut bytes = URL_SAFE_NO_PAD.decode(self.sealed_key.as_ref()?).ok()?;
         let key = cipher.open_in_place(nonce, Aad::empty(), &mut bytes).ok()?;
         String::from_utf8(key.to_vec()).ok()
-    }
-
-    /// Returns the session's own cipher. It encrypts one message, so its nonce can be constant.
-    fn derive_cipher(&self, state: &State) -> Option<(LessSafeKey, Nonce)> {
-        let secret = derive_secret("mseal.", &self.id, state)?;
-        let cipher = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &secret).ok()?);
-        Some((cipher, Nonce::assume_unique_for_key([0; NONCE_LEN])))
     }
 
     /// Signs a session that begins now. Returns `None` if there is no signing secret yet.

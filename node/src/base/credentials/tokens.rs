@@ -2,6 +2,7 @@
 //!
 //! Sessions and chat tokens are signed, not stored. Every node can verify them.
 
+use aws_lc_rs::aead::{AES_256_GCM, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hmac::{Hmac, KeyInit as _, Mac as _};
@@ -161,6 +162,21 @@ pub fn derive_secret(purpose: &str, subject: &str, state: &State) -> Option<Dige
         purpose,
         subject,
     ))
+}
+
+/// Derives the cipher for one purpose and subject, or returns `None` if there is no signing secret.
+///
+/// Its nonce is constant, so each subject must encrypt only one message.
+pub(crate) fn derive_cipher(
+    purpose: &str,
+    subject: &str,
+    state: &State,
+) -> Option<(LessSafeKey, Nonce)> {
+    let secret = derive_secret(purpose, subject, state)?;
+    let key = UnboundKey::new(&AES_256_GCM, &secret).ok()?;
+
+    let nonce = Nonce::assume_unique_for_key([0; NONCE_LEN]);
+    Some((LessSafeKey::new(key), nonce))
 }
 
 pub(super) fn derive_key(secret: Secret, purpose: &str, subject: &str) -> Digest {
