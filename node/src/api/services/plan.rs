@@ -115,17 +115,23 @@ impl ApplyPlan {
         now: Millis,
         is_confirmed: bool,
     ) -> Result<(), Status> {
-        let mut deletions = Vec::new();
+        let mut lost = Vec::new();
         for change in &self.changes {
             let ConfigChange::PutQueue(queue) = change else {
                 continue;
             };
             let days = archive.days_lost_by(&queue.id, queue.retention_days, now);
-            if days.is_empty() {
-                continue;
+            if !days.is_empty() {
+                lost.push((queue.id.as_str(), days));
             }
-            let id = queue.id.as_str();
-            let count = history.count_packed_chats(id, days).await?;
+        }
+        if lost.is_empty() {
+            return Ok(());
+        }
+
+        let counts = history.count_packed_chats(&lost).await?;
+        let mut deletions = Vec::new();
+        for ((id, _), count) in lost.into_iter().zip(counts) {
             if count == 0 {
                 continue;
             }

@@ -147,15 +147,20 @@ impl HistoryReader {
         copied.await
     }
 
-    /// Counts the packed chats of a queue that closed on one of `days`.
+    /// Counts, for each queue and range of days, the packed chats that closed on those days.
     pub(crate) async fn count_packed_chats(
         &self,
-        queue: &str,
-        days: Range<i64>,
-    ) -> Result<u64, HistoryError> {
-        let mut files = self.with_history_view(|view| view.list_files()).await?;
-        files.retain(|file| file.queue == queue && days.contains(&file.day));
-        Ok(files.iter().map(|file| file.bundles).sum())
+        ranges: &[(&str, Range<i64>)],
+    ) -> Result<Vec<u64>, HistoryError> {
+        let files = self.with_history_view(|view| view.list_files()).await?;
+
+        let mut counts = Vec::new();
+        for (queue, days) in ranges {
+            let of_queue = files.iter().filter(|file| file.queue == *queue);
+            let within = of_queue.filter(|file| days.contains(&file.day));
+            counts.push(within.map(|file| file.bundles).sum::<u64>());
+        }
+        Ok(counts)
     }
 
     /// Reads one chat's records by ascending keys. Stops at the first key that is not stored.
