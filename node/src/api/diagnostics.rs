@@ -26,6 +26,7 @@ mod backups;
 mod deliveries;
 mod files;
 mod nodes;
+mod sources;
 mod time;
 
 pub use backups::BackupFacts;
@@ -157,6 +158,7 @@ pub fn diagnose(state: &State, facts: &NodeFacts) -> Vec<Finding> {
     files::check_files(facts.node_id, &facts.files, &mut found);
     deliveries::check_deliveries(state, facts, &mut found);
     backups::check_backups(facts.node_id, &facts.backups, &mut found);
+    sources::check_sources(state, &mut found);
     check_long_waits(state, &mut found);
     check_emergency_closes(state, &mut found);
     check_api_keys(state, &mut found);

@@ -15,6 +15,7 @@ pub mod otlp;
 pub(crate) mod protocol;
 pub mod secrets;
 pub mod settings;
+pub(crate) mod source;
 pub(crate) mod status;
 pub(crate) mod tasks;
 pub mod telemetry;

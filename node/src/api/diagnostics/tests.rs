@@ -9,6 +9,7 @@ use meridian_routing::model::{
 use meridian_routing::state::{Entity, State};
 
 use super::*;
+use crate::base::source::{add_claim, build_source};
 
 const NOW: Millis = 1_800_000_000_000;
 const DAY_MS: Millis = 24 * HOUR_MS;
@@ -577,5 +578,33 @@ fn reports_an_overdue_archive_run() {
     world.apply_at(NOW + 3 * HOUR_MS, Command::Tick);
     world.assert_one_finding(Severity::Warning, "node 1", "archive run");
     world.facts.archived_index = world.state.meta().archive.index;
+    assert_eq!(world.findings(), []);
+}
+
+/// Starts `count` chats from one source, a millisecond apart.
+fn start_chats_from(world: &mut DiagnosticsFixture, source: u64, count: usize) {
+    for _ in 0..count {
+        let mut new = chat_in_english(&format!("c{}", world.state.meta().index));
+        new.visit.source = source;
+        world.apply_at(world.state.meta().now + 1, Command::StartChat(new));
+    }
+}
+
+#[test]
+fn reports_an_unnamed_proxy_and_one_private_address() {
+    let private = build_source(&[1; 32], true);
+    let public = build_source(&[2; 32], false);
+    let mut world = DiagnosticsFixture::new();
+
+    start_chats_from(&mut world, private, 4);
+    assert_eq!(world.findings(), []);
+    start_chats_from(&mut world, private, 1);
+    world.assert_one_finding(Severity::Warning, "cluster ", "one private address");
+
+    start_chats_from(&mut world, add_claim(private, &[3; 32]), 1);
+    let finding = world.assert_one_finding(Severity::Warning, "cluster ", "through a proxy");
+    assert!(finding.fix.contains("--trusted-proxies"));
+
+    start_chats_from(&mut world, public, 10);
     assert_eq!(world.findings(), []);
 }

@@ -1,6 +1,9 @@
 //! Names the network address of a visitor's new chat, and limits its chats per day.
 //!
 //! Each new chat can create a contact. The routing core limits the chats that wait.
+//!
+//! The clients behind an unnamed proxy are separate sources, so one block does not reject them all.
+//! A caller can invent such clients, so they also share a limit.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -8,10 +11,12 @@ use std::time::Duration;
 
 use meridian_routing::ids::Millis;
 use meridian_routing::limits::{DAY_MS, SOURCE_FIELD};
+use meridian_routing::model::Phase;
 use meridian_routing::model::effect::Reject;
 use meridian_routing::model::retention::day_of;
 use meridian_routing::state::State;
 use parking_lot::Mutex;
+use tonic::metadata::MetadataMap;
 use tonic::{Request, Status};
 
 use super::principal_of;
@@ -19,6 +24,7 @@ use crate::admission::access::Scope;
 use crate::base::credentials::tokens::derive_secret;
 use crate::base::metrics;
 use crate::base::settings::NodeSettings;
+use crate::base::source::{add_claim, build_source, has_claim, strip_claim};
 use crate::base::status::rate_limited;
 use crate::engine::driver::{CallSource, WriteError};
 
@@ -28,6 +34,10 @@ const MINUTES_PER_DAY: u32 = 10;
 const SOURCES_MAX: usize = 100_000;
 /// Headers that reveal a proxy.
 const PROXY_HEADERS: [&str; 2] = ["x-forwarded-for", "forwarded"];
+/// All clients behind an unnamed proxy together get this many times the limits of one source.
+const PROXY_FACTOR: u32 = 5;
+/// Suggested delay before a client behind a proxy with too many waiting chats retries.
+const PROXY_RETRY_MS: u32 = 60_000;
 
 /// The limits on the chats of one network address.
 pub(super) struct SourceLimits {
@@ -45,6 +55,12 @@ struct DailyCounts {
     by_source: HashMap<u64, u32>,
 }
 
+impl DailyCounts {
+    fn count_chats(&self, source: u64) -> u32 {
+        self.by_source.get(&source).copied().unwrap_or(0)
+    }
+}
+
 impl SourceLimits {
     pub(super) fn new(settings: &NodeSettings) -> Self {
         let per_minute = settings.access.anonymous_chats_per_minute;
@@ -56,9 +72,7 @@ impl SourceLimits {
         }
     }
 
-    /// Returns a keyed digest of a visitor's address, or 0 if the address is not the visitor's own.
-    ///
-    /// One block would otherwise shut out everybody behind a proxy that the operator has not named.
+    /// Returns the source of an anonymous visitor, or 0 for any other caller.
     pub(super) fn identify_source<T>(
         &self,
         request: &Request<T>,
@@ -69,23 +83,52 @@ impl SourceLimits {
             return Ok(0);
         };
 
-        let headers = request.metadata();
-        let is_forwarded = PROXY_HEADERS.iter().any(|name| headers.contains_key(*name));
-        let is_proxy = is_forwarded && !self.trusts_proxies && is_private(address);
-        if is_proxy || principal_of(request).scope != Scope::Anonymous {
+        if principal_of(request).scope != Scope::Anonymous {
             return Ok(0);
         }
 
         let digest = derive_secret("msource.", &address.to_string(), state);
-        let start = digest.and_then(|digest| digest.first_chunk::<8>().copied());
-        start.map(u64::from_be_bytes).ok_or(WriteError::Starting)
+        let digest = digest.ok_or(WriteError::Starting)?;
+        let source = build_source(&digest, is_private(address));
+
+        // A blocked address must not return as a proxy.
+        let may_be_proxy = !self.trusts_proxies
+            && (is_private(address) || is_loopback(address))
+            && state.check_not_blocked("", source).is_ok();
+        let client = find_claimed_client(request.metadata()).filter(|_| may_be_proxy);
+        let claim = client.and_then(|client| derive_secret("mclient.", client, state));
+        Ok(claim.map_or(source, |claim| add_claim(source, &claim)))
     }
 
-    /// Rejects a source that has started its chats for today.
+    /// Rejects a client behind an unnamed proxy if too many chats from that proxy are waiting.
+    pub(super) fn check_proxy_share(&self, source: u64, state: &State) -> Result<(), Status> {
+        if !has_claim(source) {
+            return Ok(());
+        }
+
+        let address = strip_claim(source);
+        let chats = state.chats().values();
+        let waiting = chats
+            .filter(|chat| strip_claim(chat.visit.source) == address)
+            .filter(|chat| {
+                matches!(
+                    chat.phase,
+                    Phase::Waiting | Phase::Offered { .. } | Phase::Deferred { .. }
+                )
+            });
+        if waiting.count() < self.waiting_max.saturating_mul(PROXY_FACTOR) as usize {
+            return Ok(());
+        }
+        Err(reject_waiting(PROXY_RETRY_MS))
+    }
+
+    /// Rejects a source that has started its chats for today, or whose proxy has.
     pub(super) fn check_daily(&self, source: u64, now: Millis) -> Result<(), Status> {
         let started = self.started.lock();
-        let count = started.by_source.get(&source).copied().unwrap_or(0);
-        if started.day != day_of(now) || count < self.daily_max {
+        let proxy_max = self.daily_max.saturating_mul(PROXY_FACTOR);
+        let has_room = started.count_chats(source) < self.daily_max
+            && started.count_chats(strip_claim(source)) < proxy_max;
+        if started.day != day_of(now) || has_room {
             return Ok(());
         }
 
@@ -116,6 +159,9 @@ impl SourceLimits {
             });
         }
         *started.by_source.entry(source).or_default() += 1;
+        if has_claim(source) {
+            *started.by_source.entry(strip_claim(source)).or_default() += 1;
+        }
     }
 }
 
@@ -124,24 +170,39 @@ pub(super) fn start_error_to_status(error: WriteError) -> Status {
     match error {
         WriteError::Rejected(Reject::Full {
             field, retry_ms, ..
-        }) if field == SOURCE_FIELD => {
-            metrics::observe_rejection("call", "waiting_limit");
-            rate_limited(
-                "too many chats from your address are waiting; retry when one is answered \
-                 (--anonymous-waiting-max)",
-                Duration::from_millis(retry_ms.into()),
-            )
-        }
+        }) if field == SOURCE_FIELD => reject_waiting(retry_ms),
         other => other.into(),
     }
 }
 
+fn reject_waiting(retry_ms: u32) -> Status {
+    metrics::observe_rejection("call", "waiting_limit");
+    rate_limited(
+        "too many chats from your address are waiting; retry when one is answered \
+         (--anonymous-waiting-max)",
+        Duration::from_millis(retry_ms.into()),
+    )
+}
+
+/// Returns the last client in a proxy's header. The proxy appends it to any forged ones.
+fn find_claimed_client(headers: &MetadataMap) -> Option<&str> {
+    let name = PROXY_HEADERS
+        .into_iter()
+        .find(|name| headers.contains_key(*name))?;
+    let line = headers.get_all(name).iter().next_back()?;
+    line.to_str().ok()?.rsplit(',').next().map(str::trim)
+}
+
 fn is_private(address: IpAddr) -> bool {
     match address {
-        IpAddr::V4(v4) => v4.is_loopback() || v4.is_private() || v4.is_link_local(),
-        // The prefix of the loopback address is all zeros.
-        IpAddr::V6(v6) => v6.is_unspecified() || v6.is_unique_local(),
+        IpAddr::V4(v4) => v4.is_private() || v4.is_link_local(),
+        IpAddr::V6(v6) => v6.is_unique_local(),
     }
+}
+
+fn is_loopback(address: IpAddr) -> bool {
+    // The prefix of the IPv6 loopback address is all zeros.
+    address.is_loopback() || address.is_unspecified()
 }
 
 #[cfg(test)]
@@ -168,5 +229,24 @@ mod tests {
         assert!(limits.check_daily(7, tomorrow).is_ok());
         limits.count_start(7, tomorrow);
         assert!(limits.check_daily(7, tomorrow).is_ok());
+    }
+
+    #[test]
+    fn invented_clients_share_the_daily_limit_of_their_address() {
+        let limits = SourceLimits {
+            waiting_max: 1,
+            daily_max: 1,
+            trusts_proxies: false,
+            started: Mutex::default(),
+        };
+        for client in 1..=5 {
+            let source = add_claim(7, &[client; 32]);
+            assert!(limits.check_daily(source, 1_000).is_ok());
+            limits.count_start(source, 1_000);
+            assert!(limits.check_daily(source, 1_000).is_err());
+        }
+
+        assert!(limits.check_daily(add_claim(7, &[6; 32]), 1_000).is_err());
+        assert!(limits.check_daily(add_claim(8, &[6; 32]), 1_000).is_ok());
     }
 }

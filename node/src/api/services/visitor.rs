@@ -412,6 +412,8 @@ impl VisitorService for VisitorHandler {
             .is_some();
         if !is_retry {
             self.source_limits.check_daily(source, self.driver.now())?;
+            self.source_limits
+                .check_proxy_share(source, &self.driver.state())?;
         }
         if starter.has_new_address(&new) && !self.email.is_retry(&starter.actor, &id).await? {
             self.email.admit_address(&caller, &new.visitor)?;

@@ -152,7 +152,25 @@ async fn a_block_spares_the_address_of_an_unnamed_proxy() {
     site.operate(BLOCK, about(&chat, json!({}))).await;
 
     assert!(is_blocked(eve).await);
+    assert!(is_blocked(site.open_browser_at(1)).await);
     assert!(!site.is_closed(&honest).await);
     assert!(!is_blocked(site.open_browser_at(3)).await);
+    site.fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_forged_header_escapes_neither_the_waiting_limit_nor_a_block() {
+    let site = Website::start(&["--anonymous-waiting-max=1"]).await;
+    let chat = start_chat(&mut site.open_browser(), json!({})).await;
+    for host in 1..=4 {
+        start_chat(&mut site.open_browser_at(host), json!({})).await;
+    }
+
+    let mut sixth = site.open_browser_at(5);
+    let refused = sixth.call(SHOP, START, start_request(json!({}))).await;
+    assert!(refused.to_string().contains("are waiting"), "{refused}");
+
+    site.operate(BLOCK, about(&chat, json!({}))).await;
+    assert!(is_blocked(sixth).await);
     site.fixture.node.stop().await;
 }
