@@ -1,5 +1,10 @@
 //! Syncs files outside the database, and simulates the effect of a power loss on them.
 
+#![cfg_attr(
+    not(any(test, feature = "simulated-disk")),
+    expect(dead_code, reason = "only the simulated disk loses power")
+)]
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::{DirBuilder, File, Permissions};
