@@ -55,8 +55,13 @@ export class MovableClock {
     // On a busy machine, the node's round trip may be too long for a moment.
     await eventually(() => cluster.call("AdminService/TransferLeader", { nodeId }));
 
+    // The leader stamps commands. A follower may learn the new time before it does.
     await eventually(async () => {
-      const { clusterTime } = await cluster.call("PageService/WhoAmI");
+      const { clusterTime } = await cluster.call(
+        "PageService/WhoAmI",
+        {},
+        await cluster.findLeader(),
+      );
       assert.ok(Date.parse(clusterTime) >= instant, `the cluster's time is ${clusterTime}`);
     });
   }

@@ -159,7 +159,7 @@ export class Cluster {
     return this.run("keys", "create", name, "--role", role, ...flags);
   }
 
-  #post(method, body, signal) {
+  #post(method, body, signal, node = this.nodes[0]) {
     const options = {
       method: "POST",
       headers: { "content-type": "application/json" },
@@ -168,16 +168,16 @@ export class Cluster {
       key: this.readCertificateFile("admin.key"),
       signal,
     };
-    const url = `https://127.0.0.1:${this.nodes[0].port}/livechat.v1.${method}`;
+    const url = `https://127.0.0.1:${node.port}/livechat.v1.${method}`;
     return new Promise((resolve, reject) =>
       request(url, options, resolve).on("error", reject).end(JSON.stringify(body)),
     );
   }
 
   /** Calls a method as an operator, bypassing the forwarder. Retries transient errors. */
-  async call(method, body = {}) {
+  async call(method, body = {}, node = undefined) {
     const { statusCode, answer } = await eventually(async () => {
-      const response = await this.#post(method, body, AbortSignal.timeout(TIMEOUT_MS));
+      const response = await this.#post(method, body, AbortSignal.timeout(TIMEOUT_MS), node);
       const answer = await json(response);
       assert.ok(![429, 503, 504].includes(response.statusCode), answer.message);
       return { statusCode: response.statusCode, answer };
