@@ -44,6 +44,18 @@ fn require_auth(node: &mut Process) {
     node.restart();
 }
 
+/// Waits until a restarted node has applied its whole log.
+async fn wait_ready(node: &Process) {
+    wait_until("the node is ready", async || {
+        if tokio::net::TcpStream::connect(node.listen).await.is_err() {
+            return false;
+        }
+        let response = Browser::new(node.listen).get("/readyz").await;
+        response.status() == 200
+    })
+    .await;
+}
+
 fn assert_holds_no_secret(backup: &Path) {
     let file = SnapshotFile::open(backup).unwrap();
     let read = file.read_records(|frame| {
@@ -111,5 +123,7 @@ async fn a_backup_verifies_visitors_tokens_and_signs_none() {
     let revoke = json!({"requestId": "revoke"});
     call(&restored, no_token, "AccessService/RevokeTokens", &revoke).await;
     require_auth(&mut restored);
+    // A killed node applies its last entry only after the next election.
+    wait_ready(&restored).await;
     assert_eq!(read(&restored, &issued).await, "unauthenticated");
 }
