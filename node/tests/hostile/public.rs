@@ -62,6 +62,7 @@ impl PublicCluster {
         create_agent_key(&nodes[0]).await;
         for node in PUBLIC_NODES {
             wait_key_known(&nodes[node]).await;
+            wait_visitors_accepted(&nodes[node]).await;
         }
 
         let mut anna = Desktop::open_on_any(&nodes[..1], 0).await;
@@ -143,6 +144,16 @@ async fn wait_key_known(node: &Process) {
         listed
             .await
             .is_err_and(|status| status.code() == tonic::Code::InvalidArgument)
+    })
+    .await;
+}
+
+/// Waits until a node serves anonymous visitors. It needs the secret that the first leader creates.
+async fn wait_visitors_accepted(node: &Process) {
+    wait_until("the node accepts anonymous visitors", async || {
+        let mut client = VisitorServiceClient::new(node.channel.clone());
+        let request = build_estimate_request(vec!["en".into()]);
+        client.estimate_wait(request).await.is_ok()
     })
     .await;
 }
