@@ -194,6 +194,10 @@ async fn removal_and_sweeps_delete_only_unused_files() {
         );
     }
     f.close_chat(&chat).await;
+    // The second node checks an upload against its own replica, so it must catch up first.
+    let read = json!({"chatId": chat, "consistency": "CONSISTENCY_LINEARIZABLE"});
+    let url = f.url(1, "/livechat.v1.SupervisorService/GetChat");
+    expect_json(curl(&["--json", &read.to_string(), &url]).await);
     let by_visitor = format!("chat_id={chat}&name=a.txt");
     assert_fails(f.upload_file(&by_visitor, "late").await, 400, "CHAT_CLOSED");
     // Retention leaves such a folder behind.
