@@ -133,7 +133,9 @@ impl DisasterFixture {
         wait_for_backup(&store, &f.nodes[0]).await;
         wait_until("a backup copies no part again", async || {
             let logs = f.read_logs();
-            let newest = logs.lines().rfind(|l| l.contains("a backup is complete"));
+            // Either node may have written the newest backup. Each line begins with its time.
+            let completions = logs.lines().filter(|l| l.contains("a backup is complete"));
+            let newest = completions.max();
             newest.is_some_and(|line| line.contains("copied_parts=0"))
         })
         .await;
