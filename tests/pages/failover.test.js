@@ -236,6 +236,12 @@ describe("pages that change their node", () => {
   it("moves a wallboard to the nearest node, and on when that fails", async (test) => {
     const key = await office.cluster.createKey("wall", "wallboard");
     const page = await openPage(test, office.browser, faulty);
+    // The page compares the nodes only once. A busy machine must not make a far one look nearest.
+    for (const { network } of [us, ap]) {
+      network.delayMs += 150;
+      test.after(() => (network.delayMs -= 150));
+    }
+
     const findStream = recordStreams(page);
     await page.goto(`${us.origin}/wall#key=${key}`);
     await eventually(() => assert.equal(findStream(), eu.origin));
