@@ -2,7 +2,9 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { ScriptedAgent } from "./harness/agent.js";
 import { inspect } from "./harness/browser.js";
+import { findNoonZone } from "./harness/clock.js";
 import { Office, planShift } from "./harness/office.js";
+import { eventually } from "./harness/wait.js";
 
 const HOUR_MS = 3_600_000;
 
@@ -22,7 +24,10 @@ describe("conversations that go on for days", () => {
   it("shows the customer first, edits them, and continues their thread", async (test) => {
     const workspace = { tags: ["refund", "voucher"] };
     const [agent] = await office.hire("customers", ["Bruno Costa"], { workspace });
-    const desk = await office.startWork(test, agent, { expectedErrors });
+    const desk = await office.startWork(test, agent, {
+      expectedErrors,
+      timezoneId: findNoonZone(),
+    });
     const details = desk.page.getByRole("complementary");
     const ana = { visitorId: "4711", timeZone: "America/Sao_Paulo" };
     const contactDetails = { name: "Ana Lima", email: "ana@shop.example" };
@@ -180,17 +185,20 @@ describe("conversations that go on for days", () => {
     await desk.accept("Bonjour");
     await desk.waitForText("write in English");
 
-    const ending = planShift("long", -6, 2000 / HOUR_MS);
-    ending.schedules[0].handover = "1s";
-    await office.hire("shifts", ["Ines"], ending);
+    // A shift starts no handover if it ends before its schedule is applied.
+    await eventually(async () => {
+      const ending = planShift("long", -6, 2000 / HOUR_MS);
+      const [schedule] = ending.schedules;
+      schedule.handover = "1s";
+      await office.hire("shifts", ["Ines"], ending);
+      assert.ok(Date.now() < Date.parse(schedule.spans[0].ends_at), "the schedule came too late");
+    });
     await desk.waitForText("nobody can take over");
     await inspect(desk.page, "desk-shift-ended");
   });
 
   it("does not take lunch for the end of the shift", async (test) => {
-    // In this zone, it is now between 12:00 and 13:00.
-    const offset = new Date().getUTCHours() - 12;
-    const timezoneId = `Etc/GMT${offset < 0 ? "" : "+"}${offset}`;
+    const timezoneId = findNoonZone();
     const days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
     function planLunch(from, to) {
       const week = [{ days, from: "08:00", to: "18:00" }];

@@ -10,6 +10,7 @@ import {
   recordDownloads,
   useProfile,
 } from "./harness/browser.js";
+import { findNoonZone } from "./harness/clock.js";
 import { Shop, Visitor } from "./harness/shop.js";
 import { SIGNING_WIDGET as widget, signVisitor } from "./harness/tokens.js";
 import { eventually } from "./harness/wait.js";
@@ -97,7 +98,7 @@ describe("the widget on a website", () => {
   });
 
   it("shows a badge for an answer in a chat that closed while the visitor was away", async (test) => {
-    const { visitor, agent } = await shop.startChat(test);
+    const { visitor, agent } = await shop.startChat(test, { timezoneId: findNoonZone() });
     const context = visitor.page.context();
     await visitor.page.close();
     await agent.say("It is refunded");

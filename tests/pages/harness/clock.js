@@ -13,6 +13,12 @@ export function findNextFriday() {
   return day.getTime() + ((12 - day.getUTCDay()) % 7) * DAY_MS;
 }
 
+/** Returns a time zone in which it is now between 12:00 and 13:00. No test meets its midnight. */
+export function findNoonZone() {
+  const offset = new Date().getUTCHours() - 12;
+  return `Etc/GMT${offset < 0 ? "" : "+"}${offset}`;
+}
+
 /** Returns the instant of a local time, such as "09:30", some days after a UTC midnight. */
 export function findLocalTime(midnight, days, time, timeZone) {
   const [hours, minutes] = time.split(":").map(Number);
