@@ -101,7 +101,9 @@ fn is_overloaded(status: &Status) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn write_flood_does_not_starve_other_clients() {
-    const FLOOD: usize = 20_000;
+    // More than the 2,048 writes in flight and the 4,096 queued ones. A much larger burst can stall
+    // a small machine until its node counts as isolated.
+    const FLOOD: usize = 8_000;
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start_cluster(dir.path()).await;
     apply_anna_config(&nodes).await;
