@@ -74,7 +74,11 @@ function testFaults(shop, startProxy) {
     const { cluster } = shop;
     await startProxy(test, cluster);
     await shop.openQueue({ names: [] });
-    const node = await findNode(cluster, await shop.visit(test, { expectedErrors }));
+    const probe = await shop.visit(test, { expectedErrors });
+    const node = await findNode(cluster, probe);
+    // The chat gets a new queue. An open widget would still ask for the old one.
+    await probe.page.close();
+
     cluster.prefer(cluster.nodes.find((other) => other !== node));
     return { node, ...(await shop.startChat(test, { expectedErrors })) };
   }
