@@ -69,6 +69,12 @@ test-openapi: build ## send a node requests that its OpenAPI schema allows; OPEN
 test-flood: setup ## attack real nodes beside an honest chat, and check memory and disk; FLOOD_SECONDS=300
 	cargo test --workspace --locked --test hostile flood:: -- --ignored --nocapture
 
+test-call-records: setup ## compare reports of real calls with tests/call_records.py, which names the file; CALLS=FILE
+	CALLS=$(abspath $(CALLS)) cargo test --workspace --locked --lib report::tests::long_runs::call_records -- --ignored --nocapture
+
+test-report-speed: ## time a month's report in a year of 1,000,000 chats
+	cargo test --release --locked -p meridian-reporting --lib report::tests::long_runs::month -- --ignored --nocapture
+
 # To use prebuilt binaries: make test-deploy MERIDIAN_BIN=DIRECTORY
 SHIPPED = $(if $(MERIDIAN_BIN),,release)
 

@@ -3,7 +3,7 @@
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::commands::Context;
-use crate::commands::chats_and_agents::{agents, chats, emergency_close, queues, top};
+use crate::commands::chats_and_agents::{agents, chats, emergency_close, queues, report, top};
 use crate::commands::cluster::{self, backup, deliveries, deploy, email, wait};
 use crate::commands::command_line::{completion, context, man};
 use crate::commands::configuration::{apply, config, coverage, schedules};
@@ -87,6 +87,8 @@ pub enum CliCommand {
     /// List, explain, watch and start chats
     #[command(subcommand)]
     Chats(chats::ChatsCommand),
+    /// Report service level, times and ratings of past days
+    Report(report::ReportCommand),
     /// Apply a configuration file
     Apply(apply::ApplyCommand),
     /// Show the configuration and its history, or delete objects
@@ -158,6 +160,11 @@ impl CliCommand {
 /// # Errors
 /// Returns the command's error.
 pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
+    if output.csv && !matches!(cli.command, CliCommand::Report(_)) {
+        let problem = "only `meridian report` prints CSV; use -o json";
+        return Err(CliError::Usage(problem.to_owned()));
+    }
+
     let global = cli.global;
     if cli.command.is_local() {
         return match cli.command {
@@ -194,6 +201,7 @@ pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
         CliCommand::Agents(command) => agents::run(&context, command).await,
         CliCommand::Queues(command) => queues::run(&context, command).await,
         CliCommand::Chats(command) => chats::run(&context, command).await,
+        CliCommand::Report(command) => report::run(&context, command).await,
         CliCommand::Emergency(command) => emergency_close::run(&context, command).await,
         CliCommand::Apply(command) => apply::run(&context, command).await,
         CliCommand::Coverage(command) => coverage::run(&context, &command).await,

@@ -21,7 +21,7 @@ const WIDTH_MAX: usize = 100;
 const GROUPS: [(&str, &[&str]); 7] = [
     (
         "Chats and agents",
-        &["top", "chats", "agents", "queues", "emergency"],
+        &["top", "chats", "agents", "queues", "report", "emergency"],
     ),
     (
         "Configuration",

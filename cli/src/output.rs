@@ -24,6 +24,8 @@ pub enum OutputMode {
     Yaml,
     /// One id per line, like --quiet
     Name,
+    /// Comma-separated values; only for reports
+    Csv,
 }
 
 /// The encoding of results.
@@ -205,6 +207,8 @@ pub struct Output {
     pub verbose: bool,
     /// True if tables include all columns.
     pub wide: bool,
+    /// True if a report is printed as CSV.
+    pub csv: bool,
     /// True if stdout is a terminal.
     pub terminal: bool,
 }
@@ -215,11 +219,14 @@ impl Output {
         let terminal = std::io::stdout().is_terminal();
         Self {
             format: match mode {
-                OutputMode::Table | OutputMode::Wide | OutputMode::Name => Format::Table,
+                OutputMode::Table | OutputMode::Wide | OutputMode::Name | OutputMode::Csv => {
+                    Format::Table
+                }
                 OutputMode::Json => Format::Json,
                 OutputMode::Yaml => Format::Yaml,
             },
             wide: mode == OutputMode::Wide,
+            csv: mode == OutputMode::Csv,
             paint: Painter::new(color, terminal),
             paint_err: Painter::new(color, std::io::stderr().is_terminal()),
             quiet: quiet || mode == OutputMode::Name,

@@ -11,6 +11,12 @@ workspace:
   email_unread_after: 5m
   break_after: 4h
   min_break: 30m
+  hooks:
+    - {id: crm, url: "https://crm.example/events", signing_secrets: [crm-key], events: [chat_closed], queues: [support], include_contact: true}
+    - {id: slack, url_secret: slack-url, format: slack}
+  lookups:
+    - {id: crm, title: CRM, url: "https://crm.example/lookup", signing_secrets: [crm-key], queues: [support]}
+    - {id: shop, url_secret: shop-url, signing_secrets: [shop-key]}
   widgets:
     - id: shop
       title: Acme help

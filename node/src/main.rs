@@ -12,6 +12,7 @@ use meridian_node::base::otlp;
 use meridian_node::base::settings::NodeSettings;
 use meridian_node::base::settings::web::PageFiles;
 use meridian_node::base::telemetry::Telemetry;
+use meridian_node::ops::example;
 use rustix::process::{Resource, Rlimit};
 use sd_notify::NotifyState;
 use tokio::signal::unix::{SignalKind, signal};
@@ -151,7 +152,11 @@ fn start_runtime(settings: &NodeSettings) -> anyhow::Result<()> {
 }
 
 async fn run_node(settings: &NodeSettings) -> anyhow::Result<()> {
-    let environment = Environment::real();
+    let mut environment = Environment::real();
+    if settings.example_week {
+        example::rewind_clock(&mut environment, &settings.data_dir)?;
+    }
+
     let collector = otlp::open_channel(settings, &*environment.network);
     let telemetry = Telemetry {
         json: settings.log_json,
@@ -172,6 +177,9 @@ async fn run_node(settings: &NodeSettings) -> anyhow::Result<()> {
             None
         }
         reason = node.wait_failure() => Some(reason),
+        played = example::play_week(node.driver()), if settings.example_week => {
+            played.err().map(|error| error.to_string())
+        }
     };
     if let Some(reason) = &failure {
         tracing::error!(reason, "this node cannot continue");

@@ -44,7 +44,8 @@ test("every language has every text, placeholder and plural form", async () => {
   const { LANGUAGES } = await importPageModule("shared/words.js");
   for (const page of readdirSync(new URL("words", PAGES))) {
     const english = (await importPageModule(`words/${page}/en.js`)).default;
-    for (const language of LANGUAGES[page]) {
+    // The manager's pages have the languages of the desk.
+    for (const language of LANGUAGES[page] ?? LANGUAGES.desk) {
       const file = `words/${page}/${language}.js`;
       const words = (await importPageModule(file)).default;
       const plurals = new Intl.PluralRules(language);

@@ -215,6 +215,24 @@ impl LocalCluster {
         self.wait_serving().await
     }
 
+    /// Waits until a node exits by itself, and drops the flag that made it do so.
+    ///
+    /// # Errors
+    /// [`ClusterError::NodeExited`] if it failed, or [`ClusterError::Io`].
+    pub async fn wait_finished(&mut self, i: usize, flag: &str) -> Result<(), ClusterError> {
+        let node = &mut self.nodes[i];
+        node.arguments.retain(|argument| argument != flag);
+
+        if let Some(child) = &mut node.child {
+            let status = child.wait().await;
+            let status = status.map_err(ClusterError::io(format!("node {}", node.id)))?;
+            if status.success() {
+                node.child = None;
+            }
+        }
+        self.check_running()
+    }
+
     async fn wait_serving(&mut self) -> Result<(), ClusterError> {
         self.wait_until(
             "every node to accept agents",

@@ -8,6 +8,7 @@ mod estimated_wait;
 mod explanation;
 mod leadership;
 mod nodes;
+mod report;
 mod state;
 mod version;
 
@@ -20,6 +21,7 @@ pub use explanation::render_explanation;
 pub use leadership::render_leadership;
 pub(crate) use nodes::role_cell;
 pub use nodes::{NodeLogFilter, NodeStatus};
+pub use report::{render_demand, render_demand_csv, render_report};
 pub use state::summarize_agent;
 
 use meridian_proto::livechat::v1 as api;

@@ -11,6 +11,7 @@ import { openContact } from "./contact.js";
 import { currentDialog, openDialog, openForm, openPicker } from "./controls.js";
 import * as dialogs from "./dialogs.js";
 import * as followUp from "./follow-up.js";
+import { listPageCommands, openPage } from "./pages.js";
 import { attempt, fileOptions, isSupervisor, me, settings } from "./state.js";
 import { supervise } from "./supervision.js";
 import { joinParts, t } from "./text.js";
@@ -132,7 +133,7 @@ export const COMMANDS = {
   overtime: { label: t("overtime"), run: () => work.setPresence("PRESENCE_AVAILABLE", true) },
   stopWork: { label: t("stopWork"), run: () => confirmStop(t("stopWork"), work.stopWork) },
   signOut: { label: t("signOut"), run: () => confirmStop(t("signOut"), stopAndSignOut) },
-  team: { label: t("team"), key: "T", run: () => (selectedId.value = "") },
+  team: { label: t("team"), key: "T", run: () => openPage("") },
   blocks: { label: t("blockedVisitors"), run: openBlocks },
   help: { label: t("keysAndSettings"), key: "?", run: openHelp },
 };
@@ -174,6 +175,7 @@ function listCommands() {
     ...(chat ? lists.flatMap((list) => list(chat)) : []),
     ...listPresenceCommands(),
     ...(isSupervisor.value ? [COMMANDS.team] : []),
+    ...listPageCommands(),
     ...sortedChats.value
       .filter(({ group }) => group !== "pending")
       .map(({ id, name, state }) => ({

@@ -12,7 +12,15 @@ import { startClock } from "./clock.js";
 import { handleKey } from "./commands.js";
 import { closeDialog, currentDialog } from "./controls.js";
 import { Header } from "./header.js";
-import { EmptyDesk, SignInScreen, StartScreen, SwitchScreen, renderScreen } from "./screens.js";
+import { LazyPage, currentPage } from "./pages.js";
+import {
+  EmptyDesk,
+  InvitationScreen,
+  SignInScreen,
+  StartScreen,
+  SwitchScreen,
+  renderScreen,
+} from "./screens.js";
 import { Sidebar } from "./sidebar.js";
 import { checkSignIn, isSupervisor, me, problem, refreshDesk, signedOut } from "./state.js";
 import { pollTeam } from "./supervision.js";
@@ -28,6 +36,18 @@ const pendingLink = signal(
   /** @type {import("../shared/session.js").SessionSwitch | undefined} */ (undefined),
 );
 
+/** A one-time link that waits for the user's consent. */
+const invitation = signal({ token: "", isSignedIn: false });
+
+function renderMain() {
+  const chat = selected.value;
+  if (chat) return h(ChatView, { key: chat.id, chat });
+
+  const page = currentPage.value;
+  if (page) return h(LazyPage, { key: page.name, ...page });
+  return h(isSupervisor.value ? Team : EmptyDesk, {});
+}
+
 function Desk() {
   useLayoutEffect(() => {
     addEventListener("keydown", handleKey);
@@ -36,22 +56,31 @@ function Desk() {
       closeDialog();
     };
   }, []);
-  const chat = selected.value;
   return tags.div(
     { class: "desk" },
     h(Header, {}),
     h(Sidebar, {}),
-    chat ? h(ChatView, { key: chat.id, chat }) : h(isSupervisor.value ? Team : EmptyDesk, {}),
+    renderMain(),
     currentDialog.value,
   );
 }
 
 function Page() {
+  if (invitation.value.token)
+    return h(InvitationScreen, { ...invitation.value, onDone: settleInvitation });
   if (pendingLink.value) return h(SwitchScreen, { link: pendingLink.value, onDone: settleLink });
   if (signedOut.value) return h(SignInScreen, { onSignIn: loadDesk });
   if (!isLoaded.value) return renderScreen(t("connecting"));
   const showsDesk = phase.value === "working" || (phase.value === "idle" && isSupervisor.value);
   return h(showsDesk ? Desk : StartScreen, {});
+}
+
+/** A person who opens their used link again stays signed in. @param {string} [error] */
+function settleInvitation(error) {
+  const { isSignedIn } = invitation.value;
+  invitation.value = { token: "", isSignedIn };
+  if (!error || isSignedIn) loadDesk().then(() => error && (problem.value = t("signIn_link")));
+  else signedOut.value = { error };
 }
 
 function settleLink() {
@@ -98,7 +127,11 @@ effect(() => {
   document.title = joinParts(news, "Meridian");
 });
 
-const { signedIn, error, link } = await resumeSession();
-if (link) pendingLink.value = link;
+// A link that is pasted into an open desk changes only the fragment.
+addEventListener("hashchange", () => location.hash.startsWith("#link=") && location.reload());
+
+const { signedIn, error, link, token } = await resumeSession();
+if (token) invitation.value = { token, isSignedIn: signedIn };
+else if (link) pendingLink.value = link;
 else if (signedIn && !error) loadDesk();
 else signedOut.value = { error };

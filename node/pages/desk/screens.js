@@ -1,7 +1,9 @@
 // The screens without a chat: sign-in, the start of work, and the empty desk.
+import { signal } from "@preact/signals";
+import { h } from "preact";
 import { ApiError, locate } from "../shared/api.js";
 import { icon, tags } from "../shared/elements.js";
-import { signIn } from "../shared/session.js";
+import { redeemLink, requestLink, signIn } from "../shared/session.js";
 import { chats } from "./chats.js";
 import { COMMANDS } from "./commands.js";
 import { renderButton, renderField } from "./controls.js";
@@ -25,9 +27,63 @@ export function renderScreen(title, text, ...children) {
 /** @param {string} text */
 const renderError = (text) => text && p({ role: "alert", class: "now" }, text);
 
+/** The result of the last request for a link. */
+const linkNotice = signal("");
+
+function LinkRequestForm() {
+  /** @param {Event & { currentTarget: HTMLFormElement }} event */
+  async function onSubmit(event) {
+    event.preventDefault();
+    linkNotice.value = "";
+    try {
+      await requestLink(String(new FormData(event.currentTarget).get("email")));
+      linkNotice.value = t("linkRequested");
+    } catch (error) {
+      const { code, field } = ApiError.from(error);
+      const cause = code === "resource_exhausted" ? "tooManyLinks" : "unreachable";
+      linkNotice.value = t(field ? "invalid_email" : cause);
+    }
+  }
+
+  const field = { name: "email", type: "email", autocomplete: "email", required: true };
+  return form(
+    { class: "stack", onSubmit },
+    renderField(t("emailAddress"), field),
+    button({ class: "primary" }, t("requestLink")),
+    p({ role: "status" }, linkNotice.value),
+  );
+}
+
+/**
+ * Asks before it uses a one-time link up.
+ * @param {{ token: string, isSignedIn: boolean, onDone: (error?: string) => void }} props
+ */
+export function InvitationScreen({ token, isSignedIn, onDone }) {
+  const name = token.slice(token.indexOf(".") + 1, token.lastIndexOf("."));
+
+  async function accept() {
+    try {
+      await redeemLink(token);
+      onDone();
+    } catch (error) {
+      if (ApiError.from(error).transient) problem.value = t("unreachable");
+      else onDone("link");
+    }
+  }
+
+  return renderScreen(
+    t(isSignedIn ? "switchAccount" : "signIn"),
+    t(isSignedIn ? "switchAccountHint" : "linkHint", { name }),
+    renderButton({ label: t("signInAs", { name }), run: accept }, "primary"),
+    isSignedIn && renderButton({ label: t("cancel"), run: () => onDone() }),
+    renderError(problem.value),
+  );
+}
+
 /** @param {{ onSignIn: () => void }} props */
 export function SignInScreen({ onSignIn }) {
   const hasOidc = document.documentElement.dataset.oidc === "true";
+  const hasLinks = document.documentElement.dataset.links === "true";
   const oidc = {
     label: t("signInOidc"),
     run: () => location.assign(locate(`${location.pathname}/sign-in`)),
@@ -47,6 +103,7 @@ export function SignInScreen({ onSignIn }) {
     t("signInHint"),
     renderError(error === "network" ? t("unreachable") : translateName(`signIn_${error}`)),
     hasOidc && renderButton(oidc, "primary"),
+    hasLinks && h(LinkRequestForm, {}),
     form(
       { class: "stack", onSubmit },
       renderField(t("accessKey"), {
@@ -55,7 +112,7 @@ export function SignInScreen({ onSignIn }) {
         autocomplete: "current-password",
         required: true,
       }),
-      button({ class: hasOidc ? "" : "primary" }, t("signIn")),
+      button({ class: hasOidc || hasLinks ? "" : "primary" }, t("signIn")),
     ),
   );
 }

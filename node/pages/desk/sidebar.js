@@ -18,6 +18,7 @@ import { now } from "./clock.js";
 import { COMMANDS, listOfferCommands } from "./commands.js";
 import { renderButton } from "./controls.js";
 import { LocalTime } from "./details.js";
+import { currentPage, listPageCommands } from "./pages.js";
 import { announcement, findQueue, isSupervisor } from "./state.js";
 import { formatLanguage, formatMoment, formatNumber, joinParts, t, translateName } from "./text.js";
 import { describeDelivery } from "./thread.js";
@@ -154,6 +155,15 @@ function renderItems(group) {
   return members.map((chat) => h(ChatItem, { key: chat.id, chat }));
 }
 
+function renderPageLinks() {
+  const team = { ...COMMANDS.team, pressed: !selected.value && !currentPage.value };
+  const commands = [...(isSupervisor.value ? [team] : []), ...listPageCommands()];
+  return div(
+    {},
+    commands.map((command) => renderButton(command, "team-link")),
+  );
+}
+
 export function Sidebar() {
   const groups = GROUPS.map((group) => {
     const items = renderItems(group);
@@ -167,8 +177,9 @@ export function Sidebar() {
     { class: "sidebar", "aria-label": t("chats") },
     div({ class: "visually-hidden", "aria-live": "assertive" }, spoken),
     offers.value.map((offer) => h(OfferCard, { key: offer.chat.chatId, offer })),
-    isSupervisor.value && renderButton({ ...COMMANDS.team, pressed: !selected.value }, "team-link"),
+    isSupervisor.value && renderPageLinks(),
     groups,
+    !isSupervisor.value && renderPageLinks(),
     p({ class: "announcement soft", role: "status" }, announcement),
   );
 }

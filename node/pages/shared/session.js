@@ -25,6 +25,17 @@ export async function signIn(key, keepSession) {
   return response.status === 200 ? { ...(await response.json()), key } : undefined;
 }
 
+/** Exchanges the token of a one-time link for the desk's cookie. @param {string} token */
+export function redeemLink(token) {
+  const headers = { authorization: `Bearer ${encodeURI(token)}` };
+  return fetchPagePath("link", { method: "POST", headers });
+}
+
+/** Asks for a one-time link by email. @param {string} address */
+export function requestLink(address) {
+  return fetchPagePath("new-link", { method: "POST", body: address });
+}
+
 /** Ends the session. It outlasts a change of node. */
 export async function signOut() {
   const deadline = Date.now() + 10_000;
@@ -37,13 +48,17 @@ export async function signOut() {
 }
 
 /**
- * Finds the session. Consumes the `#key=` of a sign-in link and the `#error=` of OpenID Connect.
- * @returns {Promise<{ signedIn: boolean, error: string, link?: SessionSwitch }>} `error` is "key"
- *   for a rejected key. `link` waits for the user's consent, because any website can open a link.
+ * Finds the session. Consumes the `#key=` and `#link=` of sign-in links, and OIDC's `#error=`.
+ * @returns {Promise<{ signedIn: boolean, error: string, link?: SessionSwitch, token: string }>}
+ *   `error` is "key" for a rejected key. `link` and the one-time `token` wait for the user's
+ *   consent, because any website or mail scanner can open a link.
  */
 export async function resumeSession() {
   const fragment = new URLSearchParams(location.hash.slice(1));
-  history.replaceState(history.state, "", location.pathname + location.search);
+  // A fragment that starts with a slash names a page of the desk.
+  if (!location.hash.startsWith("#/")) {
+    history.replaceState(history.state, "", location.pathname + location.search);
+  }
   const key = fragment.get("key");
   let error = fragment.get("error") ?? "";
   let link;
@@ -53,7 +68,7 @@ export async function resumeSession() {
     error = "key";
   }
   const { signedIn } = await (await retry(() => fetchPagePath("session"))).json();
-  return { signedIn, error, link };
+  return { signedIn, error, link, token: fragment.get("link") ?? "" };
 }
 
 /**

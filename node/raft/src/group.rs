@@ -10,6 +10,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::StreamExt as _;
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_proto::log::v1 as log_pb;
 use meridian_proto::peer::v1 as pb;
@@ -147,6 +148,25 @@ impl RaftGroup {
             .map_err(|ended| ProposeError::Stopped(ended.to_string()))?;
         let ClientWriteResponse { log_id, data, .. } = written?;
         Ok((log_id.index, data.0))
+    }
+
+    /// Commits small commands in their order, and waits until all are applied. Drops their replies.
+    ///
+    /// It bypasses the limit of commands in flight, so it is for a node that serves no clients.
+    ///
+    /// # Errors
+    /// [`ProposeError`]. Earlier commands may have had their effect.
+    pub async fn propose_in_order(&self, commands: Vec<Vec<u8>>) -> Result<(), ProposeError> {
+        let proposals = commands.into_iter().map(|bytes| Proposal(bytes.into()));
+        let proposals: Vec<_> = proposals.collect();
+        let written = self.raft.client_write_many(proposals).await;
+        let mut results = written.map_err(|fatal| ProposeError::Stopped(fatal.to_string()))?;
+
+        while let Some(result) = results.next().await {
+            let result = result.map_err(|fatal| ProposeError::Stopped(fatal.to_string()))?;
+            result.map_err(RaftError::APIError)?;
+        }
+        Ok(())
     }
 
     /// Counts a command as in flight. Rejects it if too many are in flight or uncommitted.

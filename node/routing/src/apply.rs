@@ -203,6 +203,9 @@ impl State {
             Command::EmailTranscript { chat, address } => self.email_transcript(chat, address),
             Command::ClaimDeliveries(ids) => self.claim_deliveries(ids),
             Command::ReportAttempts(reports) => self.report_attempts(reports),
+            Command::ClaimHook { hook } => self.claim_hook(hook),
+            Command::ReportHookRound(round) => self.report_hook_round(round),
+            Command::ReplayHook { hook, from } => self.replay_hook(hook, *from),
             Command::PauseDeliveries { paused } => {
                 self.meta.outbox.paused = *paused;
                 Ok(Answer::Done)
@@ -250,6 +253,8 @@ impl State {
                 self.revoke_sessions(name, session.as_deref());
                 Ok(Answer::Done)
             }
+            Command::ChangeAccount { name, change } => self.change_account(name, change, actor),
+            Command::MarkExample { until } => self.mark_example(*until),
             Command::DrainNodes { nodes, within_ms } => {
                 match within_ms {
                     Some(within_ms) => self.meta.drains.start(nodes, *within_ms, actor, now)?,

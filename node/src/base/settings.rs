@@ -171,6 +171,9 @@ pub struct NodeSettings {
     /// Check all invariants after every command and abort on a violation. Slow; for tests.
     #[arg(long, env = "MERIDIAN_CHECK_INVARIANTS", hide = true)]
     pub check_invariants: bool,
+    /// Generate an example week in a new data directory, and exit. For `meridian try`.
+    #[arg(long, hide = true, conflicts_with = "cert")]
+    pub example_week: bool,
     /// Time between archive runs, in ms. For tests.
     #[arg(long, env = "MERIDIAN_ARCHIVE_INTERVAL_MS", hide = true, default_value_t = 86_400_000, value_parser = clap::value_parser!(i64).range(1_000..=86_400_000))]
     pub archive_interval_ms: i64,

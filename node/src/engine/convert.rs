@@ -3,6 +3,7 @@
 //! [`command`] and [`entity`] handle the storage format, and [`api`] handles the public API.
 
 mod access;
+mod account;
 pub mod api;
 pub mod archive;
 pub mod block;
@@ -14,6 +15,7 @@ pub mod conversation;
 pub mod entity;
 pub mod entry_view;
 pub mod history;
+mod hooks;
 mod model;
 mod nodes;
 pub mod outbox;

@@ -291,15 +291,20 @@ impl StateMachine for RoutingStateMachine {
         if let Command::PutApiKey(_)
         | Command::RemoveApiKey { .. }
         | Command::SignTokens { .. }
-        | Command::RevokeSessions { .. } = stamped.command
+        | Command::RevokeSessions { .. }
+        | Command::ChangeAccount { .. } = stamped.command
         {
+            self.subscriptions.notify_credentials();
+        }
+        // The removal of an agent ends their sessions.
+        if outcome.version.is_some() {
             self.subscriptions.notify_credentials();
         }
         if matches!(stamped.command, Command::PauseDeliveries { .. })
             || outcome
                 .dirty
                 .iter()
-                .any(|key| matches!(key, EntityKey::Delivery(_)))
+                .any(|key| matches!(key, EntityKey::Delivery(_) | EntityKey::HookCursor(_)))
         {
             self.subscriptions.notify_outbox();
         }

@@ -3,4 +3,5 @@
 pub mod acme;
 pub mod background;
 pub mod backup;
+pub mod example;
 pub(crate) mod replay;

@@ -17,6 +17,7 @@ mod backup;
 mod clients;
 mod dashboards;
 mod files;
+mod invitations;
 mod isolation;
 mod kill;
 mod lag;

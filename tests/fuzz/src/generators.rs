@@ -243,6 +243,8 @@ pub fn gen_workspace(source: &mut FuzzInput<'_>) -> Workspace {
         email_unread_after_ms: 1_000,
         break_after_ms: gen_number(source, &TIMES),
         min_break_ms: gen_number(source, &TIMES),
+        hooks: Vec::new(),
+        lookups: Vec::new(),
         widgets: Vec::new(),
         saved_replies: Vec::new(),
         tags: Vec::new(),

@@ -2,7 +2,9 @@
 //!
 //! It has no routing logic. It is a separate crate so that all test binaries share one build.
 
+mod accounts;
 pub mod fixture_cluster;
+mod reports;
 mod services;
 pub mod store;
 

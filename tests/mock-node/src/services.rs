@@ -3,9 +3,11 @@
 use std::collections::HashMap;
 use std::pin::Pin;
 
+use meridian_proto::livechat::v1::account_service_server::AccountServiceServer;
 use meridian_proto::livechat::v1::admin_service_server::{AdminService, AdminServiceServer};
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_server::{AgentService, AgentServiceServer};
+use meridian_proto::livechat::v1::report_service_server::ReportServiceServer;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::supervisor_service_server::{
     SupervisorService, SupervisorServiceServer,
@@ -20,6 +22,7 @@ use tonic::transport::server::Router;
 use tonic::{Code, Request, Response, Status, Streaming};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
+use crate::reports::MockReports;
 use crate::{MockServices, single_node_status};
 
 type MockResult<T> = Result<Response<T>, Status>;
@@ -28,9 +31,11 @@ type MockStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 /// Returns a router with all services of a mock node.
 pub fn router(node: MockServices) -> Router {
     tonic::transport::Server::builder()
+        .add_service(AccountServiceServer::new(node.clone()))
         .add_service(AdminServiceServer::new(node.clone()))
         .add_service(SupervisorServiceServer::new(node.clone()))
         .add_service(VisitorServiceServer::new(node.clone()))
+        .add_service(ReportServiceServer::new(MockReports))
         .add_service(AgentServiceServer::new(node))
 }
 

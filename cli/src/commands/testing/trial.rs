@@ -32,6 +32,8 @@ use crate::output::Output;
 const WEBSITE: &str = include_str!("trial/website.html");
 const WEBSITE_WITHOUT_WIDGET: &str = "<!doctype html><title>No widget</title>\
     <p>No widget allows this website. The terminal of <code>meridian try</code> says what to add.";
+/// Makes a new node generate the example week for its first configuration, and exit.
+const EXAMPLE_FLAG: &str = "--example-week";
 /// Interval between checks that the node still runs.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Longest time for one call to the node.
@@ -46,8 +48,18 @@ pub struct TryCommand {
     /// Configuration file to apply instead of the example team; - reads standard input
     #[arg(short, long, value_name = "PATH")]
     file: Option<String>,
+    /// Start without the example week of chats; implied by --file
+    #[arg(long)]
+    no_example: bool,
     #[command(flatten)]
     node: NodeBinary,
+}
+
+impl TryCommand {
+    /// Returns true if this start generates the example week.
+    fn wants_example(&self, directory: &TrialDirectory) -> bool {
+        directory.is_new() && self.file.is_none() && !self.no_example
+    }
 }
 
 /// The addresses of the pages, and the credentials for the command line.
@@ -117,7 +129,8 @@ pub async fn run(output: &Output, command: &TryCommand) -> Result<(), CliError> 
     directory.check_ports()?;
 
     let mailbox = TrialMailbox::start().await?;
-    let mut cluster = prepare_node(binary, &directory, &mailbox).await?;
+    let has_example = command.wants_example(&directory);
+    let mut cluster = prepare_node(binary, &directory, &mailbox, has_example).await?;
     let result = tokio::select! {
         biased;
         stopped = stop_signal() => Err(stopped),
@@ -131,6 +144,7 @@ async fn prepare_node(
     binary: PathBuf,
     directory: &TrialDirectory,
     mailbox: &TrialMailbox,
+    has_example: bool,
 ) -> Result<LocalCluster, CliError> {
     let state = &directory.state;
     let placements = [NodePlacement::new("node", &state.region)];
@@ -140,7 +154,8 @@ async fn prepare_node(
         directory.path.join("attachments").display()
     );
     let arguments = ["--cluster", "try", "--round-trip-ms", "10", &files].map(str::to_owned);
-    let arguments = [&arguments[..], &mailbox.node_flags(state.client_port)].concat();
+    let mut arguments = [&arguments[..], &mailbox.node_flags(state.client_port)].concat();
+    arguments.extend(has_example.then(|| EXAMPLE_FLAG.to_owned()));
 
     let path = &directory.path;
     LocalCluster::prepare_on_ports(
@@ -172,7 +187,8 @@ async fn serve_trial(
     let endpoint = cluster.nodes[0].client.clone();
     let node = endpoint.replace("127.0.0.1", "localhost");
 
-    let token = start_node(output, directory, cluster).await?;
+    let example_website = command.wants_example(directory).then_some(website.as_str());
+    let token = start_node(output, directory, cluster, example_website).await?;
     let context = connect(output, &endpoint, Some(&token))?;
     let known = keys::list_keys(&context, directory).await?;
     let team = TrialTeam::set_up(&context, file, &website, keys::find_agent(&known)).await?;
@@ -217,10 +233,13 @@ async fn serve_trial(
 }
 
 /// Starts the node with authentication, and returns the operator's key.
+///
+/// With `example_website`, the node first generates the example week.
 async fn start_node(
     output: &Output,
     directory: &mut TrialDirectory,
     cluster: &mut LocalCluster,
+    example_website: Option<&str>,
 ) -> Result<String, CliError> {
     let token = match directory.state.keys.get("operator") {
         Some(token) => token.clone(),
@@ -229,7 +248,15 @@ async fn start_node(
             cluster.start().await.map_err(node_failure)?;
             let context = connect(output, &cluster.nodes[0].client, None)?;
             let known = keys::list_keys(&context, directory).await?;
-            keys::ensure_key(&context, directory, &known, "operator", "").await?
+            let token = keys::ensure_key(&context, directory, &known, "operator", "").await?;
+
+            if let Some(website) = example_website {
+                output.print_note("Generating an example week for History and Reports.");
+                team::apply_example_with_colleagues(&context, website).await?;
+                let finished = cluster.wait_finished(0, EXAMPLE_FLAG).await;
+                finished.map_err(node_failure)?;
+            }
+            token
         }
     };
 

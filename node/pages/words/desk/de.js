@@ -36,6 +36,12 @@ export default {
   staySignedIn: "Als {name} angemeldet bleiben",
   signInAs: "Als {name} anmelden",
   signOut: "Abmelden",
+  linkHint: "Dieser Browser bleibt 30 Tage als {name} angemeldet.",
+  requestLink: "Link per E-Mail senden",
+  linkRequested:
+    "Gehört diese Adresse zum Team, ist ein Link unterwegs. Sehen Sie in Ihr Postfach.",
+  tooManyLinks: "Zu viele Anfragen. Versuchen Sie es in einer Minute erneut.",
+  signIn_link: "Dieser Link ist benutzt oder abgelaufen. Fordern Sie einen neuen an.",
   signIn_key:
     "Dieser Schlüssel gilt hier nicht. Bitten Sie die Administration um einen persönlichen Schlüssel.",
   signIn_denied: "Die Anmeldung wurde abgebrochen oder abgelehnt.",
@@ -280,6 +286,10 @@ export default {
 
   // Supervision
   team: "Team",
+  page_history: "Verlauf",
+  page_reports: "Berichte",
+  page_quality: "Qualität",
+  page_people: "Personen",
   queues: "Warteschlangen",
   queue: "Warteschlange",
   agents: "Agenten",

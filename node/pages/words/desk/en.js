@@ -36,6 +36,11 @@ export default {
   staySignedIn: "Stay signed in as {name}",
   signInAs: "Sign in as {name}",
   signOut: "Sign out",
+  linkHint: "This browser will stay signed in as {name} for 30 days.",
+  requestLink: "Email me a link",
+  linkRequested: "If this address belongs to the team, a link is on its way. Check your mailbox.",
+  tooManyLinks: "Too many requests. Try again in a minute.",
+  signIn_link: "This link is used or has expired. Ask for a new one.",
   signIn_key: "This key does not open the desk. Ask your administrator for a personal key.",
   signIn_denied: "The sign-in was cancelled or denied.",
   signIn_no_role: "Your account has no role for the desk. Ask your administrator.",
@@ -277,6 +282,10 @@ export default {
 
   // Supervision
   team: "Team",
+  page_history: "History",
+  page_reports: "Reports",
+  page_quality: "Quality",
+  page_people: "People",
   queues: "Queues",
   queue: "Queue",
   agents: "Agents",

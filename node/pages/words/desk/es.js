@@ -36,6 +36,11 @@ export default {
   staySignedIn: "Seguir como {name}",
   signInAs: "Iniciar sesión como {name}",
   signOut: "Cerrar sesión",
+  linkHint: "Este navegador mantendrá la sesión de {name} durante 30 días.",
+  requestLink: "Enviarme un enlace",
+  linkRequested: "Si esta dirección es del equipo, el enlace va en camino. Revisa tu correo.",
+  tooManyLinks: "Demasiadas solicitudes. Inténtalo de nuevo en un minuto.",
+  signIn_link: "Este enlace ya se usó o ha caducado. Pide uno nuevo.",
   signIn_key: "Esta clave no sirve aquí. Pide una clave personal a tu administrador.",
   signIn_denied: "El inicio de sesión se ha cancelado o denegado.",
   signIn_no_role: "Tu cuenta no tiene el rol necesario. Consulta a tu administrador.",
@@ -277,6 +282,10 @@ export default {
 
   // Supervision
   team: "Equipo",
+  page_history: "Historial",
+  page_reports: "Informes",
+  page_quality: "Calidad",
+  page_people: "Personas",
   queues: "Colas",
   queue: "Cola",
   agents: "Agentes",

@@ -35,6 +35,12 @@ export default {
   staySignedIn: "{name} のまま続ける",
   signInAs: "{name} としてサインイン",
   signOut: "サインアウト",
+  linkHint: "このブラウザでは、{name} として30日間サインインしたままになります。",
+  requestLink: "リンクをメールで受け取る",
+  linkRequested:
+    "チームに登録されたアドレスであれば、リンクを送信しました。メールをご確認ください。",
+  tooManyLinks: "リクエストが多すぎます。1分後にもう一度お試しください。",
+  signIn_link: "このリンクは使用済みか期限切れです。新しいリンクを依頼してください。",
   signIn_key: "このキーは使えません。管理者に個人用キーを依頼してください。",
   signIn_denied: "サインインが中止または拒否されました。",
   signIn_no_role: "アカウントに必要なロールがありません。管理者にご確認ください。",
@@ -277,6 +283,10 @@ export default {
 
   // Supervision
   team: "チーム",
+  page_history: "履歴",
+  page_reports: "レポート",
+  page_quality: "品質",
+  page_people: "メンバー",
   queues: "キュー",
   queue: "キュー",
   agents: "担当者",

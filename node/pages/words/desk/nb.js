@@ -36,6 +36,11 @@ export default {
   staySignedIn: "Fortsett som {name}",
   signInAs: "Logg inn som {name}",
   signOut: "Logg ut",
+  linkHint: "Denne nettleseren forblir innlogget som {name} i 30 dager.",
+  requestLink: "Send meg en lenke",
+  linkRequested: "Hvis adressen tilhører teamet, er en lenke på vei. Sjekk e-posten din.",
+  tooManyLinks: "For mange forespørsler. Prøv igjen om et minutt.",
+  signIn_link: "Denne lenken er brukt eller utløpt. Be om en ny.",
   signIn_key: "Nøkkelen gjelder ikke her. Be administratoren om en personlig nøkkel.",
   signIn_denied: "Innloggingen ble avbrutt eller avvist.",
   signIn_no_role: "Kontoen mangler riktig rolle. Spør administratoren.",
@@ -277,6 +282,10 @@ export default {
 
   // Supervision
   team: "Team",
+  page_history: "Historikk",
+  page_reports: "Rapporter",
+  page_quality: "Kvalitet",
+  page_people: "Personer",
   queues: "Køer",
   queue: "Kø",
   agents: "Agenter",

@@ -36,6 +36,11 @@ export default {
   staySignedIn: "Pozostań jako {name}",
   signInAs: "Zaloguj się jako {name}",
   signOut: "Wyloguj się",
+  linkHint: "Ta przeglądarka pozostanie zalogowana jako {name} przez 30 dni.",
+  requestLink: "Wyślij mi link",
+  linkRequested: "Jeśli ten adres należy do zespołu, link jest w drodze. Sprawdź pocztę.",
+  tooManyLinks: "Zbyt wiele żądań. Spróbuj ponownie za minutę.",
+  signIn_link: "Ten link został użyty lub wygasł. Poproś o nowy.",
   signIn_key: "Ten klucz tu nie działa. Poproś administratora o klucz osobisty.",
   signIn_denied: "Logowanie anulowano lub odrzucono.",
   signIn_no_role: "Twoje konto nie ma wymaganej roli. Zapytaj administratora.",
@@ -277,6 +282,10 @@ export default {
 
   // Supervision
   team: "Zespół",
+  page_history: "Historia",
+  page_reports: "Raporty",
+  page_quality: "Jakość",
+  page_people: "Osoby",
   queues: "Kolejki",
   queue: "Kolejka",
   agents: "Konsultanci",

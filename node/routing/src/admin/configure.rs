@@ -22,6 +22,9 @@ impl State {
         let mut recorded = Vec::new();
         for change in changes {
             recorded.extend(self.undo_entry(change));
+            if let ConfigChange::PutAgent(agent) = change {
+                self.sponsor_new_agent(&agent.id, actor);
+            }
             match change {
                 ConfigChange::LearnLanguage(resolved) => {
                     languages_changed |= self.store_language(resolved)
@@ -178,6 +181,7 @@ impl State {
             ConfigChange::LearnLanguage(_) | ConfigChange::IfVersion(_) => return,
             ConfigChange::PutWorkspace(workspace) => {
                 self.workspace = workspace.clone();
+                self.update_hook_cursors();
                 EntityKey::Workspace
             }
             ConfigChange::PutRegion(region) => {
@@ -227,6 +231,7 @@ impl State {
             }
             ConfigChange::RemoveAgent(id) => {
                 if let Some(agent) = self.agents.remove(id) {
+                    self.retire_account(&agent);
                     // Keep old sessions fenced if an agent with this id is added again.
                     self.meta.epoch_floor = self.meta.epoch_floor.max(agent.epoch);
                     if agent.node != 0 {

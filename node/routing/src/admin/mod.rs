@@ -1,5 +1,6 @@
 //! Executes the commands of operators: configuration, emergency closes, time and archive runs.
 
+mod accounts;
 mod archive;
 mod checks;
 mod configure;

@@ -22,6 +22,7 @@ impl State {
         let evicted = self.keyring.evict_revocations(now);
         self.keyring
             .revoke_sessions(name, session, self.meta.index, now);
+        self.end_account_sessions(name, session);
 
         let changed = evicted.into_iter().chain([name.to_owned()]);
         self.work

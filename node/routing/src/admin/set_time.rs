@@ -103,8 +103,14 @@ impl State {
             block.until = shift_time(block.until, by);
         }
         self.outbox.move_times(by);
+        for cursor in self.hook_cursors.values_mut() {
+            cursor.move_times(by);
+        }
         self.requests.move_times(by);
         self.keyring.move_times(by);
+        for account in self.accounts.values_mut() {
+            account.move_times(by);
+        }
         self.statistics.move_times(by);
 
         self.reindex();
@@ -125,6 +131,17 @@ impl State {
 
         // User-chosen times may now be due.
         self.fire_due_deadlines();
+        Ok(Answer::Done)
+    }
+
+    /// Marks the history until a time as generated. Rejects it if there has been a chat or a mark.
+    pub(crate) fn mark_example(&mut self, until: Millis) -> Result<Answer, Reject> {
+        if self.meta.totals.received > 0 || self.meta.example_until != 0 {
+            let problem = "this cluster has a history; generate an example in a new one";
+            return Err(Reject::Conflict(problem.into()));
+        }
+
+        self.meta.example_until = until;
         Ok(Answer::Done)
     }
 

@@ -71,6 +71,7 @@ impl State {
             // Later sessions belong to the same client, which may have missed their responses.
             _ => agent.epoch_first.min(resume),
         };
+        self.end_sponsorship(id);
         if live {
             self.work.effects.push(Effect::SessionFenced {
                 agent: id.clone(),

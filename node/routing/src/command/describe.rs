@@ -69,6 +69,8 @@ pub(crate) fn describe_command(
             name,
             session: None,
         } => format!("revoked all sessions for '{name}'"),
+        Command::ChangeAccount { name, change } => change.describe(name)?,
+        Command::MarkExample { until } => format!("generated example chats until {until}"),
         Command::DrainNodes { nodes, within_ms } => match within_ms {
             Some(_) => format!("drained {}", describe_nodes(nodes)),
             None => format!("ended the drain of {}", describe_nodes(nodes)),
@@ -80,6 +82,10 @@ pub(crate) fn describe_command(
         Command::DeleteJoinToken { node, why } => {
             format!("deleted the join token of node {node}: {why}")
         }
+        Command::ReplayHook { hook, from: 0 } => {
+            format!("replayed the skipped events of hook {hook}")
+        }
+        Command::ReplayHook { hook, from } => format!("replayed hook {hook} from event {from}"),
         Command::PauseDeliveries { paused: true } => "paused deliveries".to_owned(),
         Command::PauseDeliveries { paused: false } => "resumed deliveries".to_owned(),
         Command::SetTime { to } => format!("set the cluster's time to {to}"),

@@ -7,9 +7,11 @@ pub mod version;
 
 use crate::ids::*;
 use crate::model::access::{ApiKey, Digest, Secret};
+use crate::model::account::AccountChange;
 use crate::model::block::NewBlock;
 use crate::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
 use crate::model::conversation::{EntryRow, MessageBatch, Participant, ReadMark, VisitContext};
+use crate::model::hooks::HookRound;
 use crate::model::language::ResolvedLanguage;
 use crate::model::nodes::JoinToken;
 use crate::model::outbox::{AttemptReport, DeliveryId};
@@ -310,6 +312,20 @@ pub enum Command {
     ClaimDeliveries(Vec<DeliveryId>),
     /// Finishes or postpones claimed deliveries.
     ReportAttempts(Vec<AttemptReport>),
+    /// Reserves a hook for one round of calls.
+    ClaimHook {
+        /// The hook's id.
+        hook: String,
+    },
+    /// Records the result of a hook's round.
+    ReportHookRound(HookRound),
+    /// Sends a hook's events again.
+    ReplayHook {
+        /// The hook's id.
+        hook: String,
+        /// The first event; 0 = the skipped events.
+        from: u64,
+    },
     /// Pauses or resumes all deliveries. The outbox keeps filling during a pause.
     PauseDeliveries {
         /// False to resume.
@@ -418,6 +434,18 @@ pub enum Command {
         /// The id of the session that signs out; `None` = all sessions so far.
         session: Option<String>,
     },
+    /// Changes the account of a person who signs in by link; see [`crate::model::account`].
+    ChangeAccount {
+        /// An agent's id, or a supervisor's name.
+        name: String,
+        /// The change.
+        change: AccountChange,
+    },
+    /// Marks the history of a new cluster as generated.
+    MarkExample {
+        /// The end of the generated history.
+        until: Millis,
+    },
     /// Audits an action that has no command of its own, such as a backup; see
     /// [`crate::model::audit`].
     Record {
@@ -500,6 +528,9 @@ impl Command {
             Self::BounceEmail { .. } => "bounce_email",
             Self::ClaimDeliveries(_) => "claim_deliveries",
             Self::ReportAttempts(_) => "report_attempts",
+            Self::ClaimHook { .. } => "claim_hook",
+            Self::ReportHookRound(_) => "report_hook_round",
+            Self::ReplayHook { .. } => "replay_hook",
             Self::PauseDeliveries { .. } => "pause_deliveries",
             Self::SetEmailNode { .. } => "set_email_node",
             Self::MarkRead(_) => "mark_read",
@@ -518,6 +549,8 @@ impl Command {
             Self::RemoveApiKey { .. } => "remove_api_key",
             Self::SignTokens { .. } => "set_token_secret",
             Self::RevokeSessions { .. } => "revoke_sessions",
+            Self::ChangeAccount { .. } => "change_account",
+            Self::MarkExample { .. } => "mark_example",
             Self::Record { .. } => "record_audit",
             Self::DrainNodes { .. } => "drain_nodes",
             Self::SetNodeUrl { .. } => "set_node_url",

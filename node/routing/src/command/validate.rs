@@ -5,6 +5,7 @@ use crate::ids::*;
 use crate::limits::*;
 use crate::model::contact::CONTACT_ID_BYTES_MAX;
 use crate::model::effect::Reject;
+use crate::model::hooks::{HOOK_ERROR_BYTES_MAX, HOOK_POLICY};
 use crate::model::outbox::DELIVERY_BATCH_MAX;
 use crate::model::retention::ERASED_CHATS_MAX;
 use crate::model::validate::{
@@ -220,6 +221,17 @@ impl Command {
                 )?;
                 reports.iter().try_for_each(|r| chat_id(&r.id.chat))
             }
+            Self::ClaimHook { hook } | Self::ReplayHook { hook, .. } => check_id("hook_id", hook),
+            Self::ReportHookRound(round) => {
+                // A replay adds the skipped events to the held ones.
+                let max = 2 * HOOK_POLICY.queued_max as u64;
+                check_range("undelivered", round.undelivered.len() as u64, 0, max)?;
+                let errors = round.undelivered.iter().map(|event| &event.error);
+                for error in errors.chain([&round.outage]) {
+                    check_length("error", error, 0, HOOK_ERROR_BYTES_MAX)?;
+                }
+                check_id("hook_id", &round.hook)
+            }
             Self::PauseDeliveries { .. } | Self::SetEmailNode { .. } => Ok(()),
             Self::MarkRead(marks) => {
                 check_range("marks", marks.len() as u64, 1, READ_MARKS_MAX as u64)?;
@@ -263,6 +275,11 @@ impl Command {
             Self::RevokeSessions { name, session } => {
                 check_length("name", name, 1, ACTOR_BYTES_MAX)?;
                 session.as_ref().map_or(Ok(()), |own| id("session", own))
+            }
+            Self::ChangeAccount { name, change } => change.validate(name),
+            Self::MarkExample { until } => {
+                let until = u64::try_from(*until).unwrap_or(0);
+                check_range("until", until, 1, TIME_MAX.unsigned_abs())
             }
             Self::Record { what } => check_length("action", what, 1, AUDIT_BYTES_MAX),
             Self::DrainNodes { nodes, within_ms } => {

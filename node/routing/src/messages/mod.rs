@@ -2,6 +2,7 @@
 
 mod email;
 mod entries;
+mod hooks;
 mod idle;
 mod outbox;
 mod permission;

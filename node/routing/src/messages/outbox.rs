@@ -52,12 +52,17 @@ impl State {
         Some(delivery)
     }
 
-    /// Reserves deliveries for one attempt each. Skips those that are gone or not ready.
-    pub(crate) fn claim_deliveries(&mut self, ids: &[DeliveryId]) -> Result<Answer, Reject> {
+    pub(super) fn check_not_paused(&self) -> Result<(), Reject> {
         if self.meta.outbox.paused {
             let problem = "deliveries are paused; run `meridian deliveries resume`";
             return Err(Reject::Conflict(problem.into()));
         }
+        Ok(())
+    }
+
+    /// Reserves deliveries for one attempt each. Skips those that are gone or not ready.
+    pub(crate) fn claim_deliveries(&mut self, ids: &[DeliveryId]) -> Result<Answer, Reject> {
+        self.check_not_paused()?;
 
         let now = self.meta.now;
         for id in ids {

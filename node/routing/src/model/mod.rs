@@ -3,12 +3,14 @@
 //! This file has the configuration objects and the phases of chats.
 
 pub mod access;
+pub mod account;
 pub mod audit;
 pub mod block;
 pub mod contact;
 pub mod conversation;
 pub mod effect;
 pub mod eligibility;
+pub mod hooks;
 pub mod language;
 pub mod nodes;
 pub mod outbox;

@@ -48,6 +48,8 @@ impl Destination {
 pub enum DestinationKind {
     /// See [`Destination::Email`].
     Email,
+    /// A receiver of events; see [`crate::model::hooks`]. The limits apply to each hook.
+    Hook,
 }
 
 impl DestinationKind {
@@ -59,6 +61,13 @@ impl DestinationKind {
                 concurrency: 8,
                 timeout_ms: 30_000,
                 backoff_ms_max: 900_000,
+                retry_for_ms: 3 * DAY_MS as Millis,
+            },
+            Self::Hook => DeliveryPolicy {
+                queued_max: 1_000,
+                concurrency: 16,
+                timeout_ms: 10_000,
+                backoff_ms_max: 60_000,
                 retry_for_ms: 3 * DAY_MS as Millis,
             },
         }
@@ -111,11 +120,18 @@ pub enum EmailKind {
     Transcript = 1,
     /// A code that proves the ownership of the address.
     Verification = 2,
+    /// A staff member's sign-in link. The delivery's id names their account, not a chat.
+    SignIn = 3,
 }
 
 impl EmailKind {
     /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 3] = [Self::Unread, Self::Transcript, Self::Verification];
+    pub const ALL: [Self; 4] = [
+        Self::Unread,
+        Self::Transcript,
+        Self::Verification,
+        Self::SignIn,
+    ];
 }
 
 /// A delivery in the outbox. Its range does not change after the first claim.

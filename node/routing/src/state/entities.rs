@@ -6,10 +6,12 @@ use meridian_mutants::{self as mutants, Mutant};
 
 use crate::ids::*;
 use crate::model::access::{ApiKey, PublicKey, RevokedSessions, Secret};
+use crate::model::account::Account;
 use crate::model::audit::AuditChain;
 use crate::model::block::VisitorBlock;
 use crate::model::contact::{ContactDetails, ContactProfile};
 use crate::model::conversation::{Conversation, VisitContext};
+use crate::model::hooks::HookCursor;
 use crate::model::language::{ChatLanguage, ResolvedLanguage};
 use crate::model::nodes::{Drains, JoinTokens, LeadershipPin, NodeUrls};
 use crate::model::outbox::{Delivery, DeliveryId, OutboxControl};
@@ -40,6 +42,8 @@ pub struct Meta {
     pub pin: Option<LeadershipPin>,
     /// The head of the audit chain.
     pub audit: AuditChain,
+    /// The history before this time is generated; 0 = none is.
+    pub example_until: Millis,
     /// Nodes that are drained.
     pub drains: Drains,
     /// The origins at which browsers reach single nodes.
@@ -66,6 +70,7 @@ impl Default for Meta {
             feature_level: 1,
             pin: None,
             audit: AuditChain::default(),
+            example_until: 0,
             drains: Drains::default(),
             node_urls: NodeUrls::default(),
             join_tokens: JoinTokens::default(),
@@ -341,6 +346,8 @@ pub enum EntityKey {
     Block(ChatId),
     /// [`Delivery`].
     Delivery(DeliveryId),
+    /// [`HookCursor`] by the hook's id.
+    HookCursor(String),
     /// [`ApiKey`] by name.
     ApiKey(String),
     /// The signing key for visitor tokens.
@@ -349,6 +356,8 @@ pub enum EntityKey {
     RestoredKey(PublicKey),
     /// [`RevokedSessions`] by the person's name.
     RevokedSessions(String),
+    /// [`Account`] by the person's name.
+    Account(String),
 }
 
 /// One durable part of the state. Restoring from all of them gives the same state.
@@ -382,6 +391,8 @@ pub enum Entity {
     Block(ChatId, VisitorBlock),
     /// See [`EntityKey::Delivery`].
     Delivery(DeliveryId, Delivery),
+    /// See [`EntityKey::HookCursor`].
+    HookCursor(String, HookCursor),
     /// See [`EntityKey::ApiKey`].
     ApiKey(ApiKey),
     /// See [`EntityKey::TokenSecret`].
@@ -390,6 +401,8 @@ pub enum Entity {
     RestoredKey(PublicKey),
     /// See [`EntityKey::RevokedSessions`].
     RevokedSessions(String, RevokedSessions),
+    /// See [`EntityKey::Account`].
+    Account(String, Account),
 }
 
 impl Chat {

@@ -10,10 +10,12 @@ use std::sync::Arc;
 use crate::command::version::ConfigVersion;
 use crate::ids::*;
 use crate::model::access::Keyring;
+use crate::model::account::Account;
 use crate::model::audit::AuditEntry;
 use crate::model::block::VisitorBlock;
 use crate::model::conversation::{EntryRow, StaffResponse};
 use crate::model::effect::Effect;
+use crate::model::hooks::HookCursor;
 use crate::model::language::ResolvedLanguage;
 use crate::model::outbox::Outbox;
 use crate::model::service_level::Statistics;
@@ -43,7 +45,9 @@ pub struct State {
     pub(crate) emergency_closes: BTreeMap<CloseTarget, EmergencyClose>,
     pub(crate) blocks: BTreeMap<ChatId, VisitorBlock>,
     pub(crate) outbox: Outbox,
+    pub(crate) hook_cursors: BTreeMap<String, HookCursor>,
     pub(crate) keyring: Keyring,
+    pub(crate) accounts: BTreeMap<String, Account>,
     pub(crate) index: Index,
     pub(crate) work: PendingWork,
     /// A chat whose decisions record all candidates rather than a sample. Set only in a replay.
@@ -115,11 +119,13 @@ impl State {
                 Entity::Block(chat, block) => drop(state.blocks.insert(chat, block)),
                 Entity::Stats(queue, stats) => state.statistics.insert(queue, stats),
                 Entity::Delivery(id, delivery) => state.outbox.insert(id, delivery),
+                Entity::HookCursor(id, cursor) => drop(state.hook_cursors.insert(id, cursor)),
                 Entity::ApiKey(key) => state.keyring.insert_api_key(key),
                 Entity::RestoredKey(key) => state.keyring.insert_restored_key(key),
                 Entity::RevokedSessions(name, revoked) => {
                     state.keyring.insert_revoked_sessions(name, revoked);
                 }
+                Entity::Account(name, account) => drop(state.accounts.insert(name, account)),
                 Entity::TokenSecret(secret) => {
                     state.keyring.set_token_secret(secret, true);
                 }
@@ -151,6 +157,9 @@ impl State {
             EntityKey::Stats(id) => {
                 Entity::Stats(id.clone(), self.statistics.by_queue().get(id)?.clone())
             }
+            EntityKey::HookCursor(id) => {
+                Entity::HookCursor(id.clone(), self.hook_cursors.get(id)?.clone())
+            }
             EntityKey::Delivery(id) => {
                 Entity::Delivery(id.clone(), self.outbox.deliveries().get(id)?.clone())
             }
@@ -158,6 +167,9 @@ impl State {
             EntityKey::TokenSecret => Entity::TokenSecret(self.keyring.token_secret()?),
             EntityKey::RestoredKey(key) => {
                 Entity::RestoredKey(*self.keyring.restored_keys().get(key)?)
+            }
+            EntityKey::Account(name) => {
+                Entity::Account(name.clone(), self.accounts.get(name)?.clone())
             }
             EntityKey::RevokedSessions(name) => {
                 let revoked = self.keyring.revoked_sessions().get(name)?;
@@ -199,6 +211,7 @@ impl State {
         keys.extend(self.blocks.keys().cloned().map(EntityKey::Block));
         let deliveries = self.outbox.deliveries().keys().cloned();
         keys.extend(deliveries.map(EntityKey::Delivery));
+        keys.extend(self.hook_cursors.keys().cloned().map(EntityKey::HookCursor));
         keys.extend(
             self.keyring
                 .api_keys()
@@ -211,6 +224,7 @@ impl State {
         keys.extend(restored.map(EntityKey::RestoredKey));
         let people = self.keyring.revoked_sessions().keys().cloned();
         keys.extend(people.map(EntityKey::RevokedSessions));
+        keys.extend(self.accounts.keys().cloned().map(EntityKey::Account));
         keys
     }
 

@@ -220,6 +220,8 @@ pub fn parse_workspace(args: &Args<'_>) -> Command {
         email_unread_after_ms: args.ms("email_unread", Workspace::default().email_unread_after_ms),
         break_after_ms: args.ms("break_after", 0),
         min_break_ms: args.ms("min_break", 0),
+        hooks: Vec::new(),
+        lookups: Vec::new(),
         widgets: Vec::new(),
         saved_replies: Vec::new(),
         tags: Vec::new(),

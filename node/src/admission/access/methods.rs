@@ -68,6 +68,11 @@ const SERVICES: &[(&str, Methods)] = &[
         ],
     ),
     ("livechat.v1.EmailService", &[("ReceiveEmail", VISITORS)]),
+    ("livechat.v1.EventService", &[("ListEvents", READERS)]),
+    (
+        "livechat.v1.HistoryService",
+        &[("SearchChats", SUPERVISORS)],
+    ),
     (
         "livechat.v1.ContactService",
         &[
@@ -95,6 +100,15 @@ const SERVICES: &[(&str, Methods)] = &[
             ("MoveChat", SUPERVISORS),
             ("CloseChat", SUPERVISORS),
             ("ResolveEscalation", SUPERVISORS),
+        ],
+    ),
+    (
+        "livechat.v1.ReportService",
+        &[
+            ("GetReport", READERS),
+            ("GetDemand", READERS),
+            ("ExportReport", READERS),
+            ("GetTodayTotals", STAFF_AND_WALLBOARDS),
         ],
     ),
     (
@@ -148,6 +162,14 @@ const SERVICES: &[(&str, Methods)] = &[
             ("ExportVisitor", OPERATORS_ONLY),
             ("EraseVisitor", OPERATORS_ONLY),
             ("ListErasedChats", AUDITORS),
+        ],
+    ),
+    (
+        "livechat.v1.AccountService",
+        &[
+            ("InvitePerson", SUPERVISORS),
+            ("ListAccounts", READERS),
+            ("DeleteAccount", OPERATORS_ONLY),
         ],
     ),
     (

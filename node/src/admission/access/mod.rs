@@ -41,7 +41,9 @@ use crate::base::credentials::tokens::{self, Credential};
 use crate::base::identity::{certificate_namespace, key_namespace};
 use crate::base::metrics;
 use crate::base::settings::access::AccessSettings;
-use crate::base::status::{overloaded, permission_denied, starting_with_message, unauthenticated};
+use crate::base::status::{
+    conflict, overloaded, permission_denied, starting_with_message, unauthenticated,
+};
 use crate::engine::driver::{CallSource, Driver, WriteError};
 
 /// Multiplies the rate limit for operators and for gateways, which serve many people.
@@ -333,6 +335,21 @@ impl AccessControl {
         self.require_auth
     }
 
+    /// Returns true if people may sign in by link. A link would bypass an identity provider.
+    pub(crate) fn allows_links(&self) -> bool {
+        self.oidc.is_none()
+    }
+
+    /// Rejects the use of sign-in links if the node has an identity provider.
+    pub(crate) fn check_links_allowed(&self) -> Result<(), Status> {
+        if self.allows_links() {
+            return Ok(());
+        }
+        Err(conflict(
+            "this cluster has no sign-in links; people sign in through its identity provider",
+        ))
+    }
+
     pub(crate) fn authenticate(&self, request: &Request) -> Result<Principal, Status> {
         if let Some(value) = request.headers().get(header::AUTHORIZATION) {
             let Some(token) = parse_bearer(value) else {
@@ -382,7 +399,10 @@ impl AccessControl {
 
         let credential = tokens::verify_token(token, &self.driver.state(), self.driver.now());
         credential
-            .filter(|found| self.oidc.is_some() || !matches!(found, Credential::Session(_)))
+            .filter(|found| match found {
+                Credential::Session(session) => session.by_link == self.oidc.is_none(),
+                _ => true,
+            })
             .and_then(Principal::from_credential)
             .ok_or_else(|| self.reject_cluster_token())
     }

@@ -53,6 +53,12 @@ impl Caller {
     }
 }
 
+/// Returns the client's address, for a request that has not passed [`calls::CallLimitLayer`].
+pub(crate) fn find_client_address(request: &axum::extract::Request) -> Option<IpAddr> {
+    let caller = request.extensions().get::<Caller>()?;
+    caller.for_request(request.headers()).source.address
+}
+
 /// A concurrency limit of which one address gets only a share.
 #[derive(Clone)]
 pub struct PerAddressLimit {

@@ -48,7 +48,7 @@ impl TrustedProxies {
 }
 
 /// Parses an address, with optional port or brackets.
-fn parse_hop(text: &str) -> Option<IpAddr> {
+pub(crate) fn parse_hop(text: &str) -> Option<IpAddr> {
     let with_port = || Some(text.parse::<SocketAddr>().ok()?.ip());
     text.trim_matches(['[', ']'])
         .parse()

@@ -75,6 +75,7 @@ fn describe_person(state: &State, name: &str) -> RevokeSessionsResponse {
     let mut supervisors = state.queues().values().flat_map(|queue| &queue.supervisors);
     let known = !api_key_ids.is_empty()
         || state.agents().contains_key(&name.into())
+        || state.accounts().contains_key(name)
         || supervisors.any(|supervisor| supervisor == name);
     RevokeSessionsResponse { api_key_ids, known }
 }

@@ -1,6 +1,7 @@
 //! The gRPC services, one per file. They use the driver and the state, never storage.
 
 pub mod access;
+pub mod accounts;
 mod actions;
 pub mod admin;
 pub mod agent;

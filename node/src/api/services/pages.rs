@@ -196,6 +196,7 @@ impl PageService for PageHandler {
             agent_id,
             agent_name,
             workspace_name: state.workspace().name.clone(),
+            example_until: to_timestamp(state.meta().example_until),
             cluster_time: to_timestamp(now_ms),
         }))
     }

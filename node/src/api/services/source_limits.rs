@@ -21,6 +21,7 @@ use tonic::{Request, Status};
 
 use super::principal_of;
 use crate::admission::access::Scope;
+use crate::admission::ingress::proxies::parse_hop;
 use crate::base::credentials::tokens::derive_secret;
 use crate::base::metrics;
 use crate::base::settings::NodeSettings;
@@ -96,7 +97,7 @@ impl SourceLimits {
             && (is_private(address) || is_loopback(address))
             && state.check_not_blocked("", source).is_ok();
         let client = find_claimed_client(request.metadata()).filter(|_| may_be_proxy);
-        let claim = client.and_then(|client| derive_secret("mclient.", client, state));
+        let claim = client.and_then(|client| derive_secret("mclient.", &client, state));
         Ok(claim.map_or(source, |claim| add_claim(source, &claim)))
     }
 
@@ -185,12 +186,20 @@ fn reject_waiting(retry_ms: u32) -> Status {
 }
 
 /// Returns the last client in a proxy's header. The proxy appends it to any forged ones.
-fn find_claimed_client(headers: &MetadataMap) -> Option<&str> {
+///
+/// Drops the port, which changes with each connection.
+fn find_claimed_client(headers: &MetadataMap) -> Option<String> {
     let name = PROXY_HEADERS
         .into_iter()
         .find(|name| headers.contains_key(*name))?;
     let line = headers.get_all(name).iter().next_back()?;
-    line.to_str().ok()?.rsplit(',').next().map(str::trim)
+    let hop = line.to_str().ok()?.rsplit(',').next()?.trim();
+
+    // `Forwarded` has parameters, such as `for="[2001:db8::7]:4711";proto=https`.
+    let mut parameters = hop.split(';').map(str::trim);
+    let client = parameters.find_map(|parameter| parameter.strip_prefix("for="));
+    let client = client.unwrap_or(hop).trim_matches('"');
+    Some(parse_hop(client).map_or_else(|| client.to_owned(), |address| address.to_string()))
 }
 
 fn is_private(address: IpAddr) -> bool {
@@ -208,6 +217,21 @@ fn is_loopback(address: IpAddr) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_claimed_client_has_no_port() {
+        for (name, line, client) in [
+            ("x-forwarded-for", "10.0.0.1, 192.0.2.7:4711", "192.0.2.7"),
+            ("x-forwarded-for", "192.0.2.7", "192.0.2.7"),
+            ("forwarded", "proto=https;for=\"[::7]:4711\"", "::7"),
+            ("forwarded", "for=_hidden", "_hidden"),
+        ] {
+            let mut headers = MetadataMap::new();
+            headers.insert(name, line.parse().expect("a header value"));
+
+            assert_eq!(find_claimed_client(&headers).as_deref(), Some(client));
+        }
+    }
 
     #[test]
     fn a_source_gets_new_chats_on_the_next_day() {

@@ -44,6 +44,8 @@ pub(super) struct DocumentOptions {
     /// The other nodes that the page may use.
     pub(super) failover: NodeOrigins,
     pub(super) has_oidc: bool,
+    /// True if a person can ask for a sign-in link by email.
+    pub(super) emails_links: bool,
     /// True if the page shows images from other servers.
     pub(super) has_remote_images: bool,
 }
@@ -171,6 +173,7 @@ impl Assets {
         let origins = options.origins.join(" ");
         let html = self.documents.get(folder)?.replace("{{origins}}", &origins);
         let html = html.replace("{{oidc}}", &options.has_oidc.to_string());
+        let html = html.replace("{{links}}", &options.emails_links.to_string());
         let NodeOrigins { nodes, public } = &options.failover;
         let sources: String = nodes.iter().flat_map(|node| [" ", node.as_str()]).collect();
         let html = html.replace("{{nodes}}", sources.trim_start());

@@ -20,7 +20,7 @@ use super::json_response::AliveInterval;
 use super::origins::{PREFLIGHT_MAX_AGE, SITE};
 use super::sign_in::WALLBOARD_COOKIE_MS;
 use super::tickets::{Ticket, UsedTickets};
-use crate::base::credentials::sessions::SESSION_MS;
+use crate::base::credentials::sessions::LINK_SESSION_MS;
 use crate::base::credentials::tokens::verify_token;
 use crate::base::credentials::widget_tokens::BrowserToken;
 use crate::base::settings::web::WebSettings;
@@ -63,7 +63,7 @@ pub(super) struct PageCaller {
 pub(super) struct Failover {
     driver: Arc<Driver>,
     node_url: Option<String>,
-    public_url: Option<String>,
+    pub(super) public_url: Option<String>,
     used: Mutex<UsedTickets>,
     started: Instant,
 }
@@ -234,7 +234,7 @@ impl Failover {
 
         // A token expires by itself, so a new cookie does not prolong its session.
         let lifetime = match page {
-            WebPage::Desk => SESSION_MS,
+            WebPage::Desk => LINK_SESSION_MS,
             WebPage::Wall => WALLBOARD_COOKIE_MS,
             WebPage::Embed(_) => THREAD_KEPT_MS,
         };

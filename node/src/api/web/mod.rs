@@ -19,6 +19,7 @@ pub mod readiness;
 #[cfg(test)]
 mod reference;
 mod sign_in;
+mod sign_in_links;
 mod tickets;
 
 use std::sync::Arc;

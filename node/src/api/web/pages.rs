@@ -21,9 +21,11 @@ use super::cookies::{WebPage, is_same_origin};
 use super::errors::error_response;
 use super::failover::{Failover, answer_preflight};
 use super::sign_in::{SIGN_OUT_TIMEOUT, SignIn};
+use super::sign_in_links::LinkRequestLimit;
 use crate::admission::access::oidc::code_flow::{CALLBACK_PATH, CodeFlow};
 use crate::admission::access::widget::{WidgetCredentials, WidgetVisit, find_widget};
 use crate::admission::access::{AccessControl, parse_bearer};
+use crate::admission::ingress::find_client_address;
 use crate::base::credentials::widget_tokens::{
     BROWSER_TOKEN_PREFIX, BrowserToken, LINK_TOKEN_PREFIX,
 };
@@ -71,6 +73,8 @@ impl PageServer {
                 driver: driver.clone(),
                 access,
                 code_flow,
+                link_requests: LinkRequestLimit::new(),
+                link_lookups: LinkRequestLimit::new(),
             },
             failover: Failover::new(driver.clone(), settings),
             driver,
@@ -78,6 +82,11 @@ impl PageServer {
             assets: RwLock::new(Arc::new(Assets::new(files.unwrap_or_default()))),
             directory: settings.pages_dir.clone(),
         }
+    }
+
+    /// Returns the address of the pages in links, if the node has one.
+    pub fn public_url(&self) -> Option<&str> {
+        self.failover.public_url.as_deref()
     }
 
     fn reload_assets(&self) -> Result<Arc<Assets>, Status> {
@@ -146,6 +155,14 @@ impl PageServer {
                 Some(redirect) => Ok(redirect),
                 None => Ok(self.sign_in.start_oidc(page).await),
             },
+            (WebPage::Desk, "/link", false) => {
+                let token = headers.get(header::AUTHORIZATION).and_then(parse_bearer);
+                let former = page.read_token(headers);
+                let token = token.unwrap_or_default();
+                let source = find_client_address(&request);
+                self.sign_in.redeem_link(token, former, source).await
+            }
+            (WebPage::Desk, "/new-link", false) => self.sign_in.request_link(request).await,
             (_, "/sign-in", false) => self.sign_in.accept_key(page, &request),
             _ => Err(missing()),
         }
@@ -156,10 +173,12 @@ impl PageServer {
         page: WebPage<'_>,
         request: &HeaderMap,
     ) -> Result<Option<Response>, Status> {
+        let sends_email = self.driver.state().sends_email();
         let mut options = DocumentOptions {
             origins: Vec::new(),
             failover: self.failover.list_origins(),
             has_oidc: self.sign_in.code_flow.is_some(),
+            emails_links: self.sign_in.access.allows_links() && sends_email,
             has_remote_images: page != WebPage::Wall && has_remote_pictures(&self.driver),
         };
         if let WebPage::Embed(widget) = page {

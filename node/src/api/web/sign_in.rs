@@ -17,6 +17,7 @@ use tonic::{Code, Status};
 
 use super::cookies::{SetCookie, WebPage, read_cookie, set_cookie};
 use super::errors::{JSON, error_response};
+use super::sign_in_links::LinkRequestLimit;
 use crate::admission::access::oidc::OidcError;
 use crate::admission::access::oidc::code_flow::{CodeFlow, SignInAttempt, SignInError};
 use crate::admission::access::{AccessControl, Principal, Scope, parse_bearer};
@@ -47,6 +48,9 @@ pub(super) struct SignIn {
     pub(super) driver: Arc<Driver>,
     pub(super) access: Arc<AccessControl>,
     pub(super) code_flow: Option<CodeFlow>,
+    pub(super) link_requests: LinkRequestLimit,
+    /// Limits the unknown links for which this node asks the leader.
+    pub(super) link_lookups: LinkRequestLimit,
 }
 
 impl SignIn {
@@ -157,10 +161,11 @@ impl SignIn {
     }
 
     /// Starts the task that revokes a session. Returns `None` if the token is no valid session.
-    fn revoke_session(&self, token: &str) -> Option<JoinHandle<bool>> {
+    pub(super) fn revoke_session(&self, token: &str) -> Option<JoinHandle<bool>> {
         let now = self.driver.now();
         let session = StaffSession::verify(token, &self.driver.state(), now)?;
-        let revocation = write_revocation(self.driver.clone(), session, now + SESSION_MS);
+        let until = now + session.lifetime();
+        let revocation = write_revocation(self.driver.clone(), session, until);
         Some(tokio::spawn(revocation))
     }
 

@@ -6,6 +6,7 @@ use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::Response;
 use futures::stream::BoxStream;
 use meridian_proto::livechat::v1::access_service_server::{self, AccessServiceServer};
+use meridian_proto::livechat::v1::account_service_server::{self, AccountServiceServer};
 use meridian_proto::livechat::v1::admin_service_server::{self, AdminServiceServer};
 use meridian_proto::livechat::v1::agent_service_server::{self, AgentServiceServer};
 use meridian_proto::livechat::v1::contact_service_server::{self, ContactServiceServer};
@@ -59,6 +60,7 @@ async fn report_health(driver: Arc<Driver>, health: HealthReporter) {
     let early = [admin_service_server::SERVICE_NAME];
     let late = [
         access_service_server::SERVICE_NAME,
+        account_service_server::SERVICE_NAME,
         delivery_service_server::SERVICE_NAME,
         privacy_service_server::SERVICE_NAME,
         // The node as a whole.
@@ -134,6 +136,8 @@ pub(super) async fn serve_clients(
         Err(e) => return tracing::error!(error = %e, "the descriptors in this program are broken"),
     };
     let healthy = report_health(driver.clone(), health);
+    let accounts =
+        services::accounts::AccountHandler::new(driver.clone(), access.clone(), pages.public_url());
     let services = reflection
         .add_service(health_service)
         .add_service(
@@ -159,6 +163,9 @@ pub(super) async fn serve_clients(
                 history.clone(),
             ))
             .max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
+        .add_service(
+            AccountServiceServer::new(accounts).max_decoding_message_size(MESSAGE_BYTES_MAX),
         )
         .add_service(
             AccessServiceServer::new(services::access::AccessHandler::new(

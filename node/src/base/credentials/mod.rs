@@ -1,6 +1,7 @@
 //! Roles and the formats of tokens.
 
 pub mod sessions;
+pub mod sign_in_links;
 pub mod tokens;
 pub mod visitor_jwt;
 pub mod visitor_tokens;

@@ -1,7 +1,8 @@
 //! The sessions of the staff's browsers.
 //!
 //! A session is signed, not stored. Only its revocation enters the replicated state, so a sign-out
-//! ends every copy of the cookie on every node.
+//! ends every copy of the cookie on every node. A session from a link lasts longer, and is valid
+//! only while the person's account lists it.
 
 use aws_lc_rs::aead::Aad;
 use base64::Engine as _;
@@ -11,12 +12,15 @@ use meridian_routing::state::State;
 use serde::{Deserialize, Serialize};
 
 use super::AccessRole;
-use super::tokens::{VALUE_MS_MAX, derive_cipher, sign_value, verify_value};
+use super::sign_in_links::VerifiedLink;
+use super::tokens::{VALUE_MS_MAX, derive_cipher, sign_value, verify_value, verify_value_within};
 
 /// Prefix of staff sessions.
 pub const SESSION_PREFIX: &str = "msession.";
 /// Lifetime of a session: one long shift.
 pub const SESSION_MS: Millis = VALUE_MS_MAX;
+/// Lifetime of a session that began with a link: 30 days.
+pub const LINK_SESSION_MS: Millis = 30 * 86_400_000;
 /// The highest role of a session without an API key. Every node's disk has the signing secret,
 /// which must not grant control of the cluster.
 pub const SESSION_ROLE_MAX: AccessRole = AccessRole::Supervisor;
@@ -36,6 +40,9 @@ pub struct StaffSession {
     index: u64,
     /// The encrypted API key of the sign-in. A thief of the cookie must not learn it.
     sealed_key: Option<String>,
+    /// True if the person signed in with a link.
+    #[serde(default)]
+    pub by_link: bool,
 }
 
 impl StaffSession {
@@ -47,6 +54,28 @@ impl StaffSession {
             role: role.as_str().to_owned(),
             index: state.meta().index,
             sealed_key: None,
+            by_link: false,
+        }
+    }
+
+    /// Creates the session for which the command at `index` exchanged a link.
+    pub fn from_link(id: String, link: VerifiedLink, index: u64) -> Self {
+        Self {
+            id,
+            name: link.name,
+            role: link.role.as_str().to_owned(),
+            index,
+            sealed_key: None,
+            by_link: true,
+        }
+    }
+
+    /// Returns the time for which the session lasts.
+    pub fn lifetime(&self) -> Millis {
+        if self.by_link {
+            LINK_SESSION_MS
+        } else {
+            SESSION_MS
         }
     }
 
@@ -77,17 +106,33 @@ impl StaffSession {
 
     /// Signs a session that begins now. Returns `None` if there is no signing secret yet.
     pub fn sign(&self, state: &State, now: Millis) -> Option<String> {
-        sign_value(SESSION_PREFIX, self, state, now + SESSION_MS)
+        sign_value(SESSION_PREFIX, self, state, now + self.lifetime())
     }
 
     /// Returns `None` if a token is forged, expired, valid for too long or revoked.
     pub fn verify(token: &str, state: &State, now: Millis) -> Option<Self> {
-        let session: Self = verify_value(SESSION_PREFIX, token, state, now)?;
+        let session: Self =
+            verify_value_within(SESSION_PREFIX, token, state, now, LINK_SESSION_MS)?;
+        if session.by_link {
+            return session.is_listed(state).then_some(session);
+        }
 
+        // Other sessions must not outlast the record of their revocation.
+        let session: Self = verify_value(SESSION_PREFIX, token, state, now)?;
         let revoked = state.keyring().revoked_sessions().get(&session.name);
         let is_revoked = revoked.is_some_and(|revoked| {
             session.index < revoked.before_index || revoked.signed_out.contains(&session.id)
         });
         (!is_revoked).then_some(session)
+    }
+
+    /// Returns true if the person's account has the session, or this replica lags behind it.
+    fn is_listed(&self, state: &State) -> bool {
+        let Some(account) = state.accounts().get(&self.name) else {
+            return false;
+        };
+
+        account.role.is_some_and(|role| role.as_str() == self.role)
+            && (account.sessions.contains(&self.id) || state.meta().index < self.index)
     }
 }

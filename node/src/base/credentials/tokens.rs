@@ -36,7 +36,7 @@ pub enum Credential {
     Node(NodeId),
     /// A visitor's token for this chat.
     Chat(ChatId),
-    /// A browser's session that began at the identity provider.
+    /// A browser's session that began at the identity provider, or with a sign-in link.
     Session(StaffSession),
 }
 
@@ -125,6 +125,17 @@ pub fn verify_value<T: DeserializeOwned>(
     state: &State,
     now: Millis,
 ) -> Option<T> {
+    verify_value_within(prefix, token, state, now, VALUE_MS_MAX)
+}
+
+/// Returns the value of a token from [`sign_value`] that is valid for at most `lifetime_max`.
+pub(super) fn verify_value_within<T: DeserializeOwned>(
+    prefix: &str,
+    token: &str,
+    state: &State,
+    now: Millis,
+    lifetime_max: Millis,
+) -> Option<T> {
     let (payload, signature) = token.strip_prefix(prefix)?.split_once('.')?;
     let signed = signer(
         state.keyring().token_secret()?,
@@ -133,7 +144,7 @@ pub fn verify_value<T: DeserializeOwned>(
     signed
         .verify_slice(&URL_SAFE_NO_PAD.decode(signature).ok()?)
         .ok()?;
-    decode_payload(payload, now, VALUE_MS_MAX)
+    decode_payload(payload, now, lifetime_max)
 }
 
 pub(super) fn encode_payload(value: &impl Serialize, until: Millis) -> Option<String> {

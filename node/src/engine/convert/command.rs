@@ -14,7 +14,9 @@ use sha2::{Digest as _, Sha256};
 use self::read::read_command;
 use super::config::{ConfigValue as _, read_stored};
 pub use super::reply::{decode_reply, encode_reply};
-use super::{CodecError, access, block, chat, contact, conversation, model, nodes, outbox};
+use super::{
+    CodecError, access, account, block, chat, contact, conversation, model, nodes, outbox,
+};
 
 /// Newest command format this program writes and reads.
 pub const VERSION: u32 = 1;
@@ -423,6 +425,12 @@ fn write_command(command: &Command) -> Wire {
         Command::ReportAttempts(reports) => Wire::ReportAttempts(log::ReportAttempts {
             reports: reports.iter().map(outbox::write_report).collect(),
         }),
+        Command::ClaimHook { hook } => Wire::ClaimHook(log::ClaimHook { hook: hook.clone() }),
+        Command::ReportHookRound(round) => Wire::ReportHookRound(super::hooks::write_round(round)),
+        Command::ReplayHook { hook, from } => Wire::ReplayHook(log::ReplayHook {
+            hook: hook.clone(),
+            from: *from,
+        }),
         Command::PauseDeliveries { paused } => {
             Wire::PauseDeliveries(log::PauseDeliveries { paused: *paused })
         }
@@ -470,6 +478,10 @@ fn write_command(command: &Command) -> Wire {
             secret: secret.0.to_vec(),
             replace: *replace,
         }),
+        Command::ChangeAccount { name, change } => {
+            Wire::ChangeAccount(account::write_change(name, change))
+        }
+        Command::MarkExample { until } => Wire::MarkExample(log::MarkExample { until: *until }),
         Command::RevokeSessions { name, session } => Wire::RevokeSessions(log::RevokeSessions {
             name: name.clone(),
             session: session.clone(),

@@ -12,7 +12,9 @@ use meridian_routing::state::{CachedRequest, Entity, EntityKey, LastAgent, Meta,
 use prost::Message as _;
 
 use super::config::{ConfigValue as _, read_stored};
-use super::{CodecError, access, archive, block, chat, command, model, nodes, outbox, reply};
+use super::{
+    CodecError, access, account, archive, block, chat, command, model, nodes, outbox, reply,
+};
 
 /// Returns an entity's storage key: one letter for its kind, then its id. Numbers are big-endian,
 /// so keys sort numerically.
@@ -33,6 +35,7 @@ pub fn encode_key(key: &EntityKey) -> Vec<u8> {
         EntityKey::EmergencyClose(CloseTarget::Queue(id)) => (b'x', id.as_str().as_bytes()),
         EntityKey::EmergencyClose(CloseTarget::Region(id)) => (b'y', id.as_str().as_bytes()),
         EntityKey::Block(id) => (b'b', id.as_str().as_bytes()),
+        EntityKey::HookCursor(id) => (b'H', id.as_bytes()),
         EntityKey::Delivery(id) => {
             return [
                 &b"o"[..],
@@ -45,6 +48,7 @@ pub fn encode_key(key: &EntityKey) -> Vec<u8> {
         EntityKey::TokenSecret => (b'z', &b""[..]),
         EntityKey::RestoredKey(key) => (b'K', &key[..]),
         EntityKey::RevokedSessions(name) => (b'R', name.as_bytes()),
+        EntityKey::Account(name) => (b'U', name.as_bytes()),
         EntityKey::Request(number) => return [&b"n"[..], &number.to_be_bytes()].concat(),
     };
     [&[kind], id].concat()
@@ -57,6 +61,7 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
         Entity::Meta(m) => Out::Meta(log::Meta {
             now: m.now,
             correction: m.correction,
+            example_until: m.example_until,
             index: m.index,
             request_next: m.request_next,
             epoch_floor: m.epoch_floor,
@@ -103,6 +108,7 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
         }
         Entity::Block(id, stored) => Out::Block(block::write_block(id, stored)),
         Entity::Language(r) => Out::Language(model::write_resolved_language(r)),
+        Entity::HookCursor(id, cursor) => Out::HookCursor(super::hooks::write_cursor(id, cursor)),
         Entity::Delivery(id, delivery) => Out::Delivery(outbox::write_delivery(id, delivery)),
         Entity::ApiKey(key) => Out::ApiKey(access::write_api_key(key)),
         Entity::TokenSecret(secret) => Out::TokenSecret(secret.0.to_vec()),
@@ -110,6 +116,7 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
         Entity::RevokedSessions(name, revoked) => {
             Out::RevokedSessions(access::write_revoked_sessions(name, revoked))
         }
+        Entity::Account(name, stored) => Out::Account(account::write_account(name, stored)),
         Entity::Visitor(visitor, last) => Out::Visitor(log::LastAgent {
             visitor: visitor.clone(),
             agent: last.agent.to_string(),
@@ -152,6 +159,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
             Entity::Meta(Meta {
                 now: m.now,
                 correction: m.correction,
+                example_until: m.example_until,
                 index: m.index,
                 request_next: m.request_next,
                 epoch_floor: m.epoch_floor,
@@ -197,6 +205,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
         }
         In::Block(stored) => block::read_block(stored),
         In::Language(r) => Entity::Language(model::read_resolved_language(r)),
+        In::HookCursor(cursor) => super::hooks::read_cursor(cursor),
         In::Delivery(delivery) => outbox::read_delivery(delivery)?,
         In::ApiKey(key) => Entity::ApiKey(access::read_api_key(key)?),
         In::RestoredKey(key) => {
@@ -206,6 +215,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
             let (name, revoked) = access::read_revoked_sessions(stored);
             Entity::RevokedSessions(name, revoked)
         }
+        In::Account(stored) => account::read_account(stored)?,
         In::TokenSecret(secret) => {
             Entity::TokenSecret(Secret(access::read_exact_digest(&secret, "token_secret")?))
         }

@@ -7,7 +7,7 @@ use super::letter::Brand;
 use super::words::{CustomText, Words};
 
 /// The colour of a widget that names none.
-const DEFAULT_COLOR: &str = "#0a6174";
+pub(super) const DEFAULT_COLOR: &str = "#0a6174";
 
 /// Returns the chat's widget. A chat from the API takes the first widget of its queue.
 fn find_widget<'a>(state: &'a State, chat: &Chat) -> Option<&'a Widget> {

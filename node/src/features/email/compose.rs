@@ -8,7 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use lettre::message::header::{HeaderName, HeaderValue};
-use lettre::message::{Mailbox, MultiPart};
+use lettre::message::{Mailbox, MessageBuilder, MultiPart};
 use lettre::{Address, Message};
 use meridian_routing::ids::Millis;
 use meridian_routing::model::conversation::{ConversationEntry, ScanVerdict};
@@ -19,6 +19,7 @@ use super::brand::{choose_words, find_brand};
 use super::code::derive_code;
 use super::letter::{Brand, Letter, LetterMessage};
 use super::reply_address::sign_reply_address;
+use super::sign_in::write_sign_in_letter;
 use super::smtp::to_ascii_domain;
 use super::words::Words;
 use crate::base::address::{normalize_address, parse_recipient};
@@ -87,6 +88,11 @@ impl Mailer {
     ) -> Result<Option<Message>, DeliveryError> {
         let to = parse_recipient(&email.address);
         let to = to.ok_or_else(|| DeliveryError::Permanent("the address is invalid".into()))?;
+        if email.kind == EmailKind::SignIn {
+            let message = self.compose_sign_in(driver, id, email, to, delivery.due);
+            let message = message.transpose();
+            return message.map_err(|error| DeliveryError::Permanent(error.to_string()));
+        }
         let Some(chat) = self.history.find_chat(&id.chat).await? else {
             return Ok(None);
         };
@@ -102,6 +108,29 @@ impl Mailer {
         let message = letter.map(|letter| self.build_message(&draft, &letter, to, delivery.due));
         let message = message.transpose();
         message.map_err(|error| DeliveryError::Permanent(error.to_string()))
+    }
+
+    /// Composes the email with a sign-in link. Returns `None` if the link has ended.
+    fn compose_sign_in(
+        &self,
+        driver: &Driver,
+        id: &DeliveryId,
+        email: &Email,
+        to: Address,
+        due: Millis,
+    ) -> Option<Result<Message, lettre::error::Error>> {
+        let now = driver.now();
+        let state = driver.state();
+        let draft = write_sign_in_letter(&state, id, email, &self.public_url, now)?;
+        let message_id = self.format_message_id(&state, id)?;
+        drop(state);
+
+        let message = self.start_message(&draft.letter, &draft.words, &draft.brand, to, due);
+        let body = MultiPart::alternative_plain_html(
+            draft.letter.render_text(&draft.words),
+            draft.letter.render_html(&draft.words, &draft.brand),
+        );
+        Some(message.message_id(Some(message_id)).multipart(body))
     }
 
     /// Returns `None` if the cluster has no secret yet.
@@ -148,6 +177,35 @@ impl Mailer {
         ))
     }
 
+    fn format_sender_name(&self, brand: &Brand) -> String {
+        let team = remove_direction_controls(&replace_controls(&brand.team));
+        self.from.name.clone().unwrap_or(team)
+    }
+
+    /// Sets the headers that all emails have.
+    fn start_message(
+        &self,
+        letter: &Letter,
+        words: &Words,
+        brand: &Brand,
+        to: Address,
+        due: Millis,
+    ) -> MessageBuilder {
+        let name = Some(self.format_sender_name(brand));
+        let mut message = Message::builder()
+            .from(Mailbox::new(name, self.from.email.clone()))
+            .to(to_ascii_domain(to).into())
+            .subject(replace_controls(&letter.subject))
+            .date(UNIX_EPOCH + Duration::from_millis(due.unsigned_abs()));
+
+        let language = ("Content-Language", words.language());
+        for (name, value) in AUTOMATIC_HEADERS.into_iter().chain([language]) {
+            let name = HeaderName::new_from_ascii_str(name);
+            message = message.raw_header(HeaderValue::new(name, value.to_owned()));
+        }
+        message
+    }
+
     fn build_message(
         &self,
         draft: &EmailDraft,
@@ -155,20 +213,11 @@ impl Mailer {
         to: Address,
         due: Millis,
     ) -> Result<Message, lettre::error::Error> {
-        let team = remove_direction_controls(&replace_controls(&draft.brand.team));
-        let name = Some(self.from.name.clone().unwrap_or(team));
-        let mut message = Message::builder()
-            .from(Mailbox::new(name.clone(), self.from.email.clone()))
-            .to(to_ascii_domain(to).into())
-            .subject(replace_controls(&letter.subject))
-            .message_id(Some(draft.message_id.clone()))
-            .date(UNIX_EPOCH + Duration::from_millis(due.unsigned_abs()));
+        let name = Some(self.format_sender_name(&draft.brand));
+        let mut message = self
+            .start_message(letter, &draft.words, &draft.brand, to, due)
+            .message_id(Some(draft.message_id.clone()));
 
-        let language = ("Content-Language", draft.words.language());
-        for (name, value) in AUTOMATIC_HEADERS.into_iter().chain([language]) {
-            let name = HeaderName::new_from_ascii_str(name);
-            message = message.raw_header(HeaderValue::new(name, value.to_owned()));
-        }
         if let Some(address) = draft.reply_to.clone() {
             message = message.reply_to(Mailbox::new(name, to_ascii_domain(address)));
         }

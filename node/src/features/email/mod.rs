@@ -6,6 +6,7 @@ mod compose;
 pub mod incoming;
 mod letter;
 pub(crate) mod reply_address;
+mod sign_in;
 pub(crate) mod smtp;
 mod words;
 

@@ -25,7 +25,7 @@ pub(super) fn pause_deliveries(
     for (_, value) in &mut records {
         // The verification has decoded every record.
         match entity::decode(value) {
-            Ok(Entity::Delivery(..)) => delivers = true,
+            Ok(Entity::Delivery(..) | Entity::HookCursor(..)) => delivers = true,
             Ok(Entity::Meta(meta)) => {
                 delivers |= !meta.outbox.email_nodes.is_empty();
                 meta_record = Some((value, meta));

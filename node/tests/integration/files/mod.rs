@@ -5,7 +5,7 @@ mod delivery;
 mod disaster;
 mod email;
 mod replies;
-mod smtp;
+pub mod smtp;
 mod transcripts;
 mod verification;
 

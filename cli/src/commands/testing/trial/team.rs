@@ -12,6 +12,7 @@ use crate::config_file::ConfigFile;
 use crate::error::CliError;
 
 const EXAMPLE: &str = include_str!("team.yaml");
+const COLLEAGUES: &str = include_str!("colleagues.yaml");
 const EXAMPLE_REGION: &str = "dublin";
 const EXAMPLE_SUPERVISOR: &str = "mei";
 /// Names for a file that has no workspace or no widget.
@@ -120,6 +121,21 @@ impl TrialTeam {
             widget: widget.map(|widget| widget.id.clone()),
         })
     }
+}
+
+/// Gives a new node the example team, with the colleagues who staff the example week.
+///
+/// # Errors
+/// Fails if the call fails.
+pub async fn apply_example_with_colleagues(
+    context: &Context,
+    website: &str,
+) -> Result<(), CliError> {
+    let mut file = TeamFile::example(website);
+    file.text = file.text.replace("\nagents:\n", &format!("\n{COLLEAGUES}"));
+
+    let applied = apply_file(context, &file, &api::Configuration::default(), website).await;
+    applied.map(drop)
 }
 
 /// Merges the file into `current`, as `meridian apply` does. Returns the objects that it sent.

@@ -1,6 +1,7 @@
 //! Validates a set of configuration changes against the configuration that would result.
 
 mod agent;
+mod hooks;
 mod queue;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -208,7 +209,10 @@ impl<'a> PendingConfig<'a> {
 
     pub(crate) fn check_put(&self, change: &ConfigChange, place: usize) -> CheckResult {
         match change {
-            ConfigChange::PutWorkspace(workspace) => workspace.check_fields("workspace", self),
+            ConfigChange::PutWorkspace(workspace) => {
+                workspace.check_fields("workspace", self)?;
+                hooks::check_hooks(workspace)
+            }
             ConfigChange::PutRegion(region) => {
                 let at = format!("regions[{place}]");
                 region.check_fields(&at, self)?;
@@ -307,6 +311,16 @@ impl<'a> PendingConfig<'a> {
                 if let Some(queue) = agent.queues.iter().find(|s| queues.contains(&s.queue)) {
                     return Err(gone("queue", &queue.queue, by()));
                 }
+            }
+        }
+        for hook in &self.workspace.hooks {
+            if let Some(queue) = hook.queues.iter().find(|queue| queues.contains(queue)) {
+                return Err(gone("queue", queue, format!("hook '{}'", hook.id)));
+            }
+        }
+        for lookup in &self.workspace.lookups {
+            if let Some(queue) = lookup.queues.iter().find(|queue| queues.contains(queue)) {
+                return Err(gone("queue", queue, format!("lookup '{}'", lookup.id)));
             }
         }
         for widget in &self.workspace.widgets {

@@ -207,6 +207,12 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             chat: c.chat.into(),
             address: c.address,
         },
+        Wire::ClaimHook(c) => Command::ClaimHook { hook: c.hook },
+        Wire::ReportHookRound(c) => Command::ReportHookRound(super::super::hooks::read_round(c)),
+        Wire::ReplayHook(c) => Command::ReplayHook {
+            hook: c.hook,
+            from: c.from,
+        },
         Wire::PauseDeliveries(c) => Command::PauseDeliveries { paused: c.paused },
         Wire::SetEmailNode(c) => Command::SetEmailNode {
             node: c.node,
@@ -245,6 +251,8 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             secret: Secret(access::read_exact_digest(&s.secret, "sign_tokens.secret")?),
             replace: s.replace,
         },
+        Wire::ChangeAccount(change) => account::read_change(change)?,
+        Wire::MarkExample(mark) => Command::MarkExample { until: mark.until },
         Wire::RevokeSessions(r) => Command::RevokeSessions {
             name: r.name,
             session: r.session,

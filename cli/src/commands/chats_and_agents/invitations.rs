@@ -1,0 +1,150 @@
+//! `meridian agents invite`, `invited` and `uninvite`.
+
+use clap::{Args, ValueEnum};
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::account_service_client::AccountServiceClient;
+use meridian_proto::time::ToMillis as _;
+
+use crate::args::ActorArgs;
+use crate::commands::{Context, new_request_id};
+use crate::completers;
+use crate::error::CliError;
+use crate::output::{DisplayClock, TableCell, Tabular};
+
+/// Arguments of `meridian agents invite`.
+#[derive(Debug, Args)]
+pub struct InviteArgs {
+    /// The agent's id or the supervisor's name
+    #[arg(add = completers::agent_ids())]
+    name: String,
+    /// The address that gets this link and later ones; a change ends the person's sessions
+    #[arg(long, value_name = "ADDRESS")]
+    email: Option<String>,
+    /// The person's role; a new person is an agent by default
+    #[arg(long, value_enum)]
+    role: Option<InvitedRole>,
+    #[command(flatten)]
+    actor: ActorArgs,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum InvitedRole {
+    /// Answers chats
+    Agent,
+    /// Also manages agents and queues
+    Supervisor,
+}
+
+/// Arguments of `meridian agents uninvite`.
+#[derive(Debug, Args)]
+pub struct UninviteArgs {
+    /// The agent's id or the supervisor's name
+    #[arg(add = completers::agent_ids())]
+    name: String,
+    #[command(flatten)]
+    actor: ActorArgs,
+}
+
+impl Tabular for api::Account {
+    const HEADER: &'static [&'static str] = &["name", "role", "email", "link expires", "signed in"];
+
+    fn id(&self) -> String {
+        self.name.clone()
+    }
+
+    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
+        vec![
+            TableCell::from(self.name.clone()),
+            TableCell::from(self.role.clone()),
+            TableCell::from(self.email.clone()),
+            format_time(clock, self.link_expires_at.to_millis(), "no link"),
+            format_time(clock, self.signed_in_at.to_millis(), "never"),
+        ]
+    }
+}
+
+fn format_time(clock: &DisplayClock, at: i64, unset: &'static str) -> TableCell {
+    match at {
+        0 => TableCell::from(unset),
+        at => TableCell::from(clock.format_relative(at)),
+    }
+}
+
+/// Prints a person's new link, and notes where it was emailed.
+pub(super) async fn invite_person(context: &Context, args: InviteArgs) -> Result<(), CliError> {
+    let role = match args.role {
+        None => "",
+        Some(InvitedRole::Agent) => "agent",
+        Some(InvitedRole::Supervisor) => "supervisor",
+    };
+    let request = api::InvitePersonRequest {
+        request_id: new_request_id(),
+        name: args.name,
+        email: args.email.unwrap_or_default(),
+        role: role.to_owned(),
+        actor: args.actor.name,
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        let mut client = AccountServiceClient::new(channel);
+        client.invite_person(request).await
+    });
+    let response = call.await?;
+
+    let mut invitation = response.value;
+    if invitation.link.starts_with('/') {
+        invitation
+            .link
+            .insert_str(0, response.endpoint.trim_end_matches('/'));
+    }
+
+    context.output.print_note(&describe_invitation(&invitation));
+    let format_link = || match invitation.link.as_str() {
+        "" => String::new(),
+        link => format!("{link}\n"),
+    };
+    context.output.print_document(&invitation, format_link)
+}
+
+fn describe_invitation(invitation: &api::InvitePersonResponse) -> String {
+    let api::Account {
+        name, role, email, ..
+    } = invitation.account.clone().unwrap_or_default();
+
+    let delivery = if invitation.emailed {
+        format!("An email takes it to {email}.")
+    } else if email.is_empty() {
+        "Send it to them yourself. With --email, they can ask for new links.".to_owned()
+    } else {
+        "No node sends email, so send it to them yourself.".to_owned()
+    };
+    format!("Invited the {role} '{name}'. The link works once, within a day.\n{delivery}")
+}
+
+/// Lists the people who sign in by link.
+pub(super) async fn list_invited(context: &Context) -> Result<(), CliError> {
+    let request = api::ListAccountsRequest {};
+    let call = context.cluster.call(request, async |channel, request| {
+        let mut client = AccountServiceClient::new(channel);
+        client.list_accounts(request).await
+    });
+
+    context.output.print_list(&call.await?.value.accounts)
+}
+
+/// Ends a person's link and sessions.
+pub(super) async fn uninvite_person(context: &Context, args: UninviteArgs) -> Result<(), CliError> {
+    let request = api::DeleteAccountRequest {
+        request_id: new_request_id(),
+        name: args.name.clone(),
+        actor: args.actor.name,
+    };
+    let call = context.cluster.call(request, async |channel, request| {
+        let mut client = AccountServiceClient::new(channel);
+        client.delete_account(request).await
+    });
+    call.await?;
+
+    let note = format!("'{}' is signed out, and gets no more links.", args.name);
+    context.output.print_note(&note);
+    Ok(())
+}

@@ -1,0 +1,248 @@
+//! `meridian report`: the figures of past days, their chats, and demand by language.
+
+use clap::{Args, Subcommand, ValueEnum};
+use jiff::tz::TimeZone;
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::report_service_client::ReportServiceClient;
+
+use crate::commands::Context;
+use crate::completers;
+use crate::error::CliError;
+use crate::output::Format;
+use crate::render::{render_demand, render_demand_csv, render_report};
+
+const AFTER_HELP: &str = "\
+-o json and -o csv have every figure. docs/guides/reports.md defines them.";
+
+/// Arguments of `meridian report`.
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true, after_help = AFTER_HELP)]
+pub struct ReportCommand {
+    #[command(flatten)]
+    range: ReportRangeArgs,
+    #[command(flatten)]
+    filter: ReportFilterArgs,
+    /// Print one row per group; up to three, separated by commas
+    #[arg(long, value_enum, value_name = "GROUP", value_delimiter = ',')]
+    by: Vec<ReportGroupArg>,
+    /// Add the figures of as many days before the period
+    #[arg(long)]
+    compare: bool,
+    #[command(subcommand)]
+    verb: Option<ReportSubcommand>,
+}
+
+#[derive(Debug, Subcommand)]
+enum ReportSubcommand {
+    /// Export one row per chat, as CSV or as JSON lines
+    Chats {
+        #[command(flatten)]
+        range: ReportRangeArgs,
+        #[command(flatten)]
+        filter: ReportFilterArgs,
+    },
+    /// Compare demand with staffed speakers, by language and hour
+    Demand {
+        #[command(flatten)]
+        range: ReportRangeArgs,
+        /// Only this queue and its agents
+        #[arg(long, value_name = "ID", add = completers::queue_ids())]
+        queue: Option<String>,
+    },
+}
+
+#[derive(Debug, Args)]
+struct ReportRangeArgs {
+    /// First day, as YYYY-MM-DD; default: six days before the last
+    #[arg(long, value_name = "DATE")]
+    from: Option<String>,
+    /// Last day, included; default: today
+    #[arg(long, value_name = "DATE")]
+    to: Option<String>,
+    /// IANA time zone of days and hours; default: this machine's
+    #[arg(long, value_name = "ZONE")]
+    time_zone: Option<String>,
+}
+
+#[derive(Debug, Args)]
+struct ReportFilterArgs {
+    /// Only this queue
+    #[arg(long, value_name = "ID", add = completers::queue_ids())]
+    queue: Option<String>,
+    /// Only chats in this language
+    #[arg(long, value_name = "TAG")]
+    language: Option<String>,
+    /// Only agents of this region
+    #[arg(long, value_name = "ID", add = completers::region_ids())]
+    region: Option<String>,
+    /// Only agents of this team
+    #[arg(long, value_name = "ID")]
+    team: Option<String>,
+    /// Only this agent
+    #[arg(long, value_name = "ID", add = completers::agent_ids())]
+    agent: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum ReportGroupArg {
+    Queue,
+    Language,
+    Region,
+    Team,
+    Agent,
+    Hour,
+    Day,
+}
+
+impl ReportGroupArg {
+    fn to_api(self) -> api::ReportDimension {
+        match self {
+            Self::Queue => api::ReportDimension::Queue,
+            Self::Language => api::ReportDimension::Language,
+            Self::Region => api::ReportDimension::Region,
+            Self::Team => api::ReportDimension::Team,
+            Self::Agent => api::ReportDimension::Agent,
+            Self::Hour => api::ReportDimension::Hour,
+            Self::Day => api::ReportDimension::Day,
+        }
+    }
+}
+
+impl ReportRangeArgs {
+    fn into_api(self) -> api::ReportRange {
+        let own_zone = TimeZone::system().iana_name().map(str::to_owned);
+        api::ReportRange {
+            from_date: self.from.unwrap_or_default(),
+            to_date: self.to.unwrap_or_default(),
+            time_zone: self.time_zone.or(own_zone).unwrap_or_default(),
+        }
+    }
+}
+
+impl ReportFilterArgs {
+    fn into_api(self) -> api::ReportFilter {
+        api::ReportFilter {
+            queue_id: self.queue,
+            language: self.language,
+            region_id: self.region,
+            team_id: self.team,
+            agent_id: self.agent,
+            ..api::ReportFilter::default()
+        }
+    }
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// Fails if the cluster rejects the request, or the node's store is incomplete.
+pub async fn run(context: &Context, command: ReportCommand) -> Result<(), CliError> {
+    match command.verb {
+        Some(ReportSubcommand::Chats { range, filter }) => {
+            let format = match context.output.format {
+                Format::Table => api::ExportFormat::ChatsCsv,
+                Format::Json => api::ExportFormat::ChatsJsonLines,
+                Format::Yaml => {
+                    let problem = "chats are not exported as YAML; use -o csv or -o json";
+                    return Err(CliError::Usage(problem.to_owned()));
+                }
+            };
+            let report = api::GetReportRequest {
+                range: Some(range.into_api()),
+                filter: Some(filter.into_api()),
+                ..api::GetReportRequest::default()
+            };
+            print_export(context, report, format).await
+        }
+        Some(ReportSubcommand::Demand { range, queue }) => {
+            let request = api::GetDemandRequest {
+                range: Some(range.into_api()),
+                queue_id: queue.unwrap_or_default(),
+            };
+            print_demand(context, request).await
+        }
+        None => {
+            let request = api::GetReportRequest {
+                range: Some(command.range.into_api()),
+                filter: Some(command.filter.into_api()),
+                group_by: command.by.iter().map(|by| by.to_api().into()).collect(),
+                compare: command.compare,
+            };
+            print_report(context, request).await
+        }
+    }
+}
+
+async fn print_report(context: &Context, request: api::GetReportRequest) -> Result<(), CliError> {
+    let output = &context.output;
+    if output.csv {
+        return print_export(context, request, api::ExportFormat::FiguresCsv).await;
+    }
+
+    let groups: Vec<_> = request.group_by().collect();
+    let call = context.cluster.call(request, async |channel, request| {
+        let mut client = ReportServiceClient::new(channel).max_decoding_message_size(usize::MAX);
+        client.get_report(request).await
+    });
+    let report = call.await?.value;
+    check_complete(report.status.as_ref())?;
+
+    output.print_document(&report, || render_report(&report, &groups, output))
+}
+
+async fn print_demand(context: &Context, request: api::GetDemandRequest) -> Result<(), CliError> {
+    let call = context.cluster.call(request, async |channel, request| {
+        ReportServiceClient::new(channel).get_demand(request).await
+    });
+    let demand = call.await?.value;
+    check_complete(demand.status.as_ref())?;
+
+    let output = &context.output;
+    if output.csv {
+        return output.print_text(&render_demand_csv(&demand));
+    }
+    output.print_document(&demand, || render_demand(&demand, output))
+}
+
+/// Prints each page of an export as it arrives.
+async fn print_export(
+    context: &Context,
+    report: api::GetReportRequest,
+    format: api::ExportFormat,
+) -> Result<(), CliError> {
+    let mut request = api::ExportReportRequest {
+        report: Some(report),
+        format: format.into(),
+        page_token: String::new(),
+    };
+    loop {
+        let call = context
+            .cluster
+            .call(request.clone(), async |channel, request| {
+                let client = ReportServiceClient::new(channel);
+                let mut client = client.max_decoding_message_size(usize::MAX);
+                client.export_report(request).await
+            });
+        let page = call.await?.value;
+
+        if !page.text.is_empty() {
+            context.output.print_text(&page.text)?;
+        }
+        if page.next_page_token.is_empty() {
+            return Ok(());
+        }
+        request.page_token = page.next_page_token;
+    }
+}
+
+/// Fails if the store is incomplete, so that no script takes missing figures for zeros.
+fn check_complete(status: Option<&api::StoreStatus>) -> Result<(), CliError> {
+    if status.is_some_and(|status| status.complete) {
+        return Ok(());
+    }
+
+    let percent = status.map_or(0, |status| status.percent);
+    Err(CliError::Failed(format!(
+        "the node is rebuilding its reports ({percent}% done); wait, or use another --endpoint"
+    )))
+}

@@ -1,0 +1,159 @@
+//! Tables of `meridian report`.
+
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::ReportDimension;
+use meridian_proto::time::ToMillis as _;
+
+use crate::output::{Output, TableCell, Tone, render_table};
+use crate::time::format_rough;
+
+/// A column's heading and its cell.
+type FigureColumn = (&'static str, fn(&api::ReportMetrics) -> String);
+
+const COLUMNS: &[FigureColumn] = &[
+    ("received", |m| m.received.to_string()),
+    ("answered", |m| m.answered.to_string()),
+    ("abandoned", |m| m.abandoned.to_string()),
+    ("flowed out", |m| m.flowed_out.to_string()),
+    ("service level", |m| format_share(m.service_level)),
+    ("speed of answer", |m| format_mean(m.speed_of_answer)),
+    ("handle time", |m| format_mean(m.handle_time)),
+    ("csat", |m| format_survey(m.csat)),
+];
+
+const WIDE_COLUMNS: &[FigureColumn] = &[
+    ("chats", |m| m.chats.to_string()),
+    ("waiting", |m| m.waiting.to_string()),
+    ("first response", |m| format_mean(m.first_response)),
+    ("resolution time", |m| format_mean(m.resolution_time)),
+    ("occupancy", |m| format_share(m.occupancy)),
+    ("first contact", |m| {
+        format_share(m.first_contact_resolution)
+    }),
+];
+
+/// Renders a report's rows and totals, each followed by the period before.
+pub fn render_report(
+    report: &api::GetReportResponse,
+    groups: &[ReportDimension],
+    output: &Output,
+) -> String {
+    let wide = if output.wide { WIDE_COLUMNS } else { &[] };
+    let columns = [COLUMNS, wide].concat();
+    let names: Vec<_> = groups.iter().map(|group| name_group(*group)).collect();
+    let names = names.join(", ");
+    let mut header = vec![names.as_str()];
+    header.extend(columns.iter().map(|(heading, _)| *heading));
+
+    let mut lines = Vec::new();
+    for row in &report.rows {
+        let key = row.key.clone().unwrap_or_default();
+        let parts: Vec<_> = groups.iter().map(|by| format_key(&key, *by)).collect();
+        lines.push((parts.join(", "), &row.metrics));
+        lines.push(("  before".to_owned(), &row.previous));
+    }
+    lines.push(("total".to_owned(), &report.totals));
+    lines.push(("  before".to_owned(), &report.previous_totals));
+
+    let rows = lines.into_iter().filter_map(|(label, metrics)| {
+        let metrics = metrics.as_ref()?;
+        let cells = columns.iter().map(|(_, cell)| cell(metrics));
+        Some([label].into_iter().chain(cells).map(Into::into).collect())
+    });
+    let table = render_table(&header, rows.collect(), output.paint);
+    format!("{}\n{table}", describe_range(report.range.as_ref()))
+}
+
+/// Renders the hours in which a language had demand. Hours without a speaker are red.
+pub fn render_demand(demand: &api::GetDemandResponse, output: &Output) -> String {
+    let header = [
+        "language",
+        "hour",
+        "chats per hour",
+        "speakers",
+        "abandoned",
+        "service level",
+    ];
+
+    let mut rows = Vec::new();
+    for language in &demand.languages {
+        for hour in language.hours.iter().filter(|hour| hour.received > 0) {
+            let unstaffed = hour.speakers == 0.0;
+            let tone = if unstaffed { Tone::Bad } else { Tone::Plain };
+            rows.push(vec![
+                TableCell::from(&language.language),
+                TableCell::from(format!("{:02}:00", hour.hour)),
+                TableCell::from(format!("{:.1}", hour.received_per_hour)),
+                TableCell(format!("{:.1}", hour.speakers), tone),
+                TableCell::from(hour.abandoned),
+                TableCell::from(format_share(hour.service_level)),
+            ]);
+        }
+    }
+
+    let table = render_table(&header, rows, output.paint);
+    format!("{}\n{table}", describe_range(demand.range.as_ref()))
+}
+
+/// Renders all hours of all languages as CSV. A language tag needs no quotes and starts no formula.
+pub fn render_demand_csv(demand: &api::GetDemandResponse) -> String {
+    let mut text =
+        "language,hour,received,received_per_hour,speakers,abandoned,service_level\n".to_owned();
+    for language in &demand.languages {
+        for hour in &language.hours {
+            let service_level = hour.service_level.map(|share| format!("{share:.2}"));
+            text += &format!(
+                "{},{},{},{:.2},{:.2},{},{}\n",
+                language.language,
+                hour.hour,
+                hour.received,
+                hour.received_per_hour,
+                hour.speakers,
+                hour.abandoned,
+                service_level.unwrap_or_default()
+            );
+        }
+    }
+    text
+}
+
+fn describe_range(range: Option<&api::ReportRange>) -> String {
+    range.map_or_else(String::new, |range| {
+        let zone = &range.time_zone;
+        format!("{} to {} in {zone}", range.from_date, range.to_date)
+    })
+}
+
+fn name_group(group: ReportDimension) -> &'static str {
+    let name = group.as_str_name();
+    name.strip_prefix("REPORT_DIMENSION_").unwrap_or(name)
+}
+
+fn format_key(key: &api::ReportFilter, group: ReportDimension) -> String {
+    let text = match group {
+        ReportDimension::Queue => key.queue_id(),
+        ReportDimension::Language => key.language(),
+        ReportDimension::Region => key.region_id(),
+        ReportDimension::Team => key.team_id(),
+        ReportDimension::Agent => key.agent_id(),
+        ReportDimension::Day => key.date(),
+        ReportDimension::Hour => return format!("{:02}:00", key.hour()),
+        ReportDimension::Unspecified => "",
+    };
+    if text.is_empty() { "(none)" } else { text }.to_owned()
+}
+
+fn format_share(share: Option<f64>) -> String {
+    share.map_or_else(|| "-".to_owned(), |share| format!("{share:.0}%"))
+}
+
+fn format_mean(summary: Option<api::DurationSummary>) -> String {
+    summary.map_or_else(|| "-".to_owned(), |s| format_rough(s.mean.to_millis()))
+}
+
+fn format_survey(survey: Option<api::SurveySummary>) -> String {
+    survey.map_or_else(
+        || "-".to_owned(),
+        |survey| format!("{} of {}", format_share(survey.score), survey.answers),
+    )
+}

@@ -1,0 +1,42 @@
+// Reads the data of a manager's page.
+import { useSignal } from "@preact/signals";
+import { useEffect } from "preact/hooks";
+import { ApiError } from "../shared/api.js";
+import { tags } from "../shared/elements.js";
+import { renderButton } from "../desk/controls.js";
+import { checkSignIn } from "../desk/state.js";
+import { t } from "../desk/text.js";
+
+/**
+ * Runs `read` at first and whenever `key` changes. The last value stays until the next arrives.
+ * @template T
+ * @param {() => Promise<T>} read
+ * @param {unknown} [key]
+ */
+export function useLoad(read, key) {
+  const round = useSignal(0);
+  const result = useSignal(/** @type {{ id?: string, value?: T, error?: ApiError }} */ ({}));
+  const id = JSON.stringify([key, round.value]);
+  useEffect(() => {
+    let isCurrent = true;
+    read().then(
+      (value) => isCurrent && (result.value = { id, value }),
+      (error) => isCurrent && (result.value = { id, error: checkSignIn(error) }),
+    );
+    return () => void (isCurrent = false);
+  }, [id]);
+
+  const { value, error } = result.value;
+  return { value, error, isLoading: result.value.id !== id, reload: () => void round.value++ };
+}
+
+/** Shows why a read failed. @param {{ error?: ApiError, reload: () => void }} load */
+export function renderFailure({ error, reload }) {
+  if (!error) return;
+  const { code, message } = error;
+  return tags.div(
+    { class: "banner now row", role: "alert" },
+    tags.p({}, code === "unavailable" ? t("unreachable") : t("failed", { message })),
+    renderButton({ label: t("tryAgain"), run: reload }, "far"),
+  );
+}

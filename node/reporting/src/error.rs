@@ -1,0 +1,56 @@
+//! The errors of the store.
+
+use std::path::PathBuf;
+
+use rusqlite::ErrorCode;
+
+/// An error of a query or of the store's file.
+#[derive(Debug, thiserror::Error)]
+pub enum StoreError {
+    /// A field of a request is invalid.
+    #[error("{field} {problem}")]
+    Invalid {
+        /// The field's path in the request.
+        field: &'static str,
+        /// The problem and its cure, as a text that follows the field's name.
+        problem: String,
+    },
+    /// The store has no open file.
+    #[error("the store is not open yet")]
+    NotOpen,
+    /// Another process keeps the write-ahead log from being emptied.
+    #[error("another program reads the store's file; close it")]
+    InUse,
+    /// SQLite failed.
+    #[error(transparent)]
+    Sqlite(#[from] rusqlite::Error),
+    /// The store's directory cannot be created or deleted.
+    #[error("{}: {why}", path.display())]
+    Io {
+        /// The directory.
+        path: PathBuf,
+        /// The cause.
+        why: std::io::Error,
+    },
+}
+
+impl StoreError {
+    /// Creates the error for an invalid field.
+    pub fn invalid(field: &'static str, problem: impl Into<String>) -> Self {
+        Self::Invalid {
+            field,
+            problem: problem.into(),
+        }
+    }
+
+    /// Returns true if the file is damaged, so that only a rebuild helps.
+    pub fn is_damage(&self) -> bool {
+        let Self::Sqlite(error) = self else {
+            return false;
+        };
+        matches!(
+            error.sqlite_error_code(),
+            Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase)
+        )
+    }
+}

@@ -1,0 +1,15 @@
+//! A node's derived SQLite store: lists of closed chats, full-text search and reports.
+//!
+//! The store is one file. It is in no snapshot, backup or state hash, and a node can rebuild it
+//! from its history at any time. All calls block.
+
+mod error;
+mod purge;
+pub mod report;
+mod search;
+mod store;
+
+pub use self::error::StoreError;
+pub use self::purge::Cutoffs;
+pub use self::search::{Candidate, ChatDocument, ChatSearch, ChatText};
+pub use self::store::{Cursor, QueueScope, SqlFragment, Store};

@@ -1,0 +1,167 @@
+//! Compares the waits for a person with the staffed speakers, by language and hour of the day.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashMap};
+
+use meridian_proto::livechat::v1 as api;
+use rusqlite::Connection;
+
+use super::HOUR_MS;
+use super::agent_time::{load_profiles, scan_staffed_time};
+use super::period::ReportPeriod;
+use super::scan::{WAITS, scan_facts, scan_labels};
+use super::tally::ReportTally;
+use crate::{QueueScope, Store, StoreError};
+
+/// One value for each hour of the day.
+type ByHour<T> = [T; 24];
+
+impl Store {
+    /// Computes demand and staffing. An incomplete store returns only its status and the range.
+    ///
+    /// # Errors
+    /// [`StoreError::Invalid`] names the request's field.
+    pub fn compute_demand(
+        &self,
+        request: &api::GetDemandRequest,
+        scope: &QueueScope,
+        status: &api::StoreStatus,
+        now: i64,
+    ) -> Result<api::GetDemandResponse, StoreError> {
+        let no_filter = api::ReportFilter::default();
+        let period = ReportPeriod::resolve(request.range.as_ref(), &no_filter, now)?;
+        let scope = narrow_scope(scope, &request.queue_id);
+
+        let mut languages = Vec::new();
+        if status.complete {
+            languages = self.read(|connection| list_languages(connection, &period, &scope, now))?;
+        }
+
+        Ok(api::GetDemandResponse {
+            status: Some(*status),
+            range: Some(period.to_range()),
+            languages,
+        })
+    }
+}
+
+fn narrow_scope(scope: &QueueScope, queue: &str) -> QueueScope {
+    match scope {
+        _ if queue.is_empty() => scope.clone(),
+        QueueScope::All => QueueScope::Only(vec![queue.to_owned()]),
+        QueueScope::Only(own) => {
+            QueueScope::Only(own.iter().filter(|id| *id == queue).cloned().collect())
+        }
+    }
+}
+
+fn list_languages(
+    connection: &Connection,
+    period: &ReportPeriod,
+    scope: &QueueScope,
+    now: i64,
+) -> Result<Vec<api::LanguageDemand>, StoreError> {
+    let waits = tally_waits(connection, period, scope, now)?;
+    let staffed = sum_staffed_time(connection, period, scope, now)?;
+    let observed = sum_observed_time(connection, period, now)?;
+
+    let mut languages = Vec::new();
+    for (language, tallies) in waits {
+        let staffed = staffed.get(&language).copied().unwrap_or_default();
+        let hours = tallies.into_iter().enumerate().map(|(hour, tally)| {
+            let metrics = tally.into_metrics();
+            let observed = observed[hour] as f64;
+            api::HourDemand {
+                hour: hour as u32,
+                received: metrics.received,
+                abandoned: metrics.abandoned,
+                service_level: metrics.service_level,
+                // The first minutes of the current hour say little about a whole one.
+                received_per_hour: f64::from(metrics.received)
+                    / (observed / HOUR_MS as f64).max(1.0),
+                speakers: staffed[hour] as f64 / observed.max(1.0),
+            }
+        });
+
+        let hours: Vec<_> = hours.collect();
+        languages.push(api::LanguageDemand {
+            language,
+            received: hours.iter().map(|hour| hour.received).sum(),
+            hours,
+        });
+    }
+
+    languages.sort_by_key(|language| Reverse(language.received));
+    Ok(languages)
+}
+
+fn tally_waits(
+    connection: &Connection,
+    period: &ReportPeriod,
+    scope: &QueueScope,
+    now: i64,
+) -> rusqlite::Result<BTreeMap<String, Box<ByHour<ReportTally>>>> {
+    let mut languages = HashMap::new();
+    scan_labels(connection, &api::ReportFilter::default(), scope, |label| {
+        languages.insert(label.id, label.language);
+    })?;
+
+    let mut tallies: BTreeMap<String, Box<ByHour<ReportTally>>> = BTreeMap::new();
+    scan_facts(connection, &WAITS, period, |label, slot, fact| {
+        if let Some(language) = languages.get(&label) {
+            let hours = tallies.entry(language.clone()).or_default();
+            hours[usize::from(slot.hour)].add(fact, false, now);
+        }
+    })?;
+    Ok(tallies)
+}
+
+/// Returns the staffed milliseconds of each language.
+fn sum_staffed_time(
+    connection: &Connection,
+    period: &ReportPeriod,
+    scope: &QueueScope,
+    now: i64,
+) -> rusqlite::Result<HashMap<String, ByHour<u64>>> {
+    let mut by_profile: HashMap<i64, ByHour<u64>> = HashMap::new();
+    scan_staffed_time(connection, period, now, |time| {
+        by_profile.entry(time.profile).or_default()[usize::from(time.slot.hour)] += time.duration;
+    })?;
+
+    let mut by_language: HashMap<String, ByHour<u64>> = HashMap::new();
+    for (profile, languages) in load_profiles(connection, scope)? {
+        let staffed = by_profile.get(&profile).copied().unwrap_or_default();
+        // Anybody can take a visitor whose language is unknown.
+        for language in languages.split_whitespace().chain([""]) {
+            let sums = by_language.entry(language.to_owned()).or_default();
+            for (sum, duration) in sums.iter_mut().zip(staffed) {
+                *sum += duration;
+            }
+        }
+    }
+    Ok(by_language)
+}
+
+/// Returns the milliseconds of the period between the hour of the store's first fact and `now`.
+///
+/// Days before the cluster existed, and future days, must not dilute the means.
+fn sum_observed_time(
+    connection: &Connection,
+    period: &ReportPeriod,
+    now: i64,
+) -> rusqlite::Result<ByHour<u64>> {
+    let sql = "SELECT min(at) FROM (
+        SELECT min(at) AS at FROM waits
+        UNION ALL SELECT min(at) FROM agent_spans
+        UNION ALL SELECT min(at) FROM agent_states
+    )";
+    let first: Option<i64> = connection.query_row(sql, [], |row| row.get(0))?;
+    let first = first.unwrap_or(now);
+    let start = period.find_slot(first).map_or(first, |slot| slot.start);
+
+    let mut observed = ByHour::default();
+    for (slot, duration) in period.split_span(start, now) {
+        observed[usize::from(slot.hour)] += duration;
+    }
+    Ok(observed)
+}

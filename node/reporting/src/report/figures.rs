@@ -1,0 +1,304 @@
+//! Computes a report's totals and rows in one pass over the facts.
+
+use std::collections::{BTreeMap, HashMap};
+
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::ReportDimension;
+use rusqlite::Connection;
+
+use super::agent_time::{load_profiles, scan_staffed_time};
+use super::period::{HourSlot, ReportPeriod, select_today};
+use super::scan::{FACT_TABLES, FactLabel, scan_facts, scan_labels};
+use super::tally::{ReportFact, ReportTally};
+use crate::{QueueScope, Store, StoreError};
+
+/// Maximum number of rows in a report.
+const ROWS_MAX: usize = 10_000;
+
+/// A row's queue, language, region, team and agent. Those that it is not grouped by are `None`.
+type GroupNames = [Option<String>; 5];
+
+/// Identifies a row.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct RowKey {
+    /// Index into [`ReportPlan::groups`].
+    group: usize,
+    day: Option<u16>,
+    hour: Option<u8>,
+}
+
+/// The parts of a query that the period and the period before share.
+struct ReportPlan {
+    group_by: Vec<ReportDimension>,
+    groups: Vec<GroupNames>,
+    /// The selected labels, each with its group and whether its agent is a bot.
+    labels: HashMap<i64, (usize, bool)>,
+    /// The profiles whose staffed time counts; `None` = all.
+    profiles: Option<HashMap<i64, String>>,
+    now: i64,
+}
+
+/// The tallies of one period.
+#[derive(Default)]
+struct PeriodTallies {
+    totals: ReportTally,
+    rows: HashMap<RowKey, ReportTally>,
+}
+
+impl Store {
+    /// Computes a report. An incomplete store returns only its status and the range.
+    ///
+    /// # Errors
+    /// [`StoreError::Invalid`] names the request's field.
+    pub fn compute_report(
+        &self,
+        request: &api::GetReportRequest,
+        scope: &QueueScope,
+        status: &api::StoreStatus,
+        now: i64,
+    ) -> Result<api::GetReportResponse, StoreError> {
+        let filter = request.filter.clone().unwrap_or_default();
+        let period = ReportPeriod::resolve(request.range.as_ref(), &filter, now)?;
+        let group_by = parse_dimensions(&request.group_by)?;
+        let before = request.compare.then(|| period.move_back());
+
+        let mut report = api::GetReportResponse {
+            status: Some(*status),
+            range: Some(period.to_range()),
+            previous_range: before.as_ref().map(ReportPeriod::to_range),
+            ..api::GetReportResponse::default()
+        };
+        if !status.complete {
+            return Ok(report);
+        }
+
+        self.read(|connection| {
+            let plan = ReportPlan::load(connection, group_by, &filter, scope, now)?;
+            let mut rows: HashMap<RowKey, api::ReportRow> = HashMap::new();
+            let empty = api::ReportRow {
+                key: None,
+                metrics: Some(api::ReportMetrics::default()),
+                previous: request.compare.then(api::ReportMetrics::default),
+            };
+
+            let tallies = plan.tally_period(connection, &period)?;
+            report.totals = Some(tallies.totals.into_metrics());
+            for (key, tally) in tallies.rows {
+                let row = rows.entry(key).or_insert_with(|| empty.clone());
+                row.metrics = Some(tally.into_metrics());
+            }
+
+            if let Some(before) = &before {
+                let tallies = plan.tally_period(connection, before)?;
+                report.previous_totals = Some(tallies.totals.into_metrics());
+                for (key, tally) in tallies.rows {
+                    let row = rows.entry(key).or_insert_with(|| empty.clone());
+                    row.previous = Some(tally.into_metrics());
+                }
+            }
+
+            report.rows = plan.sort_rows(rows, &period);
+            Ok(report)
+        })
+    }
+
+    /// Computes the totals since midnight, as far as a wallboard may show them.
+    ///
+    /// # Errors
+    /// [`StoreError::Invalid`] names the request's field.
+    pub fn compute_today_totals(
+        &self,
+        request: &api::GetTodayTotalsRequest,
+        scope: &QueueScope,
+        status: &api::StoreStatus,
+        now: i64,
+    ) -> Result<api::GetTodayTotalsResponse, StoreError> {
+        let request = api::GetReportRequest {
+            range: Some(select_today(&request.time_zone, now)?),
+            ..api::GetReportRequest::default()
+        };
+        let report = self.compute_report(&request, scope, status, now)?;
+
+        Ok(api::GetTodayTotalsResponse {
+            status: report.status,
+            totals: report.totals.map(|totals| api::ReportMetrics {
+                sampled_reviews: None,
+                picked_reviews: None,
+                ..totals
+            }),
+        })
+    }
+}
+
+pub(super) fn parse_dimensions(numbers: &[i32]) -> Result<Vec<ReportDimension>, StoreError> {
+    let mut dimensions = Vec::new();
+    for number in numbers {
+        let dimension = ReportDimension::try_from(*number).unwrap_or_default();
+        if dimension == ReportDimension::Unspecified || dimensions.contains(&dimension) {
+            let problem = "must list queue, language, region, team, agent, hour or day, once each";
+            return Err(StoreError::invalid("group_by", problem));
+        }
+        dimensions.push(dimension);
+    }
+    Ok(dimensions)
+}
+
+impl ReportPlan {
+    fn load(
+        connection: &Connection,
+        group_by: Vec<ReportDimension>,
+        filter: &api::ReportFilter,
+        scope: &QueueScope,
+        now: i64,
+    ) -> Result<Self, StoreError> {
+        // Staffed time has labels without a queue. Its profiles limit it to the scope instead.
+        let (label_scope, profiles) = match scope {
+            QueueScope::All => (QueueScope::All, None),
+            QueueScope::Only(queues) => (
+                QueueScope::Only([&queues[..], &[String::new()]].concat()),
+                Some(load_profiles(connection, scope)?),
+            ),
+        };
+
+        let mut indexes = HashMap::new();
+        let mut groups = Vec::new();
+        let mut labels = HashMap::new();
+        scan_labels(connection, filter, &label_scope, |label| {
+            let id = label.id;
+            let bot = label.bot;
+            let names = name_group(label, &group_by);
+            let index = indexes.entry(names).or_insert_with_key(|names| {
+                groups.push(names.clone());
+                groups.len() - 1
+            });
+            labels.insert(id, (*index, bot));
+        })?;
+
+        Ok(Self {
+            group_by,
+            groups,
+            labels,
+            profiles,
+            now,
+        })
+    }
+
+    fn tally_period(
+        &self,
+        connection: &Connection,
+        period: &ReportPeriod,
+    ) -> Result<PeriodTallies, StoreError> {
+        let mut tallies = PeriodTallies::default();
+        let has_rows = !self.group_by.is_empty();
+        for table in &FACT_TABLES {
+            scan_facts(connection, table, period, |label, slot, fact| {
+                self.add_fact(&mut tallies, has_rows, label, slot, fact);
+            })?;
+        }
+
+        // Idle time belongs to no queue and no language.
+        let has_staff_rows = has_rows
+            && !self.group_by.contains(&ReportDimension::Queue)
+            && !self.group_by.contains(&ReportDimension::Language);
+        scan_staffed_time(connection, period, self.now, |time| {
+            let profiles = self.profiles.as_ref();
+            if profiles.is_none_or(|profiles| profiles.contains_key(&time.profile)) {
+                let fact = ReportFact::StaffedTime {
+                    chats: time.chats,
+                    duration: time.duration,
+                };
+                self.add_fact(&mut tallies, has_staff_rows, time.label, time.slot, fact);
+            }
+        })?;
+
+        if tallies.rows.len() > ROWS_MAX {
+            let problem =
+                format!("gives over {ROWS_MAX} rows; group by less, or shorten the range");
+            return Err(StoreError::invalid("group_by", problem));
+        }
+        Ok(tallies)
+    }
+
+    /// Adds a fact to the totals, and to its row with `to_row`. Skips a label that is not selected.
+    fn add_fact(
+        &self,
+        tallies: &mut PeriodTallies,
+        to_row: bool,
+        label: i64,
+        slot: HourSlot,
+        fact: ReportFact,
+    ) {
+        let Some(&(group, bot)) = self.labels.get(&label) else {
+            return;
+        };
+        tallies.totals.add(fact, bot, self.now);
+
+        if to_row && tallies.rows.len() <= ROWS_MAX {
+            let by_day = self.group_by.contains(&ReportDimension::Day);
+            let by_hour = self.group_by.contains(&ReportDimension::Hour);
+            let key = RowKey {
+                group,
+                day: by_day.then_some(slot.day),
+                hour: by_hour.then_some(slot.hour),
+            };
+            tallies
+                .rows
+                .entry(key)
+                .or_default()
+                .add(fact, bot, self.now);
+        }
+    }
+
+    /// Gives each row its key, and sorts the rows in the order of `group_by`.
+    fn sort_rows(
+        &self,
+        rows: HashMap<RowKey, api::ReportRow>,
+        period: &ReportPeriod,
+    ) -> Vec<api::ReportRow> {
+        let mut sorted = BTreeMap::new();
+        for (place, mut row) in rows {
+            let [queue_id, language, region_id, team_id, agent_id] =
+                self.groups[place.group].clone();
+            let key = api::ReportFilter {
+                queue_id,
+                language,
+                region_id,
+                team_id,
+                agent_id,
+                hour: place.hour.map(u32::from),
+                date: place.day.map(|day| period.format_date(day)),
+            };
+
+            let order = self.group_by.iter().map(|by| format_key_part(&key, *by));
+            let order: Vec<_> = order.collect();
+            row.key = Some(key);
+            sorted.insert(order, row);
+        }
+        sorted.into_values().collect()
+    }
+}
+
+fn name_group(label: FactLabel, group_by: &[ReportDimension]) -> GroupNames {
+    let parts = [
+        (ReportDimension::Queue, label.queue),
+        (ReportDimension::Language, label.language),
+        (ReportDimension::Region, label.region),
+        (ReportDimension::Team, label.team),
+        (ReportDimension::Agent, label.agent),
+    ];
+    parts.map(|(dimension, name)| group_by.contains(&dimension).then_some(name))
+}
+
+/// Returns one property of a row's key, as a text that sorts in its natural order.
+pub(super) fn format_key_part(key: &api::ReportFilter, dimension: ReportDimension) -> String {
+    match dimension {
+        ReportDimension::Queue => key.queue_id().to_owned(),
+        ReportDimension::Language => key.language().to_owned(),
+        ReportDimension::Region => key.region_id().to_owned(),
+        ReportDimension::Team => key.team_id().to_owned(),
+        ReportDimension::Agent => key.agent_id().to_owned(),
+        ReportDimension::Hour => format!("{:02}", key.hour()),
+        ReportDimension::Day => key.date().to_owned(),
+        ReportDimension::Unspecified => String::new(),
+    }
+}

@@ -1,0 +1,185 @@
+//! The tables of facts, and the reports over them. docs/guides/reports.md has the definitions.
+//!
+//! Each table is ordered by time, so a report reads one contiguous part of it. Rows refer to a
+//! *label*: one combination of queue, language, region, team and agent. A report decides once per
+//! label whether it counts, and for which row.
+
+mod agent_time;
+mod demand;
+mod export;
+mod figures;
+mod period;
+mod record;
+mod scan;
+mod selection;
+mod tally;
+#[cfg(test)]
+mod tests;
+
+use rusqlite::Transaction;
+
+pub(crate) use self::record::record_event;
+pub(crate) use self::selection::select_chats;
+use crate::StoreError;
+
+const HOUR_MS: i64 = 3_600_000;
+const DAY_MS: i64 = 24 * HOUR_MS;
+/// Another chat of the visitor within this time means that the first did not resolve the matter.
+const REPEAT_WINDOW_MS: i64 = 7 * DAY_MS;
+
+/// The tables of reports. Any change to this text makes each node rebuild its store.
+///
+/// `at` is the start of a fact in UTC milliseconds, and `number` is its first event. Durations are
+/// milliseconds. `result`, `reason` and `survey` hold the API's enums.
+pub(crate) const SCHEMA: &str = "
+    CREATE TABLE labels (
+        id INTEGER PRIMARY KEY,
+        queue TEXT NOT NULL,
+        language TEXT NOT NULL,
+        region TEXT NOT NULL,
+        team TEXT NOT NULL,
+        agent TEXT NOT NULL,
+        bot INTEGER NOT NULL,
+        UNIQUE (agent, queue, language, region, team, bot)
+    );
+
+    CREATE TABLE arrivals (
+        at INTEGER NOT NULL,
+        number INTEGER NOT NULL,
+        label INTEGER NOT NULL,
+        resolution INTEGER, -- Null unless the chat closed after a person's answer.
+        known INTEGER NOT NULL,
+        ended_at INTEGER,
+        repeated_at INTEGER, -- The arrival of the visitor's next chat.
+        survey INTEGER NOT NULL DEFAULT 0,
+        csat INTEGER,
+        nps INTEGER,
+        ces INTEGER,
+        chat TEXT NOT NULL,
+        reason INTEGER NOT NULL DEFAULT 0,
+        transfers INTEGER NOT NULL DEFAULT 0,
+        channel TEXT NOT NULL,
+        tags TEXT NOT NULL DEFAULT '',
+        PRIMARY KEY (at, number)
+    ) WITHOUT ROWID;
+    CREATE INDEX arrivals_by_chat ON arrivals (chat);
+
+    CREATE TABLE waits (
+        at INTEGER NOT NULL,
+        number INTEGER NOT NULL,
+        label INTEGER NOT NULL,
+        result INTEGER NOT NULL,
+        in_target INTEGER NOT NULL,
+        duration INTEGER NOT NULL,
+        open_duration INTEGER NOT NULL,
+        chat TEXT NOT NULL,
+        PRIMARY KEY (at, number)
+    ) WITHOUT ROWID;
+    CREATE INDEX waits_by_chat ON waits (chat);
+
+    CREATE TABLE offers (
+        at INTEGER NOT NULL,
+        number INTEGER NOT NULL,
+        label INTEGER NOT NULL,
+        result INTEGER NOT NULL,
+        chat TEXT NOT NULL,
+        PRIMARY KEY (at, number)
+    ) WITHOUT ROWID;
+
+    CREATE TABLE handlings (
+        at INTEGER NOT NULL,
+        number INTEGER NOT NULL,
+        label INTEGER NOT NULL,
+        result INTEGER NOT NULL,
+        duration INTEGER NOT NULL,
+        first_reply INTEGER,
+        first_response INTEGER, -- The chat's, on the first handling in which a person wrote.
+        assist INTEGER NOT NULL,
+        chat TEXT NOT NULL,
+        PRIMARY KEY (at, number)
+    ) WITHOUT ROWID;
+    CREATE INDEX handlings_by_chat ON handlings (chat);
+    CREATE VIEW handled_chats AS
+        SELECT chat, queue, agent, bot, assist, at AS started_at, at + duration AS ended_at
+        FROM handlings JOIN labels ON labels.id = label;
+
+    CREATE TABLE review_scores (
+        at INTEGER NOT NULL, -- The chat's arrival.
+        label INTEGER NOT NULL,
+        score INTEGER NOT NULL,
+        failed INTEGER NOT NULL,
+        hand_picked INTEGER NOT NULL,
+        chat TEXT NOT NULL,
+        agent TEXT NOT NULL,
+        PRIMARY KEY (chat, agent)
+    ) WITHOUT ROWID;
+    CREATE INDEX review_scores_by_time ON review_scores (at);
+
+    -- Both columns are lists, separated by spaces.
+    CREATE TABLE agent_profiles (
+        id INTEGER PRIMARY KEY,
+        languages TEXT NOT NULL,
+        queues TEXT NOT NULL,
+        UNIQUE (languages, queues)
+    );
+
+    -- Each person's current state, which began at `at`.
+    CREATE TABLE agent_states (
+        agent TEXT PRIMARY KEY,
+        at INTEGER NOT NULL,
+        label INTEGER NOT NULL,
+        profile INTEGER NOT NULL,
+        available INTEGER NOT NULL,
+        chats INTEGER NOT NULL
+    ) WITHOUT ROWID;
+
+    -- Past states in which a person was available or had a chat, cut to at most a day.
+    CREATE TABLE agent_spans (
+        at INTEGER NOT NULL,
+        number INTEGER NOT NULL,
+        label INTEGER NOT NULL,
+        profile INTEGER NOT NULL,
+        chats INTEGER NOT NULL,
+        duration INTEGER NOT NULL,
+        PRIMARY KEY (at, number)
+    ) WITHOUT ROWID;
+";
+
+/// Deletes the facts from before `before`, in UTC milliseconds.
+#[allow(dead_code)]
+pub(crate) fn delete_facts(transaction: &Transaction, before: i64) -> Result<(), StoreError> {
+    let tables = [
+        "arrivals",
+        "waits",
+        "offers",
+        "handlings",
+        "review_scores",
+        "agent_spans",
+    ];
+    let mut deleted = 0;
+    for table in tables {
+        deleted += transaction.execute(&format!("DELETE FROM {table} WHERE at < ?"), [before])?;
+    }
+    deleted += transaction.execute(
+        "DELETE FROM agent_states WHERE at < ? AND NOT available AND chats = 0",
+        [before],
+    )?;
+    if deleted == 0 {
+        return Ok(());
+    }
+
+    // An agent's id is personal data, so it goes with their last fact.
+    let used = tables.map(|table| format!("SELECT label FROM {table}"));
+    let sql = format!(
+        "DELETE FROM labels WHERE id NOT IN ({} UNION SELECT label FROM agent_states)",
+        used.join(" UNION ")
+    );
+    transaction.execute(&sql, [])?;
+    Ok(())
+}
+
+/// Returns the first subtag of a language tag: `pt` for `pt-BR`.
+fn strip_subtags(tag: &str) -> String {
+    let language = tag.split('-').next().unwrap_or_default();
+    language.to_ascii_lowercase()
+}

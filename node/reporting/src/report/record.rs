@@ -1,0 +1,301 @@
+//! Writes the facts of events to the report tables.
+
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::event::Fact;
+use meridian_proto::time::{Duration, ToMillis as _};
+use rusqlite::{OptionalExtension as _, Params, Transaction, params};
+
+use super::agent_time::{AgentStateChange, change_agent_state};
+use super::strip_subtags;
+use crate::StoreError;
+
+/// Records the facts of one event. Events arrive once each, in order.
+pub(crate) fn record_event(tx: &Transaction, event: &api::Event) -> Result<(), StoreError> {
+    let recorded = match &event.fact {
+        Some(Fact::ChatStarted(start)) => record_arrival(tx, event, start),
+        Some(Fact::WaitStarted(wait) | Fact::WaitEnded(wait)) => record_wait(tx, event, wait),
+        Some(Fact::OfferEnded(offer)) => record_offer(tx, event, offer),
+        Some(Fact::HandlingStarted(handling)) => {
+            let agent = handling.agent.as_ref();
+            change_agent_state(tx, event, agent, AgentStateChange::TookChat)
+        }
+        Some(Fact::HandlingEnded(handling)) => record_handling(tx, event, handling),
+        Some(Fact::ChatClosed(close)) => record_close(tx, event, close),
+        Some(Fact::AgentChanged(state)) => {
+            let agent = state.agent.as_ref();
+            change_agent_state(tx, event, agent, AgentStateChange::Changed(state))
+        }
+        Some(Fact::SurveyAnswered(answer)) => record_answer(tx, event, answer),
+        Some(Fact::ChatReviewed(review)) => record_review(tx, event, review),
+        _ => Ok(()),
+    };
+    Ok(recorded?)
+}
+
+pub(super) fn execute(tx: &Transaction, sql: &str, values: impl Params) -> rusqlite::Result<()> {
+    tx.prepare_cached(sql)?.execute(values).map(drop)
+}
+
+/// Returns the id of a label, and creates it if it is new. `region` is the visitor's.
+pub(super) fn intern_label(
+    tx: &Transaction,
+    queue: &str,
+    language: &str,
+    region: &str,
+    agent: Option<&api::EventAgent>,
+) -> rusqlite::Result<i64> {
+    let language = strip_subtags(language);
+    let values = (
+        agent.map_or("", |agent| agent.agent_id.as_str()),
+        queue,
+        language.as_str(),
+        agent.map_or(region, |agent| agent.region_id.as_str()),
+        agent.map_or("", |agent| agent.team.as_str()),
+        agent.is_some_and(|agent| agent.bot),
+    );
+
+    let find = "SELECT id FROM labels
+        WHERE agent = ? AND queue = ? AND language = ? AND region = ? AND team = ? AND bot = ?";
+    let found = tx.prepare_cached(find)?.query_row(values, |row| row.get(0));
+    if let Some(id) = found.optional()? {
+        return Ok(id);
+    }
+
+    let create = "INSERT INTO labels (agent, queue, language, region, team, bot)
+        VALUES (?, ?, ?, ?, ?, ?)";
+    tx.prepare_cached(create)?.insert(values)
+}
+
+fn to_column(duration: Option<Duration>) -> i64 {
+    duration.to_millis().cast_signed()
+}
+
+fn to_nullable_column(duration: Option<Duration>) -> Option<i64> {
+    duration.map(|duration| duration.to_millis().cast_signed())
+}
+
+/// Returns the arrival time and language of an event's chat.
+///
+/// Falls back to the event's time if the arrival is past its retention.
+fn find_arrival(tx: &Transaction, event: &api::Event) -> rusqlite::Result<(i64, String)> {
+    let sql = "SELECT at, language FROM arrivals JOIN labels ON labels.id = label WHERE chat = ?";
+    let mut statement = tx.prepare_cached(sql)?;
+    let found = statement.query_row([&event.chat_id], |row| Ok((row.get(0)?, row.get(1)?)));
+
+    let fallback = (event.occurred_at.to_millis(), String::new());
+    Ok(found.optional()?.unwrap_or(fallback))
+}
+
+fn record_arrival(
+    tx: &Transaction,
+    event: &api::Event,
+    start: &api::ChatStarted,
+) -> rusqlite::Result<()> {
+    let at = event.occurred_at.to_millis();
+    let language = start.languages.first().map_or("", String::as_str);
+    let label = intern_label(tx, &event.queue_id, language, &start.region_id, None)?;
+    execute(
+        tx,
+        "INSERT INTO arrivals (at, number, label, known, chat, channel) VALUES (?, ?, ?, ?, ?, ?)",
+        params![
+            at,
+            event.number.cast_signed(),
+            label,
+            start.known_visitor,
+            event.chat_id,
+            start.channel
+        ],
+    )?;
+
+    if start.previous_chat_id.is_empty() {
+        return Ok(());
+    }
+    execute(
+        tx,
+        "UPDATE arrivals SET repeated_at = coalesce(repeated_at, ?), known = 1 WHERE chat = ?",
+        params![at, start.previous_chat_id],
+    )
+}
+
+/// Records the start of a wait, or replaces it by its end.
+fn record_wait(tx: &Transaction, event: &api::Event, wait: &api::ChatWait) -> rusqlite::Result<()> {
+    let at = wait.started_at.to_millis();
+    let number = wait.start_number.cast_signed();
+    // A bot's acceptance is no answer, and its wait was no wait for a person.
+    if wait.result() == api::WaitResult::Bot {
+        let sql = "DELETE FROM waits WHERE at = ? AND number = ?";
+        return execute(tx, sql, [at, number]);
+    }
+
+    let agent = wait.agent.as_ref();
+    let label = intern_label(tx, &event.queue_id, &wait.language, &wait.region_id, agent)?;
+    execute(
+        tx,
+        "INSERT INTO waits (at, number, label, result, in_target, duration, open_duration, chat)
+        VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)
+        ON CONFLICT DO UPDATE
+        SET label = ?3, result = ?4, in_target = ?5, duration = ?6, open_duration = ?7",
+        params![
+            at,
+            number,
+            label,
+            wait.result,
+            wait.within_target,
+            to_column(wait.duration),
+            to_column(wait.open_duration),
+            event.chat_id
+        ],
+    )
+}
+
+fn record_offer(
+    tx: &Transaction,
+    event: &api::Event,
+    offer: &api::OfferEnded,
+) -> rusqlite::Result<()> {
+    let Some(agent) = offer.agent.as_ref().filter(|agent| !agent.bot) else {
+        return Ok(());
+    };
+
+    let (_, language) = find_arrival(tx, event)?;
+    let label = intern_label(tx, &event.queue_id, &language, "", Some(agent))?;
+    execute(
+        tx,
+        "INSERT INTO offers (at, number, label, result, chat) VALUES (?, ?, ?, ?, ?)",
+        params![
+            event.occurred_at.to_millis() - to_column(offer.duration),
+            event.number.cast_signed(),
+            label,
+            offer.result,
+            event.chat_id
+        ],
+    )
+}
+
+fn record_handling(
+    tx: &Transaction,
+    event: &api::Event,
+    handling: &api::ChatHandling,
+) -> rusqlite::Result<()> {
+    let agent = handling.agent.as_ref();
+    change_agent_state(tx, event, agent, AgentStateChange::ReleasedChat)?;
+
+    let label = intern_label(tx, &event.queue_id, &handling.language, "", agent)?;
+    let by_person = agent.is_some_and(|agent| !agent.bot);
+    execute(
+        tx,
+        "INSERT OR REPLACE INTO handlings
+        (at, number, label, result, duration, first_reply, assist, chat)
+        VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
+        params![
+            handling.started_at.to_millis(),
+            handling.start_number.cast_signed(),
+            label,
+            handling.result,
+            to_column(handling.duration),
+            to_nullable_column(handling.first_reply).filter(|_| by_person),
+            handling.assist,
+            event.chat_id
+        ],
+    )
+}
+
+fn record_close(
+    tx: &Transaction,
+    event: &api::Event,
+    close: &api::ChatClosed,
+) -> rusqlite::Result<()> {
+    let agent = close.agent.as_ref();
+    let label = intern_label(
+        tx,
+        &event.queue_id,
+        &close.language,
+        &close.region_id,
+        agent,
+    )?;
+    let duration = to_column(close.duration);
+    let resolved = close.handled_by_person && close.reason() == api::CloseReason::Answered;
+    execute(
+        tx,
+        "UPDATE arrivals SET label = ?, resolution = ?, known = known OR ?, ended_at = at + ?,
+            survey = ?, reason = ?, transfers = ?, tags = ?
+        WHERE chat = ?",
+        params![
+            label,
+            resolved.then(|| (duration - to_column(close.bot_duration)).max(0)),
+            close.known_visitor,
+            duration,
+            close.survey,
+            close.reason,
+            close.transfers,
+            close.tags.join(", "),
+            event.chat_id
+        ],
+    )?;
+
+    // The first response belongs to the person who gave it, and not to the chat's last agent.
+    execute(
+        tx,
+        "UPDATE handlings SET first_response = ?1 WHERE (at, number) = (
+            SELECT at, number FROM handlings WHERE chat = ?2 AND first_reply IS NOT NULL
+            ORDER BY at + first_reply LIMIT 1
+        )",
+        params![to_nullable_column(close.first_response), event.chat_id],
+    )
+}
+
+fn record_answer(
+    tx: &Transaction,
+    event: &api::Event,
+    answer: &api::SurveyAnswered,
+) -> rusqlite::Result<()> {
+    let sql = match answer.kind() {
+        api::SurveyKind::Csat => "UPDATE arrivals SET csat = ?, label = ? WHERE chat = ?",
+        api::SurveyKind::Nps => "UPDATE arrivals SET nps = ?, label = ? WHERE chat = ?",
+        api::SurveyKind::Ces => "UPDATE arrivals SET ces = ?, label = ? WHERE chat = ?",
+        _ => return Ok(()),
+    };
+
+    // An answer can precede the close, which otherwise names the chat's last agent.
+    let agent = answer.agent.as_ref();
+    let answered = intern_label(
+        tx,
+        &event.queue_id,
+        &answer.language,
+        &answer.region_id,
+        agent,
+    )?;
+    let find = "SELECT label FROM arrivals WHERE chat = ? AND ended_at IS NOT NULL";
+    let mut find = tx.prepare_cached(find)?;
+    let closed = find.query_row([&event.chat_id], |row| row.get(0));
+    let label: i64 = closed.optional()?.unwrap_or(answered);
+
+    execute(tx, sql, params![answer.score, label, event.chat_id])
+}
+
+fn record_review(
+    tx: &Transaction,
+    event: &api::Event,
+    review: &api::ChatReviewed,
+) -> rusqlite::Result<()> {
+    let Some(agent) = &review.agent else {
+        return Ok(());
+    };
+
+    let (at, language) = find_arrival(tx, event)?;
+    let label = intern_label(tx, &event.queue_id, &language, "", Some(agent))?;
+    execute(
+        tx,
+        "INSERT OR REPLACE INTO review_scores (at, label, score, failed, hand_picked, chat, agent)
+        VALUES (?, ?, ?, ?, ?, ?, ?)",
+        params![
+            at,
+            label,
+            review.score,
+            review.failed,
+            false,
+            event.chat_id,
+            agent.agent_id
+        ],
+    )
+}

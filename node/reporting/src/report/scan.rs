@@ -1,0 +1,146 @@
+//! Reads the facts and labels of a period.
+
+use meridian_proto::livechat::v1 as api;
+use rusqlite::{Connection, Row, params_from_iter};
+
+use super::period::{HourSlot, ReportPeriod};
+use super::selection::filter_labels;
+use super::tally::{ArrivalFact, ReportFact};
+use crate::QueueScope;
+
+/// A table of facts. Its rows start with `at` and `label`, followed by `columns`.
+pub(super) struct FactTable {
+    name: &'static str,
+    columns: &'static str,
+    read: fn(&Row) -> rusqlite::Result<ReportFact>,
+}
+
+pub(super) const WAITS: FactTable = FactTable {
+    name: "waits",
+    columns: "result, in_target, duration, open_duration",
+    read: |row| {
+        Ok(ReportFact::Wait {
+            result: read_enum(row, 2)?,
+            in_target: row.get(3)?,
+            duration: row.get(4)?,
+            open_duration: row.get(5)?,
+        })
+    },
+};
+
+/// All tables with facts about chats.
+pub(super) const FACT_TABLES: [FactTable; 5] = [
+    FactTable {
+        name: "arrivals",
+        columns: "resolution, known, ended_at, repeated_at, survey, csat, nps, ces",
+        read: |row| {
+            Ok(ReportFact::Arrival(ArrivalFact {
+                resolution: row.get(2)?,
+                known: row.get(3)?,
+                ended_at: row.get(4)?,
+                repeated_at: row.get(5)?,
+                survey: read_enum(row, 6)?,
+                csat: row.get(7)?,
+                nps: row.get(8)?,
+                ces: row.get(9)?,
+            }))
+        },
+    },
+    WAITS,
+    FactTable {
+        name: "offers",
+        columns: "result",
+        read: |row| Ok(ReportFact::Offer(read_enum(row, 2)?)),
+    },
+    FactTable {
+        name: "handlings",
+        columns: "result, duration, first_reply, first_response",
+        read: |row| {
+            Ok(ReportFact::Handling {
+                result: read_enum(row, 2)?,
+                duration: row.get(3)?,
+                first_reply: row.get(4)?,
+                first_response: row.get(5)?,
+            })
+        },
+    },
+    FactTable {
+        name: "review_scores",
+        columns: "score, failed, hand_picked",
+        read: |row| {
+            Ok(ReportFact::Review {
+                score: row.get(2)?,
+                failed: row.get(3)?,
+                hand_picked: row.get(4)?,
+            })
+        },
+    },
+];
+
+pub(super) fn read_enum<T: TryFrom<i32> + Default>(
+    row: &Row,
+    column: usize,
+) -> rusqlite::Result<T> {
+    Ok(T::try_from(row.get(column)?).unwrap_or_default())
+}
+
+/// Visits a table's facts within a period, each with its label and its hour.
+pub(super) fn scan_facts(
+    connection: &Connection,
+    table: &FactTable,
+    period: &ReportPeriod,
+    mut visit: impl FnMut(i64, HourSlot, ReportFact),
+) -> rusqlite::Result<()> {
+    let FactTable { name, columns, .. } = table;
+    let sql = format!("SELECT at, label, {columns} FROM {name} WHERE at >= ? AND at < ?");
+    let mut statement = connection.prepare(&sql)?;
+
+    for span in period.list_spans() {
+        let mut rows = statement.query(span)?;
+        while let Some(row) = rows.next()? {
+            if let Some(slot) = period.find_slot(row.get(0)?) {
+                visit(row.get(1)?, slot, (table.read)(row)?);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// A row of `labels`.
+pub(super) struct FactLabel {
+    pub id: i64,
+    pub queue: String,
+    pub language: String,
+    pub region: String,
+    pub team: String,
+    pub agent: String,
+    pub bot: bool,
+}
+
+/// Visits the labels that a filter and a scope select.
+pub(super) fn scan_labels(
+    connection: &Connection,
+    filter: &api::ReportFilter,
+    scope: &QueueScope,
+    mut visit: impl FnMut(FactLabel),
+) -> rusqlite::Result<()> {
+    let condition = filter_labels(filter, scope);
+    let mut statement = connection.prepare(&format!(
+        "SELECT id, queue, language, region, team, agent, bot FROM labels WHERE {}",
+        condition.sql
+    ))?;
+
+    let mut rows = statement.query(params_from_iter(condition.values))?;
+    while let Some(row) = rows.next()? {
+        visit(FactLabel {
+            id: row.get(0)?,
+            queue: row.get(1)?,
+            language: row.get(2)?,
+            region: row.get(3)?,
+            team: row.get(4)?,
+            agent: row.get(5)?,
+            bot: row.get(6)?,
+        });
+    }
+    Ok(())
+}

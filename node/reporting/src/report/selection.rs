@@ -1,0 +1,133 @@
+//! Selects the labels of a report, and the chats behind each figure.
+
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::{HandlingResult, OfferResult, ReportFigure, WaitResult};
+use rusqlite::Connection;
+use rusqlite::types::Value;
+
+use super::period::ReportPeriod;
+use super::{REPEAT_WINDOW_MS, strip_subtags};
+use crate::{QueueScope, SqlFragment, StoreError};
+
+/// The results of a bot's handling that count as handed over.
+pub(super) const BOT_HANDOVERS: [HandlingResult; 2] =
+    [HandlingResult::Transferred, HandlingResult::Escalated];
+
+/// Returns the condition on `labels` for a filter and a scope.
+pub(super) fn filter_labels(filter: &api::ReportFilter, scope: &QueueScope) -> SqlFragment {
+    let columns = [
+        ("queue", filter.queue_id.clone()),
+        ("language", filter.language.as_deref().map(strip_subtags)),
+        ("region", filter.region_id.clone()),
+        ("team", filter.team_id.clone()),
+        ("agent", filter.agent_id.clone()),
+    ];
+    let mut sql = "TRUE".to_owned();
+    let mut values = Vec::new();
+    for (column, value) in columns {
+        if let Some(value) = value {
+            sql += &format!(" AND labels.{column} = ?");
+            values.push(Value::Text(value));
+        }
+    }
+
+    if let QueueScope::Only(queues) = scope {
+        let marks = vec!["?"; queues.len()].join(", ");
+        sql += &format!(" AND labels.queue IN ({marks})");
+        values.extend(queues.iter().cloned().map(Value::Text));
+    }
+    SqlFragment { sql, values }
+}
+
+/// Returns a `SELECT` of one column: the ids of the chats behind a figure.
+#[allow(dead_code)]
+pub(crate) fn select_chats(
+    _: &Connection,
+    selection: &api::ReportSelection,
+    scope: &QueueScope,
+    now: i64,
+) -> Result<SqlFragment, StoreError> {
+    let Ok(figure) = ReportFigure::try_from(selection.figure) else {
+        return Err(StoreError::invalid("report.figure", "is not known"));
+    };
+    let filter = selection.filter.clone().unwrap_or_default();
+    let period = ReportPeriod::resolve(selection.range.as_ref(), &filter, now)?;
+
+    let labels = filter_labels(&filter, scope);
+    let spans = format!("{:?}", period.list_spans());
+    let mut selects = Vec::new();
+    let mut values = Vec::new();
+    for (table, condition) in locate_figure(figure) {
+        // CROSS JOIN fixes the order, so that SQLite reads only the period.
+        selects.push(format!(
+            "SELECT fact.chat FROM json_each(?) AS span
+            CROSS JOIN {table} AS fact ON fact.at >= span.value ->> 0 AND fact.at < span.value ->> 1
+            CROSS JOIN labels ON labels.id = fact.label
+            WHERE {condition} AND {}",
+            labels.sql
+        ));
+        values.push(Value::Text(spans.clone()));
+        values.extend(labels.values.iter().cloned());
+    }
+
+    let sql = selects.join(" UNION ALL ");
+    Ok(SqlFragment { sql, values })
+}
+
+/// Returns the tables that hold a figure's facts, each with its condition.
+fn locate_figure(figure: ReportFigure) -> Vec<(&'static str, String)> {
+    use ReportFigure::*;
+    let open = WaitResult::Unspecified as i32;
+    let answered = WaitResult::Answered as i32;
+    let abandoned = WaitResult::Abandoned as i32;
+    let first_contact = "fact.known AND fact.resolution IS NOT NULL";
+    let repeated = format!("ifnull(fact.repeated_at <= fact.ended_at + {REPEAT_WINDOW_MS}, 0)");
+
+    let place = match figure {
+        Unspecified => {
+            let tables = ["arrivals", "waits", "offers", "handlings", "review_scores"];
+            return tables.map(|table| (table, "TRUE".to_owned())).into();
+        }
+        Chats => ("arrivals", "TRUE".to_owned()),
+        Received => ("waits", "TRUE".to_owned()),
+        Answered => ("waits", format!("fact.result = {answered}")),
+        AnsweredInTarget => ("waits", "fact.in_target".to_owned()),
+        MissedTarget => (
+            "waits",
+            format!("fact.result IN ({answered}, {abandoned}) AND NOT fact.in_target"),
+        ),
+        Abandoned => ("waits", format!("fact.result = {abandoned}")),
+        FlowedOut => (
+            "waits",
+            format!("fact.result NOT IN ({open}, {answered}, {abandoned})"),
+        ),
+        Waiting => ("waits", format!("fact.result = {open}")),
+        Handled => ("handlings", "NOT labels.bot".to_owned()),
+        Resolved => ("arrivals", "fact.resolution IS NOT NULL".to_owned()),
+        FirstContactResolved => ("arrivals", format!("{first_contact} AND NOT {repeated}")),
+        Repeated => ("arrivals", format!("{first_contact} AND {repeated}")),
+        Offers => ("offers", "TRUE".to_owned()),
+        OffersDeclined => locate_offers(OfferResult::Declined),
+        OffersMissed => locate_offers(OfferResult::Missed),
+        BotSolved => locate_bot_results(&[HandlingResult::Completed]),
+        BotLeft => locate_bot_results(&[HandlingResult::VisitorLeft]),
+        BotHandedOver => locate_bot_results(&BOT_HANDOVERS),
+        BotFailed => locate_bot_results(&[HandlingResult::Requeued]),
+        Csat => ("arrivals", "fact.csat NOT NULL AND NOT bot".to_owned()),
+        BotCsat => ("arrivals", "fact.csat NOT NULL AND bot".to_owned()),
+        Nps => ("arrivals", "fact.nps NOT NULL".to_owned()),
+        Ces => ("arrivals", "fact.ces NOT NULL".to_owned()),
+        Reviewed => ("review_scores", "TRUE".to_owned()),
+    };
+    vec![place]
+}
+
+fn locate_offers(result: OfferResult) -> (&'static str, String) {
+    ("offers", format!("fact.result = {}", result as i32))
+}
+
+fn locate_bot_results(results: &[HandlingResult]) -> (&'static str, String) {
+    let numbers: Vec<_> = results.iter().map(|r| (*r as i32).to_string()).collect();
+    let condition = format!("labels.bot AND fact.result IN ({})", numbers.join(", "));
+    ("handlings", condition)
+}

@@ -1,0 +1,343 @@
+//! Accumulates facts, and computes a report's figures from them.
+
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::{HandlingResult, OfferResult, SurveyKind, WaitResult};
+use meridian_proto::time::to_duration;
+
+use super::REPEAT_WINDOW_MS;
+use super::selection::BOT_HANDOVERS;
+
+/// The quantile of the normal distribution for a 95 % range.
+const Z: f64 = 1.96;
+
+/// One row of a report table, without its time and label.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum ReportFact {
+    Arrival(ArrivalFact),
+    Wait {
+        result: WaitResult,
+        in_target: bool,
+        duration: i64,
+        open_duration: i64,
+    },
+    Offer(OfferResult),
+    Handling {
+        result: HandlingResult,
+        duration: i64,
+        first_reply: Option<i64>,
+        first_response: Option<i64>,
+    },
+    Review {
+        score: u32,
+        failed: bool,
+        hand_picked: bool,
+    },
+    StaffedTime {
+        chats: u64,
+        duration: u64,
+    },
+}
+
+/// A chat as a whole.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ArrivalFact {
+    pub resolution: Option<i64>,
+    pub known: bool,
+    pub ended_at: Option<i64>,
+    pub repeated_at: Option<i64>,
+    pub survey: SurveyKind,
+    pub csat: Option<u32>,
+    pub nps: Option<u32>,
+    pub ces: Option<u32>,
+}
+
+/// The facts of one row of a report, or of its totals.
+#[derive(Default)]
+pub(super) struct ReportTally {
+    /// The figures that are plain counts.
+    counts: api::ReportMetrics,
+    speed_of_answer: DurationSamples,
+    speed_of_answer_while_open: DurationSamples,
+    first_response: DurationSamples,
+    agent_first_response: DurationSamples,
+    handle_time: DurationSamples,
+    resolution_time: DurationSamples,
+    bot_time: DurationSamples,
+    first_contact_resolved: u32,
+    busy_ms: u64,
+    idle_ms: u64,
+    /// The busy time, counted once for each parallel chat.
+    chat_ms: u64,
+    csat: SurveyTally,
+    bot_csat: SurveyTally,
+    nps: SurveyTally,
+    ces: SurveyTally,
+    sampled_reviews: ReviewTally,
+    picked_reviews: ReviewTally,
+}
+
+impl ReportTally {
+    /// Adds a fact. `bot` is true if its agent is a bot.
+    pub fn add(&mut self, fact: ReportFact, bot: bool, now: i64) {
+        let counts = &mut self.counts;
+        match fact {
+            ReportFact::Arrival(arrival) => self.add_arrival(arrival, bot, now),
+            ReportFact::Wait {
+                result,
+                in_target,
+                duration,
+                open_duration,
+            } => {
+                counts.received += 1;
+                match result {
+                    WaitResult::Unspecified => counts.waiting += 1,
+                    WaitResult::Abandoned => counts.abandoned += 1,
+                    WaitResult::Answered => {
+                        counts.answered += 1;
+                        counts.answered_in_target += u32::from(in_target);
+                        self.speed_of_answer.add(Some(duration));
+                        self.speed_of_answer_while_open.add(Some(open_duration));
+                    }
+                    _ => counts.flowed_out += 1,
+                }
+            }
+            ReportFact::Offer(result) => {
+                counts.offers += 1;
+                counts.offers_declined += u32::from(result == OfferResult::Declined);
+                counts.offers_missed += u32::from(result == OfferResult::Missed);
+            }
+            ReportFact::Handling {
+                result, duration, ..
+            } if bot => {
+                self.bot_time.add(Some(duration));
+                counts.bot_solved += u32::from(result == HandlingResult::Completed);
+                counts.bot_left += u32::from(result == HandlingResult::VisitorLeft);
+                counts.bot_handed_over += u32::from(BOT_HANDOVERS.contains(&result));
+                counts.bot_failed += u32::from(result == HandlingResult::Requeued);
+            }
+            ReportFact::Handling {
+                duration,
+                first_reply,
+                first_response,
+                ..
+            } => {
+                counts.handled += 1;
+                self.handle_time.add(Some(duration));
+                self.agent_first_response.add(first_reply);
+                self.first_response.add(first_response);
+            }
+            ReportFact::Review {
+                score,
+                failed,
+                hand_picked: true,
+            } => self.picked_reviews.add(score, failed),
+            ReportFact::Review { score, failed, .. } => self.sampled_reviews.add(score, failed),
+            ReportFact::StaffedTime { chats: 0, duration } => self.idle_ms += duration,
+            ReportFact::StaffedTime { chats, duration } => {
+                self.busy_ms += duration;
+                self.chat_ms += chats * duration;
+            }
+        }
+    }
+
+    fn add_arrival(&mut self, chat: ArrivalFact, bot: bool, now: i64) {
+        self.counts.chats += 1;
+        self.counts.resolved += u32::from(chat.resolution.is_some());
+        self.resolution_time.add(chat.resolution);
+
+        if chat.known && chat.resolution.is_some() {
+            let deadline = chat.ended_at.unwrap_or_default() + REPEAT_WINDOW_MS;
+            self.counts.first_contact_chats += 1;
+            if chat.repeated_at.is_none_or(|at| at > deadline) {
+                self.first_contact_resolved += 1;
+                self.counts.first_contact_provisional |= now < deadline;
+            }
+        }
+
+        let csat = if bot {
+            &mut self.bot_csat
+        } else {
+            &mut self.csat
+        };
+        csat.add(SurveyKind::Csat, chat.survey, chat.csat);
+        self.nps.add(SurveyKind::Nps, chat.survey, chat.nps);
+        self.ces.add(SurveyKind::Ces, chat.survey, chat.ces);
+    }
+
+    /// Computes the figures.
+    pub fn into_metrics(self) -> api::ReportMetrics {
+        let counts = self.counts;
+        let judged = counts.answered + counts.abandoned;
+        let busy = self.busy_ms as f64;
+
+        api::ReportMetrics {
+            service_level: compute_share(counts.answered_in_target, judged),
+            abandonment: compute_share(counts.abandoned, counts.received),
+            speed_of_answer: self.speed_of_answer.summarize(),
+            speed_of_answer_while_open: self.speed_of_answer_while_open.summarize(),
+            first_response: self.first_response.summarize(),
+            agent_first_response: self.agent_first_response.summarize(),
+            handle_time: self.handle_time.summarize(),
+            resolution_time: self.resolution_time.summarize(),
+            bot_time: self.bot_time.summarize(),
+            occupancy: compute_share(busy, busy + self.idle_ms as f64),
+            concurrency: (busy > 0.0).then(|| self.chat_ms as f64 / busy),
+            first_contact_resolution: compute_share(
+                self.first_contact_resolved,
+                counts.first_contact_chats,
+            ),
+            csat: self.csat.summarize_share(),
+            bot_csat: self.bot_csat.summarize_share(),
+            nps: self.nps.summarize_net_score(),
+            ces: self.ces.summarize_share(),
+            sampled_reviews: self.sampled_reviews.summarize(),
+            picked_reviews: self.picked_reviews.summarize(),
+            ..counts
+        }
+    }
+}
+
+/// Returns a percentage, or `None` if there are no cases.
+pub(super) fn compute_share<T: Into<f64>>(part: T, whole: T) -> Option<f64> {
+    let whole = whole.into();
+    (whole > 0.0).then(|| 100.0 * part.into() / whole)
+}
+
+/// All cases of a duration, in milliseconds. The percentiles saturate at 49 days.
+#[derive(Default)]
+struct DurationSamples {
+    samples: Vec<u32>,
+    sum: u64,
+}
+
+impl DurationSamples {
+    fn add(&mut self, duration: Option<i64>) {
+        if let Some(duration) = duration {
+            self.samples.push(duration.try_into().unwrap_or(u32::MAX));
+            self.sum = self.sum.saturating_add(duration.unsigned_abs());
+        }
+    }
+
+    fn summarize(mut self) -> Option<api::DurationSummary> {
+        let count = self.samples.len() as u64;
+        let mean = self.sum.saturating_add(count / 2).checked_div(count)?;
+
+        Some(api::DurationSummary {
+            count: count as u32,
+            mean: to_duration(mean),
+            median: to_duration(self.find_percentile(50)),
+            p90: to_duration(self.find_percentile(90)),
+        })
+    }
+
+    /// Returns the nearest rank, which is always one of the cases.
+    fn find_percentile(&mut self, percent: usize) -> u64 {
+        let rank = (self.samples.len() * percent).div_ceil(100);
+        (*self.samples.select_nth_unstable(rank - 1).1).into()
+    }
+}
+
+#[derive(Clone, Copy, Default)]
+struct SurveyTally {
+    asked: u32,
+    answers: u32,
+    good: u32,
+    /// The detractors of NPS.
+    bad: u32,
+}
+
+impl SurveyTally {
+    /// Adds a chat that was `asked` some survey, and its `score` in the survey of this `kind`.
+    fn add(&mut self, kind: SurveyKind, asked: SurveyKind, score: Option<u32>) {
+        self.asked += u32::from(asked == kind || score.is_some());
+        let Some(score) = score else {
+            return;
+        };
+
+        let good_from = match kind {
+            SurveyKind::Nps => 9,
+            SurveyKind::Ces => 5,
+            _ => 4,
+        };
+        self.answers += 1;
+        self.good += u32::from(score >= good_from);
+        self.bad += u32::from(kind == SurveyKind::Nps && score <= 6);
+    }
+
+    fn summarize_share(self) -> Option<api::SurveySummary> {
+        let score = compute_share(self.good, self.answers)?;
+        let (low, high) = compute_wilson_range(self.good, self.answers);
+        Some(self.build_summary(score, low, high))
+    }
+
+    /// Combines the Wilson ranges of promoters and detractors, by Newcombe's method for two
+    /// shares of one sample.
+    fn summarize_net_score(self) -> Option<api::SurveySummary> {
+        let good = compute_share(self.good, self.answers)?;
+        let bad = compute_share(self.bad, self.answers)?;
+        let (good_low, good_high) = compute_wilson_range(self.good, self.answers);
+        let (bad_low, bad_high) = compute_wilson_range(self.bad, self.answers);
+
+        // One more promoter is one less possible detractor, which widens the range.
+        let others = (100.0 - good) * (100.0 - bad);
+        let coupling = if others > 0.0 {
+            (good * bad / others).sqrt()
+        } else {
+            0.0
+        };
+        let below = combine_errors(good - good_low, bad_high - bad, coupling);
+        let above = combine_errors(good_high - good, bad - bad_low, coupling);
+
+        let score = good - bad;
+        Some(self.build_summary(score, score - below, score + above))
+    }
+
+    fn build_summary(self, score: f64, low: f64, high: f64) -> api::SurveySummary {
+        api::SurveySummary {
+            answers: self.answers,
+            response_rate: compute_share(self.answers, self.asked),
+            score: Some(score),
+            low: Some(low),
+            high: Some(high),
+        }
+    }
+}
+
+fn combine_errors(a: f64, b: f64, coupling: f64) -> f64 {
+    (a * a + b * b + 2.0 * coupling * a * b).sqrt()
+}
+
+/// Returns the 95 % Wilson range of a share, in percent. `whole` is not 0.
+fn compute_wilson_range(part: u32, whole: u32) -> (f64, f64) {
+    let n = f64::from(whole);
+    let p = f64::from(part) / n;
+    let centre = p + Z * Z / (2.0 * n);
+    let spread = Z * (p * (1.0 - p) / n + Z * Z / (4.0 * n * n)).sqrt();
+
+    let scale = 100.0 / (1.0 + Z * Z / n);
+    let low = (centre - spread) * scale;
+    (low.max(0.0), ((centre + spread) * scale).min(100.0))
+}
+
+#[derive(Clone, Copy, Default)]
+struct ReviewTally {
+    count: u32,
+    failed: u32,
+    sum: f64,
+}
+
+impl ReviewTally {
+    fn add(&mut self, score: u32, failed: bool) {
+        self.count += 1;
+        self.failed += u32::from(failed);
+        self.sum += f64::from(score);
+    }
+
+    fn summarize(self) -> Option<api::ReviewSummary> {
+        (self.count > 0).then(|| api::ReviewSummary {
+            count: self.count,
+            score: Some(self.sum / f64::from(self.count)),
+            failed: self.failed,
+        })
+    }
+}

@@ -1,0 +1,130 @@
+//! Writes closed chats to the full-text index, and removes them.
+
+use std::fmt::Write as _;
+
+use meridian_proto::livechat::v1::TextSource;
+use rusqlite::{OptionalExtension as _, Transaction, params};
+
+use super::tokens::visit_tokens;
+use super::{ChatDocument, KEYS_PER_MS, Label};
+use crate::{Store, StoreError};
+
+/// Separates two texts, so that no phrase spans them. No word has this token.
+const TEXT_SEPARATOR: &str = "¶ ";
+
+impl Store {
+    /// Removes the chats of `removed`, and adds or replaces `chats`. It is safe to repeat.
+    ///
+    /// # Errors
+    /// [`StoreError`]; nothing has changed.
+    pub fn index_chats(
+        &self,
+        chats: &[ChatDocument],
+        removed: &[String],
+    ) -> Result<(), StoreError> {
+        // FTS5 writes a segment whenever a key is lower than the one before.
+        let mut sorted: Vec<_> = chats.iter().collect();
+        sorted.sort_by_cached_key(|chat| choose_key(chat));
+
+        self.write(|transaction| {
+            for id in removed.iter().chain(chats.iter().map(|c| &c.hit.chat_id)) {
+                delete_chat(transaction, id)?;
+            }
+            for chat in sorted {
+                insert_chat(transaction, chat)?;
+            }
+            Ok(())
+        })
+    }
+}
+
+/// Returns a key that sorts by the time of the close, and is the same on all nodes.
+fn choose_key(chat: &ChatDocument) -> i64 {
+    let bytes = chat.hit.chat_id.bytes();
+    let hash = bytes.fold(0, |hash, byte| (hash * 31 + i64::from(byte)) % KEYS_PER_MS);
+    chat.closed_at() * KEYS_PER_MS + hash
+}
+
+fn delete_chat(transaction: &Transaction, id: &str) -> rusqlite::Result<()> {
+    let key: Option<i64> = transaction
+        .prepare_cached("SELECT key FROM closed_chats WHERE chat_id = ?")?
+        .query_row([id], |row| row.get(0))
+        .optional()?;
+
+    if let Some(key) = key {
+        transaction
+            .prepare_cached("DELETE FROM closed_chats WHERE key = ?")?
+            .execute([key])?;
+        transaction
+            .prepare_cached("DELETE FROM words WHERE rowid = ?")?
+            .execute([key])?;
+    }
+    Ok(())
+}
+
+/// Deletes a queue's chats that closed before `before`, in UTC milliseconds.
+pub(crate) fn delete_expired_chats(
+    transaction: &Transaction,
+    queue: &str,
+    before: i64,
+) -> rusqlite::Result<()> {
+    let values = params![queue, before.saturating_mul(KEYS_PER_MS)];
+    transaction.execute(
+        "DELETE FROM words
+         WHERE rowid IN (SELECT key FROM closed_chats WHERE queue = ? AND key < ?)",
+        values,
+    )?;
+    transaction.execute(
+        "DELETE FROM closed_chats WHERE queue = ? AND key < ?",
+        values,
+    )?;
+    Ok(())
+}
+
+fn insert_chat(transaction: &Transaction, chat: &ChatDocument) -> rusqlite::Result<()> {
+    let mut key = choose_key(chat);
+    let mut taken = transaction.prepare_cached("SELECT 1 FROM closed_chats WHERE key = ?")?;
+    while taken.exists([key])? {
+        key += 1;
+    }
+
+    transaction
+        .prepare_cached("INSERT INTO closed_chats (key, chat_id, queue) VALUES (?, ?, ?)")?
+        .execute(params![key, chat.hit.chat_id, chat.hit.queue_id])?;
+    transaction
+        .prepare_cached(
+            "INSERT INTO words (rowid, messages, notes, comment, contact, labels)
+             VALUES (?, ?, ?, ?, ?, ?)",
+        )?
+        .execute(params![
+            key,
+            join_tokens(chat, TextSource::Messages),
+            join_tokens(chat, TextSource::Notes),
+            join_tokens(chat, TextSource::Comment),
+            join_tokens(chat, TextSource::Contact),
+            join_labels(chat),
+        ])?;
+    Ok(())
+}
+
+fn join_tokens(chat: &ChatDocument, source: TextSource) -> String {
+    let mut tokens = String::new();
+    for text in chat.texts.iter().filter(|text| text.source == source) {
+        if !tokens.is_empty() {
+            tokens.push_str(TEXT_SEPARATOR);
+        }
+        visit_tokens(&text.text, |token, _| {
+            tokens.push_str(token);
+            tokens.push(' ');
+        });
+    }
+    tokens
+}
+
+fn join_labels(chat: &ChatDocument) -> String {
+    let mut tokens = String::new();
+    for label in Label::list_of(&chat.hit) {
+        let _ = write!(tokens, "{label} ");
+    }
+    tokens
+}

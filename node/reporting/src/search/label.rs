@@ -1,0 +1,118 @@
+//! The properties that a search filters by.
+//!
+//! Each is a token in the full-text index, so that any mix of words and filters is one lookup.
+
+use std::fmt;
+
+use meridian_proto::livechat::v1::{ChatHit, CloseReason, SearchChatsRequest};
+
+use crate::StoreError;
+
+const RATING_MAX: u32 = 5;
+/// No id, address or tag is longer.
+const FILTER_BYTES_MAX: usize = 512;
+
+/// One property of a chat.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) enum Label {
+    Queue(String),
+    Agent(String),
+    /// A contact id or an email address, in lower case.
+    Contact(String),
+    /// A tag, in lower case.
+    Tag(String),
+    Rating(u32),
+    Reason(i32),
+}
+
+impl Label {
+    /// Returns the labels of a chat.
+    pub(super) fn list_of(chat: &ChatHit) -> Vec<Self> {
+        let mut labels = vec![
+            Self::Queue(chat.queue_id.clone()),
+            Self::Reason(chat.close_reason),
+        ];
+        labels.extend((chat.rating > 0).then_some(Self::Rating(chat.rating)));
+        labels.extend(chat.agent_ids.iter().cloned().map(Self::Agent));
+        labels.extend(chat.tags.iter().map(|tag| Self::Tag(tag.to_lowercase())));
+
+        let email = chat.contact_details.as_ref().map(|details| &details.email);
+        let names = email.into_iter().chain([&chat.contact_id]);
+        let names = names.filter(|name| !name.is_empty());
+        labels.extend(names.map(|name| Self::Contact(name.to_lowercase())));
+        labels
+    }
+
+    /// Returns the filters of a request. A chat must have one label of each list.
+    pub(super) fn parse_filters(
+        request: &SearchChatsRequest,
+    ) -> Result<Vec<Vec<Self>>, StoreError> {
+        let named = [
+            parse_name("queue_id", request.queue_id.clone())?.map(Self::Queue),
+            parse_name("agent_id", request.agent_id.clone())?.map(Self::Agent),
+            parse_name("contact", request.contact.trim().to_lowercase())?.map(Self::Contact),
+            parse_name("tag", request.tag.trim().to_lowercase())?.map(Self::Tag),
+            parse_reason(request.close_reason)?,
+        ];
+
+        let mut filters: Vec<_> = named.into_iter().flatten().map(|one| vec![one]).collect();
+        filters.extend(parse_ratings(request)?);
+        Ok(filters)
+    }
+}
+
+fn parse_name(field: &'static str, name: String) -> Result<Option<String>, StoreError> {
+    if name.len() > FILTER_BYTES_MAX {
+        let problem = format!("has {} bytes, so no chat has it; shorten it", name.len());
+        return Err(StoreError::invalid(field, problem));
+    }
+    Ok(Some(name).filter(|name| !name.is_empty()))
+}
+
+fn parse_reason(reason: i32) -> Result<Option<Label>, StoreError> {
+    if CloseReason::try_from(reason).is_err() {
+        let problem = format!("{reason} is unknown; give a close reason, or leave it unset");
+        return Err(StoreError::invalid("close_reason", problem));
+    }
+    Ok((reason != 0).then_some(Label::Reason(reason)))
+}
+
+fn parse_ratings(request: &SearchChatsRequest) -> Result<Option<Vec<Label>>, StoreError> {
+    for (field, rating) in [
+        ("min_rating", request.min_rating),
+        ("max_rating", request.max_rating),
+    ] {
+        if rating > RATING_MAX {
+            let problem = format!("{rating} is out of bounds; give 1 to {RATING_MAX}");
+            return Err(StoreError::invalid(field, problem));
+        }
+    }
+
+    let ratings = match (request.min_rating, request.max_rating) {
+        (0, 0) => return Ok(None),
+        (min, 0) => min..=RATING_MAX,
+        (min, max) => min.max(1)..=max,
+    };
+    if ratings.is_empty() {
+        let problem = "is below min_rating; swap the two";
+        return Err(StoreError::invalid("max_rating", problem));
+    }
+    Ok(Some(ratings.map(Label::Rating).collect()))
+}
+
+/// Writes the label as one token. No word starts with `§`.
+impl fmt::Display for Label {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (kind, name) = match self {
+            Self::Queue(name) => ('q', name),
+            Self::Agent(name) => ('a', name),
+            Self::Contact(name) => ('c', name),
+            Self::Tag(name) => ('t', name),
+            Self::Rating(rating) => return write!(f, "§r{rating}"),
+            Self::Reason(reason) => return write!(f, "§e{reason}"),
+        };
+
+        write!(f, "§{kind}")?;
+        name.bytes().try_for_each(|byte| write!(f, "{byte:02x}"))
+    }
+}

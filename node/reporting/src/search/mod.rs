@@ -1,0 +1,221 @@
+//! Lists and searches closed chats, most recently closed first.
+//!
+//! The index holds tokens and no texts, so it only proposes candidates. The caller reads each from
+//! the history, which hides erased and expired chats. [`ChatSearch::match_chat`] then decides.
+
+mod index;
+mod label;
+mod query;
+#[cfg(test)]
+mod tests;
+mod tokens;
+
+use std::ops::Range;
+
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::{Timestamp, ToMillis as _};
+use rusqlite::types::Value;
+use rusqlite::{Connection, params_from_iter};
+
+pub(crate) use self::index::delete_expired_chats;
+use self::label::Label;
+use self::query::WordQuery;
+use crate::{QueueScope, SqlFragment, Store, StoreError, report};
+
+/// The tables of the search. Raise the version whenever tokens or labels change.
+///
+/// The `ascii` tokenizer only splits at the spaces between the finished tokens.
+pub(crate) const SCHEMA: &str = "
+    -- Tokens, version 1.
+    CREATE TABLE closed_chats (
+        key INTEGER PRIMARY KEY,
+        chat_id TEXT NOT NULL UNIQUE,
+        queue TEXT NOT NULL
+    );
+    CREATE INDEX closed_chats_by_queue ON closed_chats (queue, key);
+    CREATE VIRTUAL TABLE words USING fts5 (
+        messages, notes, comment, contact, labels,
+        content = '', contentless_delete = 1, tokenize = 'ascii'
+    );
+";
+
+/// A chat's key is the millisecond of its close times this number, plus a part of its own.
+const KEYS_PER_MS: i64 = 1_024;
+
+/// The searchable form of a closed chat.
+#[derive(Clone, Debug, Default)]
+pub struct ChatDocument {
+    /// The chat as a result shows it, without a snippet.
+    pub hit: api::ChatHit,
+    /// The texts, in the order in which a snippet prefers them.
+    pub texts: Vec<ChatText>,
+}
+
+impl ChatDocument {
+    fn closed_at(&self) -> i64 {
+        self.hit.closed_at.to_millis()
+    }
+}
+
+/// One message, note, comment or contact detail.
+#[derive(Clone, Debug)]
+pub struct ChatText {
+    /// The part of the chat.
+    pub source: api::TextSource,
+    /// The number of the message or note; 0 = none.
+    pub number: u32,
+    /// The text.
+    pub text: String,
+}
+
+/// A chat that matches a search according to the index.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Candidate {
+    /// The position in the index. Later candidates have lower keys.
+    pub key: i64,
+    /// The chat.
+    pub chat_id: String,
+}
+
+/// A validated search. It has no `Debug` form, because queries must stay out of logs.
+#[derive(Clone)]
+pub struct ChatSearch {
+    words: WordQuery,
+    filters: Vec<Vec<Label>>,
+    keys: Range<i64>,
+    report: Option<api::ReportSelection>,
+    scope: QueueScope,
+    now: i64,
+}
+
+impl ChatSearch {
+    /// Validates a request, except its paging. `now` is the cluster's time in UTC milliseconds.
+    ///
+    /// # Errors
+    /// [`StoreError::Invalid`].
+    pub fn parse(
+        request: &api::SearchChatsRequest,
+        scope: QueueScope,
+        now: i64,
+    ) -> Result<Self, StoreError> {
+        let source = api::TextSource::try_from(request.source).map_err(|_| {
+            StoreError::invalid("source", "is unknown; leave it unset to search all texts")
+        })?;
+
+        let start = parse_key("starts_at", request.starts_at)?.unwrap_or(0);
+        let end = parse_key("ends_at", request.ends_at)?.unwrap_or(i64::MAX);
+        if end <= start {
+            let problem = "is not after starts_at; give a later time";
+            return Err(StoreError::invalid("ends_at", problem));
+        }
+
+        Ok(Self {
+            words: WordQuery::parse(&request.query, source)?,
+            filters: Label::parse_filters(request)?,
+            keys: start..end,
+            report: request.report.clone(),
+            scope,
+            now,
+        })
+    }
+
+    /// Returns a candidate with its snippet, or `None` if its current form does not match.
+    pub fn match_chat(&self, chat: ChatDocument) -> Option<api::ChatHit> {
+        let labels = Label::list_of(&chat.hit);
+        let mut filters = self.filters.iter();
+        if !filters.all(|any| any.iter().any(|label| labels.contains(label))) {
+            return None;
+        }
+
+        let snippet = Some(self.words.find_snippet(&chat)?);
+        Some(api::ChatHit {
+            snippet,
+            ..chat.hit
+        })
+    }
+
+    /// Returns the words and filters in FTS5's syntax; empty = none.
+    fn format_expression(&self) -> String {
+        let mut terms: Vec<_> = self.words.format_phrases().collect();
+        for any in &self.filters {
+            let labels: Vec<_> = any.iter().map(|label| format!("\"{label}\"")).collect();
+            terms.push(format!("({})", labels.join(" OR ")));
+        }
+        terms.join(" AND ")
+    }
+
+    /// Returns the `SELECT` of all candidates with keys below `before`.
+    fn build_select(
+        &self,
+        connection: &Connection,
+        before: i64,
+    ) -> Result<SqlFragment, StoreError> {
+        let mut select = SqlFragment::default();
+        let expression = self.format_expression();
+        let key = if expression.is_empty() {
+            select.sql += "SELECT key, chat_id FROM closed_chats WHERE true";
+            "key"
+        } else {
+            select.sql += "SELECT key, chat_id FROM words CROSS JOIN closed_chats
+                           ON key = words.rowid WHERE words MATCH ?";
+            select.values.push(expression.into());
+            "words.rowid"
+        };
+
+        select.sql += &format!(" AND {key} >= ? AND {key} < ?");
+        select.values.push(self.keys.start.into());
+        select.values.push(self.keys.end.min(before).into());
+
+        // The `+` keeps SQLite from choosing an index whose rows it would have to sort.
+        if let QueueScope::Only(queues) = &self.scope {
+            select.sql += &format!(" AND +queue IN ({})", vec!["?"; queues.len()].join(", "));
+            select
+                .values
+                .extend(queues.iter().cloned().map(Value::Text));
+        }
+        if let Some(selection) = &self.report {
+            let chats = report::select_chats(connection, selection, &self.scope, self.now)?;
+            select.sql += &format!(
+                " AND {} IN (SELECT key FROM closed_chats WHERE chat_id IN ({}))",
+                if key == "key" { "key" } else { "+key" },
+                chats.sql
+            );
+            select.values.extend(chats.values);
+        }
+
+        select.sql += &format!(" ORDER BY {key} DESC");
+        Ok(select)
+    }
+}
+
+fn parse_key(field: &'static str, time: Option<Timestamp>) -> Result<Option<i64>, StoreError> {
+    let ms = time.map(|time| time.try_to_millis()).transpose();
+    let ms = ms.map_err(|problem| StoreError::invalid(field, problem.to_string()))?;
+    Ok(ms.map(|ms| ms * KEYS_PER_MS))
+}
+
+impl Store {
+    /// Returns up to `limit` candidates with keys below `before`, most recently closed first.
+    ///
+    /// # Errors
+    /// [`StoreError`].
+    pub fn find_candidates(
+        &self,
+        search: &ChatSearch,
+        before: i64,
+        limit: usize,
+    ) -> Result<Vec<Candidate>, StoreError> {
+        self.read(|connection| {
+            let select = search.build_select(connection, before)?;
+            let mut statement = connection.prepare(&select.sql)?;
+
+            let rows = statement.query_map(params_from_iter(select.values), |row| {
+                Ok(Candidate {
+                    key: row.get(0)?,
+                    chat_id: row.get(1)?,
+                })
+            })?;
+            Ok(rows.take(limit).collect::<Result<_, _>>()?)
+        })
+    }
+}

@@ -1,0 +1,251 @@
+//! The store's file, its cursor and its transactions.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use meridian_proto::livechat::v1 as api;
+use parking_lot::{Mutex, RwLock};
+use rusqlite::types::Value;
+use rusqlite::{Connection, OpenFlags, Transaction};
+
+use crate::{StoreError, report, search};
+
+const FILE_NAME: &str = "store.sqlite";
+/// A reader waits this long for a checkpoint that locks the file.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A crash may lose the last transactions, together with their cursor. Temporary data stays in
+/// memory, because the archive run could not reach it in other files.
+const WRITER_PRAGMAS: &str = "
+    PRAGMA journal_mode = WAL;
+    PRAGMA synchronous = NORMAL;
+    PRAGMA secure_delete = ON;
+    PRAGMA temp_store = MEMORY;
+    PRAGMA cache_size = -16384;
+    PRAGMA journal_size_limit = 67108864;
+";
+
+const SCHEMA: &str = "
+    CREATE TABLE progress (
+        identity TEXT NOT NULL,
+        event INTEGER NOT NULL DEFAULT 0,
+        scanned_through INTEGER,
+        purged_run INTEGER NOT NULL DEFAULT 0
+    );
+";
+
+/// The queues whose chats and facts a caller may see.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum QueueScope {
+    /// All queues, including removed ones.
+    All,
+    /// Only these queues.
+    Only(Vec<String>),
+}
+
+/// A piece of SQL, and the values of its `?` placeholders in order.
+#[derive(Clone, Debug, Default)]
+pub struct SqlFragment {
+    /// The text.
+    pub sql: String,
+    /// The values.
+    pub values: Vec<Value>,
+}
+
+/// The part of the history that a store holds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Cursor {
+    /// Number of the last recorded event; 0 = none.
+    pub event: u64,
+    /// The newest event at the start of the scan of all closed chats; `None` until it is complete.
+    pub scanned_through: Option<u64>,
+    /// Log index of the last archive run whose purge is complete.
+    pub purged_run: u64,
+}
+
+/// One SQLite file with one writer and any number of readers.
+pub struct Store {
+    dir: PathBuf,
+    writer: Mutex<Option<Connection>>,
+    /// True while the file is open. Readers hold the lock, so the file is not replaced under them.
+    is_open: RwLock<bool>,
+}
+
+impl Store {
+    /// Creates a closed store. It owns `dir`, and deletes the directory to rebuild.
+    pub fn new(dir: &Path) -> Self {
+        Self {
+            dir: dir.to_owned(),
+            writer: Mutex::new(None),
+            is_open: RwLock::new(false),
+        }
+    }
+
+    /// Opens the file. Replaces it with an empty one if it has another schema or `source`.
+    ///
+    /// # Errors
+    /// [`StoreError::Sqlite`] or [`StoreError::Io`].
+    pub fn open(&self, source: &str) -> Result<(), StoreError> {
+        self.open_file(source, true)
+    }
+
+    /// Replaces the file with an empty one, and opens that.
+    ///
+    /// # Errors
+    /// [`StoreError::Sqlite`] or [`StoreError::Io`].
+    pub fn reset(&self, source: &str) -> Result<(), StoreError> {
+        self.open_file(source, false)
+    }
+
+    fn open_file(&self, source: &str, may_keep: bool) -> Result<(), StoreError> {
+        let mut writer = self.writer.lock();
+        let mut is_open = self.is_open.write();
+        *is_open = false;
+        *writer = None;
+
+        let schema = [SCHEMA, search::SCHEMA, report::SCHEMA].concat();
+        let identity = format!("{source}\n{schema}");
+        let existing = may_keep.then(|| self.open_existing(&identity));
+        let connection = match existing.flatten() {
+            Some(connection) => connection,
+            None => self.create_file(&schema, &identity)?,
+        };
+
+        *writer = Some(connection);
+        *is_open = true;
+        Ok(())
+    }
+
+    fn open_existing(&self, identity: &str) -> Option<Connection> {
+        let connection = self.connect_writer().ok()?;
+        let stored = connection.query_row("SELECT identity FROM progress", [], |row| {
+            row.get::<_, String>(0)
+        });
+        (stored.ok()? == identity).then_some(connection)
+    }
+
+    fn create_file(&self, schema: &str, identity: &str) -> Result<Connection, StoreError> {
+        self.delete_dir()?;
+        std::fs::create_dir_all(&self.dir).map_err(|why| self.io_error(why))?;
+
+        let mut connection = self.connect_writer()?;
+        let transaction = connection.transaction()?;
+        transaction.execute_batch(schema)?;
+        transaction.execute("INSERT INTO progress (identity) VALUES (?)", [identity])?;
+        transaction.commit()?;
+        Ok(connection)
+    }
+
+    fn connect_writer(&self) -> rusqlite::Result<Connection> {
+        let connection = Connection::open(self.dir.join(FILE_NAME))?;
+        connection.execute_batch(WRITER_PRAGMAS)?;
+        connection.set_prepared_statement_cache_capacity(64);
+        Ok(connection)
+    }
+
+    fn delete_dir(&self) -> Result<(), StoreError> {
+        match std::fs::remove_dir_all(&self.dir) {
+            Err(why) if why.kind() != std::io::ErrorKind::NotFound => Err(self.io_error(why)),
+            _ => Ok(()),
+        }
+    }
+
+    fn io_error(&self, why: std::io::Error) -> StoreError {
+        let path = self.dir.clone();
+        StoreError::Io { path, why }
+    }
+
+    /// Reads the cursor.
+    ///
+    /// # Errors
+    /// [`StoreError`].
+    pub fn read_cursor(&self) -> Result<Cursor, StoreError> {
+        let select = "SELECT event, scanned_through, purged_run FROM progress";
+        self.read(|connection| {
+            let cursor = connection.query_row(select, [], |row| {
+                Ok(Cursor {
+                    event: row.get::<_, i64>(0)?.cast_unsigned(),
+                    scanned_through: row.get::<_, Option<i64>>(1)?.map(i64::cast_unsigned),
+                    purged_run: row.get::<_, i64>(2)?.cast_unsigned(),
+                })
+            });
+            Ok(cursor?)
+        })
+    }
+
+    /// Records that the index has all chats that closed or changed up to the event `through`.
+    ///
+    /// # Errors
+    /// [`StoreError`].
+    pub fn complete_scan(&self, through: u64) -> Result<(), StoreError> {
+        self.write(|transaction| {
+            let update = "UPDATE progress SET scanned_through = ?";
+            transaction.execute(update, [through.cast_signed()])?;
+            Ok(())
+        })
+    }
+
+    /// Records consecutive events and moves the cursor to the last, in one transaction.
+    ///
+    /// # Errors
+    /// [`StoreError`]; nothing has changed.
+    pub fn append_events(&self, events: &[api::Event]) -> Result<(), StoreError> {
+        self.write(|transaction| {
+            for event in events {
+                report::record_event(transaction, event)?;
+            }
+
+            if let Some(last) = events.last() {
+                transaction
+                    .execute("UPDATE progress SET event = ?", [last.number.cast_signed()])?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Moves the write-ahead log into the file, and empties it. Waits for all readers.
+    pub(crate) fn truncate_log(&self) -> Result<(), StoreError> {
+        let writer = self.writer.lock();
+        let _no_readers = self.is_open.write();
+
+        let connection = writer.as_ref().ok_or(StoreError::NotOpen)?;
+        let is_busy: bool =
+            connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get(0))?;
+        if is_busy {
+            return Err(StoreError::InUse);
+        }
+        Ok(())
+    }
+
+    /// Runs `write` in one transaction.
+    pub(crate) fn write<T>(
+        &self,
+        write: impl FnOnce(&Transaction) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        let mut writer = self.writer.lock();
+        let transaction = writer.as_mut().ok_or(StoreError::NotOpen)?.transaction()?;
+
+        let result = write(&transaction)?;
+        transaction.commit()?;
+        Ok(result)
+    }
+
+    /// Runs `read` on a consistent view of the store. It does not wait for the writer.
+    pub(crate) fn read<T>(
+        &self,
+        read: impl FnOnce(&Connection) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        let is_open = self.is_open.read();
+        if !*is_open {
+            return Err(StoreError::NotOpen);
+        }
+
+        let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+        let mut connection = Connection::open_with_flags(self.dir.join(FILE_NAME), flags)?;
+        connection.busy_timeout(BUSY_TIMEOUT)?;
+        connection.execute_batch("PRAGMA temp_store = MEMORY")?;
+
+        let transaction = connection.transaction()?;
+        read(&transaction)
+    }
+}

@@ -1,0 +1,182 @@
+//! The accounts of people who sign in by link.
+//!
+//! The core never sees a link's secret. Nodes derive it from the cluster's secret and the link's
+//! log index. An address is no configuration, so neither a file nor a rollback can move it.
+
+use crate::ids::{ChatId, Millis};
+use crate::limits::DAY_MS;
+use crate::model::contact::EMAIL_BYTES_MAX;
+use crate::model::shift_time;
+use crate::model::validate::{CheckResult, check_id, check_length};
+
+/// Lifetime of a link, and of a supervisor's right to invite a person whom they added.
+pub const LINK_MS: Millis = DAY_MS as Millis;
+/// Maximum sessions per account. A further sign-in ends the oldest.
+pub const ACCOUNT_SESSIONS_MAX: usize = 10;
+/// Maximum number of emails with one link.
+const LINK_EMAILS_MAX: u32 = 3;
+/// Minimum time between two emails with one link.
+const LINK_EMAIL_INTERVAL_MS: Millis = 60_000;
+/// A link with less time left is replaced, and not emailed again.
+const LINK_LEFT_MS_MIN: Millis = 3_600_000;
+/// Precedes an account's name in the id of a delivery. No chat's id has a colon.
+const DELIVERY_PREFIX: &str = "sign-in:";
+
+/// The roles that a link can grant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AccountRole {
+    /// Answers chats.
+    Agent = 0,
+    /// Manages agents and queues.
+    Supervisor = 1,
+}
+
+impl AccountRole {
+    /// All variants, for decoding a stored discriminant.
+    pub const ALL: [Self; 2] = [Self::Agent, Self::Supervisor];
+
+    /// Returns the name that nodes give the role.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Agent => "agent",
+            Self::Supervisor => "supervisor",
+        }
+    }
+}
+
+/// A person who signs in by link. An empty account marks the name of a removed person as used.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Account {
+    /// The role of the person's sessions; `None` = not invited.
+    pub role: Option<AccountRole>,
+    /// The address that gets the links; empty = none.
+    pub email: String,
+    /// Set from a supervisor's addition of the person until their first sign-in.
+    pub sponsor: Option<Sponsor>,
+    /// The unused link.
+    pub link: Option<SignInLink>,
+    /// The ids of the open sessions, oldest first.
+    pub sessions: Vec<String>,
+    /// Time of the last sign-in by link; 0 = never.
+    pub signed_in_at: Millis,
+}
+
+/// The supervisor who added a person, and may see their link.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Sponsor {
+    /// The supervisor's actor.
+    pub actor: String,
+    /// The end of that right.
+    pub until: Millis,
+}
+
+/// A link that has not been used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SignInLink {
+    /// Log index of the command that issued it.
+    pub index: u64,
+    /// Expiry time.
+    pub until: Millis,
+    /// Number of emails with it.
+    pub emails: u32,
+    /// Time of the last email.
+    pub emailed_at: Millis,
+}
+
+impl Account {
+    /// Returns the link, unless it has expired.
+    pub fn open_link(&self, now: Millis) -> Option<SignInLink> {
+        self.link.filter(|link| now < link.until)
+    }
+
+    /// Returns true if `actor` has just added the person, who has never signed in.
+    pub fn is_sponsored_by(&self, actor: &str, now: Millis) -> bool {
+        let sponsor = self.sponsor.as_ref();
+        sponsor.is_some_and(|sponsor| sponsor.actor == actor && now < sponsor.until)
+    }
+
+    /// Returns true if the person has an address, and a further email is within the limits.
+    pub fn may_email_link(&self, now: Millis) -> bool {
+        let is_within_limits = self.reusable_link(now).is_none_or(|link| {
+            link.emails < LINK_EMAILS_MAX && now >= link.emailed_at + LINK_EMAIL_INTERVAL_MS
+        });
+        !self.email.is_empty() && is_within_limits
+    }
+
+    /// Returns the link that a further email repeats. A stranger's request thus ends no link.
+    pub(crate) fn reusable_link(&self, now: Millis) -> Option<SignInLink> {
+        self.open_link(now + LINK_LEFT_MS_MIN)
+    }
+
+    pub(crate) fn move_times(&mut self, by: Millis) {
+        if let Some(sponsor) = &mut self.sponsor {
+            sponsor.until = shift_time(sponsor.until, by);
+        }
+        if let Some(link) = &mut self.link {
+            link.until = shift_time(link.until, by);
+            link.emailed_at = shift_time(link.emailed_at, by);
+        }
+    }
+}
+
+/// A change of one account.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AccountChange {
+    /// Issues a new link, and emails it if possible.
+    Invite {
+        /// The new role; `None` = unchanged, or agent for a new account.
+        role: Option<AccountRole>,
+        /// The new address; empty = unchanged.
+        email: String,
+        /// False if the actor must be the person's sponsor.
+        by_operator: bool,
+    },
+    /// Emails a link to the stored address.
+    EmailLink,
+    /// Exchanges a link for a session.
+    SignIn {
+        /// The link's log index.
+        link: u64,
+        /// The id of the new session.
+        session: String,
+    },
+    /// Ends the link and all sessions, and forgets the address.
+    Delete,
+}
+
+impl AccountChange {
+    pub(crate) fn validate(&self, name: &str) -> CheckResult {
+        check_id("name", name)?;
+
+        match self {
+            Self::Invite { email, .. } => check_length("email", email, 0, EMAIL_BYTES_MAX),
+            Self::SignIn { session, .. } => check_id("session", session),
+            Self::EmailLink | Self::Delete => Ok(()),
+        }
+    }
+
+    /// Describes the change for the audit log. Omits the address, which would stay for good.
+    pub(crate) fn describe(&self, name: &str) -> Option<String> {
+        Some(match self {
+            Self::Invite { role, email, .. } => {
+                let role = role.map(|role| format!(" as {}", role.as_str()));
+                let address = (!email.is_empty()).then_some(", and set the address");
+                let address = address.unwrap_or_default();
+                format!("invited '{name}'{}{address}", role.unwrap_or_default())
+            }
+            Self::SignIn { .. } => format!("signed '{name}' in by link"),
+            Self::Delete => format!("deleted the account of '{name}'"),
+            Self::EmailLink => return None,
+        })
+    }
+}
+
+/// Returns the id under which the outbox holds an account's emails, in place of a chat's.
+pub(crate) fn to_delivery_owner(name: &str) -> ChatId {
+    format!("{DELIVERY_PREFIX}{name}").into()
+}
+
+/// Returns the name of the account that a delivery belongs to, if any.
+pub fn parse_delivery_owner(owner: &ChatId) -> Option<&str> {
+    owner.as_str().strip_prefix(DELIVERY_PREFIX)
+}

@@ -1,0 +1,159 @@
+//! The progress of each hook through the events.
+//!
+//! A hook's part of the outbox is a cursor. An event that fails is held, so that the cursor can
+//! pass it. Later events of its subject are held behind it, and other subjects continue.
+
+use std::collections::BTreeMap;
+
+use crate::ids::Millis;
+use crate::model::outbox::{DeliveryPolicy, DestinationKind};
+use crate::model::shift_time;
+
+/// The limits and times of all hooks.
+pub const HOOK_POLICY: DeliveryPolicy = DestinationKind::Hook.policy();
+/// Maximum size of the reason for a failure.
+pub const HOOK_ERROR_BYTES_MAX: usize = 256;
+
+/// The progress of one hook.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HookCursor {
+    /// The first event that the hook was to get.
+    pub first: u64,
+    /// Every event up to this number is delivered, held, skipped or not subscribed to.
+    pub position: u64,
+    /// The undelivered events up to `position`, by number.
+    pub held: BTreeMap<u64, HeldEvent>,
+    /// The subjects of the newest skipped events, by number.
+    pub skipped: BTreeMap<u64, String>,
+    /// The earliest time of the next claim: the end of a claim, or of a backoff.
+    pub ready_at: Millis,
+    /// Log index of the claim whose result is awaited; 0 = none.
+    pub claim: u64,
+    /// Number of successful calls.
+    pub delivered: u64,
+    /// Time of the last successful call; 0 = none.
+    pub delivered_at: Millis,
+    /// The rounds in a row in which the receiver was unavailable.
+    pub outage: FailureStreak,
+}
+
+/// An undelivered event that the cursor has passed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HeldEvent {
+    /// The chat or agent. One subject's events are sent in order.
+    pub subject: String,
+    /// The failed calls.
+    pub failures: FailureStreak,
+    /// Time of the first failure beside another event's success; 0 = none.
+    pub rejected_at: Millis,
+}
+
+/// Failures in a row.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FailureStreak {
+    /// Number of failures.
+    pub count: u32,
+    /// Time of the first one; 0 = none.
+    pub first_at: Millis,
+    /// Time of the last one; 0 = none.
+    pub last_at: Millis,
+    /// The reason for the last one.
+    pub error: String,
+}
+
+impl FailureStreak {
+    pub(crate) fn record_failure(&mut self, error: &str, now: Millis) {
+        if self.count == 0 {
+            self.first_at = now;
+        }
+        self.count = self.count.saturating_add(1);
+        self.last_at = now;
+        error.clone_into(&mut self.error);
+    }
+
+    /// Returns the end of the backoff; 0 = there was no failure.
+    pub fn retry_at(&self) -> Millis {
+        if self.count == 0 {
+            return 0;
+        }
+        self.last_at + HOOK_POLICY.backoff_ms(self.count)
+    }
+
+    fn move_times(&mut self, by: Millis) {
+        self.first_at = shift_time(self.first_at, by);
+        self.last_at = shift_time(self.last_at, by);
+    }
+}
+
+impl HookCursor {
+    /// Returns the subjects with held events, each with the time of its next attempt.
+    pub fn list_retries(&self) -> BTreeMap<&str, Millis> {
+        let mut retries = BTreeMap::new();
+        for event in self.held.values() {
+            let subject = event.subject.as_str();
+            retries.entry(subject).or_insert(event.failures.retry_at());
+        }
+        retries
+    }
+
+    /// Returns the number of further events that can be held.
+    pub fn count_room(&self) -> usize {
+        HOOK_POLICY.queued_max.saturating_sub(self.held.len())
+    }
+
+    /// Returns the time of the next round, or `None` if nothing is left to send.
+    pub fn find_ready_time(&self, last_event: u64) -> Option<Millis> {
+        if self.position < last_event && self.count_room() > 0 {
+            return Some(self.ready_at);
+        }
+        let retry_at = self.list_retries().into_values().min()?;
+        Some(retry_at.max(self.ready_at))
+    }
+
+    /// Returns the oldest failure that lasts.
+    pub fn find_failure(&self) -> Option<&FailureStreak> {
+        let held = self.held.values().map(|event| &event.failures);
+        let streaks = held.chain([&self.outage]).filter(|streak| streak.count > 0);
+        streaks.min_by_key(|streak| streak.first_at)
+    }
+
+    pub(crate) fn move_times(&mut self, by: Millis) {
+        self.ready_at = shift_time(self.ready_at, by);
+        self.delivered_at = shift_time(self.delivered_at, by);
+        self.outage.move_times(by);
+        for event in self.held.values_mut() {
+            event.failures.move_times(by);
+            event.rejected_at = shift_time(event.rejected_at, by);
+        }
+    }
+}
+
+/// The result of the calls under one claim.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HookRound {
+    /// The hook's id.
+    pub hook: String,
+    /// Log index of the claim.
+    pub claim: u64,
+    /// The new [`HookCursor::position`].
+    pub position: u64,
+    /// Number of successful calls.
+    pub delivered: u32,
+    /// The held events that need no further call.
+    pub released: Vec<u64>,
+    /// The events that failed, and the new ones that were not sent.
+    pub undelivered: Vec<UndeliveredEvent>,
+    /// The reason that the receiver took no event at all; empty = it was available.
+    pub outage: String,
+}
+
+/// An event that a round did not deliver.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UndeliveredEvent {
+    /// The event's number.
+    pub number: u64,
+    /// See [`HeldEvent::subject`].
+    pub subject: String,
+    /// The reason for the failure; empty = no call was made.
+    pub error: String,
+}

@@ -1,0 +1,46 @@
+//! The mock node's account service, with fixed responses.
+
+use meridian_proto::livechat::v1::account_service_server::AccountService;
+use meridian_proto::livechat::v1::*;
+use tonic::{Request, Response, Status};
+
+use crate::MockServices;
+
+fn build_account(name: &str, email: &str) -> Account {
+    Account {
+        name: name.to_owned(),
+        role: "agent".to_owned(),
+        email: email.to_owned(),
+        ..Default::default()
+    }
+}
+
+#[tonic::async_trait]
+impl AccountService for MockServices {
+    async fn invite_person(
+        &self,
+        request: Request<InvitePersonRequest>,
+    ) -> Result<Response<InvitePersonResponse>, Status> {
+        let InvitePersonRequest { name, email, .. } = request.into_inner();
+        Ok(Response::new(InvitePersonResponse {
+            account: Some(build_account(&name, &email)),
+            link: format!("https://chat.example.com/desk#link=msignin.{name}.secret"),
+            emailed: !email.is_empty(),
+        }))
+    }
+
+    async fn list_accounts(
+        &self,
+        _: Request<ListAccountsRequest>,
+    ) -> Result<Response<ListAccountsResponse>, Status> {
+        let accounts = vec![build_account("ana", "ana@example.com")];
+        Ok(Response::new(ListAccountsResponse { accounts }))
+    }
+
+    async fn delete_account(
+        &self,
+        _: Request<DeleteAccountRequest>,
+    ) -> Result<Response<DeleteAccountResponse>, Status> {
+        Ok(Response::new(DeleteAccountResponse {}))
+    }
+}

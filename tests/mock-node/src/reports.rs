@@ -1,0 +1,104 @@
+//! The mock node's fixed reports. The zone `Etc/GMT` gets the response of a rebuilding store.
+
+use meridian_proto::livechat::v1::report_service_server::ReportService;
+use meridian_proto::livechat::v1::*;
+use meridian_proto::time::to_duration;
+use tonic::{Request, Response, Status};
+
+/// Implements `ReportService`.
+pub struct MockReports;
+
+fn build_status(range: Option<&ReportRange>) -> Option<StoreStatus> {
+    let complete = range.is_none_or(|range| range.time_zone != "Etc/GMT");
+    Some(StoreStatus {
+        complete,
+        percent: if complete { 100 } else { 40 },
+        ..StoreStatus::default()
+    })
+}
+
+fn build_metrics(answered: u32, abandoned: u32) -> Option<ReportMetrics> {
+    let received = answered + abandoned;
+    Some(ReportMetrics {
+        received,
+        answered,
+        abandoned,
+        service_level: Some(f64::from(100 * answered) / f64::from(received)),
+        speed_of_answer: Some(DurationSummary {
+            count: answered,
+            mean: to_duration(14_000),
+            ..DurationSummary::default()
+        }),
+        ..ReportMetrics::default()
+    })
+}
+
+#[tonic::async_trait]
+impl ReportService for MockReports {
+    async fn get_report(
+        &self,
+        request: Request<GetReportRequest>,
+    ) -> Result<Response<GetReportResponse>, Status> {
+        let range = request.into_inner().range;
+        let row = ReportRow {
+            key: Some(ReportFilter {
+                queue_id: Some("support".to_owned()),
+                ..ReportFilter::default()
+            }),
+            metrics: build_metrics(9, 1),
+            previous: build_metrics(3, 1),
+        };
+        Ok(Response::new(GetReportResponse {
+            status: build_status(range.as_ref()),
+            range,
+            previous_range: None,
+            totals: row.metrics,
+            previous_totals: row.previous,
+            rows: vec![row],
+        }))
+    }
+
+    async fn get_demand(
+        &self,
+        request: Request<GetDemandRequest>,
+    ) -> Result<Response<GetDemandResponse>, Status> {
+        let range = request.into_inner().range;
+        let hour = HourDemand {
+            hour: 3,
+            received: 14,
+            abandoned: 14,
+            service_level: Some(0.0),
+            received_per_hour: 2.0,
+            speakers: 0.0,
+        };
+        Ok(Response::new(GetDemandResponse {
+            status: build_status(range.as_ref()),
+            range,
+            languages: vec![LanguageDemand {
+                language: "ja".to_owned(),
+                received: 14,
+                hours: vec![HourDemand::default(), hour],
+            }],
+        }))
+    }
+
+    async fn export_report(
+        &self,
+        request: Request<ExportReportRequest>,
+    ) -> Result<Response<ExportReportResponse>, Status> {
+        let request = request.into_inner();
+        let first = request.page_token.is_empty();
+        let page = if first { "first" } else { "last" };
+        Ok(Response::new(ExportReportResponse {
+            text: format!("{page} page,{}\n", request.format().as_str_name()),
+            next_page_token: if first { "2" } else { "" }.to_owned(),
+        }))
+    }
+
+    async fn get_today_totals(
+        &self,
+        _: Request<GetTodayTotalsRequest>,
+    ) -> Result<Response<GetTodayTotalsResponse>, Status> {
+        Err(Status::unimplemented("not implemented by the mock node"))
+    }
+}

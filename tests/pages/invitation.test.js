@@ -1,0 +1,44 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { inspect } from "./harness/browser.js";
+import { MailServer } from "./harness/mail.js";
+import { Office } from "./harness/office.js";
+
+describe("signing in by link", () => {
+  const mail = new MailServer();
+  const office = new Office({ flags: (origin) => mail.listFlags(origin) });
+
+  it("works once, lasts 30 days, and can be asked for again", async (test) => {
+    const [id] = await office.hire("links", ["Ana"]);
+    const address = "ana@acme.example";
+    await office.cluster.run("agents", "invite", id, `--email=${address}`);
+    const findLink = async () => (await mail.waitForEmail(address, /#link=/)).text.match(/http\S+/)[0];
+    const link = await findLink();
+    mail.emails.length = 0;
+
+    // A mail scanner opens the link, and does not use it up.
+    const other = await office.createDesk(test, { expectedErrors: /status of 401/ });
+    await other.page.goto(link);
+    await other.waitForText("for 30 days");
+    await inspect(other.page, "desk-invitation");
+
+    const desk = await office.createDesk(test);
+    await desk.page.goto(link);
+    await desk.click(`Sign in as ${id}`);
+    await desk.waitForText("Start work");
+    assert.doesNotMatch(desk.page.url(), /link=/);
+    const [cookie] = await desk.page.context().cookies();
+    assert.equal(Math.round((cookie.expires - Date.now() / 1000) / 86_400), 30);
+
+    await other.click(`Sign in as ${id}`);
+    await other.waitForText("used or has expired");
+    await other.page.getByLabel("Email address").fill(address);
+    await other.click("Email me a link");
+    await other.waitForText("a link is on its way");
+    await inspect(other.page, "desk-new-link");
+
+    await other.page.goto(await findLink());
+    await other.click(`Sign in as ${id}`);
+    await other.waitForText("Start work");
+  });
+});
