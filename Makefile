@@ -69,11 +69,11 @@ test-openapi: build ## send a node requests that its OpenAPI schema allows; OPEN
 test-flood: setup ## attack real nodes beside an honest chat, and check memory and disk; FLOOD_SECONDS=300
 	cargo test --workspace --locked --test hostile flood:: -- --ignored --nocapture
 
-test-call-records: setup ## compare reports of real calls with tests/call_records.py, which names the file; CALLS=FILE
-	CALLS=$(abspath $(CALLS)) cargo test --workspace --locked --lib report::tests::long_runs::call_records -- --ignored --nocapture
+test-books: setup ## play 5,000 chats with transfers, bots and a killed leader, and compare the reports with the player's books
+	cargo test --workspace --locked --test integration books:: -- --ignored
 
-test-report-speed: ## time a month's report in a year of 1,000,000 chats
-	cargo test --release --locked -p meridian-reporting --lib report::tests::long_runs::month -- --ignored --nocapture
+test-call-records: setup ## compare reports of real calls with tests/call_records.py, which names the file; CALLS=FILE
+	CALLS=$(abspath $(CALLS)) cargo test --workspace --locked --lib report::tests::call_records -- --ignored --nocapture
 
 # To use prebuilt binaries: make test-deploy MERIDIAN_BIN=DIRECTORY
 SHIPPED = $(if $(MERIDIAN_BIN),,release)
@@ -139,6 +139,9 @@ bench: bench-build ## benchmark against etcd, RabbitMQ and PostgreSQL; about 40 
 
 bench-quick: bench-build ## run each benchmark briefly, as a smoke test
 	$(TARGET)/release/bench --out target/bench --quick $(BENCH)
+
+bench-history: ## time search and reports over a year of chats; HISTORY_CHATS=1000000
+	cargo bench -p meridian-reporting --bench history
 
 bench-build: measured
 	@$(INSTALL) benchmarks

@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 
 use prost::Message as _;
 
+/// The files of the public API whose messages nodes store.
+const STORED_FILES: [&str; 2] = ["livechat/v1/config.proto", "livechat/v1/events.proto"];
 /// The types of types.proto that stored configuration objects contain.
 const STORED_TYPES: [&str; 3] = ["LanguageLevel", "SkillLevel", "SpokenLanguage"];
 
@@ -28,7 +30,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             file.enum_type.retain(|e| STORED_TYPES.contains(&e.name()));
             return true;
         }
-        file.package() == "meridian.log.v1" || file.name() == "livechat/v1/config.proto"
+        file.package() == "meridian.log.v1" || STORED_FILES.contains(&file.name())
     });
     let schema = crc32c::crc32c(&durable.encode_to_vec());
     std::fs::write(out.join("schema.rs"), schema.to_string())?;

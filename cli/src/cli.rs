@@ -4,7 +4,7 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::commands::Context;
 use crate::commands::chats_and_agents::{agents, chats, emergency_close, queues, report, top};
-use crate::commands::cluster::{self, backup, deliveries, deploy, email, wait};
+use crate::commands::cluster::{self, backup, deliveries, deploy, email, hooks, wait};
 use crate::commands::command_line::{completion, context, man};
 use crate::commands::configuration::{apply, config, coverage, schedules};
 use crate::commands::security::{audit, certs, keys, visitors};
@@ -62,9 +62,12 @@ pub enum CliCommand {
     /// Test the mail server, and take replies from it
     #[command(subcommand)]
     Email(email::EmailCommand),
-    /// Pause or resume outgoing email
+    /// Pause or resume outgoing email and webhooks
     #[command(subcommand)]
     Deliveries(deliveries::DeliveriesCommand),
+    /// List, test and replay webhooks
+    #[command(subcommand)]
+    Hooks(hooks::HooksCommand),
     /// Check the cluster for problems and risks, and suggest fixes
     ///
     /// Pass every node with --endpoint. Exits with 1 if there is a warning or a critical finding.
@@ -84,7 +87,7 @@ pub enum CliCommand {
     /// Close a queue or a region in an emergency, or reopen it
     #[command(subcommand)]
     Emergency(emergency_close::EmergencyCloseCommand),
-    /// List, explain, watch and start chats
+    /// List, search, explain, watch and start chats
     #[command(subcommand)]
     Chats(chats::ChatsCommand),
     /// Report service level, times and ratings of past days
@@ -198,6 +201,7 @@ pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
         CliCommand::Backup(command) => backup::run(&context, command).await,
         CliCommand::Email(command) => email::run(&context, command).await,
         CliCommand::Deliveries(command) => deliveries::run(&context, command).await,
+        CliCommand::Hooks(command) => hooks::run(&context, command).await,
         CliCommand::Agents(command) => agents::run(&context, command).await,
         CliCommand::Queues(command) => queues::run(&context, command).await,
         CliCommand::Chats(command) => chats::run(&context, command).await,

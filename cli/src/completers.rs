@@ -102,7 +102,14 @@ pub fn object_ids() -> ArgValueCandidates {
         let schedules = config.schedules.into_iter().map(|o| (o.id, "schedule"));
         let queues = config.queues.into_iter().map(|o| (o.id, "queue"));
         let agents = config.agents.into_iter().map(|o| (o.id, "agent"));
+        let teams = config.teams.into_iter().map(|o| (o.id, "team"));
+        let absences = config.absences.into_iter().map(|o| (o.id, "absence"));
+        let replies = config
+            .saved_replies
+            .into_iter()
+            .map(|o| (o.id, "saved_reply"));
         let all = regions.chain(schedules).chain(queues).chain(agents);
+        let all = all.chain(teams).chain(absences).chain(replies);
         Ok(all
             .map(|(id, kind)| candidate_with_help(id, kind.to_owned()))
             .collect())

@@ -29,7 +29,15 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ),
     (
         "Cluster",
-        &["deploy", "cluster", "backup", "email", "deliveries", "wait"],
+        &[
+            "deploy",
+            "cluster",
+            "backup",
+            "email",
+            "hooks",
+            "deliveries",
+            "wait",
+        ],
     ),
     ("Troubleshooting", &["doctor", "support-bundle"]),
     ("Security", &["certs", "keys", "audit", "visitors"]),

@@ -9,6 +9,10 @@ workspace:
     - {channel: chat, kind: sales, weight: 2}
     - {channel: sms, weight: 1, interrupting: true}
   email_unread_after: 5m
+  review_sample_size: 5
+  scorecard:
+    - {id: solved, text: "Was the request solved?", weight: 3}
+    - {id: identity, text: "Was the identity checked?", allow_not_applicable: true, fatal: true}
   break_after: 4h
   min_break: 30m
   hooks:
@@ -35,7 +39,6 @@ workspace:
           V6nomNd6ZK/MxHPiSEkn+78+8ALD6Pht1ojN8x4fA5IiNxXO2++5mmDitg==
           -----END PUBLIC KEY-----
       require_token: true
-  saved_replies: [{name: hello, text: "Hello! How can I help?"}]
   tags: [refund, delivery]
 
 regions:
@@ -96,12 +99,29 @@ queues:
     pending_timeout: 3d
     backlog_target: 2h
     keep_card_numbers: true
+    survey: nps
     supervisors: [sam]
     languages: [en, de]
     overflow:
       - {after: 40s, queue: support}
       - {after: 0s, queue: support, waiting_min: 5, no_agent: true, service_level_below: 70%}
   - {id: support, auto_accept: true}
+
+teams:
+  - id: bots
+    picture: https://shop.example/team/bot.jpg
+    region: eu
+    schedule: day
+    languages: [{language: en, level: fluent}]
+    skills: [{skill: tax, level: 2}]
+    queues: [support, {queue: sales, rank: 3, chats_max: 5}]
+    capacity: 20
+    interrupt_capacity: 1
+    ramp_up: [{ends_at: 2026-12-01T09:00:00Z, capacity: 5}]
+    share: 50
+    bot: true
+    breaks:
+      - times: [{days: [mon], from: "11:00", to: "11:15"}]
 
 agents:
   - id: ana
@@ -118,3 +138,10 @@ agents:
     team: red
     share: 150
   - {id: robo, name: Robo, region: eu, languages: [{language: en, level: fluent}], queues: [support], capacity: 50, bot: true}
+
+absences:
+  - {id: ana-course, agent: ana, starts_at: 2027-03-01T00:00:00Z, ends_at: 2027-03-03T00:00:00Z, note: Course}
+
+saved_replies:
+  - {id: hello, text: "Hello! How can I help?"}
+  - {id: refund, text: Your refund is on its way., queues: [sales]}

@@ -28,7 +28,7 @@ queues:
   - {id: sales, priority: 1}
   - {id: support, wrap_up: 30s}
 
-# Members join the entries of `breaks` in turn, so three quarters of a team keep working.
+# Each member joins the smallest group of `breaks`, so three quarters keep working.
 teams:
   - id: lisbon
     region: eu

@@ -222,6 +222,15 @@ groups:
 
   - name: meridian-files
     rules:
+      - alert: MeridianHookFailing
+        expr: >
+          max by (meridian_cluster, hook) (meridian_hook_failure_age_seconds) > 900
+          or max by (meridian_cluster, hook) (meridian_hook_skipped) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The hook {{ $labels.hook }} does not get all its events"
+          runbook_url: docs/operate/runbooks/hook-failing.md
+
       - alert: MeridianEmailStuck
         expr: >
           max by (meridian_cluster) (meridian_outbox_emails) > 0

@@ -383,6 +383,25 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'meridian_hook_failure_age_seconds{meridian_cluster="c", meridian_node="1", hook="crm"}', values: '0+60x20'}
+      - {series: 'meridian_hook_skipped{meridian_cluster="c", meridian_node="1", hook="crm"}', values: '0x20'}
+      - {series: 'meridian_hook_skipped{meridian_cluster="c", meridian_node="1", hook="slack"}', values: '0x15 1x5'}
+    alert_rule_test:
+      - {alertname: MeridianHookFailing, eval_time: 15m}
+      - alertname: MeridianHookFailing
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning, meridian_cluster: c, hook: crm}
+            exp_annotations:
+              summary: The hook crm does not get all its events
+              runbook_url: docs/operate/runbooks/hook-failing.md
+          - exp_labels: {severity: warning, meridian_cluster: c, hook: slack}
+            exp_annotations:
+              summary: The hook slack does not get all its events
+              runbook_url: docs/operate/runbooks/hook-failing.md
+
+  - interval: 1m
+    input_series:
       - {series: 'meridian_emails_total{meridian_cluster="c", meridian_node="1", result="expired"}', values: '0x10 1x5'}
       - {series: 'meridian_emails_total{meridian_cluster="typos", meridian_node="1", result="rejected"}', values: '0+1x15'}
       - {series: 'meridian_outbox_emails{meridian_cluster="full", meridian_node="1"}', values: '45000x10 45001x5'}

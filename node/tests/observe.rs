@@ -326,8 +326,10 @@ async fn reflection_lists_only_the_public_api() {
                 "livechat.v1.DeliveryService",
                 "livechat.v1.EmailService",
                 "livechat.v1.FileService",
+                "livechat.v1.HookService",
                 "livechat.v1.PageService",
                 "livechat.v1.PrivacyService",
+                "livechat.v1.ReportService",
                 "livechat.v1.SupervisorService",
                 "livechat.v1.VisitorService",
             ]

@@ -12,7 +12,8 @@ describe("signing in by link", () => {
     const [id] = await office.hire("links", ["Ana"]);
     const address = "ana@acme.example";
     await office.cluster.run("agents", "invite", id, `--email=${address}`);
-    const findLink = async () => (await mail.waitForEmail(address, /#link=/)).text.match(/http\S+/)[0];
+    const findLink = async () =>
+      (await mail.waitForEmail(address, /#link=/)).text.match(/http\S+/)[0];
     const link = await findLink();
     mail.emails.length = 0;
 

@@ -50,6 +50,15 @@ describe("meridian try", () => {
     await wallboard.getByText("100%").first().waitFor();
   });
 
+  it("starts with a week of example chats, and says so", async (test) => {
+    const page = await openPage(test, browser, { viewport: { width: 1440, height: 1180 } });
+    await page.goto(findAddress("supervisor"));
+    await page.getByRole("button", { name: "Reports" }).click();
+    await page.getByText("Example data").waitFor();
+    await page.getByRole("link", { name: /^Received [1-9]\d+/ }).waitFor();
+    await inspect(page, "reports-example");
+  });
+
   it("shows the visitor's email, and takes replies", async (test) => {
     const [, endpoint, token] = printed.match(/MERIDIAN_ENDPOINTS=(\S+) MERIDIAN_TOKEN=(\S+)/);
     const call = async (method, request) => {

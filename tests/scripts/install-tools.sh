@@ -52,15 +52,15 @@ install_prometheus() (
 # Installs the pinned dependencies of docs/guides/clients, and the OpenAPI validator.
 install_clients() {
   local clients="$ROOT/docs/guides/clients" tools="$TOOLS/clients" validator=openapi-spec-validator==0.9.0
-  local wanted
-  wanted="$validator $(cat "$clients/python/requirements.txt" "$clients/typescript/package.json")"
+  local wanted receiver=(standardwebhooks==1.4.2 cloudevents==1.12.0)
+  wanted="$validator ${receiver[*]} $(cat "$clients/python/requirements.txt" "$clients/typescript/package.json")"
   [ "$(cat "$tools/installed" 2>/dev/null)" = "$wanted" ] && return
 
   echo "setup: installing the packages of docs/guides/clients into $tools"
   rm -rf "$tools" && mkdir -p "$tools/typescript"
   python3 -m venv "$tools/python"
   "$tools/python/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: \
-    -r "$clients/python/requirements.txt" "$validator"
+    -r "$clients/python/requirements.txt" "$validator" "${receiver[@]}"
   cp "$clients/typescript/package.json" "$tools/typescript"
   install_npm_packages "$tools/typescript"
 

@@ -40,6 +40,24 @@ pub fn check_hours(reader: &mut FieldReader, object: &YamlObject<'_>, schedule: 
     }
 }
 
+/// Checks the breaks of a schedule whose other fields are valid.
+pub fn check_breaks(reader: &mut FieldReader, list: &YamlField<'_>, schedule: &Schedule) {
+    if !schedule.spans.is_empty() {
+        return reader.report_problem(
+            list,
+            "needs a schedule with weekly shifts; remove its spans",
+        );
+    }
+
+    let before = reader.problems.len();
+    check_week(reader, list, &schedule.breaks, "breaks");
+    if reader.problems.len() == before
+        && let Err(error) = calendar::validate_schedule(schedule)
+    {
+        reader.report_problem(list, error.field_and_problem().1);
+    }
+}
+
 /// Reports a calendar error at the field that it names.
 fn report_calendar_error(reader: &mut FieldReader, object: &YamlObject<'_>, error: &CalendarError) {
     let (field, problem) = error.field_and_problem();

@@ -12,21 +12,27 @@ use crate::error::CliError;
 /// Copies omitted fields from the object with the same id in `current`. A list in the file replaces
 /// the whole list. An empty value, such as `[]` or `~`, counts as set.
 ///
+/// Leaves out the fields that an agent shares with their team, and returns the teams of `current`.
+///
 /// # Errors
 /// Fails if the configuration cannot be serialised.
 pub(super) fn fill_omitted_fields(
     file: &mut YamlNode,
     current: &Configuration,
-) -> Result<(), CliError> {
+) -> Result<Vec<YamlNode>, CliError> {
+    let mut teams = Vec::new();
     let YamlValue::Map(sections) = &mut file.value else {
-        return Ok(());
+        return Ok(teams);
     };
     let shown = crate::output::encode_yaml(&ConfigYaml::from(select_mentioned(sections, current)))?;
     let shown = tree::parse(&shown).map_err(|error| CliError::Failed(error.message))?;
     let YamlValue::Map(shown) = shown.value else {
-        return Ok(());
+        return Ok(teams);
     };
     for (name, current) in shown {
+        if let ("teams", YamlValue::List(stored)) = (name.as_str(), &current.value) {
+            teams.clone_from(stored);
+        }
         let given = sections.iter_mut().find(|(section, _)| *section == name);
         match (given.map(|(_, node)| node), current.value) {
             (Some(object), YamlValue::Map(fields)) => add_missing(object, fields),
@@ -34,10 +40,10 @@ pub(super) fn fill_omitted_fields(
             _ => {}
         }
     }
-    Ok(())
+    Ok(teams)
 }
 
-/// Returns the objects of `current` that the file mentions.
+/// Returns the objects of `current` that the file mentions, and all teams.
 fn select_mentioned(sections: &[(String, YamlNode)], current: &Configuration) -> Configuration {
     let ids = |kind: &str| -> BTreeSet<&str> {
         let section = sections.iter().find(|(name, _)| name == kind);
@@ -56,6 +62,9 @@ fn select_mentioned(sections: &[(String, YamlNode)], current: &Configuration) ->
         schedules: pick(&current.schedules, &ids("schedules"), |o| &o.id),
         queues: pick(&current.queues, &ids("queues"), |o| &o.id),
         agents: pick(&current.agents, &ids("agents"), |o| &o.id),
+        teams: current.teams.clone(),
+        absences: pick(&current.absences, &ids("absences"), |o| &o.id),
+        saved_replies: pick(&current.saved_replies, &ids("saved_replies"), |o| &o.id),
     }
 }
 
@@ -101,7 +110,7 @@ fn add_missing(object: &mut YamlNode, current: Vec<(String, YamlNode)>) {
 }
 
 /// Assigns a file position to a node copied from the cluster, for error messages.
-fn set_position(node: &mut YamlNode, at: FilePosition) {
+pub(super) fn set_position(node: &mut YamlNode, at: FilePosition) {
     node.at = at;
     match &mut node.value {
         YamlValue::List(list) => list.iter_mut().for_each(|node| set_position(node, at)),
@@ -178,6 +187,16 @@ mod tests {
         let rota = format!("schedules: [{{id: rota, time_zone: Etc/UTC, week: {week}}}]");
         let rota = &apply_changes(&rota).schedules[0];
         assert_eq!((rota.spans.len(), rota.week.len()), (0, 1));
+    }
+
+    #[test]
+    fn editing_one_saved_reply_sends_no_other() {
+        let put = apply_changes("saved_replies: [{id: refund, text: Refunded.}]");
+
+        assert!(current_config().saved_replies.len() > 1);
+        assert_eq!(put.workspace, None);
+        assert_eq!(put.saved_replies.len(), 1);
+        assert_eq!(put.saved_replies[0].queues, ["sales"]);
     }
 
     #[test]

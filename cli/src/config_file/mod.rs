@@ -19,6 +19,7 @@ mod tests;
 mod tree;
 
 use meridian_proto::livechat::v1::Configuration;
+use meridian_roster::RosterError;
 
 use crate::error::{CliError, Violation};
 use crate::output::pluralize;
@@ -26,6 +27,7 @@ use reader::{FieldReader, Problem};
 use references::References;
 pub use references::{ConfigObjectKind, DanglingReference};
 pub use show::ConfigYaml;
+pub use teams::expand_teams;
 
 /// A parsed configuration file, validated as far as possible without the cluster.
 #[derive(Debug)]
@@ -66,14 +68,16 @@ impl ConfigFile {
         known: Option<&Configuration>,
     ) -> Result<Self, CliError> {
         let mut reader = FieldReader::default();
-        let mut teams = teams::Teams::read_section(&mut reader, &tree);
-        teams.fill_agents(&mut tree);
-        if let Some(current) = known {
-            merge::fill_omitted_fields(&mut tree, current)?;
-        }
-        teams.add_schedules(&mut tree);
+        teams::normalize_breaks(&mut tree);
+        let stored_teams = match known {
+            Some(current) => merge::fill_omitted_fields(&mut tree, current)?,
+            None => Vec::new(),
+        };
+        teams::fill_agents(&mut tree, stored_teams);
+
         let mut references = References::default();
         let configuration = objects::read_configuration(&mut reader, &mut references, &tree);
+        teams::check_breaks(&mut reader, &mut references, &tree, &configuration);
         references.reject_cycles(&mut reader);
         let dangling = references.dangling();
         if reader.problems.is_empty() {
@@ -152,6 +156,9 @@ fn defines(configuration: &Configuration, dangling: &DanglingReference) -> bool 
         ConfigObjectKind::Schedule => configuration.schedules.iter().any(|o| o.id == *id),
         ConfigObjectKind::Queue => configuration.queues.iter().any(|o| o.id == *id),
         ConfigObjectKind::Agent => configuration.agents.iter().any(|o| o.id == *id),
+        ConfigObjectKind::Team => configuration.teams.iter().any(|o| o.id == *id),
+        ConfigObjectKind::Absence => configuration.absences.iter().any(|o| o.id == *id),
+        ConfigObjectKind::SavedReply => configuration.saved_replies.iter().any(|o| o.id == *id),
     }
 }
 
@@ -178,5 +185,11 @@ fn invalid_file(name: &str, mut problems: Vec<Problem>) -> CliError {
     CliError::Invalid {
         summary: format!("{name} has {problems}; nothing was sent"),
         violations,
+    }
+}
+
+impl From<RosterError> for CliError {
+    fn from(error: RosterError) -> Self {
+        Self::Failed(error.to_string())
     }
 }

@@ -37,8 +37,7 @@ impl ObjectReader<'_> {
         seen: &mut DuplicateTracker,
     ) -> Option<DynamicMessage> {
         let settings = || list_settings(kind).iter().filter(|s| !s.is_merged());
-        let mut known: Vec<_> = settings().map(|s| s.name.as_str()).collect();
-        known.extend(field.path.is_empty().then_some("teams"));
+        let known: Vec<_> = settings().map(|s| s.name.as_str()).collect();
         let object = self.reader.read_object(field, &known)?;
         let problems_before = self.reader.problems.len();
         let mut message = DynamicMessage::new(kind.clone());

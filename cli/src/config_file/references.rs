@@ -16,6 +16,13 @@ pub enum ConfigObjectKind {
     Queue,
     /// An agent
     Agent,
+    /// A team
+    Team,
+    /// An absence
+    Absence,
+    /// A saved reply
+    #[value(name = "saved_reply")]
+    SavedReply,
 }
 
 impl ConfigObjectKind {
@@ -26,6 +33,9 @@ impl ConfigObjectKind {
             ConfigObjectKind::Schedule => "schedule",
             ConfigObjectKind::Queue => "queue",
             ConfigObjectKind::Agent => "agent",
+            ConfigObjectKind::Team => "team",
+            ConfigObjectKind::Absence => "absence",
+            ConfigObjectKind::SavedReply => "saved_reply",
         }
     }
 }

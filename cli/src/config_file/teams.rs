@@ -1,141 +1,129 @@
-//! Expands the `teams` section into fields of agents and into schedules.
+//! Fills in the fields that members take from their teams, and checks the teams' breaks.
 //!
-//! The section exists only in the file. Copied values keep their positions, so errors point at the
-//! team.
+//! Copied values keep their positions, so errors point at the team. The node assigns break groups.
 
 use std::collections::BTreeMap;
 
-use meridian_schema::{find_message, list_settings};
+use meridian_proto::livechat::v1::{Configuration, Schedule};
+use meridian_roster::teams::{self, Removals, list_break_schedules};
 
-use super::reader::{DuplicateTracker, FieldReader, YamlField};
+use super::hours;
+use super::reader::{FieldReader, YamlField};
+use super::references::{ConfigObjectKind, References};
 use super::tree::{self, YamlNode, YamlValue};
+use crate::error::CliError;
 
-/// Maximum break groups per team: one for each quarter of an hour in a day.
-const BREAK_GROUPS_MAX: usize = 96;
+/// Fields of a team that its members do not take.
+pub const OWN_FIELDS: [&str; 2] = ["id", "breaks"];
 
-/// The teams of a file, by id.
-pub struct Teams(BTreeMap<String, TeamTemplate>);
-
-struct TeamTemplate {
-    defaults: Vec<(String, YamlNode)>,
-    break_groups: Vec<BreakGroup>,
-    /// Number of agents assigned to break groups so far.
-    assigned: usize,
+/// Returns a whole configuration as a new cluster would store it, with its break groups.
+///
+/// # Errors
+/// Fails if a team has breaks but no schedule.
+pub fn expand_teams(configuration: &Configuration) -> Result<Configuration, CliError> {
+    let mut expanded = configuration.clone();
+    teams::expand_teams(
+        &Configuration::default(),
+        &mut expanded,
+        &mut Removals::new(),
+    )?;
+    Ok(expanded)
 }
 
-/// A copy of the team's schedule with its own breaks.
-struct BreakGroup {
-    /// Position of the team's schedule in the file's `schedules`.
-    base: usize,
-    id: YamlNode,
-    breaks: YamlNode,
-}
-
-impl Teams {
-    /// Reads the `teams` section of a file.
-    pub fn read_section(reader: &mut FieldReader, file: &YamlNode) -> Self {
-        let file = YamlField::root(file);
-        let settings = list_settings(&find_message("Agent")).iter();
-        let names = settings.filter(|s| !s.is_merged()).map(|s| s.name.as_str());
-        let shared: Vec<_> = names
-            .filter(|n| !["id", "name", "team"].contains(n))
-            .collect();
-        let known = [&["id"], &shared[..], &["breaks"]].concat();
-        let (mut teams, mut seen) = (BTreeMap::new(), DuplicateTracker::default());
-        for entry in reader.read_list(&file.child("teams"), 0, usize::MAX) {
-            let object = reader.read_object(&entry, &known);
-            let Some(id) = object.and_then(|team| reader.read_id(&team.field("id"))) else {
-                continue;
-            };
-            reader.reject_duplicate(&mut seen, &entry.child("id"), &id);
-            let copy = |name: &&str| Some(((*name).to_owned(), entry.child(name).node?.clone()));
-            let team = TeamTemplate {
-                defaults: shared.iter().filter_map(copy).collect(),
-                break_groups: read_break_groups(reader, &file, &entry, &id),
-                assigned: 0,
-            };
-            teams.entry(id).or_insert(team);
-        }
-        Self(teams)
-    }
-
-    /// Gives each member the team's value for every field that the member omits.
-    pub fn fill_agents(&mut self, file: &mut YamlNode) {
-        for agent in find_section(file, "agents").into_iter().flatten() {
-            let team =
-                text_of(&YamlField::root(agent).child("team")).and_then(|id| self.0.get_mut(id));
-            let (Some(team), YamlValue::Map(fields)) = (team, &mut agent.value) else {
-                continue;
-            };
-            for (name, default) in &team.defaults {
-                if fields.iter().any(|(given, _)| given == name) {
-                    continue;
+/// Rewrites each break group that is given as one break or as a list of breaks to `{times: [..]}`.
+pub fn normalize_breaks(file: &mut YamlNode) {
+    for team in find_list(file, "teams").into_iter().flatten() {
+        for group in find_list(team, "breaks").into_iter().flatten() {
+            let times = match &group.value {
+                YamlValue::List(_) => group.value.clone(),
+                YamlValue::Map(fields) if fields.iter().any(|(name, _)| name != "times") => {
+                    YamlValue::List(vec![group.clone()])
                 }
-                let mut value = default;
-                if name == "schedule" && !team.break_groups.is_empty() {
-                    value = &team.break_groups[team.assigned % team.break_groups.len()].id;
-                    team.assigned += 1;
-                }
-                fields.push((name.clone(), value.clone()));
-            }
-        }
-    }
-
-    /// Appends a schedule for each break group. The file's own schedules must be complete by now.
-    pub fn add_schedules(self, file: &mut YamlNode) {
-        let Some(schedules) = find_section(file, "schedules") else {
-            return;
-        };
-        for group in self.0.into_values().flat_map(|team| team.break_groups) {
-            let mut copy = schedules[group.base].clone();
-            if let YamlValue::Map(fields) = &mut copy.value {
-                fields.retain(|(name, _)| name != "id" && name != "breaks");
-                fields.extend([("id".into(), group.id), ("breaks".into(), group.breaks)]);
-            }
-            schedules.push(copy);
+                _ => continue,
+            };
+            let times = YamlNode {
+                at: group.at,
+                value: times,
+            };
+            group.value = YamlValue::Map(vec![("times".to_owned(), times)]);
         }
     }
 }
 
-fn read_break_groups(
-    reader: &mut FieldReader,
-    file: &YamlField<'_>,
-    team: &YamlField<'_>,
-    id: &str,
-) -> Vec<BreakGroup> {
-    let entries = reader.read_list(&team.child("breaks"), 0, BREAK_GROUPS_MAX);
-    if entries.is_empty() {
-        return Vec::new();
-    }
-    let base = text_of(&team.child("schedule")).and_then(|wanted| {
-        let mut schedules = file.child("schedules").entries().into_iter();
-        schedules.position(|schedule| schedule.node.and_then(tree::id_of) == Some(wanted))
-    });
-    let Some(base) = base else {
-        let problem = "needs the team's schedule; set `schedule` to a schedule of this file";
-        reader.report_problem(&team.child("breaks"), problem);
-        return Vec::new();
-    };
-    let group = |(entry, number): (&YamlNode, u32)| {
-        let node = |value| YamlNode {
-            at: entry.at,
-            value,
-        };
-        BreakGroup {
-            base,
-            id: node(YamlValue::Text(format!("{id}.break-{number}"))),
-            breaks: match entry.value {
-                YamlValue::List(_) => entry.clone(),
-                _ => node(YamlValue::List(vec![entry.clone()])),
-            },
-        }
-    };
-    entries
+/// Gives each member the team's value for every field that the member omits. `stored` holds the
+/// cluster's teams.
+pub fn fill_agents(file: &mut YamlNode, stored: Vec<YamlNode>) {
+    let own = find_list(file, "teams").cloned().unwrap_or_default();
+    let mut teams = BTreeMap::new();
+    for (team, is_stored) in stored
         .iter()
-        .filter_map(|e| e.node)
-        .zip(1..)
-        .map(group)
-        .collect()
+        .map(|t| (t, true))
+        .chain(own.iter().map(|t| (t, false)))
+    {
+        if let (Some(id), YamlValue::Map(fields)) = (tree::id_of(team), &team.value) {
+            teams.insert(id, (fields, is_stored));
+        }
+    }
+
+    let known = meridian_schema::find_message("Team");
+    for agent in find_list(file, "agents").into_iter().flatten() {
+        let at = agent.at;
+        let team = text_of(&YamlField::root(agent).child("team")).and_then(|id| teams.get(id));
+        let (Some((shared, is_stored)), YamlValue::Map(fields)) = (team, &mut agent.value) else {
+            continue;
+        };
+
+        for (name, value) in *shared {
+            let is_shared =
+                known.get_field_by_name(name).is_some() && !OWN_FIELDS.contains(&name.as_str());
+            if is_shared && fields.iter().all(|(given, _)| given != name) {
+                let mut value = value.clone();
+                if *is_stored {
+                    super::merge::set_position(&mut value, at);
+                }
+                fields.push((name.clone(), value));
+            }
+        }
+    }
+}
+
+/// Defines the schedules of the break groups. Checks each against its team's schedule, if the file
+/// has that and no other problem.
+pub fn check_breaks(
+    reader: &mut FieldReader,
+    references: &mut References,
+    file: &YamlNode,
+    configuration: &Configuration,
+) {
+    for id in configuration.teams.iter().flat_map(list_break_schedules) {
+        references.define(ConfigObjectKind::Schedule, &id);
+    }
+    if !reader.problems.is_empty() {
+        return;
+    }
+
+    let entries = YamlField::root(file).child("teams").entries();
+    for (team, entry) in configuration.teams.iter().zip(entries) {
+        let groups = entry.child("breaks");
+        if team.schedule.is_empty() && !team.breaks.is_empty() {
+            reader.report_problem(&groups, "needs the team's schedule; set `schedule`");
+        }
+
+        let Some(base) = configuration
+            .schedules
+            .iter()
+            .find(|s| s.id == team.schedule)
+        else {
+            continue;
+        };
+        for (group, entry) in team.breaks.iter().zip(groups.entries()) {
+            let copy = Schedule {
+                breaks: group.times.clone(),
+                ..base.clone()
+            };
+            hours::check_breaks(reader, &entry.child("times"), &copy);
+        }
+    }
 }
 
 fn text_of<'a>(field: &YamlField<'a>) -> Option<&'a str> {
@@ -145,8 +133,8 @@ fn text_of<'a>(field: &YamlField<'a>) -> Option<&'a str> {
     }
 }
 
-fn find_section<'a>(file: &'a mut YamlNode, name: &str) -> Option<&'a mut Vec<YamlNode>> {
-    let YamlValue::Map(sections) = &mut file.value else {
+fn find_list<'a>(object: &'a mut YamlNode, name: &str) -> Option<&'a mut Vec<YamlNode>> {
+    let YamlValue::Map(sections) = &mut object.value else {
         return None;
     };
     match &mut sections.iter_mut().find(|(key, _)| key == name)?.1.value {
@@ -157,17 +145,26 @@ fn find_section<'a>(file: &'a mut YamlNode, name: &str) -> Option<&'a mut Vec<Ya
 
 #[cfg(test)]
 mod tests {
-    use meridian_proto::livechat::v1::Configuration;
-
-    use super::super::ConfigFile;
-    use crate::error::CliError;
+    use super::super::{ConfigFile, ConfigYaml};
+    use super::*;
+    use crate::output::encode_yaml;
 
     const EXAMPLE: &str = include_str!("../../../deploy/examples/team.yaml");
 
     fn parse_example() -> Configuration {
         let file = ConfigFile::parse("team.yaml", EXAMPLE).unwrap();
         file.reject_dangling(None).unwrap();
-        file.configuration
+        expand_teams(&file.configuration).unwrap()
+    }
+
+    /// Returns the objects that the node puts for a partial file.
+    fn expand_part(text: &str, current: &Configuration) -> Configuration {
+        let file = ConfigFile::parse_partial("part.yaml", text, current).unwrap();
+        file.reject_dangling(Some(current)).unwrap();
+
+        let mut put = file.configuration;
+        teams::expand_teams(current, &mut put, &mut Removals::new()).unwrap();
+        put
     }
 
     #[test]
@@ -191,24 +188,79 @@ mod tests {
     }
 
     #[test]
-    fn a_team_overrides_the_cluster_and_a_member_overrides_the_team() {
+    fn members_follow_their_team_except_in_their_own_settings() {
         let part = "
-schedules: [{id: eu-day}]
-teams:
-  - {id: lisbon, capacity: 7, schedule: eu-day, breaks: [{days: [mon], from: 10:00, to: 10:15}]}
-agents: [{id: ana, team: lisbon, schedule: ~}, {id: bruno, team: lisbon}]";
-        let current = parse_example();
-        let config = ConfigFile::parse_partial("part.yaml", part, &current)
-            .unwrap()
-            .configuration;
-        let agents: Vec<_> = config
+teams: [{id: lisbon, capacity: 7}]
+agents: [{id: ana, schedule: ~}, {id: bruno, name: B}, {id: zoe, name: Zoe, team: tokyo}]";
+        let put = expand_part(part, &parse_example());
+
+        let agents = put
             .agents
             .iter()
-            .map(|a| (a.capacity, &*a.schedule))
-            .collect();
-        assert_eq!(agents, [(7, ""), (7, "lisbon.break-1")]);
-        assert_eq!(config.schedules[1].week, current.schedules[0].week);
-        assert_eq!(config.schedules[1].breaks[0].from, "10:00");
+            .map(|a| (&*a.id, a.capacity, &*a.schedule));
+        let expected = [
+            ("ana", 1, ""),
+            ("bruno", 7, "lisbon.break-2"),
+            ("zoe", 3, "tokyo.break-1"),
+            ("carla", 7, "lisbon.break-3"),
+        ];
+        assert_eq!(agents.take(4).collect::<Vec<_>>(), expected);
+        assert_eq!(put.agents.len(), 21);
+    }
+
+    #[test]
+    fn a_holiday_in_a_small_file_reaches_every_break_group() {
+        let put = expand_part(
+            "schedules: [{id: eu-day, holidays: [2027-04-25]}]",
+            &parse_example(),
+        );
+
+        assert_eq!(put.schedules.len(), 5);
+        assert!(put.schedules.iter().all(|s| s.holidays == ["2027-04-25"]));
+        assert_eq!(put.schedules[4].id, "lisbon.break-4");
+        assert_eq!(put.schedules[4].breaks[0].from, "13:00");
+    }
+
+    #[test]
+    fn taking_one_member_off_shift_moves_no_other_break() {
+        let current = parse_example();
+        let text = EXAMPLE.replace(
+            "Bruno, team: lisbon",
+            "Bruno, team: lisbon, schedule: us-day",
+        );
+
+        let whole = ConfigFile::parse("team.yaml", &text).unwrap().configuration;
+        let mut pruned = whole;
+        teams::expand_teams(&current, &mut pruned, &mut Removals::new()).unwrap();
+
+        for put in [pruned, expand_part(&text, &current)] {
+            let moved = put
+                .agents
+                .iter()
+                .filter(|agent| !current.agents.contains(agent));
+            assert_eq!(moved.map(|a| &a.id).collect::<Vec<_>>(), ["bruno"]);
+        }
+    }
+
+    #[test]
+    fn a_member_who_changes_team_takes_its_settings_and_breaks() {
+        let put = expand_part("agents: [{id: bruno, team: denver}]", &parse_example());
+
+        assert_eq!(put.agents.len(), 1);
+        assert_eq!(put.agents[0].region, "us");
+        assert_eq!(put.agents[0].schedule, "denver.break-1");
+    }
+
+    #[test]
+    fn the_shown_configuration_gives_the_same_cluster() {
+        let mut stored = parse_example();
+        stored.agents[0].schedule.clear();
+        let shown = encode_yaml(&ConfigYaml::from(stored.clone())).unwrap();
+
+        let again = ConfigFile::parse("shown.yaml", &shown).unwrap();
+        again.reject_dangling(None).unwrap();
+        assert_eq!(again.configuration.schedules.len(), 3);
+        assert_eq!(expand_teams(&again.configuration).unwrap(), stored);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 mod changes;
 mod chat;
+mod chat_hit;
 mod cluster;
 mod conversation;
 mod estimated_wait;

@@ -11,6 +11,7 @@ mod commands;
 mod coverage;
 mod docs;
 mod files;
+mod hooks;
 mod json;
 mod load;
 mod output;

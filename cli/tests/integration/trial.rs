@@ -4,6 +4,7 @@ use std::fs;
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Output};
+use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -63,6 +64,23 @@ impl Trial {
         out(&output)
     }
 
+    /// Returns the figures of the last eight days, once the node has indexed them.
+    fn report_totals(&self) -> Value {
+        let from = jiff::Timestamp::now() - jiff::SignedDuration::from_hours(8 * 24);
+        let line = format!("report --from {:.10} -o json", from.to_string());
+        let deadline = Instant::now() + Duration::from_secs(60);
+
+        loop {
+            let output = self.run_as("token", &line);
+            if output.status.success() {
+                let mut report: Value = serde_json::from_slice(&output.stdout).unwrap();
+                return report["totals"].take();
+            }
+            assert!(Instant::now() < deadline, "{}", err(&output));
+            std::thread::sleep(Duration::from_millis(100));
+        }
+    }
+
     /// Stops the program and returns its notes.
     fn stop(mut self) -> String {
         let stderr = self.child.stderr.take().unwrap();
@@ -110,7 +128,7 @@ fn a_restart_keeps_chats_addresses_and_configuration() {
     let change = dir.join("change.yaml");
     fs::write(&change, "workspace: {name: Renamed}").unwrap();
 
-    let first = Trial::start(dir, "--data-dir data");
+    let first = Trial::start(dir, "--data-dir data --no-example");
     let addresses = first.addresses.clone();
     let chat = first.operate("chats start --queue support --language en -q");
     first.operate(&format!("apply -f {}", change.display()));
@@ -143,10 +161,36 @@ fn a_restart_keeps_chats_addresses_and_configuration() {
 }
 
 #[test]
-fn deleted_keys_are_replaced() {
+fn the_example_week_is_generated_once_and_only_in_a_new_directory() {
     let temporary = tempfile::tempdir().unwrap();
     let dir = temporary.path();
     let first = Trial::start(dir, "--data-dir data");
+    let totals = first.report_totals();
+    assert!(totals["chats"].as_u64() > Some(250), "{totals}");
+    assert!(totals["abandoned"].as_u64() > Some(5), "{totals}");
+    // A transferred chat waits twice.
+    assert!(totals["received"].as_u64() > totals["chats"].as_u64());
+
+    let complaint = first.operate("chats search sofa --rating 1 -q");
+    assert_eq!(complaint.lines().count(), 1, "{complaint}");
+    assert!(first.operate("chats search 注文 -q").contains("example-"));
+    assert_eq!(first.operate("chats list -q"), "");
+    first.stop();
+
+    let mut forger = Command::new(node_binary());
+    forger.args(["--node-id=1", "--data-dir=data/node", "--example-week"]);
+    let refusal = err(&forger.current_dir(dir).output().unwrap());
+    assert!(refusal.contains("needs a new data directory"), "{refusal}");
+
+    let second = Trial::start(dir, "--data-dir data");
+    assert_eq!(second.report_totals()["chats"], totals["chats"]);
+}
+
+#[test]
+fn deleted_keys_are_replaced() {
+    let temporary = tempfile::tempdir().unwrap();
+    let dir = temporary.path();
+    let first = Trial::start(dir, "--data-dir data --no-example");
     let addresses = first.addresses.clone();
     first.operate("keys delete try-agent --yes");
     first.operate("keys delete try-operator --yes");

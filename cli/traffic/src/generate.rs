@@ -151,6 +151,7 @@ pub fn generate(
         schedules: schedules.into_values().collect(),
         queues: build_queues(),
         agents: people,
+        ..Default::default()
     })
 }
 

@@ -25,7 +25,7 @@ function insertText(chat, text) {
 
 /** @param {DeskChat} chat */
 function pickSavedReply(chat) {
-  const replies = (directory.value.savedReplies ?? []).map(({ name = "", text = "" }) => ({
+  const replies = (directory.value.savedReplies ?? []).map(({ id: name = "", text = "" }) => ({
     label: name,
     detail: text,
     run: () => insertText(chat, text),

@@ -1,5 +1,8 @@
 // The right column: the customer first, then the chat and its routing.
+import { useSignal } from "@preact/signals";
 import { h } from "preact";
+import { useEffect } from "preact/hooks";
+import { call } from "../shared/api.js";
 import { stripDirection } from "../shared/content.js";
 import { tags } from "../shared/elements.js";
 import { parseTimestamp } from "../shared/time.js";
@@ -8,7 +11,7 @@ import { now } from "./clock.js";
 import { listContactCommands, listTagCommands, listTranscriptCommands } from "./commands.js";
 import { CROSS, renderButton, renderIconButton } from "./controls.js";
 import { setTags } from "./follow-up.js";
-import { attempt, findAgentName } from "./state.js";
+import { attempt, directory, findAgentName } from "./state.js";
 import {
   formatDate,
   formatLanguage,
@@ -48,7 +51,7 @@ function renderSection(title, content, commands = []) {
 }
 
 /** Renders the pairs that have a value. @param {ComponentChildren[][]} pairs */
-function renderFacts(pairs) {
+export function renderFacts(pairs) {
   /** @param {ComponentChildren} part */
   const isolate = (part) => bdi({}, typeof part === "string" ? stripDirection(part) : part);
   const rows = pairs
@@ -66,7 +69,7 @@ function renderPage(/** @type {string} */ written) {
 }
 
 /** @param {Api.ContactDetails} details */
-function renderEmail({ email, emailVerified }) {
+export function renderEmail({ email, emailVerified }) {
   const mark = emailVerified
     ? span({ class: "soft" }, t("verified"))
     : span({ class: "soon", title: t("unverifiedHint") }, t("unverified"));
@@ -87,6 +90,38 @@ function renderCustomer(chat) {
     ...Object.entries(attributes).sort(),
     [t("customerId"), chat.customerId],
   ]);
+}
+
+/** @param {Api.CustomerField} field */
+function renderLookupValue({ value, url = "" }) {
+  if (!/^https?:\/\//.test(url)) return value;
+  const text = stripDirection(value || url);
+  return a({ href: url, title: url, target: "_blank", rel: "noreferrer" }, text);
+}
+
+/** Shows what other systems know about the customer. @param {{ chat: DeskChat }} props */
+function CustomerRecords({ chat }) {
+  const answer = useSignal(/** @type {Api.LookUpCustomerResponse} */ ({}));
+  async function load() {
+    const request = { chatId: chat.id, staff: chat.feed.getReader() };
+    answer.value = await call("HookService/LookUpCustomer", request).catch(({ message }) => ({
+      records: [{ error: message }],
+    }));
+  }
+  useEffect(() => void load(), []);
+
+  const { records = [], verified } = answer.value;
+  return records.map(({ title = t("lookup"), fields = [], error }) => {
+    if (error) {
+      const retry = { label: t("tryAgain"), run: load };
+      return renderSection(title, p({ class: "soft", title: error }, t("lookupFailed")), [retry]);
+    }
+    const facts = renderFacts(fields.map((field) => [field.label, renderLookupValue(field)]));
+    const proof = verified
+      ? p({ class: "soft" }, t("lookupVerified"))
+      : p({ class: "soon" }, t("lookupUnverified"));
+    return renderSection(title, facts ? [proof, facts] : p({ class: "soft" }, t("lookupEmpty")));
+  });
 }
 
 /** @param {Api.Chat} chat */
@@ -182,9 +217,12 @@ export function Details({ chat }) {
   const earlierChats = context.earlierChats?.map((earlier) => renderEarlierChat(chat, earlier));
   const buttons = listTranscriptCommands(chat).map((command) => renderButton(command));
   const isHeld = !chat.gone.value;
+  // A new key discards the data of another chat or identity, and asks again.
+  const key = JSON.stringify([chat.id, state.contactId, state.contactDetails]);
   return aside(
     { class: "details", "aria-label": t("aboutVisitor"), tabIndex: 0 },
     renderSection(t("customer"), renderCustomer(chat), listContactCommands(chat)),
+    directory.value.hasLookups && h(CustomerRecords, { key, chat }),
     renderSection(t("colleaguesNote"), state.note && p({ class: "text" }, state.note)),
     renderSection(t("whyWaiting"), waitReasons && renderWaitReasons(waitReasons)),
     renderSection(t("thisChat"), renderChatFacts(state)),

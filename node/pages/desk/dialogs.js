@@ -134,10 +134,17 @@ export function openDecline(offer) {
 
 /** @param {DeskChat} chat */
 export async function saveTranscript(chat) {
-  const texts = (await readTranscript(chat, chat.id)).map((page) => page.text ?? "");
+  const pages = await readTranscript(chat.feed.getReader(), chat.id);
+  const texts = pages.map((page) => page.text ?? "");
+  saveText(`chat-${chat.id}.txt`, texts);
+}
+
+/** Downloads texts as one file. @param {string} name @param {string[]} texts */
+export function saveText(name, texts) {
   const link = document.createElement("a");
-  link.href = URL.createObjectURL(new Blob(texts, { type: "text/plain" }));
-  link.download = `chat-${chat.id}.txt`;
+  // Browsers add ".txt" to the name of plain text.
+  link.href = URL.createObjectURL(new Blob(texts, { type: "application/octet-stream" }));
+  link.download = name;
   link.click();
   URL.revokeObjectURL(link.href);
 }

@@ -7,9 +7,11 @@ import { formatDuration, formatTime } from "../shared/words.js";
 import { clockOffset, now } from "./clock.js";
 import { COMMANDS, listPresenceCommands, openPalette } from "./commands.js";
 import { openPicker, renderButton } from "./controls.js";
+import { currentPage, openPage } from "./pages.js";
+import { areRatingsDismissed, hasNewReview, lowRatings } from "./quality.js";
 import { directory, me, problem } from "./state.js";
 import { supervisorFeed, teamIsStale } from "./supervision.js";
-import { formatDate, joinParts, t, translateName } from "./text.js";
+import { formatDate, formatNumber, joinParts, t, translateName } from "./text.js";
 import { GRACE_MS, agent, agentFeed, brokenAt, phase } from "./work.js";
 
 /** @import { ComponentChildren } from "preact" */
@@ -116,12 +118,26 @@ function renderPresenceNotice() {
   return breakDue && renderNotice("soon", t("breakDue"), renderButton(COMMANDS.takeBreak));
 }
 
+function renderQualityNotice() {
+  if (currentPage.value?.name === "quality") return;
+  const show = renderButton({ label: t("showQuality"), run: () => openPage("quality") });
+  const { ratings, hasMore } = lowRatings.value ?? {};
+  if (!ratings || areRatingsDismissed.value) {
+    return hasNewReview.value && renderNotice("soon", t("newReview"), show);
+  }
+
+  const count = formatNumber(ratings.length) + (hasMore ? "+" : "");
+  const dismiss = { label: t("close"), run: () => (areRatingsDismissed.value = true) };
+  return renderNotice("soon", t("lowRatings", { count }), [show, renderButton(dismiss)]);
+}
+
 function Notices() {
   const skewMs = Math.round(Math.abs(clockOffset.value) / 60_000) * 60_000;
   const dismiss = { label: t("close"), run: () => (problem.value = "") };
   return div(
     { "aria-live": "polite" },
     renderOutage() || renderPresenceNotice(),
+    renderQualityNotice(),
     problem.value && renderNotice("now", problem.value, renderButton(dismiss)),
     skewMs >= WRONG_CLOCK_MS &&
       renderNotice("soon", t("wrongClock", { time: formatDuration(skewMs) })),

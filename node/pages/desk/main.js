@@ -13,6 +13,7 @@ import { handleKey } from "./commands.js";
 import { closeDialog, currentDialog } from "./controls.js";
 import { Header } from "./header.js";
 import { LazyPage, currentPage } from "./pages.js";
+import { pollQuality } from "./quality.js";
 import {
   EmptyDesk,
   InvitationScreen,
@@ -101,6 +102,7 @@ async function loadDesk() {
   signedOut.value = undefined;
   if (me.value.agentId) await findSession();
   if (isSupervisor.value) pollTeam();
+  pollQuality();
   isLoaded.value = true;
 }
 

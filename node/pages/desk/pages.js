@@ -88,6 +88,13 @@ async function loadPage(name) {
   return module.Page;
 }
 
+/** Moves the focus to the page's title. */
+export function focusTitle() {
+  const title = document.querySelector("h1");
+  title?.setAttribute("tabindex", "-1");
+  title?.focus();
+}
+
 /** @param {PageProps & { name: string }} props */
 export function LazyPage({ name, params }) {
   const page = useSignal(/** @type {FunctionComponent<PageProps> | undefined} */ (undefined));
@@ -98,6 +105,10 @@ export function LazyPage({ name, params }) {
       () => (hasFailed.value = true),
     );
   }, []);
+  useEffect(() => {
+    // A link that led here is gone, and with it the focus.
+    if (page.value && document.activeElement === document.body) focusTitle();
+  }, [page.value]);
   if (page.value) return h(page.value, { params });
 
   // The files are gone after an upgrade, or if the page's own node has failed.

@@ -45,7 +45,8 @@ function LinkRequestForm() {
     }
   }
 
-  const field = { name: "email", type: "email", autocomplete: "email", required: true };
+  const type = /** @type {const} */ ("email");
+  const field = { name: "email", type, autocomplete: "email", required: true };
   return form(
     { class: "stack", onSubmit },
     renderField(t("emailAddress"), field),

@@ -128,9 +128,9 @@ function renderUnsent({ conversation, draft, mayWriteNotes }, unsent) {
   );
 }
 
-/** @param {DeskChat} chat @param {string | undefined} chatId This chat or an earlier one. */
-export async function readTranscript(chat, chatId) {
-  const request = { chatId, staff: chat.feed.getReader(), pageToken: "" };
+/** @param {Api.StaffMember} staff @param {string} chatId */
+export async function readTranscript(staff, chatId) {
+  const request = { chatId, staff, pageToken: "" };
   const pages = [];
   do {
     const page = await call("FileService/GetTranscript", request);
@@ -147,7 +147,8 @@ async function loadEarlierChats(
 ) {
   for (const { chatId = "" } of chat.context.value.earlierChats ?? []) {
     if (!chat.earlierLines.value[chatId]) {
-      const lines = (await readTranscript(chat, chatId)).flatMap((page) => page.lines ?? []);
+      const pages = await readTranscript(chat.feed.getReader(), chatId);
+      const lines = pages.flatMap((page) => page.lines ?? []);
       chat.earlierLines.value = { ...chat.earlierLines.value, [chatId]: lines };
     }
     if (chatId === oldest.chatId) return;

@@ -48,8 +48,13 @@ const { button, circle, div, h2, input, label, p, path, small, strong, summary, 
 
 /** The widget asks for an address if the visitor has waited this long, or is expected to. */
 const LONG_WAIT_MS = 90_000;
-/** The node takes a rating for this long after the close. */
-const RATING_MS = 600_000;
+/** A chat counts as just ended for this long after the close. */
+const RECENT_MS = 600_000;
+/** The node takes an answer to the survey for this long after the close. */
+const SURVEY_MS = 7 * 86_400_000;
+
+/** The chat whose survey this page has shown. @type {string | undefined} */
+let askedChat;
 
 /** @param {ComponentChildren[]} children */
 const drawCard = (...children) => div({ key: "state", class: "card" }, ...children);
@@ -122,7 +127,7 @@ function drawOutlook() {
   ];
 }
 
-function drawRating() {
+function drawStars() {
   const stars = [1, 2, 3, 4, 5].map((value) =>
     label(
       {},
@@ -136,12 +141,34 @@ function drawRating() {
       icon("m12 3 3 6 6 1-4.5 4.5 1 6.5-5.5-3-5.5 3 1-6.5L3 10l6-1z"),
     ),
   );
+  return [
+    h2({}, t("rate")),
+    div({ class: "stars", role: "radiogroup", "aria-label": t("rate") }, stars),
+  ];
+}
+
+/** @param {"nps" | "ces"} name @param {number} low @param {number} high */
+function drawScale(name, low, high) {
+  const scores = Array.from({ length: high - low + 1 }, (_, index) => low + index).map((value) =>
+    label({}, input({ type: "radio", name: "rating", value, required: true }), value),
+  );
+  const group = { "aria-label": t(name), "aria-describedby": "ends" };
+  return [
+    h2({}, t(name)),
+    div({ class: "scale", role: "radiogroup", ...group }, scores),
+    p({ id: "ends" }, small({}, t(`${name}Low`)), small({}, t(`${name}High`))),
+  ];
+}
+
+/** @param {Api.SurveyKind} survey */
+function drawSurvey(survey) {
   return drawForm(
     { key: "rating" },
     (_, { rating, comment }) =>
-      changeChat("RateChat", { rating: Number(rating.value), comment: comment.value }),
-    h2({}, t("rate")),
-    div({ class: "stars", role: "radiogroup", "aria-label": t("rate") }, stars),
+      changeChat("RateChat", { survey, rating: Number(rating.value), comment: comment.value }),
+    survey === "SURVEY_KIND_CSAT" && drawStars(),
+    survey === "SURVEY_KIND_NPS" && drawScale("nps", 0, 10),
+    survey === "SURVEY_KIND_CES" && drawScale("ces", 1, 7),
     label(
       { class: "field" },
       t("comment"),
@@ -166,16 +193,21 @@ function isAnswered() {
 }
 
 function drawEnded() {
-  const { closeReason = "", closedAt, rating } = chat.value;
-  const isRecent = !closedAt || readClock() - parseTimestamp(closedAt) < RATING_MS;
+  const { chatId, closeReason = "", closedAt, survey, surveyAnswered } = chat.value;
+  const age = closedAt ? readClock() - parseTimestamp(closedAt) : 0;
   if (/UNANSWERED/.test(closeReason))
     return [p({ class: "aside" }, t("unanswered")), drawOutlook()];
-  if (!isRecent || !isAnswered() || /ABANDONED|DISMISSED/.test(closeReason))
-    return [p({ class: "aside" }, t("startAgain")), drawOutlook()];
 
+  const restart = [p({ class: "aside" }, t("startAgain")), drawOutlook()];
+  if (!isAnswered() || /ABANDONED|DISMISSED/.test(closeReason)) return restart;
+
+  const isAsking = survey && !surveyAnswered && age < SURVEY_MS;
+  if (isAsking) askedChat = chatId;
+  const thanks = surveyAnswered && (age < RECENT_MS || askedChat === chatId);
   return [
-    rating ? drawCard(h2({}, t("thanks"))) : drawRating(),
-    drawLink("transcript", () => perform(saveTranscript)),
+    isAsking && drawSurvey(survey),
+    thanks && div({ key: "thanks", class: "card" }, h2({}, t("thanks"))),
+    age < RECENT_MS ? drawLink("transcript", () => perform(saveTranscript)) : restart,
   ];
 }
 

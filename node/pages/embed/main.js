@@ -117,7 +117,7 @@ function Composer() {
 }
 
 function Widget() {
-  useLayoutEffect(focusField, [openings.value, view.value, chat.value.rating]);
+  useLayoutEffect(focusField, [openings.value, view.value, chat.value.surveyAnswered]);
   const chatting = view.value === "chat";
   return div(
     { class: "widget", ...acceptDrops(draft) },

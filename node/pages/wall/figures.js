@@ -44,12 +44,12 @@ function drawMark(urgency) {
 }
 
 /** @param {ComponentChildren} value @param {string} label @param {Urgency} [urgency] */
-function drawFigure(value, label, urgency = "") {
+export function drawFigure(value, label, urgency = "") {
   return div({ class: urgency }, dt({}, drawMark(urgency), label), dd({}, bdi({}, value)));
 }
 
 /** Sets the units of a long wait in small letters, so that it fits. @param {number} ms */
-function drawWait(ms) {
+export function drawWait(ms) {
   const parts = formatWait(ms).split(/([\p{Nd}:]+)/u);
   return parts.map((part, index) => (index % 2 ? part : part && small({ class: "unit" }, part)));
 }

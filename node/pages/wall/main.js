@@ -8,6 +8,7 @@ import { parseDuration, parseTimestamp, toTimestamp } from "../shared/time.js";
 import { drawBacklog, drawFigures, drawQueues, drawRegionTable, drawRota } from "./figures.js";
 import { formatClock, formatId, t } from "./format.js";
 import { drawMap } from "./map.js";
+import { Today } from "./today.js";
 
 const { a, b, bdi, button, code, form, h1, header, input, label, main, p } = tags;
 /** Figures arrive once a second, and count as stale after this time. */
@@ -107,6 +108,7 @@ function Wallboard() {
       drawBacklog(board),
       drawQueues(board),
       drawRota(board),
+      h(Today, { isLive: !stale }),
     ),
   ];
 }

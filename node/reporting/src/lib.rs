@@ -5,6 +5,7 @@
 
 mod error;
 mod purge;
+pub mod quality;
 pub mod report;
 mod search;
 mod store;

@@ -3,7 +3,7 @@
 //! FTS5 only marks a deleted chat. Its words leave when all segments are merged. The merge has
 //! steps, so that the write-ahead log stays small and new events need not wait.
 
-use crate::{Store, StoreError, report, search};
+use crate::{Store, StoreError, quality, report, search};
 
 /// Pages of the full-text index that one step writes.
 const STEP_PAGES: i64 = 2_000;
@@ -27,6 +27,7 @@ impl Store {
             for (queue, before) in &cutoffs.chats {
                 search::delete_expired_chats(transaction, queue, *before)?;
             }
+            quality::delete_facts(transaction, cutoffs.facts)?;
             report::delete_facts(transaction, cutoffs.facts)
         })?;
 

@@ -8,7 +8,7 @@ use parking_lot::{Mutex, RwLock};
 use rusqlite::types::Value;
 use rusqlite::{Connection, OpenFlags, Transaction};
 
-use crate::{StoreError, report, search};
+use crate::{StoreError, quality, report, search};
 
 const FILE_NAME: &str = "store.sqlite";
 /// A reader waits this long for a checkpoint that locks the file.
@@ -103,7 +103,7 @@ impl Store {
         *is_open = false;
         *writer = None;
 
-        let schema = [SCHEMA, search::SCHEMA, report::SCHEMA].concat();
+        let schema = [SCHEMA, search::SCHEMA, report::SCHEMA, quality::SCHEMA].concat();
         let identity = format!("{source}\n{schema}");
         let existing = may_keep.then(|| self.open_existing(&identity));
         let connection = match existing.flatten() {
@@ -193,6 +193,7 @@ impl Store {
         self.write(|transaction| {
             for event in events {
                 report::record_event(transaction, event)?;
+                quality::record_event(transaction, event)?;
             }
 
             if let Some(last) = events.last() {

@@ -14,6 +14,7 @@ use crate::limits::*;
 use crate::model::audit::AuditEntry;
 use crate::model::conversation::{EntryRow, StaffResponse};
 use crate::model::effect::{Answer, Effect, Reject};
+use crate::model::event::Event;
 use crate::model::nodes::LeadershipPin;
 use crate::model::validate::check_length;
 use crate::state::index::Deadline;
@@ -32,6 +33,8 @@ pub struct Outcome {
     pub history: Vec<Arc<Chat>>,
     /// Conversation entries to write to the history, in order.
     pub entries: Vec<EntryRow>,
+    /// Events to write to the history, in order.
+    pub events: Vec<Event>,
     /// The response time, if the command answered a visitor.
     pub response: Option<StaffResponse>,
     /// The configuration version to write to the history, if the command created one.
@@ -90,11 +93,7 @@ impl State {
             Command::Configure(changes) => self.configure(changes, actor),
             Command::StartChat(new) => self.start_chat(new),
             Command::LeaveChat { chat } => self.leave_chat(chat),
-            Command::RateChat {
-                chat,
-                rating,
-                comment,
-            } => self.rate_chat(chat, *rating, comment),
+            Command::RecordFeedback(new) => self.record_feedback(new),
             Command::ChooseLanguage {
                 chat,
                 language,
@@ -437,6 +436,7 @@ impl State {
         self.work.touched.sort_unstable();
         self.work.touched.dedup();
         self.shrink_excess();
+        self.emit_changed_agents();
 
         let mut work = std::mem::take(&mut self.work);
         work.dirty.sort_unstable();
@@ -461,6 +461,7 @@ impl State {
             dirty: work.dirty,
             history: work.history.into_values().collect(),
             entries: work.entries,
+            events: work.events,
             response: work.response,
             version: work.version,
             record: work.record,

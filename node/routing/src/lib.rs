@@ -11,6 +11,7 @@
 //!    - [`explain`]: reasons for decisions, estimates and previews
 //!    - [`admin`]: configuration and other commands of operators
 //!    - `messages`: conversations and the outbox
+//!    - `events`: the stream of facts for reports and hooks
 //!    - `agents`: sessions, presence, breaks and load
 //!    - `chats`: a chat from its start to its close
 //!    - [`matching`]: eligibility, the choice of an agent, offers
@@ -27,6 +28,7 @@ mod agents;
 pub mod apply;
 mod chats;
 pub mod command;
+mod events;
 pub mod explain;
 pub mod ids;
 pub mod invariants;

@@ -136,6 +136,14 @@ pub const CHAT_ID_BYTES_MAX: usize = 80;
 pub const OVERFLOW_HOPS_MAX: usize = 8;
 /// Maximum regions. Every decision computes their sun order.
 pub const REGIONS_MAX: usize = 64;
+/// Maximum number of teams.
+pub const TEAMS_MAX: usize = 10_000;
+/// Maximum number of absences, past ones included.
+pub const ABSENCES_MAX: usize = 100_000;
+/// Maximum number of saved replies.
+pub const SAVED_REPLIES_MAX: usize = 1_000;
+/// Maximum number of fields of one object whose changes at the desk are remembered.
+pub const EDITED_FIELDS_MAX: usize = 2_048;
 /// Maximum languages per chat. Browsers send fewer, and each one creates more chat groups.
 pub const CHAT_LANGUAGES_MAX: usize = 8;
 /// Maximum skills per chat. No agent would match more, and each one creates more chat groups.

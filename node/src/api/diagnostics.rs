@@ -17,6 +17,7 @@ use crate::base::dial::PeerDialer;
 use crate::base::metrics;
 use crate::base::tls::acme_status::AcmeStatus;
 use crate::engine::language;
+use crate::features::reporting::StoreHealth;
 use crate::ops::background::timers::days_left;
 use crate::ops::replay::ReplayCheck;
 
@@ -27,6 +28,7 @@ mod deliveries;
 mod files;
 mod nodes;
 mod sources;
+mod store;
 mod time;
 
 pub use backups::BackupFacts;
@@ -79,6 +81,8 @@ pub struct NodeFacts {
     pub archived_index: u64,
     /// The damaged and repaired archive files.
     pub archive_damage: DamageReport,
+    /// The store for search and reports.
+    pub store: StoreHealth,
     /// The result of the replay check. `None` if no replay data is retained.
     pub replay_check: Option<Result<ReplayCheck, String>>,
     /// The cluster's time and the clocks.
@@ -122,6 +126,7 @@ impl NodeFacts {
                 .read_archive_progress()
                 .map_or(0, |(run, _)| run.index),
             archive_damage: group.state_reader().archive().damage().report(),
+            store: StoreHealth::default(),
             replay_check,
             times,
             files,
@@ -155,6 +160,7 @@ pub fn diagnose(state: &State, facts: &NodeFacts) -> Vec<Finding> {
     check_disk(facts, &mut found);
     archive::check_run(state, facts, &mut found);
     archive::check_damage(facts, &mut found);
+    store::check_store(facts, &mut found);
     files::check_files(facts.node_id, &facts.files, &mut found);
     deliveries::check_deliveries(state, facts, &mut found);
     backups::check_backups(facts.node_id, &facts.backups, &mut found);

@@ -32,6 +32,7 @@ use crate::app::exporter::{self, METRICS_CONNECTIONS_MAX};
 use crate::base::apply_observer::{ApplyTraceWriter, InvariantObserver};
 use crate::base::dial::PeerDialer;
 use crate::base::env::{ApplyObserver, Environment, MailServer};
+use crate::base::http::FilteredHttpClient;
 use crate::base::metrics;
 use crate::base::otlp;
 use crate::base::settings::{LeadershipMode, NodeSettings};
@@ -47,11 +48,14 @@ use crate::engine::subscriptions::Subscriptions;
 use crate::features::attachments::AttachmentStore;
 use crate::features::email::Mailer;
 use crate::features::email::smtp::{SmtpRelay, SmtpSettingsError};
+use crate::features::hooks::HookCaller;
+use crate::features::reporting::Reporting;
 use crate::features::visitor_presence::VisitorPresence;
 use crate::ops::acme::{AcmeClient, AcmeSettingsError};
 use crate::ops::background::join_request::JoinClient;
 use crate::ops::background::node_urls::announce_node_url;
 use crate::ops::background::outbox::email::{EmailSender, announce_email_node};
+use crate::ops::background::outbox::hooks::HookSender;
 use crate::ops::background::{archive, isolation, orphans, outbox, placement, promotion, timers};
 use crate::ops::backup::schedule::BackupSchedule;
 use crate::ops::backup::source::BackupSource;
@@ -223,7 +227,13 @@ impl Node {
         let relay = SmtpRelay::open(settings, &*network).await?.map(Arc::new);
         let smtp_server = relay.clone().map(|relay| relay as Arc<dyn MailServer>);
         let mail_server = env.mail_server.clone().or(smtp_server);
+        let http_client = env.http_client.clone().unwrap_or_else(|| {
+            Arc::new(FilteredHttpClient::new(
+                &settings.allow_private_destinations,
+            ))
+        });
         let clock = env.clock.clone();
+        let derives_store = env.derives_store;
         let replica = LocalReplica::new(shared);
         let history = HistoryReader::new(replica.clone());
         let driver = Driver::new(
@@ -242,6 +252,13 @@ impl Node {
             .map_err(NodeError::Attachments)?;
         let backups = BackupSource::new(&driver, history.clone(), attachments.clone(), settings);
         let schedule = BackupSchedule::open(&backups, settings).map_err(NodeError::Backups)?;
+        let hook_caller = HookCaller::new(driver.clone(), history.clone(), http_client, settings);
+        let hook_caller = Arc::new(hook_caller);
+        let hook_sender = HookSender {
+            driver: driver.clone(),
+            history: history.clone(),
+            caller: hook_caller.clone(),
+        };
         let mailer = Mailer::new(history.clone(), settings);
         let email = EmailHandler::new(
             driver.clone(),
@@ -322,6 +339,10 @@ impl Node {
         );
         let response_limit =
             PerAddressLimit::new(settings.calls_max.saturating_add(EXTRA_RESPONSES));
+        let reporting = Reporting::new(driver.clone(), history.clone(), &settings.data_dir);
+        if derives_store {
+            tasks.spawn(reporting.clone().run_indexer());
+        }
         let presence = Arc::<VisitorPresence>::default();
         let conversations = conversation::ConversationHandler::start(
             driver.clone(),
@@ -334,6 +355,7 @@ impl Node {
         tasks.spawn(serve_clients(
             driver.clone(),
             history.clone(),
+            reporting.clone(),
             (
                 admin::AdminHandler::new(
                     driver.clone(),
@@ -341,8 +363,16 @@ impl Node {
                     settings.cluster.clone(),
                     dial,
                     files.clone(),
-                    Arc::new(DeliveryHandler::new(driver.clone(), relay, settings)),
-                    BackupHandler::new(backups, schedule.clone(), settings),
+                    Arc::new(DeliveryHandler::new(
+                        driver.clone(),
+                        relay,
+                        hook_caller,
+                        settings,
+                    )),
+                    (
+                        BackupHandler::new(backups, schedule.clone(), settings),
+                        reporting.clone(),
+                    ),
                 ),
                 visitor::VisitorHandler::new(
                     driver.clone(),
@@ -365,6 +395,7 @@ impl Node {
             (readers, tls.clone()),
             collector,
             schedule.clone(),
+            reporting.clone(),
         )
         .map_err(NodeError::Metrics)?;
         let metrics_task = tokio::spawn(exporters);
@@ -378,6 +409,7 @@ impl Node {
         tasks.spawn(placement::run_placement(driver.clone()));
         let (delivering, deliveries) = mpsc::channel(1);
         tasks.spawn(announce_email_node(driver.clone(), mailer.is_some()));
+        tasks.spawn(hook_sender.run(delivering.clone()));
         let email_sender = EmailSender::new(mailer, mail_server);
         tasks.spawn(outbox::run_outbox(driver.clone(), email_sender, delivering));
         if let Some(store) = attachments {

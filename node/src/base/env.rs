@@ -1,4 +1,4 @@
-//! The injected dependencies of a node: clock, randomness, network, storage and mail server.
+//! The injected dependencies of a node: clock, randomness, network, storage, mail and HTTP.
 //!
 //! The simulator replaces them, so code below `main` must not use global equivalents. Storage
 //! covers only the database. Snapshots and other small files go directly into the data directory.
@@ -20,6 +20,7 @@ use tonic::transport::server::{Connected, TcpIncoming};
 use tonic::transport::{Channel, Endpoint};
 
 use crate::base::delivery::DeliveryError;
+use crate::base::http::HttpClient;
 
 /// A source of random numbers, either unpredictable or seeded.
 pub trait Random: Send + Sync + 'static {
@@ -185,8 +186,12 @@ pub struct Environment {
     pub storage: Arc<dyn Storage>,
     /// Replaces the SMTP server that `--smtp` names. `None` in production.
     pub mail_server: Option<Arc<dyn MailServer>>,
+    /// Replaces the client for calls to hooks and lookups. `None` in production.
+    pub http_client: Option<Arc<dyn HttpClient>>,
     /// Observes every applied command. `None` in production because of its cost.
     pub apply_observer: Option<Arc<dyn ApplyObserver>>,
+    /// False to derive no store for search and reports, which needs real files.
+    pub derives_store: bool,
 }
 
 impl Environment {
@@ -204,7 +209,9 @@ impl Environment {
             network: Arc::new(Tcp),
             storage,
             mail_server: None,
+            http_client: None,
             apply_observer: None,
+            derives_store: true,
         }
     }
 
@@ -347,7 +354,9 @@ mod tests {
                 network: Arc::new(Tcp),
                 storage: Arc::new(meridian_storage::RocksStorage),
                 mail_server: None,
+                http_client: None,
                 apply_observer: None,
+                derives_store: true,
             }
             .new_id()
         };

@@ -6,6 +6,7 @@ pub mod credentials;
 pub mod delivery;
 pub mod dial;
 pub mod env;
+pub mod http;
 pub mod identity;
 pub mod logging;
 pub(crate) mod media_types;

@@ -19,6 +19,8 @@ pub const ATTACHMENT_BYTES_MAX: u32 = 20_000_000;
 pub(crate) const ATTACHMENTS_PATH: &str = "/attachments";
 /// Path of signed transcript links.
 pub(crate) const TRANSCRIPT_PATH: &str = "/transcript";
+/// Path of signed survey links.
+pub(crate) const SURVEY_PATH: &str = "/survey";
 /// Path at which a mail server posts email.
 pub(crate) const EMAIL_PATH: &str = "/email";
 /// Maximum size of a received email. It fits the largest attachment in base64.
@@ -34,9 +36,12 @@ pub(crate) fn request_bytes_max(service: &str) -> usize {
     }
 }
 
-/// Returns true for the paths that transfer files by plain HTTP.
+/// Returns true for the paths that use plain HTTP, mostly to transfer files.
 pub(crate) fn is_file_path(path: &str) -> bool {
-    matches!(path, ATTACHMENTS_PATH | TRANSCRIPT_PATH | EMAIL_PATH)
+    matches!(
+        path,
+        ATTACHMENTS_PATH | TRANSCRIPT_PATH | SURVEY_PATH | EMAIL_PATH
+    )
 }
 
 /// Response header of an isolated node: the milliseconds since its last contact with a leader. The

@@ -101,6 +101,10 @@ pub struct NodeSettings {
     /// A file is read on each use.
     #[arg(long, env = "MERIDIAN_SECRETS", value_name = "DIR")]
     pub secrets: Option<PathBuf>,
+    /// Let hooks and customer lookups call these private addresses or networks, such as 10.0.0.0/8.
+    /// Repeatable. Without this, they reach only public addresses.
+    #[arg(long, env = "MERIDIAN_ALLOW_PRIVATE_DESTINATIONS", value_name = "NETWORK", value_parser = parse_network, value_delimiter = ',')]
+    pub allow_private_destinations: Vec<IpNet>,
     /// Authentication and rate limits.
     #[command(flatten)]
     pub access: AccessSettings,

@@ -71,17 +71,16 @@ pub fn mask_command<S: Deref<Target = State>>(
             TextOwner::Chat(chat),
             vec![&mut escalation.note, &mut escalation.reference],
         ),
+        Command::RecordFeedback(new) => {
+            let new = &mut **new;
+            (TextOwner::Chat(&new.chat), new.feedback.texts_mut())
+        }
         Command::BlockVisitor(new) => (TextOwner::Workspace, vec![&mut new.reason]),
         Command::EmergencyClose { why, .. } => (TextOwner::Workspace, vec![why]),
         Command::SetTags { chat, tags, .. } => (TextOwner::Chat(chat), tags.iter_mut().collect()),
         Command::CloseChat { chat, reason: text }
         | Command::DeclineOffer {
             chat, reason: text, ..
-        }
-        | Command::RateChat {
-            chat,
-            comment: text,
-            ..
         }
         | Command::TransferChat {
             chat, note: text, ..

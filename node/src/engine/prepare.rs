@@ -42,14 +42,13 @@ impl PreparedCommand {
 
 #[cfg(test)]
 mod tests {
+    use meridian_routing::model::quality::ChatFeedback;
+
     use super::*;
 
     fn prepare_message(text: &str) -> PreparedCommand {
-        let command = Command::RateChat {
-            chat: "c1".into(),
-            rating: 1,
-            comment: text.into(),
-        };
+        let rating = ChatFeedback::from_rating("c1".into(), 1, text.into());
+        let command = Command::RecordFeedback(Box::new(rating));
         prepare_command(&LocalReplica::new(Default::default()), command)
     }
 

@@ -264,7 +264,7 @@ impl StateMachine for RoutingStateMachine {
         if let (Command::StartChat(new), Ok(_)) = (&stamped.command, &outcome.result) {
             self.subscriptions.traces().record_span(&new.chat, &span);
         }
-        metrics::observe_answers(&state, &stamped, &outcome.dirty);
+        metrics::observe_answers(&state, &outcome.events);
         metrics::observe_messages(&state, &outcome);
 
         self.mark_changed(&outcome.dirty);

@@ -26,7 +26,7 @@ use meridian_storage::Storage;
 use meridian_storage::snapshot::{SnapshotFile, TempFile};
 use parking_lot::Mutex;
 
-use crate::engine::convert::{archive, command, conversation, entity, history};
+use crate::engine::convert::{archive, command, conversation, entity, event, history};
 use crate::engine::driver::Driver;
 use crate::engine::replica::{self, encode_records};
 use crate::ops::replay::{ReplayPoint, state_at, to_stamp_time};
@@ -139,6 +139,9 @@ fn history_value_at(then: &State, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
         }
         (b'v' | b'w', rest) => (number(rest)? <= then.meta().version).then(|| value.to_vec()),
         (b'a', rest) => (number(rest)? <= then.meta().audit.records).then(|| value.to_vec()),
+        (&event::EVENT_PREFIX, rest) => {
+            (number(rest)? <= then.meta().last_event).then(|| value.to_vec())
+        }
         // Going back in time does not undo an erasure.
         (&archive::TOMBSTONE_PREFIX, _) => Some(value.to_vec()),
         (&history::CLUSTER_ORIGIN_PREFIX, _) => {

@@ -57,6 +57,7 @@ pub fn always_open(queue: Queue, agents: Vec<Agent>) -> Configuration {
             ..queue
         }],
         agents,
+        ..Default::default()
     }
 }
 

@@ -2,6 +2,8 @@
 
 mod conversation;
 mod pages;
+mod reports;
+mod roster;
 mod visitors;
 
 use std::collections::BTreeMap;
@@ -202,6 +204,7 @@ async fn initialize_and_configure(node: &Node) {
             ..Default::default()
         }],
         agents: vec![agent("anna"), agent("bruno")],
+        ..Default::default()
     };
     let apply = ApplyRequest {
         request_id: "world".into(),

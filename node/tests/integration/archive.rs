@@ -21,6 +21,7 @@ use tonic::transport::Channel;
 use tonic::{Response, Status};
 
 use crate::backup::{download_backup, leave_chat, phase, restore_and_start};
+use crate::books::list_events;
 use crate::cluster::desktop::Desktop;
 use crate::cluster::world::{always_open, apply_config, support_agent};
 use crate::cluster::{Process, retry_on_nodes, spawn_node, start_cluster, wait_until};
@@ -30,7 +31,7 @@ const ERASED: &str = "Zq7XvK9wJ3pY";
 const KEPT: &str = "Hb4RmT8cN2fW";
 const HOUR_MS: i64 = 3_600_000;
 
-async fn call_node<R: Clone, T>(
+pub(crate) async fn call_node<R: Clone, T>(
     node: &Process,
     request: R,
     call: impl AsyncFn(Channel, R) -> Result<Response<T>, Status>,
@@ -43,7 +44,7 @@ async fn call_node<R: Clone, T>(
 }
 
 /// Starts a chat with 20 messages. The visitor's id is also the text of each.
-async fn write_chat(node: &Process, queue: &str, visitor: &str) -> String {
+pub(crate) async fn write_chat(node: &Process, queue: &str, visitor: &str) -> String {
     let start = StartChatRequest {
         request_id: uuid::Uuid::now_v7().to_string(),
         visitor_id: visitor.into(),
@@ -89,7 +90,7 @@ async fn send_text(
 }
 
 /// Plays a whole chat, in which the visitor's id is also a note and the rating's comment.
-async fn serve_chat(node: &Process, anna: &mut Desktop, visitor: &str) -> String {
+pub(crate) async fn serve_chat(node: &Process, anna: &mut Desktop, visitor: &str) -> String {
     let chat_id = write_chat(node, "support", visitor).await;
     assert_eq!(anna.accept_next().await, chat_id);
     let staff = StaffMember {
@@ -120,6 +121,7 @@ async fn serve_chat(node: &Process, anna: &mut Desktop, visitor: &str) -> String
         chat_id: chat_id.clone(),
         rating: 5,
         comment: visitor.into(),
+        ..Default::default()
     };
     call_node(node, rating, async |c, r| {
         VisitorServiceClient::new(c).rate_chat(r).await
@@ -150,7 +152,7 @@ async fn count_exported(node: &Process, visitor: &str) -> [usize; 3] {
 }
 
 /// Restarts the nodes with their clocks `hours` ahead, and waits for their archive runs.
-async fn jump_ahead(nodes: &mut [Process], hours: u32) {
+pub(crate) async fn jump_ahead(nodes: &mut [Process], hours: u32) {
     let count_runs = |node: &Process| node.log().matches("the archive run is complete").count();
     nodes.iter_mut().for_each(Process::kill);
     let before: Vec<usize> = nodes.iter().map(count_runs).collect();
@@ -167,7 +169,7 @@ async fn jump_ahead(nodes: &mut [Process], hours: u32) {
 }
 
 /// Returns the files under `path` that contain `word`. Decompresses archive files.
-fn find_word(path: &Path, word: &str) -> Vec<PathBuf> {
+pub(crate) fn find_word(path: &Path, word: &str) -> Vec<PathBuf> {
     if let Ok(entries) = path.read_dir() {
         return entries
             .flatten()
@@ -325,9 +327,27 @@ async fn erased_word_is_in_no_file_and_no_restored_backup() {
     }
 }
 
+/// Returns true if an archive file holds chats. The bundles of events have no owner.
+fn holds_chats(path: &Path) -> bool {
+    let mut has_owner = false;
+    let read = read_blocks(path, |_, block| {
+        has_owner |= block.keys.iter().any(|key| !key.owner.is_empty());
+        Ok(())
+    });
+
+    read.expect("the file is readable");
+    has_owner
+}
+
+fn list_chat_files(dir: &Path, id: u64) -> Vec<PathBuf> {
+    let folder = dir.join(format!("{id}/archive"));
+    let names = archive_names(dir, id).into_iter();
+    let paths = names.map(|name| folder.join(name));
+    paths.filter(|path| holds_chats(path)).collect()
+}
+
 fn flip_archive_bit(dir: &Path, id: u64) {
-    let name = archive_names(dir, id).pop_first().expect("a file");
-    let path = dir.join(format!("{id}/archive")).join(name);
+    let path = list_chat_files(dir, id).pop().expect("a file");
     let mut bytes = std::fs::read(&path).expect("the file");
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
@@ -394,12 +414,14 @@ async fn damaged_files_are_repaired_from_other_nodes() {
     );
 
     // The scrub at startup finds a missing file without any read.
+    let events = list_events(&nodes[1]).await;
     nodes[1].kill();
     let names = archive_names(dir, 2);
     std::fs::remove_dir_all(dir.join("2/archive")).expect("the archive is removed");
     nodes[1].restart();
     wait_repaired(&nodes[1], names.len()).await;
     assert_eq!(count_exported(&nodes[1], KEPT).await, [1, 20, 0]);
+    assert_eq!(list_events(&nodes[1]).await[..events.len()], events);
 }
 
 /// A start reads the snapshot and the state, so their size stands for its time. The benchmark
@@ -456,11 +478,13 @@ async fn snapshots_do_not_grow_and_new_nodes_copy_the_archive() {
         assert_eq!(archive_names(dir, id), archive_names(dir, 1), "node {id}");
     }
 
+    let events = list_events(&nodes[0]).await;
     drop(nodes);
     let survivor = dir.join("4").display().to_string();
     let (recovered, _) =
         restore_and_start(dir, 5, &["recover", "--accept-loss", "--from", &survivor]);
     assert_eq!(count_exported(&recovered, KEPT).await, all);
+    assert_eq!(list_events(&recovered).await[..events.len()], events);
 }
 
 async fn assert_shorter_retention_asks(node: &Process) {
@@ -497,6 +521,11 @@ async fn retention_deletes_only_its_queue_and_past_backups_unpack_chats() {
         retention_days: 3,
         ..Default::default()
     });
+    config
+        .workspace
+        .as_mut()
+        .expect("a workspace")
+        .event_retention_days = 2;
     apply_config(&nodes, config).await;
     let kept = write_chat(&nodes[0], "support", KEPT).await;
     let backup = restored.join("backup");
@@ -511,12 +540,22 @@ async fn retention_deletes_only_its_queue_and_past_backups_unpack_chats() {
     let past = restore_from(restored, 4, &backup);
     assert_eq!(count_exported(&past, KEPT).await, [1, 20, 0]);
     assert_ne!(phase(&past, &kept).await, Some(ChatPhase::Closed));
+    let events = list_events(&past).await;
+    assert!(events.iter().any(|event| event.chat_id == kept));
+    assert!(events.iter().all(|event| event.queue_id != "brief"));
     assert_eq!(find_word(restored, ERASED), [] as [PathBuf; 0]);
 
     jump_ahead(&mut nodes, 4 * 24 + 1).await;
     for node in &nodes {
         assert_eq!(count_exported(node, ERASED).await, [0; 3]);
         assert_eq!(count_exported(node, KEPT).await, [1, 20, 0]);
-        assert_eq!(archive_names(dir, node.id).len(), 1);
+        assert_eq!(list_chat_files(dir, node.id).len(), 1);
+        assert_eq!(list_events(node).await[0].number, 1);
     }
+
+    // Events have their own retention.
+    jump_ahead(&mut nodes, 7 * 24).await;
+    let events = list_events(&nodes[0]).await;
+    assert!(events.iter().all(|event| event.chat_id.is_empty()));
+    assert_eq!(count_exported(&nodes[0], KEPT).await, [1, 20, 0]);
 }

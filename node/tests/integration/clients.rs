@@ -16,7 +16,7 @@ fn project(path: &str) -> PathBuf {
 }
 
 /// Returns a path in the tools directory that `make setup-tests` installs.
-fn tools(path: &str) -> PathBuf {
+pub fn tools(path: &str) -> PathBuf {
     let target = Path::new(env!("CARGO_BIN_EXE_meridian-node"))
         .ancestors()
         .nth(2);

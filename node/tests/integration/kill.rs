@@ -152,6 +152,7 @@ async fn rate(nodes: &[Channel], from: usize, id: &str, acked: &AckedActions) {
         chat_id: id.to_owned(),
         rating: 4,
         comment: "thanks".into(),
+        ..Default::default()
     };
     let rated = retry_on_nodes(nodes, from, async |channel| {
         VisitorServiceClient::new(channel)

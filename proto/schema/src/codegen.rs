@@ -13,7 +13,15 @@ use crate::setting::{
 };
 
 /// The generated objects. Schedules are absent, because the core sees them resolved to UTC spans.
-const ROOTS: [&str; 4] = ["Workspace", "Region", "Queue", "Agent"];
+const ROOTS: [&str; 7] = [
+    "Workspace",
+    "Region",
+    "Queue",
+    "Team",
+    "Agent",
+    "Absence",
+    "SavedReply",
+];
 
 /// Writes `config_types.rs` and `config_checks.rs` for the routing core.
 ///
@@ -298,9 +306,9 @@ fn render_field_conversion(setting: &Setting) -> (String, String) {
     if setting.is_time() {
         render_time_conversion(setting)
     } else if setting.is_agent_queues() {
-        let write = "list_queue_ids(self), served: list_served_queues(self)";
+        let write = "list_queue_ids(&self.queues), served: list_served_queues(&self.queues)";
         (
-            "merge_served_queues(proto, at, source)?".to_owned(),
+            "merge_served_queues(&proto.queues, &proto.served, at, source)?".to_owned(),
             write.to_owned(),
         )
     } else if default == 0 {

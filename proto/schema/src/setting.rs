@@ -208,14 +208,20 @@ impl Setting {
         }
     }
 
-    /// Returns true for `Agent.served`, which the file and the core merge into `Agent.queues`.
+    /// Returns true for an agent's or team's `served`, which the file and core merge into `queues`.
     pub fn is_merged(&self) -> bool {
-        self.field.full_name() == "livechat.v1.Agent.served"
+        matches!(
+            self.field.full_name(),
+            "livechat.v1.Agent.served" | "livechat.v1.Team.served"
+        )
     }
 
-    /// Returns true for `Agent.queues`, whose entries take the settings of `Agent.served`.
+    /// Returns true for an agent's or team's `queues`, whose entries take the settings of `served`.
     pub fn is_agent_queues(&self) -> bool {
-        self.field.full_name() == "livechat.v1.Agent.queues"
+        matches!(
+            self.field.full_name(),
+            "livechat.v1.Agent.queues" | "livechat.v1.Team.queues"
+        )
     }
 
     /// Returns true if `message` sets this field to something other than its default.

@@ -437,11 +437,7 @@ impl ApplyFuzzer {
                 language: source.choose(&LANGUAGES).into(),
                 resolved: source.once_in(2).then(|| gen_language(source)),
             },
-            48 => Command::RateChat {
-                chat,
-                rating: source.choose(&SMALL),
-                comment: gen_text(source),
-            },
+            48 => gen_feedback(source, chat),
             49 => Command::VisitorSeen {
                 chat,
                 node: gen_node_id(source),

@@ -63,6 +63,9 @@ pub fn api(data: &[u8]) {
 /// Checks that a configuration is rejected with a field name, or is accepted and can be reapplied
 /// without changes.
 fn check_configuration(configuration: &proto::Configuration) {
+    let Ok(configuration) = &meridian_cli::config_file::expand_teams(configuration) else {
+        return;
+    };
     let changes = match convert::changes_from_api(configuration, NOW) {
         Ok(changes) => changes,
         Err(Reject::Invalid { field, problem, .. }) => return assert_names_field(&field, &problem),
@@ -99,6 +102,9 @@ fn check_configuration(configuration: &proto::Configuration) {
             }
             ConfigChange::PutSchedule(s) => {
                 assert_eq!(Some(&s), state.schedules().get(&s.id));
+            }
+            ConfigChange::PutRoster(entry) => {
+                assert_eq!(state.roster().get(&entry.key()), Some(entry));
             }
             other => panic!("{other:?}"),
         }

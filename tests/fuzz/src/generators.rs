@@ -6,7 +6,9 @@ use meridian_routing::command::{Command, ConfigChange, NewChat, TransferTo};
 use meridian_routing::ids::*;
 use meridian_routing::model::contact::{Adoption, ContactChange};
 use meridian_routing::model::conversation::*;
+use meridian_routing::model::event::SurveyKind;
 use meridian_routing::model::language::ResolvedLanguage;
+use meridian_routing::model::quality::{ChatFeedback, Feedback, Grade, Review};
 use meridian_routing::model::*;
 
 use crate::source::FuzzInput;
@@ -224,6 +226,33 @@ pub fn gen_change(source: &mut FuzzInput<'_>) -> ConfigChange {
     }
 }
 
+pub fn gen_feedback(source: &mut FuzzInput<'_>, chat: ChatId) -> Command {
+    let feedback = match source.below(4) {
+        0 => Feedback::FollowUp("sam".into()),
+        1 => Feedback::Review(Review {
+            agent: source.choose(&AGENTS).into(),
+            reviewer: "sam".into(),
+            grades: source.vec_of(2, |source| {
+                let grade = source.choose(&[Grade::Yes, Grade::No, Grade::NotApplicable]);
+                (ScorecardQuestion::default(), grade)
+            }),
+            summary: gen_text(source),
+            ..Review::default()
+        }),
+        _ => Feedback::Answer {
+            kind: source.choose(&[SurveyKind::Csat, SurveyKind::Nps]),
+            score: source.choose(&[0, 1, 5, 11]),
+            comment: gen_text(source),
+        },
+    };
+
+    Command::RecordFeedback(Box::new(ChatFeedback {
+        chat,
+        feedback,
+        evicted: None,
+    }))
+}
+
 pub fn gen_workspace(source: &mut FuzzInput<'_>) -> Workspace {
     Workspace {
         name: "acme".to_owned(),
@@ -241,12 +270,14 @@ pub fn gen_workspace(source: &mut FuzzInput<'_>) -> Workspace {
             interrupting: s.once_in(2),
         }),
         email_unread_after_ms: 1_000,
+        scorecard: Vec::new(),
+        review_sample_size: 3,
+        event_retention_days: 0,
         break_after_ms: gen_number(source, &TIMES),
         min_break_ms: gen_number(source, &TIMES),
         hooks: Vec::new(),
         lookups: Vec::new(),
         widgets: Vec::new(),
-        saved_replies: Vec::new(),
         tags: Vec::new(),
     }
 }
@@ -337,6 +368,7 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
         pending_timeout_ms: gen_number(source, &[60_000, 1_000]),
         backlog_target_ms: gen_number(source, &[60_000, 1_000]),
         keep_card_numbers: false,
+        survey: source.choose(&[QueueSurvey::Csat, QueueSurvey::Nps, QueueSurvey::Disabled]),
         supervisors: Vec::new(),
         decline_reasons: source.vec_of(1, |_| "busy".to_owned()),
         reoffer_after_ms: gen_number(source, &TIMES),

@@ -4,6 +4,7 @@
 
 mod accounts;
 pub mod fixture_cluster;
+mod history;
 mod reports;
 mod services;
 pub mod store;

@@ -7,6 +7,7 @@ use meridian_proto::livechat::v1::account_service_server::AccountServiceServer;
 use meridian_proto::livechat::v1::admin_service_server::{AdminService, AdminServiceServer};
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_server::{AgentService, AgentServiceServer};
+use meridian_proto::livechat::v1::history_service_server::HistoryServiceServer;
 use meridian_proto::livechat::v1::report_service_server::ReportServiceServer;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::supervisor_service_server::{
@@ -22,6 +23,7 @@ use tonic::transport::server::Router;
 use tonic::{Code, Request, Response, Status, Streaming};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
+use crate::history::MockHistory;
 use crate::reports::MockReports;
 use crate::{MockServices, single_node_status};
 
@@ -35,6 +37,7 @@ pub fn router(node: MockServices) -> Router {
         .add_service(AdminServiceServer::new(node.clone()))
         .add_service(SupervisorServiceServer::new(node.clone()))
         .add_service(VisitorServiceServer::new(node.clone()))
+        .add_service(HistoryServiceServer::new(MockHistory))
         .add_service(ReportServiceServer::new(MockReports))
         .add_service(AgentServiceServer::new(node))
 }

@@ -127,13 +127,13 @@ export class Office extends Shop {
       workspace: {
         name: "Acme Support",
         widgets: [{ id: "shop", origins: [this.website.origin], queues }],
-        saved_replies: [
-          { name: "hello", text: "Hello! How can I help?" },
-          { name: "wait", text: "One moment, please." },
-        ],
         break_after: "0s",
         ...workspace,
       },
+      saved_replies: [
+        { id: "hello", text: "Hello! How can I help?" },
+        { id: "wait", text: "One moment, please." },
+      ],
       regions: [{ id: "eu", time_zone: "Europe/Berlin", schedule: "office" }],
       schedules: [{ id: "office", time_zone: "UTC", week }, ...schedules],
       queues: [{ id: queueId, offer_timeout: "5m", ...queue }],

@@ -161,5 +161,6 @@ pub fn test_configuration(calendar: &RunCalendar, agents: u64, handover: bool) -
             queue(QUEUES[1], "desk".to_owned()),
         ],
         agents: (0..agents).map(agent).collect(),
+        ..Default::default()
     }
 }

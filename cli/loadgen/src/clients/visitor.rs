@@ -266,6 +266,7 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
             request_id: format!("{}-rate-{}", self.behavior.run, self.number),
             chat_id: chat.clone(),
             rating: 3 + (self.number % 3) as u32,
+            survey: api::SurveyKind::Csat.into(),
             comment: String::new(),
         };
         let scheduled = Instant::now();

@@ -7,7 +7,7 @@ use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::time::{to_nonzero_duration, to_timestamp};
 
 use super::chat_watch::watch_chat;
-use super::{chat_actions, talk, transcript};
+use super::{chat_actions, chat_search, talk, transcript};
 use crate::args::{ConsistencyArgs, WatchArgs};
 use crate::client::supervisor_client;
 use crate::commands::{Context, new_request_id, pagination, watch};
@@ -22,6 +22,11 @@ use crate::time::parse_timestamp_ms;
 pub enum ChatsCommand {
     /// List chats by id
     List(ListChatsArgs),
+    /// List or search closed chats, newest first
+    ///
+    /// Finds whole words in messages, notes, rating comments and contact details, and ignores case
+    /// and accents. The audit log names the chats that it shows.
+    Search(chat_search::SearchChatsArgs),
     /// Show one chat
     Show(ShowChatArgs),
     /// Show a chat's timeline and routing decisions, now or at a past time
@@ -234,6 +239,7 @@ pub async fn run(context: &Context, command: ChatsCommand) -> Result<(), CliErro
         ChatsCommand::List(list) => context
             .output
             .print_list(&fetch_chats(context, &list).await?),
+        ChatsCommand::Search(args) => chat_search::search_chats(context, args).await,
         ChatsCommand::Show(show) if show.watch.watch => watch_chat(context, show.one.chat_id).await,
         ChatsCommand::Show(show) => show_chat(context, show.one).await,
         ChatsCommand::Explain(args) => explain_chat(context, args).await,
@@ -425,6 +431,7 @@ async fn rate_chat(
         chat_id: chat_id.clone(),
         rating,
         comment,
+        survey: api::SurveyKind::Csat.into(),
     };
     let call = context.cluster.call(request, async |channel, request| {
         VisitorServiceClient::new(channel).rate_chat(request).await

@@ -4,6 +4,7 @@ mod agent_session;
 mod agent_work;
 pub mod agents;
 mod chat_actions;
+mod chat_search;
 pub(super) mod chat_watch;
 pub mod chats;
 pub mod emergency_close;

@@ -11,11 +11,11 @@ use crate::error::CliError;
 /// Subcommands of `meridian deliveries`.
 #[derive(Debug, Subcommand)]
 pub enum DeliveriesCommand {
-    /// Stop sending; new email waits in the outbox
+    /// Stop sending; new email and events wait in the outbox
     Pause(ActorArgs),
     /// Send again, after a pause or a restore
     ///
-    /// Email that the original cluster sent after the backup was taken is sent once more.
+    /// Email and events that the original cluster sent after the backup are sent once more.
     Resume(ActorArgs),
 }
 

@@ -4,6 +4,7 @@ pub mod backup;
 pub mod deliveries;
 pub mod deploy;
 pub mod email;
+pub mod hooks;
 pub(super) mod nodes;
 mod ready;
 mod restore;

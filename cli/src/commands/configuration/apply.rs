@@ -11,7 +11,7 @@ use crate::client::MESSAGE_BYTES_MAX;
 use crate::commands::{Context, confirm, new_request_id, read_input};
 use crate::config_file::ConfigFile;
 use crate::error::CliError;
-use crate::output::pluralize;
+use crate::output::{pluralize, printable};
 use crate::render::{count_changes, render_diff};
 
 /// Apply a configuration file
@@ -32,6 +32,9 @@ pub struct ApplyCommand {
     /// Do not ask before objects or closed chats are deleted
     #[arg(long)]
     yes: bool,
+    /// Undo changes that supervisors made at the desk, where the file differs from them
+    #[arg(long)]
+    overwrite: bool,
     #[command(flatten)]
     actor: ActorArgs,
 }
@@ -130,9 +133,15 @@ async fn send_apply(
         dry_run,
         if_version,
         delete_chats: command.yes,
+        overwrite: command.overwrite,
         ..Default::default()
     };
     let sent = send_request(context, file, request.clone()).await;
+    if sent.as_ref().is_err_and(undoes_desk_edits) {
+        request.dry_run = true;
+        let plan = send_request(context, file, request).await?;
+        return Err(CliError::Failed(describe_undone_edits(&plan)));
+    }
     let Some(deletions) = sent.as_ref().err().and_then(find_unconfirmed_deletions) else {
         return sent;
     };
@@ -140,6 +149,28 @@ async fn send_apply(
     confirm::confirm(&format!("{deletions}. Delete them for good?"), false)?;
     request.delete_chats = true;
     send_request(context, file, request).await
+}
+
+/// Returns true if an `Apply` failed because it would undo changes that were made at the desk.
+pub fn undoes_desk_edits(failure: &CliError) -> bool {
+    find_unconfirmed_deletions(failure).is_some_and(|text| text.starts_with("put would undo"))
+}
+
+/// Lists the changes at the desk that a plan undoes, and the ways to go on.
+fn describe_undone_edits(plan: &api::ApplyResponse) -> String {
+    let mut text = "the file would undo changes made at the desk; nothing was applied\n".to_owned();
+    for change in &plan.changes {
+        for undone in change
+            .fields
+            .iter()
+            .filter_map(|line| line.strip_prefix("undoes "))
+        {
+            text += &format!("  {} {}: {}\n", change.kind, change.id, printable(undone));
+        }
+    }
+
+    text + "To keep them, copy them into the file from `meridian config show`. To undo them, add \
+            --overwrite. --dry-run shows the values."
 }
 
 /// Returns the deletions that an error asks to confirm, without the API's advice.

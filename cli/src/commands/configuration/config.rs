@@ -154,6 +154,21 @@ fn select_objects(
             part.agents.retain(|o| wanted(&o.id));
             part.agents.len()
         }
+        ConfigObjectKind::Team => {
+            part.teams = whole.teams;
+            part.teams.retain(|o| wanted(&o.id));
+            part.teams.len()
+        }
+        ConfigObjectKind::Absence => {
+            part.absences = whole.absences;
+            part.absences.retain(|o| wanted(&o.id));
+            part.absences.len()
+        }
+        ConfigObjectKind::SavedReply => {
+            part.saved_replies = whole.saved_replies;
+            part.saved_replies.retain(|o| wanted(&o.id));
+            part.saved_replies.len()
+        }
     };
     match (found, id) {
         (0, Some(id)) => {
@@ -182,6 +197,9 @@ async fn delete_objects(context: &Context, args: DeleteConfigArgs) -> Result<(),
         ConfigObjectKind::Schedule => request.remove_schedules = args.ids,
         ConfigObjectKind::Queue => request.remove_queues = args.ids,
         ConfigObjectKind::Agent => request.remove_agents = args.ids,
+        ConfigObjectKind::Team => request.remove_teams = args.ids,
+        ConfigObjectKind::Absence => request.remove_absences = args.ids,
+        ConfigObjectKind::SavedReply => request.remove_saved_replies = args.ids,
     }
     let call = context.cluster.call(request, async |channel, request| {
         AdminServiceClient::new(channel).apply(request).await
@@ -249,7 +267,10 @@ async fn fetch_version(
         whole.regions.extend(part.regions);
         whole.schedules.extend(part.schedules);
         whole.queues.extend(part.queues);
+        whole.teams.extend(part.teams);
         whole.agents.extend(part.agents);
+        whole.absences.extend(part.absences);
+        whole.saved_replies.extend(part.saved_replies);
     }
     Ok((whole, version.get().unwrap_or_default()))
 }

@@ -12,11 +12,12 @@ use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
 use meridian_calendar::Millis;
 use meridian_proto::livechat::v1 as api;
+use meridian_roster::coverage::subtract_absences;
 
 use super::{config, schedules};
 use crate::args::ConsistencyArgs;
 use crate::commands::{Context, read_input};
-use crate::config_file::ConfigFile;
+use crate::config_file::{ConfigFile, expand_teams};
 use crate::error::CliError;
 use crate::output::Output;
 
@@ -105,7 +106,7 @@ pub fn run_file(output: &Output, command: &CoverageCommand) -> Result<(), CliErr
     let (name, text) = read_input("--file", command.config_path().unwrap_or("-"))?;
     let file = ConfigFile::parse(&name, &text)?;
     file.reject_dangling(None)?;
-    report_coverage(output, command, &file.configuration)
+    report_coverage(output, command, &expand_teams(&file.configuration)?)
 }
 
 fn report_coverage(
@@ -117,8 +118,8 @@ fn report_coverage(
     match command {
         CoverageCommand::Show(command) => {
             let at = command.at.unwrap_or_else(Timestamp::now).as_millisecond();
-            let schedules = model::resolve_schedules(configuration, at)?;
-            let chart = chart::build_chart(configuration, &schedules, &queues, at)?;
+            let (present, schedules) = resolve_hours(configuration, at)?;
+            let chart = chart::build_chart(&present, &schedules, &queues, at)?;
             output.print_document(&chart, || chart.render(output.paint))
         }
         CoverageCommand::Gaps(_) if queues.is_empty() => Err(CliError::Failed(
@@ -126,12 +127,37 @@ fn report_coverage(
         )),
         CoverageCommand::Gaps(command) => {
             let from = command.from.unwrap_or_else(Timestamp::now).as_millisecond();
-            let schedules = model::resolve_schedules(configuration, from)?;
+            let (present, schedules) = resolve_hours(configuration, from)?;
             let window = (from, command.days);
-            let report = gaps::find_gaps(configuration, &schedules, &queues, window, command.thin)?;
+            let report = gaps::find_gaps(&present, &schedules, &queues, window, command.thin)?;
             report.print_report(output)
         }
     }
+}
+
+/// Resolves the schedules. Also returns the configuration with personal schedules for absences.
+fn resolve_hours(
+    configuration: &api::Configuration,
+    from: Millis,
+) -> Result<(api::Configuration, model::Schedules), CliError> {
+    let mut schedules = model::resolve_schedules(configuration, from)?;
+    let mut present = configuration.clone();
+    subtract_absences(&mut present, &mut schedules)?;
+
+    // Reports take their time zone from the schedules in use.
+    for (agent, usual) in present.agents.iter().zip(&configuration.agents) {
+        if agent.schedule != usual.schedule {
+            let known = configuration
+                .schedules
+                .iter()
+                .find(|s| s.id == usual.schedule);
+            present.schedules.extend(known.map(|usual| api::Schedule {
+                id: agent.schedule.clone(),
+                ..usual.clone()
+            }));
+        }
+    }
+    Ok((present, schedules))
 }
 
 fn select_queues<'a>(

@@ -196,7 +196,14 @@ async fn collect_parts(
         Ok(found)
     };
     parts.collect_part("doctor.json", findings).await;
-    let configuration = async { Ok(ConfigYaml::from(config::fetch_config(context, read).await?)) };
+    let configuration = async {
+        let mut configuration = config::fetch_config(context, read).await?;
+        // Notes may say why a person is absent.
+        for absence in &mut configuration.absences {
+            absence.note.clear();
+        }
+        Ok(ConfigYaml::from(configuration))
+    };
     parts
         .collect_part("configuration.json", configuration)
         .await;

@@ -1,39 +1,44 @@
 // The transcript of a closed chat, with its review.
 import { h } from "preact";
+import { useEffect } from "preact/hooks";
 import { call } from "../../shared/api.js";
 import { renderContent, renderDate, stripDirection } from "../../shared/content.js";
 import { Conversation } from "../../shared/conversation.js";
 import { tags } from "../../shared/elements.js";
 import { parseTimestamp } from "../../shared/time.js";
 import { formatTime } from "../../shared/words.js";
-import { isFromVisitor, nameVisitor } from "../../desk/chats.js";
+import { isFromVisitor, namePhase, nameVisitor } from "../../desk/chats.js";
 import { now } from "../../desk/clock.js";
+import { renderButton } from "../../desk/controls.js";
+import { renderEmail, renderFacts } from "../../desk/details.js";
+import { saveText } from "../../desk/dialogs.js";
+import { locatePage } from "../../desk/pages.js";
 import { attempt, isSupervisor, me } from "../../desk/state.js";
-import { joinParts, t } from "../../desk/text.js";
-import { nameActor } from "../../desk/thread.js";
+import { formatDate, formatLanguage, joinParts, t } from "../../desk/text.js";
+import { nameActor, readTranscript } from "../../desk/thread.js";
+import { nameAgent, useDirectory } from "../filters.js";
 import { renderFailure, useLoad } from "../load.js";
 import { MessageComments, ReviewPanel } from "../quality/review.js";
+import { t as sharedText } from "../text.js";
 
-const { bdi, div, h1, main, p, section, span } = tags;
+const { a, bdi, div, h1, h2, main, p, section, span } = tags;
 
 function getReader() {
   return isSupervisor.value ? { actor: me.value.name } : { agentId: me.value.agentId };
 }
 
-/** @param {string} chatId */
-async function readLines(chatId) {
-  const request = { chatId, staff: getReader(), pageToken: "" };
-  const lines = [];
-  do {
-    const page = await call("FileService/GetTranscript", request);
-    lines.push(...(page.lines ?? []));
-    request.pageToken = page.nextPageToken ?? "";
-  } while (request.pageToken);
-  return lines;
+/** Reads the transcript and, for a supervisor, the chat's facts. @param {string} chatId */
+async function readChat(chatId) {
+  const [pages, explanation] = await Promise.all([
+    readTranscript(getReader(), chatId),
+    isSupervisor.value ? call("SupervisorService/ExplainChat", { chatId }) : undefined,
+  ]);
+  const lines = pages.flatMap((page) => page.lines ?? []);
+  return { ...explanation, lines, texts: pages.map((page) => page.text ?? "") };
 }
 
 /** @param {string} chatId @param {string} visitor @param {Api.TranscriptLine} line */
-function renderLine(chatId, visitor, line) {
+function renderLine(chatId, visitor, line, /** @type {number} */ found) {
   const { entry = {}, internal } = line;
   const { kind, number, author } = entry;
   const name = isFromVisitor(entry)
@@ -51,38 +56,86 @@ function renderLine(chatId, visitor, line) {
   const onError = (/** @type {unknown} */ error) => attempt(() => Promise.reject(error));
   const side = internal ? "internal" : isFromVisitor(entry) ? "visitor" : "staff";
   const marks = joinParts(time, entry.byEmail && t("byEmail"), internal && t("note"));
+  const isFound = number === (internal ? -found : found);
   return div(
-    { class: `message ${side} ${entry.removed ? "hollow" : ""}` },
+    { class: `message ${side} ${entry.removed ? "hollow" : ""} ${isFound ? "found" : ""}` },
     div({ class: "bubble" }, renderContent(entry, { t, fileUrl, onError })),
     div({ class: "byline" }, span({}, bdi({}, name), " · ", marks)),
     h(MessageComments, { chatId, line }),
   );
 }
 
-/** @param {{ chatId: string }} props */
-function Transcript({ chatId }) {
-  const load = useLoad(() => readLines(chatId));
-  const lines = load.value;
-  const visitor = nameVisitor({ chatId });
+/** @param {Api.Chat} chat @param {Api.ChatEvent[]} events */
+function renderSummary(chat, events) {
+  const { contactId, contactDetails = {}, arrivedAt, languages = [] } = chat;
+  const accepted = events.filter(({ kind = "" }) => /ACCEPTED|HANDED_OVER/.test(kind));
+  const agentIds = new Set([...accepted.map(({ agentId }) => agentId), chat.answeredBy]);
+  const agents = [...agentIds].filter(Boolean).map((agentId) => nameAgent(agentId));
+  const { closeReason = "CLOSE_REASON_UNSPECIFIED" } = chat;
+  const facts = renderFacts([
+    [t("email"), renderEmail(contactDetails)],
+    [t("phone"), contactDetails.phone],
+    [t("queue"), chat.queueId],
+    [sharedText("agent"), agents.join(", ")],
+    [t("speaks"), languages[0] && formatLanguage(languages[0])],
+    [sharedText("started"), formatDate(parseTimestamp(arrivedAt))],
+    [
+      t("state"),
+      closeReason === "CLOSE_REASON_UNSPECIFIED" ? namePhase(chat) : sharedText(closeReason),
+    ],
+    [t("tags"), chat.tags?.join(", ")],
+  ]);
+  const href = locatePage("history", { contact: contactId });
+  return section(
+    { class: "card", "aria-label": t("thisChat") },
+    h2({}, t("thisChat")),
+    facts,
+    contactId && a({ class: "link", href }, sharedText("allChats")),
+  );
+}
+
+/** @param {ReturnType<typeof useLoad>} load */
+function renderProblem(load) {
+  if (!/not_found|denied/.test(load.error?.code ?? "")) return renderFailure(load);
+  return p({ class: "banner soon", role: "alert" }, sharedText("unreadable"));
+}
+
+/** @param {{ chatId: string, found: number }} props `found` is negative for a note. */
+function Transcript({ chatId, found }) {
+  useDirectory();
+  const load = useLoad(() => readChat(chatId));
+  useEffect(() => {
+    document.querySelector(".found")?.scrollIntoView({ block: "nearest" });
+  }, [load.value]);
+
+  const { lines, texts = [], chat, events = [] } = load.value ?? {};
+  const visitor = nameVisitor(chat ?? { chatId });
   const times = lines?.map(({ entry }) => parseTimestamp(entry?.createdAt)) ?? [];
   const thread = lines?.flatMap((line, index) => [
     renderDate(times[index], times[index - 1] ?? 0, now.peek()),
-    renderLine(chatId, visitor, line),
+    renderLine(chatId, visitor, line, found),
   ]);
+  const back = { label: sharedText("back"), run: () => history.back() };
+  const save = { label: t("saveTranscript"), run: () => saveText(`chat-${chatId}.txt`, texts) };
   return main(
     { class: "page transcript" },
-    h1({}, bdi({}, visitor)),
-    renderFailure(load),
+    div(
+      { class: "row title" },
+      history.length > 1 && renderButton(back),
+      h1({}, bdi({}, lines ? visitor : t("conversation"))),
+      lines && renderButton(save, "far"),
+    ),
+    renderProblem(load),
     lines &&
       div(
         { class: "columns" },
         section({ class: "card", "aria-label": t("conversation") }, div({}, thread)),
-        div({ class: "stack" }, h(ReviewPanel, { chatId, lines })),
+        div({ class: "stack" }, chat && renderSummary(chat, events), h(ReviewPanel, { chatId })),
       ),
   );
 }
 
 /** @param {import("../../desk/pages.js").PageProps} props */
-export function Page({ params: { chat = "" } }) {
-  return h(Transcript, { key: chat, chatId: chat });
+export function Page({ params: { chat = "", message } }) {
+  return h(Transcript, { key: chat, chatId: chat, found: Number(message) });
 }

@@ -102,6 +102,18 @@ impl Store {
         })
     }
 
+    /// Returns true if the store has facts about a filter's queue, agent and so on, at any time.
+    ///
+    /// # Errors
+    /// [`StoreError`].
+    pub fn has_facts(&self, filter: &api::ReportFilter) -> Result<bool, StoreError> {
+        let mut found = false;
+        self.read(|connection| {
+            scan_labels(connection, filter, &QueueScope::All, |_| found = true)?;
+            Ok(found)
+        })
+    }
+
     /// Computes the totals since midnight, as far as a wallboard may show them.
     ///
     /// # Errors

@@ -146,7 +146,6 @@ pub(crate) const SCHEMA: &str = "
 ";
 
 /// Deletes the facts from before `before`, in UTC milliseconds.
-#[allow(dead_code)]
 pub(crate) fn delete_facts(transaction: &Transaction, before: i64) -> Result<(), StoreError> {
     let tables = [
         "arrivals",

@@ -112,7 +112,7 @@ fn record_arrival(
     }
     execute(
         tx,
-        "UPDATE arrivals SET repeated_at = coalesce(repeated_at, ?), known = 1 WHERE chat = ?",
+        "UPDATE arrivals SET repeated_at = coalesce(repeated_at, ?) WHERE chat = ?",
         params![at, start.previous_chat_id],
     )
 }
@@ -293,7 +293,7 @@ fn record_review(
             label,
             review.score,
             review.failed,
-            false,
+            review.hand_picked,
             event.chat_id,
             agent.agent_id
         ],

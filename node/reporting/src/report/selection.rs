@@ -40,7 +40,6 @@ pub(super) fn filter_labels(filter: &api::ReportFilter, scope: &QueueScope) -> S
 }
 
 /// Returns a `SELECT` of one column: the ids of the chats behind a figure.
-#[allow(dead_code)]
 pub(crate) fn select_chats(
     _: &Connection,
     selection: &api::ReportSelection,

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::ids::{ChatId, Millis};
+use crate::ids::{ChatId, Millis, QueueId};
 use crate::model::effect::{Answer, Reject};
+use crate::model::event::Fact;
 use crate::model::retention::{EXPIRY_STEP_DAYS, LOG_DAYS, day_of};
 use crate::model::{Party, Queue};
 use crate::state::{CachedRequest, State};
@@ -32,10 +33,14 @@ impl State {
     /// Moves all cut-offs to `before`.
     pub(crate) fn plan_archive_run(&mut self, before: Millis) -> Result<Answer, Reject> {
         self.begin_archive_days();
+        self.meta.archive.last_event = self.meta.last_event;
+        self.emit_online_agents();
+
         let (now, plan) = (self.meta.now, &mut self.meta.archive);
         (plan.index, plan.pack_before) = (self.meta.index, before.clamp(0, now));
         let today = day_of(plan.pack_before);
         plan.expiry_day = today.min(plan.expiry_day.saturating_add(EXPIRY_STEP_DAYS));
+        plan.first_event_day = plan.expiry_day - self.workspace.event_days();
         for queue in plan.queues.values_mut() {
             // New chats must not count as expired after the time was set back.
             queue.first_day = queue.first_day_on(plan.expiry_day).min(today);
@@ -86,6 +91,7 @@ impl State {
         for chat in &chats {
             self.discard_deliveries(chat, |_| true);
             self.set_block(chat, None);
+            self.emit(chat, &QueueId::default(), Fact::ChatErased);
         }
         self.meta.archive.erased_chats += chats.len() as u64;
         self.work.erased = chats

@@ -1,5 +1,6 @@
 //! Applies sets of configuration changes atomically.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::admin::checks::PendingConfig;
@@ -18,6 +19,7 @@ impl State {
         actor: &str,
     ) -> Result<Answer, Reject> {
         self.validate_changes(changes)?;
+        let rescheduled = self.list_rescheduled_agents(changes);
         let mut languages_changed = false;
         let mut recorded = Vec::new();
         for change in changes {
@@ -46,13 +48,18 @@ impl State {
         // add one.
         self.work.configured |= count_requested_changes(changes) > 0;
         if !changes.is_empty() {
-            self.update_indexes(changes, languages_changed);
+            self.update_indexes(changes, &rescheduled, languages_changed);
         }
         Ok(Answer::Done)
     }
 
     /// Updates only the indexes that the changes affect.
-    fn update_indexes(&mut self, changes: &[ConfigChange], languages_changed: bool) {
+    fn update_indexes(
+        &mut self,
+        changes: &[ConfigChange],
+        rescheduled: &BTreeSet<AgentId>,
+        languages_changed: bool,
+    ) {
         let (mut demands, mut hours) = (languages_changed, false);
         for change in changes {
             match change {
@@ -69,9 +76,17 @@ impl State {
                     demands |= self.index.held_group_counts.contains_key(id);
                 }
                 ConfigChange::RemoveRegion(_)
+                | ConfigChange::PutRoster(_)
+                | ConfigChange::RemoveRoster(_)
                 | ConfigChange::LearnLanguage(_)
                 | ConfigChange::IfVersion(_) => {}
             }
+        }
+        for id in rescheduled {
+            self.assign_group(id);
+            self.work.touched.push(id.clone());
+            demands |= self.index.held_group_counts.contains_key(id);
+            hours = true;
         }
         let agents_changed = changes
             .iter()
@@ -139,7 +154,7 @@ impl State {
     /// such as `agents[3].capacity`.
     pub fn validate_changes(&self, changes: &[ConfigChange]) -> Result<(), Reject> {
         let view = PendingConfig::new(self, changes)?;
-        let mut places = [0; 4];
+        let mut places = [0; 8];
         for change in changes {
             let kind = match change {
                 ConfigChange::PutRegion(_) => 0,
@@ -148,6 +163,7 @@ impl State {
                 ConfigChange::PutSchedule(_) | ConfigChange::ExtendSchedule(_) => 1,
                 ConfigChange::PutQueue(_) => 2,
                 ConfigChange::PutAgent(_) => 3,
+                ConfigChange::PutRoster(entry) => 4 + entry.key().kind as usize,
                 _ => {
                     view.check_put(change, 0)?;
                     continue;
@@ -163,7 +179,8 @@ impl State {
         {
             view.check_overflow(queue, &format!("queue '{}'", queue.id))?;
         }
-        view.check_removals()
+        view.check_removals()?;
+        view.check_roster()
     }
 
     /// Returns true if `resolved` has the current schedule's source and zone data at least as new.
@@ -206,9 +223,20 @@ impl State {
                     .agents
                     .entry(agent.id.clone())
                     .or_insert_with(|| Arc::new(AgentState::new(agent.clone(), floor)));
-                Arc::make_mut(state).config = agent.clone();
+                if state.config != *agent {
+                    Arc::make_mut(state).config = agent.clone();
+                    self.emit_agent(&agent.id);
+                }
                 self.work.touched.push(agent.id.clone());
                 EntityKey::Agent(agent.id.clone())
+            }
+            ConfigChange::PutRoster(entry) => {
+                self.roster.insert(entry.clone());
+                EntityKey::Roster(entry.key())
+            }
+            ConfigChange::RemoveRoster(key) => {
+                self.roster.remove(key);
+                EntityKey::Roster(key.clone())
             }
             ConfigChange::RemoveRegion(id) => {
                 self.regions.remove(id);
@@ -230,6 +258,7 @@ impl State {
                 EntityKey::Queue(id.clone())
             }
             ConfigChange::RemoveAgent(id) => {
+                self.emit_status(id, None);
                 if let Some(agent) = self.agents.remove(id) {
                     self.retire_account(&agent);
                     // Keep old sessions fenced if an agent with this id is added again.

@@ -50,6 +50,7 @@ impl AgentState {
 impl Chat {
     fn move_times(&mut self, by: Millis) {
         self.phase.move_times(by);
+        self.tracking.move_times(by);
         if let Some(awaited) = &mut self.language.awaited {
             awaited.until = shift_time(awaited.until, by);
         }
@@ -68,6 +69,8 @@ impl Chat {
             &mut self.since,
             &mut self.answered,
             &mut self.closed,
+            &mut self.quality.answered_at,
+            &mut self.profile.nps_asked_at,
             &mut self.conversation.unanswered_since,
             &mut self.conversation.idle_due,
             &mut self.conversation.mailed.finished_at,
@@ -148,7 +151,10 @@ impl State {
     /// Schedules that were open at `from` and are closed at `to`, with the time at which they
     /// closed.
     fn ended_between(&self, from: Millis, to: Millis) -> Vec<(ScheduleId, Millis)> {
-        let schedules = self.schedules.values();
+        let schedules = self
+            .schedules
+            .values()
+            .chain(self.index.personal_schedules.values());
         let open = schedules.filter(|s| from < to && s.contains(from) && !s.contains(to));
         open.filter_map(|s| Some((s.id.clone(), s.next_edge(from)?)))
             .collect()

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::command::ConfigChange;
 use crate::command::version::{ConfigVersion, EditKind, UndoEntry};
 use crate::ids::*;
+use crate::model::roster::{RosterEntry, RosterKind};
 use crate::state::{AgentState, State};
 
 impl State {
@@ -29,6 +30,16 @@ impl State {
                 .map(|undo| (EditKind::Removed, undo)),
             RemoveQueue(id) => self.queue_as_put(id).map(|undo| (EditKind::Removed, undo)),
             RemoveAgent(id) => self.agent_as_put(id).map(|undo| (EditKind::Removed, undo)),
+            PutRoster(RosterEntry::DeskEdit(_)) => None,
+            RemoveRoster(key) if key.kind == RosterKind::DeskEdit => None,
+            PutRoster(entry) => {
+                let key = entry.key();
+                put(self.roster.get(&key).map(PutRoster), RemoveRoster(key))
+            }
+            RemoveRoster(key) => self
+                .roster
+                .get(key)
+                .map(|old| (EditKind::Removed, PutRoster(old))),
             ExtendSchedule(_) | LearnLanguage(_) | IfVersion(_) => None,
         }?;
         Some(UndoEntry { kind: how, undo })
@@ -57,6 +68,7 @@ impl State {
             regions: self.regions.clone(),
             schedules: self.schedules.clone(),
             queues: self.queues.clone(),
+            roster: self.roster.clone(),
             agents: self.agents.clone(),
             languages: self.languages.clone(),
             ..State::default()
@@ -79,6 +91,8 @@ impl State {
                 ConfigChange::RemoveSchedule(id) => drop(self.schedules.remove(&id)),
                 ConfigChange::RemoveQueue(id) => drop(self.queues.remove(&id)),
                 ConfigChange::RemoveAgent(id) => drop(self.agents.remove(&id)),
+                ConfigChange::PutRoster(entry) => self.roster.insert(entry),
+                ConfigChange::RemoveRoster(key) => self.roster.remove(&key),
                 ConfigChange::ExtendSchedule(_)
                 | ConfigChange::LearnLanguage(_)
                 | ConfigChange::IfVersion(_) => {}

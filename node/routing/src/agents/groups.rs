@@ -43,6 +43,7 @@ impl State {
                 }
             }
         }
+        self.index_personal_schedule(id);
         let Some(agent) = self.agents.get(id) else {
             // The agent was removed, so drop the session's index entries too.
             if let Some(row) = old {
@@ -52,7 +53,8 @@ impl State {
             }
             return;
         };
-        let schedule = agent.config.schedule.clone();
+        let personal = self.index.personal_schedules.get(id).map(|s| s.id.clone());
+        let schedule = personal.or_else(|| agent.config.schedule.clone());
         let ramp = agent.config.ramp_end(self.meta.now);
         let agent_group =
             self.intern_agent_group(AgentGroup::from_agent(&agent.config, self.meta.now));
@@ -167,7 +169,7 @@ impl State {
     /// the previous deadline.
     pub(crate) fn reschedule(&mut self, id: &ScheduleId, before: Option<Millis>) {
         let now = self.meta.now;
-        let after = self.schedules.get(id).and_then(|s| s.next_change(now));
+        let after = self.find_schedule(id).and_then(|s| s.next_change(now));
         let due = &mut self.index.deadlines;
         move_deadline(due, before, after, || Deadline::Shift(id.clone()));
         self.recheck_kept_slots(id);

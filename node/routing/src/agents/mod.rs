@@ -1,5 +1,6 @@
 //! The life of agents: sessions, presence, breaks, load and membership of agent groups.
 
+mod absences;
 mod breaks;
 mod groups;
 mod load;

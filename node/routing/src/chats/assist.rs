@@ -11,7 +11,9 @@ use crate::ids::*;
 use crate::limits::*;
 use crate::model::conversation::{Conversation, EntryKind};
 use crate::model::effect::{Answer, Reject};
+use crate::model::event::HandlingResult;
 use crate::model::timeline::EventKind;
+use crate::model::tracking::ChatTracking;
 use crate::model::validate::unknown_object;
 use crate::model::*;
 use crate::state::{Chat, EntityKey, State};
@@ -166,6 +168,7 @@ impl State {
             answered_by: None,
             conversation: Conversation::default(),
             events: Vec::new(),
+            tracking: ChatTracking::default(),
             index: self.meta.index,
             ..Chat::clone(chat)
         };
@@ -205,11 +208,14 @@ impl State {
             .as_ref()
             .map_or(String::new(), |a| format!("from {a}"));
         let event = self.new_event(EventKind::HandedOver, Some(agent), &from);
+        let now = self.meta.now;
+        self.emit_transfer(chat, None, Some(agent));
         self.edit_chat(chat, |c| {
             c.phase = Phase::Active {
                 agent: agent.clone(),
             };
             c.answered_by = Some(agent.clone());
+            c.handling_since = now;
             if !note.is_empty() {
                 c.note = note;
             }
@@ -289,6 +295,8 @@ impl State {
 
     /// Removes an assist from the state.
     fn remove_assist(&mut self, id: &ChatId) {
+        self.end_handling(id, HandlingResult::Completed);
+
         let holders = self.unindex_chat(id);
         self.chats.remove(id);
         self.work.dirty.push(EntityKey::Chat(id.clone()));

@@ -8,7 +8,6 @@ use crate::ids::*;
 use crate::limits::BACKLOG_MAX;
 use crate::matching::staffing::add_staffed_time;
 use crate::model::effect::Reject;
-use crate::model::service_level::StatsEvent;
 use crate::model::*;
 use crate::state::{Chat, State};
 
@@ -18,12 +17,6 @@ impl State {
         let chat = &self.chats[id];
         let is_first_wait = chat.answered == 0;
         let deferral = chat.deferred();
-
-        // A visitor who was told to come back later abandons nothing.
-        let was_in_line = matches!(deferral, None | Some(DeferralReason::MaxWait));
-        if is_first_wait && was_in_line && !chat.left_line {
-            self.count_event(&chat.queue.clone(), StatsEvent::Abandoned);
-        }
 
         let backlog_due = self.backlog_due(&self.chats[id]);
         self.edit_chat(id, |c| {

@@ -5,7 +5,7 @@ use meridian_mutants::{self as mutants, Mutant};
 use crate::ids::*;
 use crate::model::conversation::EntryKind;
 use crate::model::effect::{Answer, Reject};
-use crate::model::service_level::StatsEvent;
+use crate::model::event::Fact;
 use crate::model::timeline::EventKind;
 use crate::model::*;
 use crate::state::{Chat, State};
@@ -66,9 +66,6 @@ impl State {
             ChatOutcome::Abandoned => self.unserved_event(id, EventKind::Abandoned, ""),
             _ => self.unserved_event(id, EventKind::Ended, detail),
         };
-        if outcome == ChatOutcome::Abandoned && chat.answered == 0 && !chat.left_line {
-            self.count_event(&chat.queue.clone(), StatsEvent::Abandoned);
-        }
 
         self.edit_chat(id, |c| {
             c.ended_by = by;
@@ -88,21 +85,23 @@ impl State {
     pub(crate) fn complete_wrap_up(&mut self, id: &ChatId) {
         let chat = &self.chats[id];
         let agent = chat.agent().cloned();
-        let handling_since = chat.handling_since;
         let outcome = chat.outcome(chat.ended_by);
 
         let event = self.new_event(EventKind::WrappedUp, agent.as_ref(), "");
         self.append_chat_event(id, event);
         self.close_chat(id, outcome);
-
-        if let Some(agent) = agent {
-            self.count_handled(id, &agent, handling_since);
-        }
     }
 
     /// Closes a chat, counts its outcome and writes it to the history.
     pub(crate) fn close_chat(&mut self, id: &ChatId, outcome: ChatOutcome) {
+        if outcome == ChatOutcome::Answered {
+            self.choose_survey(id);
+        }
+
         let now = self.meta.now;
+        let handling = self.chats[id].tracking.handling.as_ref();
+        let ended = handling.and_then(|h| h.wrap_up_since).unwrap_or(now);
+
         self.edit_chat(id, |c| {
             c.phase = Phase::Closed(outcome);
             c.closed = now;
@@ -120,18 +119,32 @@ impl State {
         }
 
         self.announce(id, EntryKind::Closed, None);
-        self.update_history(id);
+        self.emit_close(id, outcome, ended);
+        self.work.history.insert(id.clone(), self.chats[id].clone());
     }
 
-    /// Writes a chat to the history if it is closed.
+    /// Writes a changed chat to the history if it is closed.
     pub(crate) fn update_history(&mut self, id: &ChatId) {
-        if self.chats[id].is_closed() {
-            self.work.history.insert(id.clone(), self.chats[id].clone());
+        let chat = self.chats[id].clone();
+        if !chat.is_closed() {
+            return;
         }
+
+        // An earlier event of this command already announces the new record.
+        if !self.work.history.contains_key(id) {
+            self.emit(id, &chat.queue, Fact::ChatUpdated);
+        }
+        self.work.history.insert(id.clone(), chat);
     }
 }
 
 impl Chat {
+    /// Returns true if a bot passed the chat on, and no person has taken or answered it.
+    fn awaits_first_person(&self) -> bool {
+        let tracking = &self.tracking;
+        self.people_only && !tracking.handled_by_person && tracking.first_response_ms.is_none()
+    }
+
     /// Returns the outcome of the chat if it closed now.
     fn outcome(&self, ended_by: Option<Party>) -> ChatOutcome {
         if matches!(self.phase, Phase::Escalated { .. }) {
@@ -140,8 +153,9 @@ impl Chat {
 
         // A call, or a chat without messages, is answered outside the conversation.
         let is_external = self.call_back != 0 || self.conversation.last_visitor_number == 0;
-        let has_answer =
+        let has_reply =
             self.conversation.last_staff_number > 0 || (is_external && self.answered_by.is_some());
+        let has_answer = has_reply && !self.awaits_first_person();
         let is_unattended = self.agent().is_none() && self.conversation.has_open_question();
         match ended_by {
             Some(Party::Staff) if is_unattended || !has_answer => ChatOutcome::Dismissed,

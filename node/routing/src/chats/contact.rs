@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::ids::ChatId;
+use crate::ids::{ChatId, QueueId};
 use crate::model::contact::{Adoption, ContactChange, ContactDetails};
 use crate::model::effect::{Answer, Reject};
+use crate::model::event::Fact;
 use crate::state::{Chat, State};
 
 impl State {
@@ -125,6 +126,7 @@ impl State {
         }
 
         self.work.rewritten = Some(record.to_vec());
+        self.emit(id, &QueueId::default(), Fact::ChatUpdated);
         Ok(Answer::Done)
     }
 

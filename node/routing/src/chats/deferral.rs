@@ -12,6 +12,7 @@ use meridian_mutants::{self as mutants, Mutant};
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::effect::{Answer, Reject};
+use crate::model::event::WaitCause;
 use crate::model::timeline::{EventKind, TimelineEvent};
 use crate::model::validate::invalid;
 use crate::model::*;
@@ -71,6 +72,14 @@ impl State {
         change: impl FnOnce(&mut Chat),
     ) {
         let now = self.meta.now;
+        let is_from_bot = self.chats[id].agent().is_some_and(|a| self.is_bot(a));
+        let cause = match event.kind {
+            _ if is_from_bot => WaitCause::BotHandover,
+            EventKind::Transferred | EventKind::Moved => WaitCause::Transfer,
+            EventKind::AgentLost | EventKind::ShiftOver => WaitCause::Requeue,
+            _ => WaitCause::Return,
+        };
+
         self.edit_chat(id, |c| {
             c.phase = Phase::Waiting;
             c.since = now;
@@ -80,6 +89,7 @@ impl State {
             change(c);
             c.push_event(event);
         });
+        self.start_wait(id, cause);
 
         if !self.chats[id].visitor_present() {
             self.join_backlog(id);
@@ -280,7 +290,7 @@ impl State {
         let schedules = agent_groups.flat_map(|b| self.index.agent_groups[b].schedules.keys());
         let mut next = ReturnTime::Unknown;
         for schedule in schedules {
-            let schedule = schedule.as_ref().map(|id| self.schedules.get(id));
+            let schedule = schedule.as_ref().map(|id| self.find_schedule(id));
             let start = match schedule {
                 // An agent without a schedule may start at any time.
                 None => None,

@@ -1,4 +1,4 @@
-//! The chat lifecycle: start, wait, end, wrap-up and rating.
+//! The chat lifecycle: start, wait, end, wrap-up and feedback.
 
 pub(crate) mod assist;
 mod backlog;
@@ -10,6 +10,7 @@ mod escalation;
 mod language_choice;
 mod pending;
 mod preference;
+mod quality;
 mod shift_end;
 mod source;
 mod stats;
@@ -25,9 +26,10 @@ use crate::ids::*;
 use crate::limits::*;
 use crate::model::conversation::Conversation;
 use crate::model::effect::{Answer, Reject, UnmetPreference};
+use crate::model::event::WaitCause;
 use crate::model::language::ChatLanguage;
-use crate::model::service_level::StatsEvent;
 use crate::model::timeline::EventKind;
+use crate::model::tracking::ChatTracking;
 use crate::model::validate::unknown_object;
 use crate::model::*;
 use crate::state::index::{Deadline, move_deadline};
@@ -135,13 +137,16 @@ impl State {
             ended_by: None,
             closed: 0,
             rating: 0,
+            quality: Box::default(),
             comment: String::new(),
             visit: new.visit.clone(),
             conversation: Conversation::default(),
             events: Vec::new(),
+            tracking: ChatTracking::default(),
             index: self.meta.index,
         };
         chat.visit.crowded = self.is_source_crowded(new.visit.source);
+        chat.visit.contact_chat = String::new();
         if let Some(first) = new.languages.first().filter(|_| new.language_chosen) {
             chat.language.awaited = self.plan_language_wait(&chat, &new.resolved, &first.language);
         }
@@ -189,12 +194,13 @@ impl State {
         chat.push_event(self.new_event(EventKind::Arrived, None, &detail));
         self.meta.totals.received += 1;
         self.begin_archive_days();
-        self.count_event(place.as_ref().unwrap_or(&new.queue), StatsEvent::Received);
 
         self.chats.insert(new.chat.clone(), Arc::new(chat));
         self.index_visitor(&new.chat);
+        self.emit_start(new);
         self.append_visitor_text(&new.chat, &new.topic);
         self.enqueue_or_defer(&new.chat, place);
+        self.start_wait(&new.chat, WaitCause::Arrival);
 
         // Match first, so that the answer does not report a wait that is already over.
         self.match_waiting_chats();
@@ -221,6 +227,7 @@ impl State {
         detail: &str,
     ) {
         self.end_all_assists(id, "the chat ended");
+        self.choose_survey(id);
 
         let queue = self.queues.get(&self.chats[id].queue);
         let wrap_up = queue.map_or(0, |q| q.wrap_up_ms);
@@ -364,42 +371,6 @@ impl State {
 
         self.complete_wrap_up(id);
         Ok(self.chat_answer(id))
-    }
-
-    pub(crate) fn rate_chat(
-        &mut self,
-        id: &ChatId,
-        rating: u32,
-        comment: &str,
-    ) -> Result<Answer, Reject> {
-        self.check_visitor_chat(id)?;
-        let chat = self.chat(id)?;
-        match chat.phase {
-            Phase::Closed(ChatOutcome::Answered) | Phase::WrapUp { .. } => {}
-            Phase::Closed(_) => {
-                return Err(Reject::Conflict(format!(
-                    "no agent answered chat '{id}', so there is nothing to rate"
-                )));
-            }
-            _ => {
-                return Err(Reject::Conflict(format!(
-                    "chat '{id}' is not over; rate it once it has ended"
-                )));
-            }
-        }
-        if chat.rating > 0 {
-            return Err(Reject::Conflict(format!("chat '{id}' is rated already")));
-        }
-
-        let event = self.new_event(EventKind::Rated, None, &format!("{rating} of 5"));
-        self.edit_chat(id, |c| {
-            c.rating = rating;
-            c.comment = comment.to_owned();
-            c.push_event(event);
-        });
-
-        self.update_history(id);
-        Ok(Answer::Done)
     }
 }
 

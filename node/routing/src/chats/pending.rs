@@ -65,7 +65,6 @@ impl State {
         self.withdraw_all(id, EventKind::OfferWithdrawn, detail, false);
 
         let agent = self.chats[id].agent().cloned();
-        let handling_since = self.chats[id].handling_since;
         let event = self.new_event(EventKind::Pending, agent.as_ref(), detail);
         self.edit_chat(id, |c| {
             c.phase = phase;
@@ -74,10 +73,6 @@ impl State {
             c.push_event(event);
         });
         self.announce(id, EntryKind::Pending, Some(by.clone()));
-
-        if let Some(agent) = agent {
-            self.count_handled(id, &agent, handling_since);
-        }
     }
 
     /// Takes a supervisor's message as the answer to a chat without an owner.
@@ -98,7 +93,6 @@ impl State {
 
         if chat.answered == 0 {
             let now = self.meta.now;
-            self.count_answered(id);
             self.edit_chat(id, |c| c.answered = now);
         }
         self.await_visitor(id, by, "a supervisor answered");

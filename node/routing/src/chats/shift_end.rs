@@ -19,7 +19,7 @@ impl State {
     ///
     /// An absent visitor's chat is released instead, so that it does not compete as a live one.
     pub(crate) fn start_shift_handovers(&mut self, schedule: &ScheduleId, since: Millis) {
-        let Some(hours) = self.schedules.get(schedule) else {
+        let Some(hours) = self.find_schedule(schedule) else {
             return;
         };
         if hours.handover_ms == 0 || !hours.day_ended(since, self.meta.now) {
@@ -132,7 +132,7 @@ impl State {
         self.announce_shift_end(id, &agent);
 
         let config = self.agents.get(&agent).map(|a| &a.config);
-        let schedule = config.and_then(|c| self.schedules.get(c.schedule.as_ref()?));
+        let schedule = config.and_then(|c| self.agent_schedule(c));
         if schedule.is_some_and(|s| s.requeue_on_timeout) {
             self.release_owner(
                 id,
@@ -147,7 +147,7 @@ impl State {
     /// Overtime extends the day.
     pub(super) fn is_day_over(&self, id: &AgentId) -> bool {
         let agent = self.agents.get(id).filter(|a| !a.overtime);
-        let schedule = agent.and_then(|a| self.schedules.get(a.config.schedule.as_ref()?));
+        let schedule = agent.and_then(|a| self.agent_schedule(&a.config));
         schedule.is_some_and(|s| s.handover_ms > 0 && s.day_ended(Millis::MIN, self.meta.now))
     }
 

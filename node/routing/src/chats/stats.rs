@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::ids::*;
 use crate::limits::SERVICE_MINUTES;
+use crate::model::event::HandlingResult;
 use crate::model::service_level::{MINUTE_MS, MinuteStats, StatsEvent};
+use crate::model::tracking::OpenHandling;
 use crate::model::*;
 use crate::state::index::{Deadline, move_deadline};
 use crate::state::{EntityKey, State};
@@ -87,33 +89,23 @@ impl State {
     }
 
     /// Counts the time for which a chat took an agent's slot, and restarts their idle time.
-    pub(crate) fn count_handled(&mut self, id: &ChatId, agent: &AgentId, since: Millis) {
+    pub(crate) fn count_handled(&mut self, handling: &OpenHandling, result: HandlingResult) {
         let now = self.meta.now;
-        let took = now - since;
+        let took = now - handling.since;
 
-        let queue = self.chats[id].queue.clone();
-        self.count_event(&queue, StatsEvent::Handled { took });
-        self.edit_agent(agent, |a| {
+        // A bot that only greets would distort the queue's average handle time.
+        let is_passed_on = matches!(
+            result,
+            HandlingResult::Transferred | HandlingResult::Requeued
+        );
+        if !(handling.agent.bot && is_passed_on) {
+            self.count_event(&handling.queue, StatsEvent::Handled { took });
+        }
+
+        self.edit_agent(&handling.agent.id, |a| {
             a.idle_since = now;
             a.tally.handled += 1;
             a.tally.handle_ms += took.unsigned_abs();
         });
-    }
-
-    /// Counts the first answer to a chat, unless its visitor had left the line.
-    pub(crate) fn count_answered(&mut self, id: &ChatId) {
-        let chat = &self.chats[id];
-        let Some(queue) = self.queues.get(&chat.queue).filter(|_| !chat.left_line) else {
-            return;
-        };
-
-        let waited = self.meta.now - chat.arrived;
-        let event = StatsEvent::Answered {
-            waited,
-            in_target: waited <= Millis::from(queue.service_level_threshold_ms),
-            // A deferral supersedes the estimate given at arrival.
-            estimate_ms: chat.estimate_ms.filter(|_| chat.deferrals == 0),
-        };
-        self.count_event(&chat.queue.clone(), event);
     }
 }

@@ -24,6 +24,20 @@ pub(crate) enum ResolvedTarget {
 }
 
 impl TransferTo {
+    fn queue(&self) -> Option<&QueueId> {
+        match self {
+            Self::Queue(queue) => Some(queue),
+            _ => None,
+        }
+    }
+
+    fn agent(&self) -> Option<&AgentId> {
+        match self {
+            Self::Agent(agent) => Some(agent),
+            _ => None,
+        }
+    }
+
     /// Updates the chat's routing requirements for this target.
     pub(crate) fn apply_to(&self, chat: &mut Chat) {
         chat.region_hold = None;
@@ -146,6 +160,7 @@ impl State {
         let event = self.new_event(EventKind::Transferred, Some(agent), &format!("to {to}"));
         let until = self.meta.now + self.exclusion_period(&self.chats[id]);
         let bot = self.agents.get(agent).is_some_and(|a| a.config.bot);
+        self.emit_transfer(id, to.queue(), to.agent());
         self.reset_to_waiting(id, event, |c| {
             to.apply_to(c);
             c.note = note.to_owned();
@@ -184,6 +199,7 @@ impl State {
         let detail = format!("by {supervisor} to {to}");
         let event = self.new_event(EventKind::Moved, from.as_ref(), &detail);
         let now = self.meta.now;
+        self.emit_transfer(id, to.queue(), to.agent());
         self.reset_to_waiting(id, event, |c| {
             if was_parked {
                 c.begin_wait(now);

@@ -139,6 +139,8 @@ fn describe_change(change: &UndoEntry) -> String {
         ConfigChange::RemoveSchedule(id) => format!("{how} schedule '{id}'"),
         ConfigChange::PutAgent(a) => format!("{how} agent '{}'", a.id),
         ConfigChange::RemoveAgent(id) => format!("{how} agent '{id}'"),
+        ConfigChange::PutRoster(entry) => format!("{how} {}", entry.key()),
+        ConfigChange::RemoveRoster(key) => format!("{how} {key}"),
         ConfigChange::LearnLanguage(l) => format!("{how} language '{}'", l.language),
         ConfigChange::IfVersion(version) => format!("{how} version {version}"),
     }

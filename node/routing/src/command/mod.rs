@@ -15,6 +15,8 @@ use crate::model::hooks::HookRound;
 use crate::model::language::ResolvedLanguage;
 use crate::model::nodes::JoinToken;
 use crate::model::outbox::{AttemptReport, DeliveryId};
+use crate::model::quality::ChatFeedback;
+use crate::model::roster::{RosterEntry, RosterKey};
 use crate::model::*;
 
 /// A committed command with its log index, the leader's timestamp and request metadata.
@@ -50,15 +52,8 @@ pub enum Command {
         /// The chat.
         chat: ChatId,
     },
-    /// The visitor rates a chat that ended, 1..=5, once; text up to `limits::TEXT_BYTES_MAX`.
-    RateChat {
-        /// The chat.
-        chat: ChatId,
-        /// 1 (bad) to 5 (good).
-        rating: u32,
-        /// The visitor's comment; may be empty.
-        comment: String,
-    },
+    /// Adds a survey answer, a follow-up or a review to a chat.
+    RecordFeedback(Box<ChatFeedback>),
     /// The visitor chooses the chat's language.
     ChooseLanguage {
         /// The chat.
@@ -495,7 +490,7 @@ impl Command {
             Self::Configure(_) => "configure",
             Self::StartChat(_) => "start_chat",
             Self::LeaveChat { .. } => "leave_chat",
-            Self::RateChat { .. } => "rate_chat",
+            Self::RecordFeedback(_) => "record_feedback",
             Self::ChooseLanguage { .. } => "choose_language",
             Self::OpenSession { .. } => "open_session",
             Self::LoseSession { .. } => "lose_session",
@@ -603,6 +598,10 @@ pub enum ConfigChange {
     RemoveQueue(QueueId),
     /// Removes an agent without open chats.
     RemoveAgent(AgentId),
+    /// A team, an absence, a saved reply or a desk edit.
+    PutRoster(RosterEntry),
+    /// Removes a team, an absence, a saved reply or a desk edit.
+    RemoveRoster(RosterKey),
 }
 
 /// The parameters of a new chat.

@@ -53,15 +53,7 @@ impl Command {
                 }
                 chats.iter().try_for_each(chat_id)
             }
-            Self::RateChat {
-                chat,
-                rating,
-                comment,
-            } => {
-                chat_id(chat)?;
-                check_range("rating", (*rating).into(), 1, 5)?;
-                check_length("comment", comment, 0, TEXT_BYTES_MAX)
-            }
+            Self::RecordFeedback(new) => new.validate(),
             Self::ChooseLanguage {
                 chat,
                 language,

@@ -78,6 +78,7 @@ impl VisitContext {
         check_length("time_zone", &self.time_zone, 0, ID_BYTES_MAX)?;
         check_length("widget", &self.widget, 0, ID_BYTES_MAX)?;
         check_length("page_url", &self.page_url, 0, PAGE_URL_BYTES_MAX)?;
+        check_length("contact_chat", &self.contact_chat, 0, CHAT_ID_BYTES_MAX)?;
         check_length(
             "previous_chat_id",
             &self.previous_chat,

@@ -8,6 +8,7 @@ use crate::ids::*;
 use crate::limits::*;
 use crate::matching::AgentRank;
 use crate::model::effect::{Answer, Effect, Reject};
+use crate::model::event::OfferResult;
 use crate::model::reason::Candidate;
 use crate::model::timeline::{EventKind, TimelineEvent};
 use crate::model::*;
@@ -60,6 +61,7 @@ impl State {
             c.push_event(event);
         });
         self.meta.totals.offers += agents.len() as u64;
+        self.track_offer(chat);
 
         if auto_accept {
             self.assign_chat(chat, &best.agent, "automatically");
@@ -184,6 +186,12 @@ impl State {
             c.push_event(event);
         });
 
+        let result = match kind {
+            EventKind::Declined => OfferResult::Declined,
+            EventKind::OfferTimedOut => OfferResult::Missed,
+            _ => OfferResult::Withdrawn,
+        };
+        self.end_offer(chat, agent, result);
         self.work.effects.push(Effect::OfferWithdrawn {
             agent: agent.clone(),
             chat: chat.clone(),
@@ -208,11 +216,13 @@ impl State {
             return;
         };
 
-        for agent in to {
+        let assignment = c.assignment;
+        for agent in to.clone() {
+            self.end_offer(chat, &agent, OfferResult::Withdrawn);
             self.work.effects.push(Effect::OfferWithdrawn {
-                agent: agent.clone(),
+                agent,
                 chat: chat.clone(),
-                assignment: c.assignment,
+                assignment,
             });
         }
     }
@@ -320,9 +330,7 @@ impl State {
     fn assign_chat(&mut self, chat: &ChatId, agent: &AgentId, detail: &str) {
         let event = self.new_event(EventKind::Accepted, Some(agent), detail);
         let now = self.meta.now;
-        if self.chats[chat].answered == 0 && self.chats[chat].assist.is_none() {
-            self.count_answered(chat);
-        }
+        self.end_offer(chat, agent, OfferResult::Accepted);
 
         self.edit_chat(chat, |c| {
             c.phase = Phase::Active {
@@ -332,9 +340,7 @@ impl State {
             if c.answered == 0 {
                 c.answered = now;
             }
-            if c.handling_since == 0 {
-                c.handling_since = now;
-            }
+            c.handling_since = now;
             c.leave_line();
             c.push_event(event);
         });

@@ -98,7 +98,7 @@ impl State {
         let Some(id) = schedule else {
             return vec![window];
         };
-        let Some(schedule) = self.schedules.get(id) else {
+        let Some(schedule) = self.find_schedule(id) else {
             return Vec::new();
         };
 

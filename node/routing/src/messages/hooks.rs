@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::Millis;
+use crate::ids::{ChatId, Millis};
+use crate::model::conversation::Person;
 use crate::model::effect::{Answer, Reject};
+use crate::model::event::{Fact, MessageAdded};
 use crate::model::hooks::*;
 use crate::model::validate::{check_range, unknown_object};
 use crate::state::{EntityKey, State};
@@ -17,7 +19,7 @@ impl State {
     /// Starts new hooks at the next event, and forgets removed ones.
     pub(crate) fn update_hook_cursors(&mut self) {
         let mut removed = std::mem::take(&mut self.hook_cursors);
-        let last_event = self.meta.index;
+        let last_event = self.meta.last_event;
 
         for hook in &self.workspace.hooks {
             let cursor = removed.remove(&hook.id).unwrap_or_else(|| HookCursor {
@@ -30,6 +32,29 @@ impl State {
 
         let ids = self.hook_cursors.keys().chain(removed.keys()).cloned();
         self.work.dirty.extend(ids.map(EntityKey::HookCursor));
+    }
+
+    /// Emits the event of a public message, if a hook subscribes to the chat's messages.
+    pub(super) fn emit_message(&mut self, id: &ChatId, number: u32, author: &Person) {
+        let queue = &self.chats[id].queue;
+        let is_wanted = self.workspace.hooks.iter().any(|hook| {
+            hook.events.iter().any(|name| name == MESSAGE_ADDED)
+                && (hook.queues.is_empty() || hook.queues.contains(queue))
+        });
+        if !is_wanted {
+            return;
+        }
+
+        let queue = queue.clone();
+        let fact = Fact::MessageAdded(MessageAdded {
+            number,
+            from_visitor: *author == Person::Visitor,
+            agent: match author {
+                Person::Agent(agent) => Some(self.event_agent(agent)),
+                Person::Visitor | Person::Supervisor(_) => None,
+            },
+        });
+        self.emit(id, &queue, fact);
     }
 
     /// Reserves a hook for one round of calls, if it is ready.
@@ -49,9 +74,14 @@ impl State {
     /// Records a round. Ignores it if a later claim or a replay has replaced its claim.
     pub(crate) fn report_hook_round(&mut self, round: &HookRound) -> Result<Answer, Reject> {
         let now = self.meta.now;
-        let last_event = self.meta.index;
+        let last_event = self.meta.last_event;
         let cursor = self.edit_hook_cursor(&round.hook)?;
-        if cursor.claim == 0 || cursor.claim != round.claim {
+        if cursor.claim == 0 {
+            // A replay has waited for the end of this round.
+            cursor.ready_at = cursor.outage.retry_at();
+            return Ok(Answer::Done);
+        }
+        if cursor.claim != round.claim {
             return Ok(Answer::Done);
         }
 

@@ -105,10 +105,9 @@ impl State {
 
     /// Appends a message and returns its number. A public one updates response times and idle time.
     fn append_message(&mut self, id: &ChatId, list: EntryList, entry: ConversationEntry) -> u32 {
-        let by_visitor = entry
-            .author
-            .as_ref()
-            .is_some_and(|a| a.person == Person::Visitor);
+        let author = entry.author.as_ref().map(|author| author.person.clone());
+        let by_visitor = author == Some(Person::Visitor);
+        let times = self.chats[id].conversation.times;
         let number = self.append_entry(id, list, entry);
 
         let now = self.meta.now;
@@ -124,6 +123,11 @@ impl State {
                 self.restart_idle_time(id);
                 self.mail_unread_answers(id);
             }
+        }
+
+        if let Some(author) = author.filter(|_| list == EntryList::Public) {
+            self.track_message(id, &author, times);
+            self.emit_message(id, number, &author);
         }
         number
     }

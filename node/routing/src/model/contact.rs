@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::ChatId;
+use crate::ids::{ChatId, Millis};
 use crate::limits::{CHAT_ID_BYTES_MAX, LANGUAGE_BYTES_MAX, NAME_BYTES_MAX};
 use crate::model::effect::Reject;
 use crate::model::validate::{CheckResult, check_length, check_range};
@@ -57,6 +57,8 @@ pub struct ContactProfile {
     pub attributes: BTreeMap<String, String>,
     /// Digest of the website's claims that were applied last. Equal claims do not undo an edit.
     pub claims_digest: u64,
+    /// Time at which the contact last got the NPS question; 0 = never.
+    pub nps_asked_at: Millis,
 }
 
 /// A change of some fields of a contact. `None` keeps a field, so concurrent edits combine.

@@ -400,4 +400,6 @@ pub struct VisitContext {
     pub source: u64,
     /// True if the source had several other chats at the start. The core sets it.
     pub crowded: bool,
+    /// The contact's newest chat at the start; empty = none. Only the chat's first event keeps it.
+    pub contact_chat: String,
 }

@@ -14,6 +14,33 @@ pub const HOOK_POLICY: DeliveryPolicy = DestinationKind::Hook.policy();
 /// Maximum size of the reason for a failure.
 pub const HOOK_ERROR_BYTES_MAX: usize = 256;
 
+/// The type of the events that exist only while a hook subscribes to them.
+pub const MESSAGE_ADDED: &str = "message_added";
+/// Selects the `handling_started` event of the first person to own a chat.
+pub const CHAT_ANSWERED: &str = "chat_answered";
+/// Selects the `survey_answered` events with a bad score.
+pub const BAD_RATING: &str = "bad_rating";
+/// The names that a hook may subscribe to: the facts of the API's `Event`, and two selections.
+pub const HOOK_EVENT_NAMES: &[&str] = &[
+    "chat_started",
+    "wait_started",
+    "wait_ended",
+    "offer_ended",
+    "handling_started",
+    "handling_ended",
+    "chat_transferred",
+    "chat_closed",
+    "agent_changed",
+    "survey_answered",
+    "chat_reviewed",
+    "chat_erased",
+    "chat_updated",
+    "rating_followed_up",
+    MESSAGE_ADDED,
+    CHAT_ANSWERED,
+    BAD_RATING,
+];
+
 /// The progress of one hook.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HookCursor {

@@ -10,14 +10,18 @@ pub mod contact;
 pub mod conversation;
 pub mod effect;
 pub mod eligibility;
+pub mod event;
 pub mod hooks;
 pub mod language;
 pub mod nodes;
 pub mod outbox;
+pub mod quality;
 pub mod reason;
 pub mod retention;
+pub mod roster;
 pub mod service_level;
 pub mod timeline;
+pub mod tracking;
 pub(crate) mod validate;
 
 use crate::ids::*;

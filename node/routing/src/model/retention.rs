@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use crate::ids::{Millis, QueueId};
 use crate::limits::DAY_MS;
+use crate::model::Workspace;
 
 /// The log and the replay data keep nothing older than this.
 pub const LOG_DAYS: i64 = 7;
@@ -13,6 +14,8 @@ pub const BACKUP_DAYS: i64 = 30;
 /// One run moves the cut-offs of queues by at most this many days of time. A time that is far
 /// ahead thus cannot delete all chats.
 pub const EXPIRY_STEP_DAYS: i64 = 7;
+/// Events are kept for this many days, unless the workspace sets another number.
+pub const EVENT_DAYS: i64 = 400;
 /// Maximum chats per erasure command. Its audit record names them all.
 pub const ERASED_CHATS_MAX: usize = 100;
 
@@ -41,6 +44,10 @@ pub struct ArchivePlan {
     pub log_days: BTreeMap<i64, u64>,
     /// Number of chats ever erased.
     pub erased_chats: u64,
+    /// Events through this number are packed.
+    pub last_event: u64,
+    /// Events that were packed on an earlier day are deleted.
+    pub first_event_day: i64,
 }
 
 /// The retention of one queue.
@@ -50,6 +57,16 @@ pub struct QueueRetention {
     pub days: u32,
     /// Chats closed on an earlier day are deleted.
     pub first_day: i64,
+}
+
+impl Workspace {
+    /// Returns the number of days for which events are kept.
+    pub fn event_days(&self) -> i64 {
+        match self.event_retention_days {
+            0 => EVENT_DAYS,
+            days => days.into(),
+        }
+    }
 }
 
 impl QueueRetention {

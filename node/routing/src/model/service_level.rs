@@ -21,19 +21,19 @@ pub struct QueueStats {
 pub struct MinuteStats {
     /// Minutes since 1970.
     pub minute: i64,
-    /// Chats started.
+    /// Waits that started, except those that a bot ended.
     pub received: u32,
-    /// Chats answered for the first time.
+    /// Waits that a person answered.
     pub answered: u32,
-    /// Chats answered within the service level threshold.
+    /// Waits answered within the service level threshold.
     pub in_target: u32,
-    /// Chats whose visitor left before an answer.
+    /// Waits whose visitor left.
     pub abandoned: u32,
     /// Total wait of answered chats, in ms.
     pub wait_ms: u64,
-    /// Chats handled to completion.
+    /// Handlings that ended.
     pub handled: u32,
-    /// Total time of handled chats from answer to end of wrap-up, in ms.
+    /// Their total time from acceptance to release, in ms.
     pub handle_ms: u64,
     /// Answered chats that had an estimated wait.
     pub estimated: u32,
@@ -47,15 +47,19 @@ pub(crate) const MINUTE_MS: Millis = 60_000;
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum StatsEvent {
     Received,
+    /// A bot took a chat that was received at `since`, so it was no wait for a person.
+    TakenByBot {
+        since: Millis,
+    },
     Abandoned,
-    /// The first answer.
+    /// A person's answer.
     Answered {
         waited: Millis,
         in_target: bool,
         /// The wait that was estimated at arrival, if it still applied.
         estimate_ms: Option<u32>,
     },
-    /// The end of wrap-up, `took` ms after the answer.
+    /// An agent's release of a chat, `took` ms after their acceptance.
     Handled {
         took: Millis,
     },
@@ -91,6 +95,14 @@ impl Statistics {
     pub(crate) fn record(&mut self, queue: &QueueId, event: StatsEvent, now: Millis) {
         let stats = self.by_queue.entry(queue.clone()).or_default();
         stats.slide(now);
+
+        if let StatsEvent::TakenByBot { since } = event {
+            let minute = since.div_euclid(MINUTE_MS);
+            if let Some(received) = stats.minutes.iter_mut().find(|m| m.minute == minute) {
+                received.record(event);
+            }
+            return;
+        }
 
         let minute = now.div_euclid(MINUTE_MS);
         let current = stats.minutes.pop_if(|last| last.minute == minute);
@@ -172,6 +184,7 @@ impl MinuteStats {
     fn record(&mut self, event: StatsEvent) {
         match event {
             StatsEvent::Received => self.received += 1,
+            StatsEvent::TakenByBot { .. } => self.received = self.received.saturating_sub(1),
             StatsEvent::Abandoned => self.abandoned += 1,
             StatsEvent::Answered {
                 waited,

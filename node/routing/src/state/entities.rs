@@ -11,13 +11,17 @@ use crate::model::audit::AuditChain;
 use crate::model::block::VisitorBlock;
 use crate::model::contact::{ContactDetails, ContactProfile};
 use crate::model::conversation::{Conversation, VisitContext};
+use crate::model::event::AgentStatus;
 use crate::model::hooks::HookCursor;
 use crate::model::language::{ChatLanguage, ResolvedLanguage};
 use crate::model::nodes::{Drains, JoinTokens, LeadershipPin, NodeUrls};
 use crate::model::outbox::{Delivery, DeliveryId, OutboxControl};
+use crate::model::quality::QualityRecord;
 use crate::model::retention::ArchivePlan;
+use crate::model::roster::{RosterEntry, RosterKey};
 use crate::model::service_level::QueueStats;
 use crate::model::timeline::TimelineEvent;
+use crate::model::tracking::ChatTracking;
 use crate::model::*;
 use crate::state::requests::CachedRequest;
 
@@ -54,6 +58,8 @@ pub struct Meta {
     pub totals: Totals,
     /// The cut-offs for packing and deleting old data.
     pub archive: ArchivePlan,
+    /// Number of the newest event; 0 = none.
+    pub last_event: u64,
     /// The switches of the outbox.
     pub outbox: OutboxControl,
 }
@@ -76,6 +82,7 @@ impl Default for Meta {
             join_tokens: JoinTokens::default(),
             totals: Totals::default(),
             archive: ArchivePlan::default(),
+            last_event: 0,
             outbox: OutboxControl::default(),
         }
     }
@@ -143,6 +150,8 @@ pub struct AgentState {
     pub stopped_at: Millis,
     /// True if they were reminded that a break is due.
     pub break_due: bool,
+    /// The status in their last event; `None` = offline.
+    pub reported: Option<AgentStatus>,
 }
 
 impl AgentState {
@@ -168,6 +177,7 @@ impl AgentState {
             working_since: 0,
             stopped_at: 0,
             break_due: false,
+            reported: None,
         }
     }
 }
@@ -183,9 +193,9 @@ pub struct AgentCounters {
     pub declined: u64,
     /// Offers that timed out.
     pub missed: u64,
-    /// Chats handled to completion.
+    /// Chats released, whether ended or passed on.
     pub handled: u64,
-    /// Time from their acceptance to the end of wrap-up, in ms.
+    /// Time from their acceptance to their release, including wrap-up, in ms.
     pub handle_ms: u64,
 }
 
@@ -284,7 +294,7 @@ pub struct Chat {
     pub transferred_by: Option<(AgentId, Millis)>,
     /// When the staff first took it; 0 = not yet.
     pub answered: Millis,
-    /// Start of the current handling time; 0 = none. Days without an agent are not handling time.
+    /// Time at which the current or last owner took the chat; 0 = none.
     pub handling_since: Millis,
     /// The agent who accepted it last.
     pub answered_by: Option<AgentId>,
@@ -292,16 +302,20 @@ pub struct Chat {
     pub ended_by: Option<Party>,
     /// When it closed; 0 = open.
     pub closed: Millis,
-    /// The visitor's rating, 1..=5; 0 = none.
+    /// The visitor's CSAT score, 1..=5; 0 = none.
     pub rating: u32,
-    /// The visitor's rating comment.
+    /// The visitor's comment in the survey.
     pub comment: String,
+    /// The survey and the reviews.
+    pub quality: Box<QualityRecord>,
     /// Information from the visitor's page.
     pub visit: Box<VisitContext>,
     /// The state of the conversation; empty for an assist.
     pub conversation: Conversation,
     /// The timeline.
     pub events: Vec<TimelineEvent>,
+    /// The open wait and handling, for the event stream.
+    pub tracking: ChatTracking,
     /// Log index of the last command that changed it.
     pub index: u64,
 }
@@ -328,6 +342,8 @@ pub enum EntityKey {
     Schedule(ScheduleId),
     /// [`Queue`].
     Queue(QueueId),
+    /// [`RosterEntry`].
+    Roster(RosterKey),
     /// [`AgentState`].
     Agent(AgentId),
     /// [`Chat`].
@@ -373,6 +389,8 @@ pub enum Entity {
     Schedule(Schedule),
     /// See [`EntityKey::Queue`].
     Queue(Queue),
+    /// See [`EntityKey::Roster`].
+    Roster(RosterEntry),
     /// See [`EntityKey::Agent`].
     Agent(Arc<AgentState>),
     /// See [`EntityKey::Chat`].

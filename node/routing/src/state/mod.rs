@@ -15,9 +15,11 @@ use crate::model::audit::AuditEntry;
 use crate::model::block::VisitorBlock;
 use crate::model::conversation::{EntryRow, StaffResponse};
 use crate::model::effect::Effect;
+use crate::model::event::Event;
 use crate::model::hooks::HookCursor;
 use crate::model::language::ResolvedLanguage;
 use crate::model::outbox::Outbox;
+use crate::model::roster::Roster;
 use crate::model::service_level::Statistics;
 use crate::model::*;
 use crate::state::index::{AgentGroupId, ChatGroupId, Index};
@@ -34,6 +36,7 @@ pub struct State {
     pub(crate) regions: BTreeMap<RegionId, Region>,
     pub(crate) schedules: BTreeMap<ScheduleId, Schedule>,
     pub(crate) queues: BTreeMap<QueueId, Queue>,
+    pub(crate) roster: Roster,
     // Large values live outside the map: nearly half of a B-tree is slack, and removals move
     // neighbours. `Arc` also lets storage and subscribers use them without a copy.
     pub(crate) agents: BTreeMap<AgentId, Arc<AgentState>>,
@@ -62,6 +65,7 @@ pub(crate) struct PendingWork {
     pub(crate) dirty: Vec<EntityKey>,
     pub(crate) history: BTreeMap<ChatId, Arc<Chat>>,
     pub(crate) entries: Vec<EntryRow>,
+    pub(crate) events: Vec<Event>,
     pub(crate) response: Option<StaffResponse>,
     pub(crate) configured: bool,
     pub(crate) version: Option<ConfigVersion>,
@@ -108,6 +112,7 @@ impl State {
                 Entity::Region(region) => drop(state.regions.insert(region.id.clone(), region)),
                 Entity::Schedule(s) => drop(state.schedules.insert(s.id.clone(), s)),
                 Entity::Queue(queue) => drop(state.queues.insert(queue.id.clone(), queue)),
+                Entity::Roster(entry) => state.roster.insert(entry),
                 Entity::Agent(a) => drop(state.agents.insert(a.config.id.clone(), a)),
                 Entity::Chat(chat) => drop(state.chats.insert(chat.id.clone(), chat)),
                 Entity::Visitor(visitor, last) => drop(state.visitors.insert(visitor, last)),
@@ -145,6 +150,7 @@ impl State {
             EntityKey::Region(id) => Entity::Region(self.regions.get(id)?.clone()),
             EntityKey::Schedule(id) => Entity::Schedule(self.schedules.get(id)?.clone()),
             EntityKey::Queue(id) => Entity::Queue(self.queues.get(id)?.clone()),
+            EntityKey::Roster(key) => Entity::Roster(self.roster.get(key)?),
             EntityKey::Agent(id) => Entity::Agent(self.agents.get(id)?.clone()),
             EntityKey::Chat(id) => Entity::Chat(self.chats.get(id)?.clone()),
             EntityKey::Visitor(v) => Entity::Visitor(v.clone(), self.visitors.get(v)?.clone()),
@@ -184,6 +190,7 @@ impl State {
         keys.extend(self.regions.keys().cloned().map(EntityKey::Region));
         keys.extend(self.schedules.keys().cloned().map(EntityKey::Schedule));
         keys.extend(self.queues.keys().cloned().map(EntityKey::Queue));
+        keys.extend(self.roster.keys().map(EntityKey::Roster));
         keys.extend(self.agents.keys().cloned().map(EntityKey::Agent));
         keys.extend(self.chats.keys().cloned().map(EntityKey::Chat));
         keys.extend(self.visitors.keys().cloned().map(EntityKey::Visitor));
@@ -248,6 +255,10 @@ impl State {
     pub fn queues(&self) -> &BTreeMap<QueueId, Queue> {
         &self.queues
     }
+    /// Returns the teams, absences and saved replies.
+    pub fn roster(&self) -> &Roster {
+        &self.roster
+    }
     /// Agents by id.
     pub fn agents(&self) -> &BTreeMap<AgentId, Arc<AgentState>> {
         &self.agents
@@ -289,13 +300,12 @@ impl State {
         let ids = self.index.parked.get(agent).into_iter().flatten();
         ids.filter_map(|id| self.chat(id).ok())
     }
-    /// Returns true if the agent is on shift or has no schedule.
+    /// Returns true if the agent is on shift or has no schedule, and is not absent.
     pub fn on_shift(&self, agent: &AgentState) -> bool {
-        agent
-            .config
-            .schedule
-            .as_ref()
-            .is_none_or(|s| self.schedule_open(s))
+        match self.agent_schedule(&agent.config) {
+            Some(schedule) => schedule.contains(self.meta.now),
+            None => agent.config.schedule.is_none(),
+        }
     }
     /// Returns true if the agent is on shift or working overtime.
     pub fn is_working(&self, agent: &AgentState) -> bool {
@@ -304,8 +314,7 @@ impl State {
     /// Returns true if the agent would get offers when available. They must be on overtime, or on
     /// shift before the offer cutoff. Their region must not be closed.
     pub fn takes_chats(&self, agent: &AgentState) -> bool {
-        let schedule = agent.config.schedule.as_ref();
-        let schedule = schedule.and_then(|s| self.schedules.get(s));
+        let schedule = self.agent_schedule(&agent.config);
         let last = schedule.is_some_and(|s| s.past_offer_cutoff(self.meta.now));
         let due = agent.overtime || (self.on_shift(agent) && !last);
         due && !self.is_region_closed(&agent.config.region)

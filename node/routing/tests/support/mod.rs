@@ -1,10 +1,13 @@
 //! A small command language that drives the routing core. See `testdata/*.txt`.
 
 mod contacts;
+mod events;
+mod hooks;
 mod languages;
 mod messages;
 mod objects;
 mod outbox;
+mod quality;
 mod waiting;
 
 use std::collections::BTreeMap;
@@ -16,6 +19,7 @@ use meridian_routing::invariants::EntryChecker;
 use meridian_routing::model::access::Digest;
 use meridian_routing::model::conversation::{ConversationEntry, EntryList};
 use meridian_routing::model::effect::*;
+use meridian_routing::model::event::Event;
 use meridian_routing::model::nodes::JoinToken;
 use meridian_routing::model::*;
 use meridian_routing::state::State;
@@ -32,6 +36,8 @@ pub struct Play {
     log: Vec<StampedCommand>,
     rows: BTreeMap<(ChatId, EntryList, u32), ConversationEntry>,
     entry_checker: EntryChecker,
+    /// The events since the last `events` line.
+    unread_events: Vec<Event>,
     /// Transforms each command before it is applied, for example by an encoding round trip.
     pub codec: Option<fn(StampedCommand) -> StampedCommand>,
     /// Called with every outcome.
@@ -84,7 +90,10 @@ impl Play {
             command,
         };
         let stamped = self.codec.map_or(stamped.clone(), |codec| codec(stamped));
+        let position = events::StreamPosition::from_state(&self.state);
         let outcome = self.state.apply(&stamped);
+        position.assert_continued(&outcome.events, &self.state);
+        self.unread_events.extend_from_slice(&outcome.events);
         self.store_rows(&stamped.command, &outcome);
         self.log.push(stamped);
         if let Some(observer) = self.observer {
@@ -130,6 +139,10 @@ impl Play {
                 return Vec::new();
             }
             "show" => return self.format_state(),
+            "events" => {
+                let unread = std::mem::take(&mut self.unread_events);
+                return unread.iter().map(events::format_event).collect();
+            }
             "service" => return self.service(args.word(1)),
             "why" => return self.why(args.word(1)),
             "whatif" => return self.what_if(args.word(1), args.words.contains(&"overtime")),
@@ -169,6 +182,7 @@ impl Play {
             "region" => parse_region(&args),
             "queue" => parse_queue(&args),
             "agent" => parse_agent(&args),
+            "absence" => parse_absence(&args),
             "remove" => {
                 let id = args.word(2);
                 let mut changes = vec![match args.word(1) {
@@ -176,6 +190,7 @@ impl Play {
                     "schedule" => ConfigChange::RemoveSchedule(id.into()),
                     "queue" => ConfigChange::RemoveQueue(id.into()),
                     "agent" => ConfigChange::RemoveAgent(id.into()),
+                    "absence" => ConfigChange::RemoveRoster(roster::RosterKind::Absence.key(id)),
                     kind => panic!("remove {kind}?"),
                 }];
                 if args.named.contains_key("version") {
@@ -224,6 +239,8 @@ impl Play {
             },
             "smtp" | "deliveries" | "claim" | "report" => self.parse_outbox_command(&args),
             "delivery" => return self.format_answer_delivery(&args.word(1).into()),
+            "hook" => self.parse_hook_command(&args),
+            "hooks" => return self.format_hooks(),
             "outbox" => return self.format_outbox(),
             "unsay" => self.parse_removal(&args),
             "read" => self.parse_read_mark(&args),
@@ -247,11 +264,8 @@ impl Play {
                 language: args.word(2).into(),
                 resolved: resolve_language(args.word(2)),
             },
-            "rate" => Command::RateChat {
-                chat: args.word(1).into(),
-                rating: args.word(2).parse().expect("rating"),
-                comment: String::new(),
-            },
+            "rate" | "followup" | "review" => self.parse_feedback(&args),
+            "quality" => return self.format_quality(args.word(1)),
             "accept" | "decline" => {
                 let (agent, epoch) = self.epoch(&args);
                 let chat: ChatId = args.word(2).into();

@@ -220,10 +220,12 @@ pub fn parse_workspace(args: &Args<'_>) -> Command {
         email_unread_after_ms: args.ms("email_unread", Workspace::default().email_unread_after_ms),
         break_after_ms: args.ms("break_after", 0),
         min_break_ms: args.ms("min_break", 0),
+        scorecard: super::quality::parse_scorecard(args),
+        review_sample_size: 3,
+        event_retention_days: 0,
         hooks: Vec::new(),
         lookups: Vec::new(),
         widgets: Vec::new(),
-        saved_replies: Vec::new(),
         tags: Vec::new(),
     }));
     Command::Configure(changes)
@@ -295,6 +297,7 @@ pub fn parse_queue(args: &Args<'_>) -> Command {
         pending_timeout_ms: args.ms("pending_timeout", 604_800_000),
         backlog_target_ms: args.ms("backlog_target", 14_400_000),
         keep_card_numbers: false,
+        survey: super::quality::parse_queue_survey(args),
         supervisors: Vec::new(),
         wrap_up_ms: args.ms("wrap", 0),
         max_wait_ms: args.ms("max_wait", 900_000),
@@ -313,6 +316,18 @@ pub fn parse_queue(args: &Args<'_>) -> Command {
         retention_days: number("retention", 0),
         languages: args.list("promises").into_iter().map(Into::into).collect(),
     })])
+}
+
+/// Parses `absence ID AGENT FROM TO`.
+pub fn parse_absence(args: &Args<'_>) -> Command {
+    let absence = roster::RosterEntry::Absence(Absence {
+        id: args.word(1).into(),
+        agent: args.word(2).into(),
+        starts_at: millis(args.word(3)),
+        ends_at: millis(args.word(4)),
+        note: String::new(),
+    });
+    Command::Configure(vec![ConfigChange::PutRoster(absence)])
 }
 
 pub fn parse_agent(args: &Args<'_>) -> Command {

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use meridian_proto::livechat::v1::StaffMember;
+use meridian_reporting::QueueScope;
 use meridian_routing::command::Command;
 use meridian_routing::ids::{AgentId, ChatId};
+use meridian_routing::limits::AUDIT_BYTES_MAX;
 use meridian_routing::model::conversation::{EntryList, Participant, Person};
 use meridian_routing::model::timeline::EventKind;
 use meridian_routing::state::{Chat, State};
@@ -37,6 +39,49 @@ impl Principal {
         let listed = state.queues().get(&queue.into()).map(|q| &q.supervisors);
         self.covers_queue(queue)
             && listed.is_some_and(|names| names.is_empty() || names.iter().any(|n| n == name))
+    }
+
+    /// Returns the queues whose past the principal may see.
+    pub fn queue_scope(&self, state: &State) -> QueueScope {
+        let is_supervisor = self.role == AccessRole::Supervisor;
+        if self.role == AccessRole::Operator || !is_supervisor && self.queues.is_empty() {
+            return QueueScope::All;
+        }
+
+        let name = self.audit_name(String::new());
+        let mut queues: Vec<_> = state.queues().keys().map(ToString::to_string).collect();
+        queues.retain(|queue| {
+            self.covers_queue(queue)
+                && (!is_supervisor || self.supervises_queue(state, &name, queue))
+        });
+        QueueScope::Only(queues)
+    }
+
+    /// Audits that the principal reads excerpts of chats.
+    ///
+    /// # Errors
+    /// A record cannot be written. The excerpts must then not be shown.
+    pub async fn audit_excerpts(&self, driver: &Driver, chats: &[&str]) -> Result<(), Status> {
+        // An unauthenticated caller has no name for the audit record.
+        if self.name.is_empty() {
+            return Ok(());
+        }
+
+        let mut actions: Vec<String> = Vec::new();
+        for chat in chats {
+            let addition = format!(", '{chat}'");
+            match actions.last_mut() {
+                Some(last) if last.len() + addition.len() <= AUDIT_BYTES_MAX => *last += &addition,
+                _ => actions.push(format!("read excerpts of chats '{chat}'")),
+            }
+        }
+
+        let actor = format!("{}:{}", self.role.as_str(), self.audit_name(String::new()));
+        let records = actions
+            .into_iter()
+            .map(|action| record_action(driver, actor.clone(), action, ""));
+        futures::future::try_join_all(records).await?;
+        Ok(())
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use crate::base::credentials::AccessRole;
 use crate::base::credentials::AccessRole::*;
-use crate::base::protocol::{ATTACHMENTS_PATH, EMAIL_PATH, TRANSCRIPT_PATH};
+use crate::base::protocol::{ATTACHMENTS_PATH, EMAIL_PATH, SURVEY_PATH, TRANSCRIPT_PATH};
 
 /// The methods of a service, each with its allowed roles. Operators may call every method.
 type Methods = &'static [(&'static str, &'static [AccessRole])];
@@ -112,6 +112,21 @@ const SERVICES: &[(&str, Methods)] = &[
         ],
     ),
     (
+        "livechat.v1.RosterService",
+        &[("GetRoster", SUPERVISORS), ("EditRoster", SUPERVISORS)],
+    ),
+    (
+        "livechat.v1.QualityService",
+        &[
+            ("GetChatQuality", SUPERVISORS),
+            ("ListLowRatings", SUPERVISORS),
+            ("FollowUpRating", SUPERVISORS),
+            ("ReviewChat", SUPERVISORS),
+            ("ListReviews", AGENTS),
+            ("ListReviewSample", SUPERVISORS),
+        ],
+    ),
+    (
         "livechat.v1.PageService",
         &[
             ("WhoAmI", STAFF_AND_WALLBOARDS),
@@ -147,6 +162,16 @@ const SERVICES: &[(&str, Methods)] = &[
             ("Backup", OPERATORS_ONLY),
             ("ReadBackupPart", OPERATORS_ONLY),
             ("SetLogFilter", OPERATORS_ONLY),
+        ],
+    ),
+    (
+        "livechat.v1.HookService",
+        &[
+            ("ListHooks", OPERATORS_ONLY),
+            ("TestHook", OPERATORS_ONLY),
+            ("ListHookDeliveries", OPERATORS_ONLY),
+            ("ReplayHook", OPERATORS_ONLY),
+            ("LookUpCustomer", AGENTS),
         ],
     ),
     (
@@ -237,8 +262,8 @@ impl AccessRules {
         if path == EMAIL_PATH {
             return Some(AccessRule::Roles(VISITORS));
         }
-        // A transcript link carries its own signature.
-        if service == HEALTH || path == TRANSCRIPT_PATH {
+        // Transcript and survey links carry their own signature.
+        if service == HEALTH || matches!(path, TRANSCRIPT_PATH | SURVEY_PATH) {
             return Some(AccessRule::Open);
         }
         if REFLECTION.contains(&service) {

@@ -1,4 +1,4 @@
-//! Checks the outbox, the mail server and the secrets.
+//! Checks the outbox, the mail server, the hooks and the secrets.
 
 use std::collections::BTreeMap;
 
@@ -15,11 +15,13 @@ const LATE_MS: Millis = 15 * 60_000;
 /// A delivery with this many attempts is failing.
 const FAILING_ATTEMPTS: u32 = 3;
 
-/// The facts about a node's mail server and secrets.
+/// The facts about a node's mail server, hooks and secrets.
 #[derive(Clone, Debug, Default)]
 pub struct DeliveryFacts {
     /// The failure of a session with the SMTP server, if any.
     pub(crate) smtp_failure: Option<SmtpFailure>,
+    /// The hooks and lookups that the node cannot call, each with the reason.
+    pub(crate) unreachable_hooks: Vec<String>,
     /// The reasons that secrets cannot be read.
     pub(crate) secret_problems: Vec<String>,
     /// A keyed digest of each secret, by name.
@@ -28,6 +30,7 @@ pub struct DeliveryFacts {
 
 pub(super) fn check_deliveries(state: &State, facts: &NodeFacts, found: &mut Vec<Finding>) {
     check_outbox(state, found);
+    check_hooks(state, found);
 
     let node = vec![facts.node_id.to_string()];
     if let Some(failure) = &facts.deliveries.smtp_failure {
@@ -43,6 +46,12 @@ pub(super) fn check_deliveries(state: &State, facts: &NodeFacts, found: &mut Vec
             &what,
             failure.fix(),
         );
+    }
+    for problem in &facts.deliveries.unreachable_hooks {
+        let what = format!("it cannot call {problem}");
+        let fix =
+            "every node must reach the receiver and have its secrets; see docs/guides/webhooks.md";
+        add_findings(found, (Severity::Warning, "node"), node.clone(), &what, fix);
     }
     for problem in &facts.deliveries.secret_problems {
         let what = format!("it cannot read a secret: {problem}");
@@ -75,7 +84,7 @@ fn check_outbox(state: &State, found: &mut Vec<Finding>) {
     if state.meta().outbox.paused {
         report(
             Severity::Warning,
-            "deliveries are paused, by an operator or a restore: no email is sent",
+            "deliveries are paused, by an operator or a restore: no email or event is sent",
             "run `meridian deliveries resume`, unless this cluster is a copy of one that still runs",
         );
     } else if deliveries.any(|delivery| is_failing(delivery, now)) {
@@ -91,6 +100,25 @@ fn check_outbox(state: &State, found: &mut Vec<Finding>) {
             "it is full: new answers are marked as failed and not mailed",
             "see docs/operate/runbooks/email-stuck.md",
         );
+    }
+}
+
+/// Reports hooks that fail or have skipped events.
+fn check_hooks(state: &State, found: &mut Vec<Finding>) {
+    for (id, cursor) in state.hook_cursors() {
+        let kind = (Severity::Warning, "hook");
+        let failure = cursor.find_failure();
+        if let Some(streak) = failure.filter(|streak| streak.count >= FAILING_ATTEMPTS) {
+            let what = format!("its events fail: {}", streak.error);
+            let fix = format!("run `meridian hooks deliveries {id}`, and repair the receiver");
+            add_findings(found, kind, vec![id.clone()], &what, &fix);
+        }
+        if !cursor.skipped.is_empty() {
+            let what = "it skipped events that failed for three days";
+            let fix =
+                format!("repair the receiver, and run `meridian hooks replay {id} --skipped`");
+            add_findings(found, kind, vec![id.clone()], what, &fix);
+        }
     }
 }
 

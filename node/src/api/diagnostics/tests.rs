@@ -39,6 +39,7 @@ impl DiagnosticsFixture {
                 slow_syncs: SLOW_SYNCS_MAX,
                 archived_index: 0,
                 archive_damage: DamageReport::default(),
+                store: StoreHealth::default(),
                 replay_check: replay_result(Some(true), None),
                 times: TimeFacts::default(),
                 files: FileFacts::default(),
@@ -579,6 +580,19 @@ fn reports_an_overdue_archive_run() {
     world.assert_one_finding(Severity::Warning, "node 1", "archive run");
     world.facts.archived_index = world.state.meta().archive.index;
     assert_eq!(world.findings(), []);
+}
+
+#[test]
+fn reports_a_store_that_lags_or_fails() {
+    let mut world = DiagnosticsFixture::new();
+    world.facts.store.percent = 40;
+    world.facts.store.lag = Duration::from_secs(60);
+    assert_eq!(world.findings(), []);
+
+    world.facts.store.lag = Duration::from_secs(61);
+    world.assert_one_finding(Severity::Notice, "node 1", "40 % done");
+    world.facts.store.failure = Some("the disk is full".to_owned());
+    world.assert_one_finding(Severity::Warning, "node 1", "the disk is full");
 }
 
 /// Starts `count` chats from one source, a millisecond apart.

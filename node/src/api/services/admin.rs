@@ -12,6 +12,7 @@ use meridian_routing::command::Command;
 use meridian_routing::ids::{NodeId, QueueId, RegionId};
 use meridian_routing::limits;
 use meridian_routing::model::CloseTarget;
+use meridian_routing::model::effect::Reject;
 use meridian_routing::state::State;
 use meridian_runtime::blocking::{block_in_place, spawn_blocking};
 use parking_lot::Mutex;
@@ -36,18 +37,22 @@ use crate::base::logging::{self, LogError};
 use crate::base::status::{
     StatusReason, conflict, invalid, not_found, reject_status, status_with_reason,
 };
+use crate::engine::convert::command::RequestKey;
 use crate::engine::convert::time_fields::{read_duration, read_timestamp, require_timestamp};
 use crate::engine::convert::{api, view};
 use crate::engine::driver::{Driver, WriteError, WriteOrigin};
 use crate::engine::history::HistoryReader;
 use crate::engine::membership;
 use crate::engine::prepare::prepare_command;
+use crate::features::reporting::Reporting;
 use crate::ops::replay::{ReplayPoint, check_replay};
 
 /// Maximum size of an unpaginated configuration: the message limit minus the envelope.
 const UNPAGED_BYTES_MAX: usize = crate::base::protocol::ADMIN_BYTES_MAX - 1_024;
 /// Maximum number of changes listed per configuration version.
 const VERSION_OBJECTS_MAX: u32 = 100;
+/// Maximum number of times that an `Apply` without `if_version` is planned.
+const APPLY_ATTEMPTS_MAX: usize = 32;
 /// Default duration of a log filter override.
 const LOG_FILTER_TTL: Duration = Duration::from_secs(15 * 60);
 /// Maximum length of a log filter in the audit log.
@@ -68,6 +73,7 @@ pub struct AdminHandler {
     /// Allows one diagnostics run at a time, because each copies the whole state.
     diagnostics_lock: Arc<tokio::sync::Mutex<()>>,
     backups: BackupHandler,
+    reporting: Arc<Reporting>,
 }
 
 impl AdminHandler {
@@ -79,7 +85,7 @@ impl AdminHandler {
         dial: Arc<PeerDialer>,
         files: Arc<FileHandler>,
         deliveries: Arc<DeliveryHandler>,
-        backups: BackupHandler,
+        (backups, reporting): (BackupHandler, Arc<Reporting>),
     ) -> Self {
         Self {
             driver,
@@ -90,6 +96,7 @@ impl AdminHandler {
             deliveries,
             cached_configuration: Mutex::new(None),
             backups,
+            reporting,
             diagnostics_lock: Arc::default(),
         }
     }
@@ -120,6 +127,84 @@ impl AdminHandler {
         let then = Arc::new(then);
         *self.cached_configuration.lock() = Some(then.clone());
         Ok(then)
+    }
+
+    /// Plans and writes an `Apply`. Returns `None` if the configuration changed in between.
+    async fn try_apply(
+        &self,
+        request: &ApplyRequest,
+        id: &RequestKey,
+        actor: &str,
+        origin: WriteOrigin,
+    ) -> Result<Option<ApplyResponse>, Status> {
+        self.driver.wait_linearizable().await?;
+        let now = self.driver.now();
+        let mut plan = {
+            let state = self.driver.state();
+            if let Some(done) = state
+                .requests()
+                .find(actor, &id.id)
+                .filter(|_| !request.dry_run)
+            {
+                done.check_repeat(&id.digest)
+                    .map_err(|r| reject_status(&r))?;
+                return Ok(Some(ApplyResponse {
+                    log_index: done.index,
+                    already_applied: true,
+                    version: state.meta().version,
+                    ..Default::default()
+                }));
+            }
+            let mut plan = ApplyPlan::from_request(&state, request, now)?;
+            plan.check_desk_edits(&state, request, now)?;
+            plan
+        };
+        if plan.has_changes {
+            plan.check_size()?;
+            let archive = self.driver.state().meta().archive.clone();
+            let is_confirmed = request.delete_chats || request.dry_run;
+            plan.check_deletions(&self.history, &archive, now, is_confirmed)
+                .await?;
+        }
+        if request.dry_run || !plan.has_changes {
+            return Ok(Some(ApplyResponse {
+                changes: plan.diff,
+                version: self.driver.state().meta().version,
+                ..Default::default()
+            }));
+        }
+        let command = prepare_command(self.driver.replica(), Command::Configure(plan.changes));
+        let written = match self
+            .driver
+            .write(id.clone(), actor.to_owned(), origin, command)
+            .await
+        {
+            Err(WriteError::Rejected(Reject::Conflict(_))) if request.if_version.is_none() => {
+                return Ok(None);
+            }
+            written => written?,
+        };
+        // The same request may have been in flight twice. Only the first takes effect.
+        let first = self
+            .driver
+            .state()
+            .requests()
+            .find(actor, &id.id)
+            .map(|r| r.index);
+        if let Some(first) = first.filter(|first| *first != written.index) {
+            return Ok(Some(ApplyResponse {
+                log_index: first,
+                already_applied: true,
+                version: self.driver.state().meta().version,
+                ..Default::default()
+            }));
+        }
+        Ok(Some(ApplyResponse {
+            changes: plan.diff,
+            log_index: written.index,
+            version: self.driver.state().meta().version,
+            ..Default::default()
+        }))
     }
 
     /// Returns the Raft status after a linearizable read, because membership changes also go
@@ -206,66 +291,17 @@ impl AdminService for AdminHandler {
         let request = request.into_inner();
         let id = request_key(&request.request_id, &request)?;
         let actor = audit_actor(&principal, request.actor.clone())?;
-        self.driver.wait_linearizable().await?;
-        let now = self.driver.now();
-        let mut plan = {
-            let state = self.driver.state();
-            if let Some(done) = state
-                .requests()
-                .find(&actor, &id.id)
-                .filter(|_| !request.dry_run)
-            {
-                done.check_repeat(&id.digest)
-                    .map_err(|r| reject_status(&r))?;
-                return Ok(Response::new(ApplyResponse {
-                    log_index: done.index,
-                    already_applied: true,
-                    version: state.meta().version,
-                    ..Default::default()
-                }));
+
+        // A plan holds for one version. Plan again if another change came first.
+        for _ in 0..APPLY_ATTEMPTS_MAX {
+            let attempt = self.try_apply(&request, &id, &actor, origin.clone());
+            if let Some(response) = attempt.await? {
+                return Ok(Response::new(response));
             }
-            ApplyPlan::from_request(&state, &request, now)?
-        };
-        if plan.has_changes {
-            plan.check_size()?;
-            let archive = self.driver.state().meta().archive.clone();
-            let is_confirmed = request.delete_chats || request.dry_run;
-            plan.check_deletions(&self.history, &archive, now, is_confirmed)
-                .await?;
         }
-        if request.dry_run || !plan.has_changes {
-            return Ok(Response::new(ApplyResponse {
-                changes: plan.diff,
-                version: self.driver.state().meta().version,
-                ..Default::default()
-            }));
-        }
-        let command = prepare_command(self.driver.replica(), Command::Configure(plan.changes));
-        let written = self
-            .driver
-            .write(id.clone(), actor.clone(), origin, command)
-            .await?;
-        // The same request may have been in flight twice. Only the first takes effect.
-        let first = self
-            .driver
-            .state()
-            .requests()
-            .find(&actor, &id.id)
-            .map(|r| r.index);
-        if let Some(first) = first.filter(|first| *first != written.index) {
-            return Ok(Response::new(ApplyResponse {
-                log_index: first,
-                already_applied: true,
-                version: self.driver.state().meta().version,
-                ..Default::default()
-            }));
-        }
-        Ok(Response::new(ApplyResponse {
-            changes: plan.diff,
-            log_index: written.index,
-            version: self.driver.state().meta().version,
-            ..Default::default()
-        }))
+        Err(conflict(
+            "other changes of the configuration keep coming first; try again",
+        ))
     }
 
     async fn set_emergency_close(
@@ -325,6 +361,7 @@ impl AdminService for AdminHandler {
         &self,
         request: Request<GetConfigurationRequest>,
     ) -> Result<Response<GetConfigurationResponse>, Status> {
+        let principal = principal_of(&request);
         let ask = request.into_inner();
         if is_linearizable(ask.consistency)? {
             self.driver.wait_linearizable().await?;
@@ -348,10 +385,11 @@ impl AdminService for AdminHandler {
             ask.version
                 .filter(|version| *version != state.meta().version)
         };
-        let (configuration, next_page_token, meta) = match former {
+        let (mut configuration, next_page_token, meta) = match former {
             None => show(&self.driver.state())?,
             Some(version) => show(&*self.configuration_at(version).await?)?,
         };
+        super::roster::hide_absences(&self.driver.state(), &principal, &mut configuration);
         let bytes = configuration.encoded_len();
         if bytes > UNPAGED_BYTES_MAX {
             return Err(invalid(
@@ -672,6 +710,7 @@ impl AdminService for AdminHandler {
             .and_then(|age| to_duration(age.as_millis() as u64));
         let facts = NodeFacts {
             backups,
+            store: self.reporting.report_health(),
             ..NodeFacts::collect(group, &self.dial, replayed, times, files, deliveries)
         };
         // Hold the lock until the work ends, even if the caller has disconnected.

@@ -39,7 +39,7 @@ impl ContactHandler {
     }
 
     /// Returns a chat that a staff member may read. An assist stands for its original chat.
-    async fn authorize_chat(
+    pub(super) async fn authorize_chat(
         &self,
         principal: Arc<Principal>,
         staff: Option<StaffMember>,

@@ -20,6 +20,7 @@ use crate::engine::driver::Driver;
 use crate::engine::grants::digest_secret;
 use crate::engine::prepare::prepare_command;
 use crate::features::email::smtp::{SmtpRelay, SmtpSession, to_ascii_domain};
+use crate::features::hooks::HookCaller;
 
 /// Maximum time of a session that an operator waits for.
 const TEST_TIMEOUT: Duration = Duration::from_secs(15);
@@ -29,24 +30,35 @@ pub struct DeliveryHandler {
     driver: Arc<Driver>,
     relay: Option<Arc<SmtpRelay>>,
     secrets: SecretStore,
+    hooks: Arc<HookCaller>,
 }
 
 impl DeliveryHandler {
     pub(crate) fn new(
         driver: Arc<Driver>,
         relay: Option<Arc<SmtpRelay>>,
+        hooks: Arc<HookCaller>,
         settings: &NodeSettings,
     ) -> Self {
         Self {
             driver,
             relay,
             secrets: SecretStore::new(settings.secrets.clone()),
+            hooks,
         }
     }
 
-    /// Collects the facts for `doctor`. It talks to the SMTP server, but sends no email.
+    /// Returns the caller of hooks, which the hook service shares.
+    pub(crate) fn hook_caller(&self) -> Arc<HookCaller> {
+        self.hooks.clone()
+    }
+
+    /// Collects the facts for `doctor`. It connects to each destination, but delivers nothing.
     pub(super) async fn collect_facts(&self) -> DeliveryFacts {
-        let mut facts = DeliveryFacts::default();
+        let mut facts = DeliveryFacts {
+            unreachable_hooks: self.hooks.list_unreachable().await,
+            ..DeliveryFacts::default()
+        };
         if let Some(relay) = &self.relay {
             facts.smtp_failure = relay.run_session(None, TEST_TIMEOUT).await.failure;
         }

@@ -2,12 +2,12 @@
 //!
 //! Compares the messages themselves, never their truncated text.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_proto::livechat::v1::*;
 use meridian_schema::{FileFormatter, FileValue, Setting, list_settings, reflect_message};
 use prost::Message;
-use prost_reflect::ReflectMessage as _;
+use prost_reflect::{DynamicMessage, ReflectMessage as _};
 
 /// Maximum number of characters shown per value.
 const VALUE_CHARS_MAX: usize = 200;
@@ -35,8 +35,68 @@ pub(super) fn diff_configuration(
     kinds.diff_kind("region", &now.regions, &put.regions, |r| &r.id);
     kinds.diff_kind("schedule", &now.schedules, &put.schedules, |s| &s.id);
     kinds.diff_kind("queue", &now.queues, &put.queues, |q| &q.id);
+    kinds.diff_kind("team", &now.teams, &put.teams, |t| &t.id);
     kinds.diff_kind("agent", &now.agents, &put.agents, |a| &a.id);
+    kinds.diff_kind("absence", &now.absences, &put.absences, |a| &a.id);
+    kinds.diff_kind("saved_reply", &now.saved_replies, &put.saved_replies, |r| {
+        &r.id
+    });
     out
+}
+
+/// Returns the fields and list entries in which an object differs between two configurations, such
+/// as `capacity` and `languages[de]`. A missing object counts as an empty one.
+pub(super) fn list_changed_fields(
+    change: &ObjectChange,
+    now: &Configuration,
+    put: &Configuration,
+) -> Vec<String> {
+    let (Some(old), Some(new)) = (find_object(now, change), find_object(put, change)) else {
+        return Vec::new();
+    };
+
+    let mut paths = Vec::new();
+    for setting in list_settings(&old.descriptor())
+        .iter()
+        .filter(|s| !s.is_merged() && !s.key)
+    {
+        let name = &setting.name;
+        match [&old, &new].map(|m| split_value(setting, FORMATTER.format_field(m, setting))) {
+            [DiffValue::One(a), DiffValue::One(b)] if a != b => paths.push(name.clone()),
+            [DiffValue::Many(a), DiffValue::Many(b)] => {
+                let [a, b] = [a, b].map(BTreeSet::from_iter);
+                let keys = a.symmetric_difference(&b).map(|(key, _)| key);
+                paths.extend(keys.map(|key| format!("{name}[{}]", truncate_around(key, 0))));
+            }
+            _ => {}
+        }
+    }
+    paths.dedup();
+    paths
+}
+
+/// Returns the changed object, or an empty one. Returns `None` if the desk cannot edit its kind.
+fn find_object(all: &Configuration, change: &ObjectChange) -> Option<DynamicMessage> {
+    fn reflect<T: Message + Default>(kind: &str, object: Option<&T>) -> DynamicMessage {
+        reflect_object(kind, object.unwrap_or(&T::default()))
+    }
+
+    let ObjectChange { kind, id, .. } = change;
+    Some(match kind.as_str() {
+        "schedule" => reflect(kind, all.schedules.iter().find(|o| o.id == *id)),
+        "team" => reflect(kind, all.teams.iter().find(|o| o.id == *id)),
+        "agent" => reflect(kind, all.agents.iter().find(|o| o.id == *id)),
+        "absence" => reflect(kind, all.absences.iter().find(|o| o.id == *id)),
+        "saved_reply" => reflect(kind, all.saved_replies.iter().find(|o| o.id == *id)),
+        _ => return None,
+    })
+}
+
+fn reflect_object(kind: &str, object: &impl Message) -> DynamicMessage {
+    let words = kind
+        .split('_')
+        .map(|word| word[..1].to_uppercase() + &word[1..]);
+    reflect_message(&words.collect::<String>(), object)
 }
 
 /// A field's value, formatted as in the configuration file.
@@ -79,7 +139,7 @@ fn diff_object<T: Message + PartialEq>(
     old: Option<&T>,
     new: Option<&T>,
 ) {
-    let reflect = |object| reflect_message(&(kind[..1].to_uppercase() + &kind[1..]), object);
+    let reflect = |object: &T| reflect_object(kind, object);
     let (change, mut lines) = match (old, new) {
         (Some(old), Some(new)) if old == new => return,
         (None, None) => return,

@@ -87,6 +87,24 @@ fn list_colleagues(state: &State, request: &GetDeskRequest, now: i64) -> Vec<Col
     colleagues.collect()
 }
 
+/// Returns the saved replies for the queues that the caller serves or supervises.
+fn list_saved_replies(state: &State, principal: &Principal, agent_id: &str) -> Vec<SavedReply> {
+    let name = principal.audit_name(String::new());
+    let agent = state.agents().get(&AgentId::from(agent_id));
+    let served = agent.map_or(&[][..], |agent| &agent.config.queues);
+
+    let replies = state.roster().saved_replies().values().filter(|reply| {
+        reply.queues.is_empty()
+            || reply.queues.iter().any(|queue| {
+                served.iter().any(|own| own.queue == *queue)
+                    || principal.supervises_queue(state, &name, queue.as_str())
+            })
+    });
+    replies
+        .map(crate::engine::convert::api::saved_reply_to_api)
+        .collect()
+}
+
 /// Lists the pending and escalated chats that an agent owned last, the most urgent first.
 fn list_pending_chats(
     state: &State,
@@ -215,10 +233,14 @@ impl PageService for PageHandler {
                 .agents()
                 .get(&AgentId::from(request.agent_id.as_str()));
             let agent = agent.ok_or_else(|| not_found("agent_id", "agent", &request.agent_id))?;
-            schedule = agent.config.schedule.as_ref();
+            // An agent without a schedule has no working days, even around an absence.
+            schedule = agent
+                .config
+                .schedule
+                .as_ref()
+                .and(state.agent_schedule(&agent.config));
         }
         let days = schedule
-            .and_then(|id| state.schedules().get(id))
             .map(|schedule| list_working_days(schedule, now_ms))
             .unwrap_or_default();
         let queues = state.queues().iter().map(|(id, queue)| DeskQueue {
@@ -234,8 +256,8 @@ impl PageService for PageHandler {
             region_ids: state.regions().keys().map(ToString::to_string).collect(),
             shifts: days.shifts,
             breaks: days.breaks,
-            saved_replies: crate::engine::convert::api::workspace_to_api(state.workspace())
-                .saved_replies,
+            has_lookups: !state.workspace().lookups.is_empty(),
+            saved_replies: list_saved_replies(&state, &principal, &request.agent_id),
             tags: state.workspace().tags.clone(),
             skills: state
                 .skills()

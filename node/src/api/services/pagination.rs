@@ -119,7 +119,16 @@ fn hash_query(call: &str, filter: &[&str]) -> u64 {
 }
 
 /// Kinds in the order in which they are paged.
-const KINDS: [&str; 5] = ["workspace", "region", "schedule", "queue", "agent"];
+const KINDS: [&str; 8] = [
+    "workspace",
+    "region",
+    "schedule",
+    "queue",
+    "team",
+    "agent",
+    "absence",
+    "saved_reply",
+];
 
 /// Returns one page of the configuration and the token for the next page.
 pub fn configuration_page(
@@ -141,17 +150,23 @@ pub fn configuration_page(
         .filter(|w| !w.name.is_empty() && budget.kind.is_none())
         .map(api::workspace_to_api)
         .filter(|w| budget.try_add(0, "", w));
+    let roster = state.roster();
     let page = Configuration {
         workspace,
         regions: budget.fill(1, state.regions(), api::region_to_api, |r| &r.id),
         schedules: budget.fill(2, state.schedules(), api::schedule_to_api, |s| &s.id),
         queues: budget.fill(3, state.queues(), api::queue_to_api, |q| &q.id),
+        teams: budget.fill(4, roster.teams(), api::team_to_api, |t| &t.id),
         agents: budget.fill(
-            4,
+            5,
             state.agents(),
             |a| api::agent_to_api(&a.config),
             |a| &a.id,
         ),
+        absences: budget.fill(6, roster.absences(), api::absence_to_api, |a| &a.id),
+        saved_replies: budget.fill(7, roster.saved_replies(), api::saved_reply_to_api, |r| {
+            &r.id
+        }),
     };
     let next = if budget.full {
         paginator.token(&budget.last)

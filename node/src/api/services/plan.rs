@@ -1,13 +1,16 @@
 //! Computes the effect of an `Apply` request before anything is written.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use meridian_proto::livechat::v1::*;
 use meridian_raft::group::COMMAND_BYTES_MAX;
+use meridian_roster::teams::{Removals, expand_teams, list_break_schedules};
 use meridian_routing::command::{Command, ConfigChange};
 use meridian_routing::ids::*;
 use meridian_routing::model;
+use meridian_routing::model::effect::Reject;
 use meridian_routing::model::retention::ArchivePlan;
+use meridian_routing::model::roster::{RosterEntry, RosterKind};
 use meridian_routing::state::State;
 use tonic::Status;
 
@@ -25,6 +28,10 @@ pub struct ApplyPlan {
     pub diff: Vec<ObjectChange>,
     /// True if anything differs from the current configuration.
     pub has_changes: bool,
+    /// The current configuration.
+    pub(super) before: Configuration,
+    /// The objects to put, with canonical tags and defaults filled in.
+    pub(super) wanted: Configuration,
 }
 
 impl ApplyPlan {
@@ -34,64 +41,36 @@ impl ApplyPlan {
         request: &ApplyRequest,
         now: Millis,
     ) -> Result<Self, Status> {
-        let nothing = Configuration::default();
-        let put = match &request.put {
-            Some(put) => put,
-            None if request.prune => {
-                let problem = "requires put, which lists the objects to keep; give put, or name the objects \
-                     to remove";
-                return Err(invalid("prune", problem));
-            }
-            None => &nothing,
-        };
+        if request.prune && request.put.is_none() {
+            let problem = "requires put, which lists the objects to keep; give put, or name the objects \
+                 to remove";
+            return Err(invalid("prune", problem));
+        }
         // Check the version first, so that a version conflict takes precedence over other errors.
-        let if_version = request.if_version.map(ConfigChange::IfVersion);
-        let mut changes: Vec<_> = if_version.into_iter().collect();
-        changes.extend(api::changes_from_api(put, now).map_err(|r| reject_status(&r))?);
+        // Without one, the plan still holds only for the configuration that it was made from.
+        let version = request.if_version.unwrap_or(state.meta().version);
+        let mut changes = vec![ConfigChange::IfVersion(version)];
+        state
+            .validate_changes(&changes)
+            .map_err(|r| reject_status(&r))?;
+
+        let before = api::configuration_to_api(state);
+        let mut put = request.put.clone().unwrap_or_default();
+        let mut removed = list_removals(request, &before, &put)?;
+        let given_schedules = put.schedules.len();
+        expand_teams(&before, &mut put, &mut removed).map_err(|e| invalid(&e.field, &e.problem))?;
+
+        let converted = api::changes_from_api(&put, now);
+        let converted = converted.map_err(|r| name_break_schedule(r, &put, given_schedules));
+        changes.extend(converted.map_err(|r| reject_status(&r))?);
         for change in &mut changes {
             keep_resolved(state, change);
         }
-        let before = api::configuration_to_api(state);
         let wanted = normalize_configuration(&changes);
-        let mut removed = BTreeMap::new();
-        for (kind, named, now, put) in [
-            (
-                "agent",
-                &request.remove_agents,
-                collect_ids(&before.agents, |o| &o.id),
-                collect_ids(&wanted.agents, |o| &o.id),
-            ),
-            (
-                "queue",
-                &request.remove_queues,
-                collect_ids(&before.queues, |o| &o.id),
-                collect_ids(&wanted.queues, |o| &o.id),
-            ),
-            (
-                "region",
-                &request.remove_regions,
-                collect_ids(&before.regions, |o| &o.id),
-                collect_ids(&wanted.regions, |o| &o.id),
-            ),
-            (
-                "schedule",
-                &request.remove_schedules,
-                collect_ids(&before.schedules, |o| &o.id),
-                collect_ids(&wanted.schedules, |o| &o.id),
-            ),
-        ] {
-            let mut gone: BTreeSet<&String> = named.iter().collect();
-            if let Some(id) = gone.iter().find(|id| put.contains(*id)) {
-                let problem = format!("'{id}' is also put; do one or the other");
-                return Err(invalid(&format!("remove_{kind}s"), &problem));
-            }
-            if request.prune {
-                gone.extend(now.difference(&put));
-            }
-            let gone: Vec<String> = gone.into_iter().cloned().collect();
-            changes.extend(gone.iter().map(|id| removal_change(kind, id)));
-            removed.insert(kind, gone);
+        for (kind, ids) in &removed {
+            changes.extend(ids.iter().map(|id| removal_change(kind, id)));
         }
+
         state
             .validate_changes(&changes)
             .map_err(|r| reject_status(&r))?;
@@ -101,6 +80,8 @@ impl ApplyPlan {
             changes,
             diff,
             has_changes,
+            before,
+            wanted,
         })
     }
 
@@ -169,8 +150,98 @@ impl ApplyPlan {
 /// Space reserved for the request id, actor, time, trace context and Raft framing.
 const ENVELOPE_BYTES: usize = 2_048;
 
-fn collect_ids<T>(objects: &[T], id: fn(&T) -> &String) -> BTreeSet<&String> {
-    objects.iter().map(id).collect()
+/// Returns the objects that the request names for removal, prunes, or removes with their agent.
+fn list_removals(
+    request: &ApplyRequest,
+    before: &Configuration,
+    put: &Configuration,
+) -> Result<Removals, Status> {
+    let mut removed = Removals::new();
+    for (kind, field, named) in list_named_removals(request) {
+        let kept = collect_ids(put, kind);
+        let mut gone: BTreeSet<&String> = named.iter().collect();
+        if let Some(id) = gone.iter().find(|id| kept.contains(*id)) {
+            return Err(invalid(
+                field,
+                &format!("'{id}' is also put; do one or the other"),
+            ));
+        }
+        if request.prune {
+            gone.extend(collect_ids(before, kind).difference(&kept));
+        }
+        removed.insert(kind, gone.into_iter().cloned().collect());
+    }
+
+    // Break schedules come and go with their teams.
+    if let Some(schedules) = removed.get_mut("schedule") {
+        let teams = before.teams.iter().chain(&put.teams);
+        let copies: BTreeSet<_> = teams.flat_map(list_break_schedules).collect();
+        schedules.retain(|id| !copies.contains(id) || request.remove_schedules.contains(id));
+    }
+
+    let agents: BTreeSet<_> = removed
+        .get("agent")
+        .into_iter()
+        .flatten()
+        .cloned()
+        .collect();
+    let kept = collect_ids(put, "absence");
+    let absences = removed.entry("absence").or_default();
+    for absence in before.absences.iter().filter(|a| agents.contains(&a.agent)) {
+        if !kept.contains(&absence.id) && !absences.contains(&absence.id) {
+            absences.push(absence.id.clone());
+        }
+    }
+    Ok(removed)
+}
+
+/// Returns the request's lists of ids to remove, each with its kind and its field.
+pub(super) fn list_named_removals(
+    request: &ApplyRequest,
+) -> [(&'static str, &'static str, &[String]); 7] {
+    [
+        ("agent", "remove_agents", &request.remove_agents),
+        ("queue", "remove_queues", &request.remove_queues),
+        ("region", "remove_regions", &request.remove_regions),
+        ("schedule", "remove_schedules", &request.remove_schedules),
+        ("team", "remove_teams", &request.remove_teams),
+        ("absence", "remove_absences", &request.remove_absences),
+        (
+            "saved_reply",
+            "remove_saved_replies",
+            &request.remove_saved_replies,
+        ),
+    ]
+}
+
+/// Returns the ids of the objects of one kind.
+pub(super) fn collect_ids<'a>(
+    configuration: &'a Configuration,
+    kind: &str,
+) -> BTreeSet<&'a String> {
+    match kind {
+        "agent" => configuration.agents.iter().map(|o| &o.id).collect(),
+        "queue" => configuration.queues.iter().map(|o| &o.id).collect(),
+        "region" => configuration.regions.iter().map(|o| &o.id).collect(),
+        "schedule" => configuration.schedules.iter().map(|o| &o.id).collect(),
+        "team" => configuration.teams.iter().map(|o| &o.id).collect(),
+        "absence" => configuration.absences.iter().map(|o| &o.id).collect(),
+        "saved_reply" => configuration.saved_replies.iter().map(|o| &o.id).collect(),
+        _ => BTreeSet::new(),
+    }
+}
+
+/// Names a break schedule in an error by its id, because the request does not list it.
+fn name_break_schedule(mut reject: Reject, put: &Configuration, given: usize) -> Reject {
+    if let Reject::Invalid { field, .. } = &mut reject {
+        for (i, schedule) in put.schedules.iter().enumerate().skip(given) {
+            *field = field.replace(
+                &format!("schedules[{i}]"),
+                &format!("schedules[{}]", schedule.id),
+            );
+        }
+    }
+    reject
 }
 
 fn removal_change(kind: &str, id: &str) -> ConfigChange {
@@ -178,6 +249,9 @@ fn removal_change(kind: &str, id: &str) -> ConfigChange {
         "agent" => ConfigChange::RemoveAgent(id.into()),
         "queue" => ConfigChange::RemoveQueue(id.into()),
         "region" => ConfigChange::RemoveRegion(id.into()),
+        "team" => ConfigChange::RemoveRoster(RosterKind::Team.key(id)),
+        "absence" => ConfigChange::RemoveRoster(RosterKind::Absence.key(id)),
+        "saved_reply" => ConfigChange::RemoveRoster(RosterKind::SavedReply.key(id)),
         _ => ConfigChange::RemoveSchedule(id.into()),
     }
 }
@@ -209,8 +283,10 @@ fn changes_state(state: &State, change: &ConfigChange) -> bool {
         }
         ConfigChange::PutQueue(q) => state.queues().get(&q.id) != Some(q),
         ConfigChange::PutAgent(a) => state.agents().get(&a.id).map(|s| &s.config) != Some(a),
+        ConfigChange::PutRoster(entry) => state.roster().get(&entry.key()).as_ref() != Some(entry),
         ConfigChange::IfVersion(_) => false,
         ConfigChange::LearnLanguage(_)
+        | ConfigChange::RemoveRoster(_)
         | ConfigChange::RemoveRegion(_)
         | ConfigChange::RemoveSchedule(_)
         | ConfigChange::RemoveQueue(_)
@@ -228,6 +304,13 @@ fn normalize_configuration(changes: &[ConfigChange]) -> Configuration {
             ConfigChange::PutSchedule(s) => out.schedules.push(api::schedule_to_api(s)),
             ConfigChange::PutQueue(q) => out.queues.push(api::queue_to_api(q)),
             ConfigChange::PutAgent(a) => out.agents.push(api::agent_to_api(a)),
+            ConfigChange::PutRoster(RosterEntry::Team(t)) => out.teams.push(api::team_to_api(t)),
+            ConfigChange::PutRoster(RosterEntry::Absence(a)) => {
+                out.absences.push(api::absence_to_api(a))
+            }
+            ConfigChange::PutRoster(RosterEntry::SavedReply(r)) => {
+                out.saved_replies.push(api::saved_reply_to_api(r))
+            }
             _ => {}
         }
     }
@@ -287,6 +370,7 @@ mod tests {
                 capacity: 2,
                 ..Default::default()
             }],
+            ..Default::default()
         }
     }
 

@@ -22,6 +22,7 @@ use crate::base::identity::{join_contact_id, key_namespace, widget_namespace};
 use crate::base::status::{invalid, not_found};
 use crate::engine::convert::contact::contact_to_api;
 use crate::engine::convert::entry_view::entry_to_api;
+use crate::engine::convert::quality::answer_to_api;
 use crate::engine::convert::view;
 use crate::engine::driver::{Driver, WriteOrigin};
 use crate::engine::history::HistoryReader;
@@ -203,6 +204,7 @@ impl PrivacyHandler {
                 contact: Some(contact_to_api(&chat)),
                 rating: chat.rating,
                 comment: chat.comment.clone(),
+                survey_answer: answer_to_api(&chat),
                 events: events.collect(),
                 ..Default::default()
             };

@@ -15,6 +15,8 @@ use meridian_routing::ids::*;
 use meridian_routing::limits::{CHAT_LANGUAGES_MAX, LEASE_MS, NAME_BYTES_MAX};
 use meridian_routing::model::conversation::{EntryList, VisitContext};
 use meridian_routing::model::effect::{Answer, UnmetPreference};
+use meridian_routing::model::event::SurveyKind;
+use meridian_routing::model::quality::{ChatFeedback, Feedback};
 use tonic::{Request, Response, Status};
 
 use super::email::{EmailCaller, EmailHandler};
@@ -28,12 +30,14 @@ use crate::admission::access::{Principal, Scope};
 use crate::base::credentials::{AccessRole, tokens};
 use crate::base::settings::NodeSettings;
 use crate::base::status::{conflict, invalid, permission_denied, reject_status};
+use crate::engine::convert::quality::read_survey;
 use crate::engine::convert::time_fields::{read_duration, read_timestamp};
 use crate::engine::convert::{api, view};
 use crate::engine::driver::{Driver, WriteError, WriteOrigin};
 use crate::engine::history::HistoryReader;
 use crate::engine::language;
 use crate::engine::prepare::prepare_command;
+use crate::engine::rewrite::record_feedback;
 use crate::features::contacts::input::TypedDetails;
 use crate::features::contacts::is_in_thread;
 use crate::features::visitor_presence::VisitorPresence;
@@ -537,13 +541,20 @@ impl VisitorService for VisitorHandler {
         self.authorize_chat(&principal, &chat).await?;
 
         let actor = format_actor("chat", chat.as_str());
-        let command = Command::RateChat {
-            chat: chat.clone(),
-            rating: request.rating,
-            comment: request.comment,
+        let kind = match request.survey {
+            0 => Some(SurveyKind::Csat),
+            number => read_survey(number),
         };
-        let command = prepare_command(self.driver.replica(), command);
-        self.driver.write(id, actor, origin, command).await?;
+        let new = ChatFeedback {
+            chat: chat.clone(),
+            feedback: Feedback::Answer {
+                kind: kind.ok_or_else(|| invalid("survey", "is unknown; give the chat's"))?,
+                score: request.rating,
+                comment: request.comment,
+            },
+            evicted: None,
+        };
+        record_feedback(&self.driver, &self.history, id, actor, origin, new).await?;
 
         Ok(Response::new(RateChatResponse {
             chat: Some(self.load_visitor_chat(&chat).await?),

@@ -40,7 +40,7 @@ use self::json_response::{AliveInterval, EventStream, sse_response, transcode_re
 use self::origins::OriginPolicy;
 use self::polling::{ParkedStreams, StreamPoll};
 use crate::base::env::Network;
-use crate::base::protocol::{TRANSCRIPT_PATH, is_file_path, is_json};
+use crate::base::protocol::{SURVEY_PATH, TRANSCRIPT_PATH, is_file_path, is_json};
 use crate::base::settings::web::WebSettings;
 
 pub use self::json_request::transcode_request;
@@ -141,7 +141,7 @@ where
     S: Service<Request<Body>, Response = Response<Body>>,
 {
     // Signed links are opened from other sites, such as webmail. They use no browser credential.
-    if request.uri().path() != TRANSCRIPT_PATH
+    if !matches!(request.uri().path(), TRANSCRIPT_PATH | SURVEY_PATH)
         && let Err(status) = web.0.origins.check_origin(&request)
     {
         return Ok(errors::error_response(&status));

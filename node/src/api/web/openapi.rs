@@ -358,7 +358,7 @@ mod tests {
             json!(["id", "timeZone", "schedule"])
         );
         let rating = &schemas["RateChatRequest"];
-        assert_eq!(rating["required"], json!(["requestId", "chatId", "rating"]));
+        assert_eq!(rating["required"], json!(["requestId", "chatId"]));
         assert_eq!(rating["additionalProperties"], false);
         assert!(schemas["Chat"]["additionalProperties"].is_null());
         assert_eq!(

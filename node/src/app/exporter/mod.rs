@@ -24,8 +24,10 @@ use crate::base::settings::NodeSettings;
 use crate::base::telemetry::{self, Telemetry};
 use crate::base::tls::Tls;
 use crate::engine::driver::Driver;
+use crate::features::reporting::Reporting;
 use crate::ops::backup::schedule::BackupSchedule;
 
+mod hooks;
 mod raft;
 mod routing;
 mod system;
@@ -41,6 +43,7 @@ pub fn start_exporters(
     (listener, tls): (Option<MetricsConnections>, Option<Arc<Tls>>),
     collector: Option<Channel>,
     backups: Option<Arc<BackupSchedule>>,
+    reporting: Arc<Reporting>,
 ) -> Result<impl Future<Output = ()> + Send + use<>, String> {
     let resource = Telemetry {
         cluster: settings.cluster.clone(),
@@ -83,6 +86,8 @@ pub fn start_exporters(
         raft::register_metrics(&meter, driver);
         system::register_metrics(&meter, driver);
         routing::register_metrics(&meter, driver);
+        register_store_lag(&meter, driver, reporting);
+        hooks::register_hook_gauges(&meter, driver);
         if let Some(tls) = tls {
             register_certificate_expiry(&meter, tls);
         }
@@ -192,6 +197,15 @@ fn register_backup_age(meter: &Meter, driver: &Arc<Driver>, schedule: Arc<Backup
     let info = ("meridian_backup_age", "s", about);
     register_gauge(meter, driver, info, move |_, emit| {
         emit(schedule.report_status().unprotected.as_secs_f64(), &[]);
+    });
+}
+
+/// Registers the gauge of the store for search and reports.
+fn register_store_lag(meter: &Meter, driver: &Arc<Driver>, reporting: Arc<Reporting>) {
+    let about = "Time since the store for search and reports was last current.";
+    let info = ("meridian.reporting.lag", "s", about);
+    register_gauge(meter, driver, info, move |_, emit| {
+        emit(reporting.report_health().lag.as_secs_f64(), &[]);
     });
 }
 

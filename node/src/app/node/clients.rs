@@ -13,9 +13,15 @@ use meridian_proto::livechat::v1::contact_service_server::{self, ContactServiceS
 use meridian_proto::livechat::v1::conversation_service_server::{self, ConversationServiceServer};
 use meridian_proto::livechat::v1::delivery_service_server::{self, DeliveryServiceServer};
 use meridian_proto::livechat::v1::email_service_server::{self, EmailServiceServer};
+use meridian_proto::livechat::v1::event_service_server::{self, EventServiceServer};
 use meridian_proto::livechat::v1::file_service_server::{self, FileServiceServer};
+use meridian_proto::livechat::v1::history_service_server::{self, HistoryServiceServer};
+use meridian_proto::livechat::v1::hook_service_server::{self, HookServiceServer};
 use meridian_proto::livechat::v1::page_service_server::{self, PageServiceServer};
 use meridian_proto::livechat::v1::privacy_service_server::{self, PrivacyServiceServer};
+use meridian_proto::livechat::v1::quality_service_server::{self, QualityServiceServer};
+use meridian_proto::livechat::v1::report_service_server::{self, ReportServiceServer};
+use meridian_proto::livechat::v1::roster_service_server::{self, RosterServiceServer};
 use meridian_proto::livechat::v1::supervisor_service_server::{self, SupervisorServiceServer};
 use meridian_proto::livechat::v1::visitor_service_server::{self, VisitorServiceServer};
 use tonic::body::Body;
@@ -42,6 +48,7 @@ use crate::base::protocol::{
 };
 use crate::engine::driver::Driver;
 use crate::engine::history::HistoryReader;
+use crate::features::reporting::Reporting;
 
 /// Adds [`STALE_HEADER`] to the responses of an isolated or lagging node.
 fn add_stale_header(driver: Arc<Driver>) -> impl Fn(Response) -> Response + Clone {
@@ -62,6 +69,7 @@ async fn report_health(driver: Arc<Driver>, health: HealthReporter) {
         access_service_server::SERVICE_NAME,
         account_service_server::SERVICE_NAME,
         delivery_service_server::SERVICE_NAME,
+        hook_service_server::SERVICE_NAME,
         privacy_service_server::SERVICE_NAME,
         // The node as a whole.
         "",
@@ -69,8 +77,13 @@ async fn report_health(driver: Arc<Driver>, health: HealthReporter) {
         contact_service_server::SERVICE_NAME,
         conversation_service_server::SERVICE_NAME,
         email_service_server::SERVICE_NAME,
+        event_service_server::SERVICE_NAME,
         file_service_server::SERVICE_NAME,
+        history_service_server::SERVICE_NAME,
         page_service_server::SERVICE_NAME,
+        quality_service_server::SERVICE_NAME,
+        roster_service_server::SERVICE_NAME,
+        report_service_server::SERVICE_NAME,
         supervisor_service_server::SERVICE_NAME,
         visitor_service_server::SERVICE_NAME,
     ];
@@ -120,6 +133,7 @@ static REFLECTION: LazyLock<Result<Routes, tonic_reflection::server::Error>> =
 pub(super) async fn serve_clients(
     driver: Arc<Driver>,
     history: HistoryReader,
+    reporting: Arc<Reporting>,
     (admins, visitors, conversations, files, email): (
         admin::AdminHandler,
         visitor::VisitorHandler,
@@ -175,6 +189,36 @@ pub(super) async fn serve_clients(
             .max_decoding_message_size(MESSAGE_BYTES_MAX),
         )
         .add_service(
+            EventServiceServer::new(services::events::EventHandler::new(
+                driver.clone(),
+                history.clone(),
+            ))
+            .max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
+        .add_service(
+            ReportServiceServer::new(services::reports::ReportHandler::new(
+                driver.clone(),
+                reporting.clone(),
+            ))
+            .max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
+        .add_service(
+            QualityServiceServer::new(services::quality::QualityHandler::new(
+                driver.clone(),
+                history.clone(),
+                reporting.clone(),
+            ))
+            .max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
+        .add_service(
+            HistoryServiceServer::new(services::history::HistoryHandler::new(
+                driver.clone(),
+                history.clone(),
+                reporting.clone(),
+            ))
+            .max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
+        .add_service(
             PageServiceServer::new(services::pages::PageHandler::new(
                 driver.clone(),
                 history.clone(),
@@ -189,10 +233,22 @@ pub(super) async fn serve_clients(
             .max_decoding_message_size(MESSAGE_BYTES_MAX),
         )
         .add_service(
+            RosterServiceServer::new(services::roster::RosterHandler::new(driver.clone()))
+                .max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
+        .add_service(
             PrivacyServiceServer::new(services::privacy::PrivacyHandler::new(
                 driver.clone(),
                 history.clone(),
                 files.clone(),
+            ))
+            .max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
+        .add_service(
+            HookServiceServer::new(services::hooks::HookHandler::new(
+                driver.clone(),
+                history.clone(),
+                admins.delivery_handler().hook_caller(),
             ))
             .max_decoding_message_size(MESSAGE_BYTES_MAX),
         )
@@ -205,6 +261,8 @@ pub(super) async fn serve_clients(
                 .max_decoding_message_size(ADMIN_BYTES_MAX)
                 .max_encoding_message_size(ADMIN_BYTES_MAX),
         );
+    let surveys = services::survey::SurveyHandler::new(driver.clone(), history.clone());
+    let routes = surveys.add_route(services.prepare().into_axum_router());
     let visitor_calls = access.visitor_calls.clone();
     // Requests pass through the layers from top to bottom.
     let stack = ServiceBuilder::new()
@@ -224,7 +282,7 @@ pub(super) async fn serve_clients(
         .layer(from_fn_with_state(access, check_access))
         .layer(from_fn_with_state(visitor_calls, limit_visitor_calls))
         .map_request(limit_lists)
-        .service(email.add_route(files.add_routes(services.prepare().into_axum_router())));
+        .service(email.add_route(files.add_routes(routes)));
     let stopped = async move { driver.lifecycle().stopped().await };
     tokio::join!(
         serve_http(stack, connections, response_limit, stopped),

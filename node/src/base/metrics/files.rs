@@ -1,4 +1,4 @@
-//! Counts attachments and emails.
+//! Counts attachments, emails and the calls of hooks.
 
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Meter};
@@ -20,6 +20,7 @@ const EMAIL_RESULTS: [&str; 6] = [
 pub(super) struct FileInstruments {
     attachments: Counter<u64>,
     emails: Counter<u64>,
+    hook_calls: Counter<u64>,
 }
 
 impl FileInstruments {
@@ -47,6 +48,11 @@ impl FileInstruments {
                 "Emails handled by this node",
                 &EMAIL_RESULTS,
             ),
+            hook_calls: build(
+                "meridian.hook.calls",
+                "Calls of hooks by this node",
+                &["sent", "failed"],
+            ),
         }
     }
 }
@@ -64,5 +70,14 @@ pub fn count_attachment(result: &'static str) {
 pub fn count_email(result: &'static str) {
     if let Some(m) = &*INSTRUMENTS.read() {
         m.files.emails.add(1, &[KeyValue::new("result", result)]);
+    }
+}
+
+/// Counts a call of a hook, as `sent` or `failed`.
+pub fn count_hook_call(result: &'static str) {
+    if let Some(m) = &*INSTRUMENTS.read() {
+        m.files
+            .hook_calls
+            .add(1, &[KeyValue::new("result", result)]);
     }
 }

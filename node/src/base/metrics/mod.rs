@@ -12,10 +12,8 @@ use std::time::Duration;
 
 use meridian_language::{FAR, NEAR};
 use meridian_routing::apply::Outcome;
-use meridian_routing::command::StampedCommand;
-use meridian_routing::ids::Millis;
-use meridian_routing::model::timeline::EventKind;
-use meridian_routing::state::{EntityKey, State};
+use meridian_routing::model::event::{Event, Fact};
+use meridian_routing::state::State;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Histogram, Meter};
 use parking_lot::{Mutex, RwLock};
@@ -223,18 +221,20 @@ fn observe_call(method: String, code: &'static str, took: Duration) {
     }
 }
 
-/// Records the waits of the chats that this command answered for the first time.
-pub fn observe_answers(state: &State, stamped: &StampedCommand, changed: &[EntityKey]) {
+/// Records the waits that a person answered.
+pub fn observe_answers(state: &State, events: &[Event]) {
     let instruments = INSTRUMENTS.read();
     let Some(m) = &*instruments else { return };
-    for first in first_answers(state, stamped, changed) {
-        let queue = KeyValue::new("queue", first.queue.to_owned());
-        m.waits
-            .record(first.wait_ms as f64 / 1_000.0, std::slice::from_ref(&queue));
+    for answer in answered_waits(state, events) {
+        let queue = KeyValue::new("queue", answer.queue.to_owned());
+        m.waits.record(
+            answer.wait_ms as f64 / 1_000.0,
+            std::slice::from_ref(&queue),
+        );
         let labels = [
             queue,
-            KeyValue::new("in_time", first.in_time),
-            KeyValue::new("language", first.language),
+            KeyValue::new("in_time", answer.in_time),
+            KeyValue::new("language", answer.language),
         ];
         m.answers.add(1, &labels);
     }
@@ -247,50 +247,34 @@ pub fn observe_messages(state: &State, outcome: &Outcome) {
     }
 }
 
-/// A chat's first answer.
+/// A wait that a person answered.
 #[derive(Debug, PartialEq, Eq)]
-struct FirstAnswer<'a> {
+struct AnsweredWait<'a> {
     queue: &'a str,
-    wait_ms: Millis,
+    wait_ms: u64,
     /// True if the wait was within the queue's target.
     in_time: bool,
     /// The match between the agent's languages and the visitor's preferred one.
     language: &'static str,
 }
 
-fn first_answers<'a>(
+fn answered_waits<'a>(
     state: &'a State,
-    stamped: &StampedCommand,
-    changed: &'a [EntityKey],
-) -> impl Iterator<Item = FirstAnswer<'a>> {
-    let (index, now) = (stamped.index, state.meta().now);
-    changed.iter().filter_map(move |key| {
-        let EntityKey::Chat(id) = key else {
+    events: &'a [Event],
+) -> impl Iterator<Item = AnsweredWait<'a>> {
+    events.iter().filter_map(move |event| {
+        let Fact::WaitEnded(wait, end) = &event.fact else {
             return None;
         };
-        let chat = state.chats().get(id)?;
-        // Accepting an assist request does not answer a visitor.
-        if chat.answered != now || chat.index != index || chat.assist.is_some() {
-            return None;
-        }
-        // The backlog has its own target.
-        if chat.left_line {
-            return None;
-        }
-        // Taking over a chat is not a first answer.
-        let mut accepted = chat.events.iter().filter(|e| e.kind == EventKind::Accepted);
-        if accepted.next()?.index != index {
-            return None;
-        }
-        let wait_ms = (chat.answered - chat.arrived).max(0);
-        let target = state.queues().get(&chat.queue)?.service_level_threshold_ms;
-        let agent = state.agents().get(chat.answered_by.as_ref()?)?;
-        let wanted = chat.languages.first();
-        let apart = wanted.map(|w| state.agent_language_distance(&w.language, &agent.config));
-        Some(FirstAnswer {
-            queue: chat.queue.as_str(),
-            wait_ms,
-            in_time: wait_ms <= target.into(),
+        let person = end.agent.as_ref().filter(|agent| !agent.bot)?;
+        let agent = state.agents().get(&person.id)?;
+
+        let wanted = Some(&wait.language).filter(|language| !language.as_str().is_empty());
+        let apart = wanted.map(|wanted| state.agent_language_distance(wanted, &agent.config));
+        Some(AnsweredWait {
+            queue: wait.queue.as_str(),
+            wait_ms: end.duration_ms,
+            in_time: end.within_target,
             language: match apart {
                 None | Some(Some(0)) => "exact",
                 Some(Some(apart)) if apart <= NEAR.into() => "near",

@@ -1,6 +1,6 @@
 //! Tests the recording of first answers and slow fsyncs.
 
-use meridian_routing::command::Command;
+use meridian_routing::command::{Command, StampedCommand};
 
 use super::*;
 use crate::engine::convert::tests::support;
@@ -41,8 +41,8 @@ fn the_first_answer_of_a_chat_is_measured_once() {
     let (mut state, now, index) = line("clock 50s");
     let first = accept(index + 1, now);
     let outcome = state.apply(&first);
-    let answers: Vec<_> = first_answers(&state, &first, &outcome.dirty).collect();
-    let expected = FirstAnswer {
+    let answers: Vec<_> = answered_waits(&state, &outcome.events).collect();
+    let expected = AnsweredWait {
         queue: "q",
         wait_ms: 50_000,
         // Above the queue's target of 46 s.
@@ -53,7 +53,7 @@ fn the_first_answer_of_a_chat_is_measured_once() {
     let repeat = accept(index + 2, now);
     let outcome = state.apply(&repeat);
     assert!(outcome.result.is_ok());
-    assert_eq!(first_answers(&state, &repeat, &outcome.dirty).count(), 0);
+    assert_eq!(answered_waits(&state, &outcome.events).count(), 0);
 }
 
 #[test]

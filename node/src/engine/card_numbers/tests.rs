@@ -3,6 +3,7 @@
 use meridian_routing::command::{NewChat, TransferTo};
 use meridian_routing::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
 use meridian_routing::model::conversation::{Attachment, EntryList, MessageBatch, Participant};
+use meridian_routing::model::quality::ChatFeedback;
 use meridian_routing::model::{CloseTarget, Escalation, Purpose};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -247,11 +248,11 @@ fn keeps_other_numbers() {
 #[test]
 fn the_digest_hides_masked_digits_but_tells_requests_apart() {
     let digest = |comment: &str| {
-        let mut command = Command::RateChat {
-            chat: "c1".into(),
-            rating: 1,
-            comment: comment.into(),
-        };
+        let mut command = Command::RecordFeedback(Box::new(ChatFeedback::from_rating(
+            "c1".into(),
+            1,
+            comment.into(),
+        )));
         mask_command(&mut command, Box::<State>::default).expect("a card number")
     };
     assert_eq!(digest("4111111111111111"), digest("4012111111111111"));
@@ -324,11 +325,9 @@ fn masks_every_text_of_a_visitor() {
         messages: vec![message],
         by_email: false,
     }));
-    assert_masked(Command::RateChat {
-        chat: "c1".into(),
-        rating: 1,
-        comment: CARD.into(),
-    });
+    assert_masked(Command::RecordFeedback(Box::new(
+        ChatFeedback::from_rating("c1".into(), 1, CARD.into()),
+    )));
 }
 
 #[test]

@@ -9,6 +9,7 @@ use meridian_routing::command::{ConfigChange, TransferTo};
 use meridian_routing::ids::*;
 use meridian_routing::limits;
 use meridian_routing::model::effect::Reject;
+use meridian_routing::model::roster::RosterEntry;
 use meridian_routing::model::*;
 
 pub use schedule::resolve_schedule;
@@ -137,12 +138,35 @@ pub fn changes_from_api(
     out.extend(regions.into_iter().map(ConfigChange::PutRegion));
     let queues: Vec<Queue> = read_from_api(&config.queues, "queues")?;
     out.extend(queues.into_iter().map(ConfigChange::PutQueue));
+    // Teams come first, so that a mistake is reported at the team rather than at a member.
+    out.extend(
+        roster_from_api(config)?
+            .into_iter()
+            .map(ConfigChange::PutRoster),
+    );
     let agents: Vec<Agent> = read_from_api(&config.agents, "agents")?;
     for (i, agent) in agents.iter().enumerate() {
         check_image_setting(&format!("agents[{i}].picture"), &agent.picture)?;
     }
     out.extend(agents.into_iter().map(ConfigChange::PutAgent));
     Ok(out)
+}
+
+fn roster_from_api(config: &api::Configuration) -> Result<Vec<RosterEntry>, Reject> {
+    let teams: Vec<Team> = read_from_api(&config.teams, "teams")?;
+    for (i, team) in teams.iter().enumerate() {
+        check_image_setting(&format!("teams[{i}].picture"), &team.picture)?;
+    }
+    let absences: Vec<Absence> = read_from_api(&config.absences, "absences")?;
+    let replies: Vec<SavedReply> = read_from_api(&config.saved_replies, "saved_replies")?;
+
+    let teams = teams
+        .into_iter()
+        .map(|team| RosterEntry::Team(Box::new(team)));
+    Ok(teams
+        .chain(absences.into_iter().map(RosterEntry::Absence))
+        .chain(replies.into_iter().map(RosterEntry::SavedReply))
+        .collect())
 }
 
 /// Converts the destination of a transfer.
@@ -184,7 +208,15 @@ pub fn target_region_from_api(
 /// Returns the current configuration as an API message.
 pub fn configuration_to_api(state: &meridian_routing::state::State) -> api::Configuration {
     let workspace = state.workspace();
+    let roster = state.roster();
     api::Configuration {
+        teams: roster.teams().values().map(team_to_api).collect(),
+        absences: roster.absences().values().map(absence_to_api).collect(),
+        saved_replies: roster
+            .saved_replies()
+            .values()
+            .map(saved_reply_to_api)
+            .collect(),
         workspace: (!workspace.name.is_empty()).then(|| workspace_to_api(workspace)),
         regions: state.regions().values().map(region_to_api).collect(),
         schedules: state.schedules().values().map(schedule_to_api).collect(),
@@ -224,4 +256,16 @@ pub(crate) fn queue_to_api(queue: &Queue) -> api::Queue {
 
 pub(crate) fn agent_to_api(agent: &Agent) -> api::Agent {
     agent.to_proto()
+}
+
+pub(crate) fn team_to_api(team: &Team) -> api::Team {
+    team.to_proto()
+}
+
+pub(crate) fn absence_to_api(absence: &Absence) -> api::Absence {
+    absence.to_proto()
+}
+
+pub(crate) fn saved_reply_to_api(reply: &SavedReply) -> api::SavedReply {
+    reply.to_proto()
 }

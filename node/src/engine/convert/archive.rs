@@ -93,6 +93,8 @@ pub(super) fn write_plan(plan: &ArchivePlan) -> Option<log::ArchivePlan> {
         queues: queues.collect(),
         log_days: plan.log_days.clone(),
         erased_chats: plan.erased_chats,
+        last_event: plan.last_event,
+        first_event_day: plan.first_event_day,
     })
 }
 
@@ -110,5 +112,7 @@ pub(super) fn read_plan(plan: log::ArchivePlan) -> ArchivePlan {
         queues: queues.collect(),
         log_days: plan.log_days,
         erased_chats: plan.erased_chats,
+        last_event: plan.last_event,
+        first_event_day: plan.first_event_day,
     }
 }

@@ -15,7 +15,9 @@ use super::model::{
     CodecResult, read_skills, read_wanted_languages, require_field, write_skills,
     write_wanted_languages,
 };
+use super::quality::{read_quality, write_quality};
 use super::timeline::{read_event, write_event};
+use super::tracking::{read_tracking, write_tracking};
 
 pub(super) fn write_phase(p: &Phase) -> log::Phase {
     use log::phase::{Deferred, Escalated, Held, Pending, Phase as Out, Waiting};
@@ -162,7 +164,9 @@ pub(super) fn write_chat(c: &Chat) -> log::Chat {
         closed: c.closed,
         rating: c.rating,
         comment: c.comment.clone(),
+        quality: write_quality(&c.quality),
         events: c.events.iter().map(write_event).collect(),
+        tracking: write_tracking(&c.tracking),
         index: c.index,
         vip: c.vip,
         channel: c.channel.clone(),
@@ -238,6 +242,7 @@ pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
         closed: c.closed,
         rating: c.rating,
         comment: c.comment,
+        quality: Box::new(read_quality(c.quality)?),
         events: c
             .events
             .into_iter()
@@ -281,6 +286,7 @@ pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
         ended_by: Party::ALL.into_iter().find(|p| *p as u32 == c.ended_by),
         tags: c.tags,
         visit: read_visit(c.visit),
+        tracking: read_tracking(c.tracking)?,
         conversation: read_conversation(c.conversation.unwrap_or_default()),
         call_back: c.call_back,
     })

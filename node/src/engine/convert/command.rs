@@ -15,7 +15,7 @@ use self::read::read_command;
 use super::config::{ConfigValue as _, read_stored};
 pub use super::reply::{decode_reply, encode_reply};
 use super::{
-    CodecError, access, account, block, chat, contact, conversation, model, nodes, outbox,
+    CodecError, access, account, block, chat, contact, conversation, model, nodes, outbox, quality,
 };
 
 /// Newest command format this program writes and reads.
@@ -207,15 +207,7 @@ fn write_command(command: &Command) -> Wire {
         Command::LeaveChat { chat } => Wire::LeaveChat(log::ChatRef {
             chat: chat.to_string(),
         }),
-        Command::RateChat {
-            chat,
-            rating,
-            comment,
-        } => Wire::RateChat(log::RateChat {
-            chat: chat.to_string(),
-            rating: *rating,
-            comment: comment.clone(),
-        }),
+        Command::RecordFeedback(new) => Wire::RecordFeedback(quality::write_feedback(new)),
         Command::ChooseLanguage {
             chat,
             language,
@@ -540,6 +532,8 @@ pub(super) fn write_change(change: &ConfigChange) -> log::ConfigChange {
         ConfigChange::IfVersion(version) => Out::IfVersion(*version),
         ConfigChange::PutQueue(q) => Out::PutQueue(q.to_proto()),
         ConfigChange::PutAgent(a) => Out::PutAgent(a.to_proto()),
+        ConfigChange::PutRoster(entry) => Out::PutRoster(super::roster::write_entry(entry)),
+        ConfigChange::RemoveRoster(key) => Out::RemoveRoster(super::roster::write_key(key)),
         ConfigChange::RemoveRegion(id) => Out::RemoveRegion(id.to_string()),
         ConfigChange::RemoveSchedule(id) => Out::RemoveSchedule(id.to_string()),
         ConfigChange::RemoveQueue(id) => Out::RemoveQueue(id.to_string()),
@@ -563,6 +557,8 @@ pub(super) fn read_change(change: log::ConfigChange) -> Result<ConfigChange, Cod
             In::IfVersion(version) => ConfigChange::IfVersion(version),
             In::PutQueue(q) => ConfigChange::PutQueue(read_stored(&q, "queue")?),
             In::PutAgent(a) => ConfigChange::PutAgent(read_stored(&a, "agent")?),
+            In::PutRoster(entry) => ConfigChange::PutRoster(super::roster::read_entry(entry)?),
+            In::RemoveRoster(key) => ConfigChange::RemoveRoster(super::roster::read_key(key)?),
             In::RemoveRegion(id) => ConfigChange::RemoveRegion(RegionId::from(id)),
             In::RemoveSchedule(id) => ConfigChange::RemoveSchedule(ScheduleId::from(id)),
             In::RemoveQueue(id) => ConfigChange::RemoveQueue(QueueId::from(id)),

@@ -104,6 +104,16 @@ impl ConfigValue for Option<ScheduleId> {
     }
 }
 
+impl ConfigValue for Option<RegionId> {
+    type Proto = String;
+    fn from_proto(id: &String, _: Arguments<'_>, _: ConfigSource) -> Result<Self, Reject> {
+        Ok((!id.is_empty()).then(|| id.as_str().into()))
+    }
+    fn to_proto(&self) -> String {
+        self.clone().unwrap_or_default().into()
+    }
+}
+
 impl ConfigValue for Language {
     type Proto = String;
     fn from_proto(tag: &String, at: Arguments<'_>, source: ConfigSource) -> Result<Self, Reject> {
@@ -178,18 +188,19 @@ fn unknown_choice(at: Arguments<'_>, number: i32, choices: &str) -> Reject {
     invalid(&at.to_string(), problem, format!("give {choices}"))
 }
 
-/// Returns the agent's queues, each with its settings from `served`.
+/// Returns an agent's or a team's queues, each with its settings from `served`.
 fn merge_served_queues(
-    agent: &api::Agent,
+    ids: &[String],
+    served: &[api::ServedQueue],
     at: Arguments<'_>,
     source: ConfigSource,
 ) -> Result<Vec<QueueAssignment>, Reject> {
-    let mut queues: Vec<QueueAssignment> = agent.queues.iter().map(|q| q.as_str().into()).collect();
+    let mut queues: Vec<QueueAssignment> = ids.iter().map(|q| q.as_str().into()).collect();
     let mut positions = BTreeMap::<_, Vec<_>>::new();
-    for (position, id) in agent.queues.iter().enumerate().rev() {
+    for (position, id) in ids.iter().enumerate().rev() {
         positions.entry(id).or_default().push(position);
     }
-    for (i, served) in agent.served.iter().enumerate() {
+    for (i, served) in served.iter().enumerate() {
         let at = format_args!("{at}.served[{i}]");
         let reject = |problem, fix| {
             let problem = format!("'{}' {problem}", served.queue);
@@ -204,19 +215,19 @@ fn merge_served_queues(
     Ok(queues)
 }
 
-fn list_queue_ids(agent: &Agent) -> Vec<String> {
-    agent.queues.iter().map(|q| q.queue.to_proto()).collect()
+fn list_queue_ids(queues: &[QueueAssignment]) -> Vec<String> {
+    queues.iter().map(|q| q.queue.to_proto()).collect()
 }
 
 /// Returns the queues with non-default settings. Returns all queues if ids repeat, so that an
 /// invalid command also survives the log unchanged.
-fn list_served_queues(agent: &Agent) -> Vec<api::ServedQueue> {
+fn list_served_queues(all: &[QueueAssignment]) -> Vec<api::ServedQueue> {
     let is_default = |q: &QueueAssignment| *q == q.queue.as_str().into();
-    let queues = agent.queues.iter();
+    let queues = all.iter();
     if queues.clone().all(is_default) {
         return Vec::new();
     }
     let ids: BTreeSet<_> = queues.clone().map(|q| &q.queue).collect();
-    let listed = queues.filter(|q| !is_default(q) || ids.len() < agent.queues.len());
+    let listed = queues.filter(|q| !is_default(q) || ids.len() < all.len());
     listed.map(ConfigValue::to_proto).collect()
 }

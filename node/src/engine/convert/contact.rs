@@ -71,6 +71,7 @@ pub(super) fn write_profile(profile: &ContactProfile) -> Option<log::ContactProf
         language: profile.language.clone(),
         attributes: profile.attributes.clone(),
         claims_digest: profile.claims_digest,
+        nps_asked_at: profile.nps_asked_at,
     })
 }
 
@@ -80,6 +81,7 @@ pub(super) fn read_profile(profile: Option<log::ContactProfile>) -> ContactProfi
         language: profile.language,
         attributes: profile.attributes,
         claims_digest: profile.claims_digest,
+        nps_asked_at: profile.nps_asked_at,
     }
 }
 

@@ -25,6 +25,9 @@ pub fn encode_key(key: &EntityKey) -> Vec<u8> {
         EntityKey::Region(id) => (b'r', id.as_str().as_bytes()),
         EntityKey::Schedule(id) => (b's', id.as_str().as_bytes()),
         EntityKey::Queue(id) => (b'q', id.as_str().as_bytes()),
+        EntityKey::Roster(key) => {
+            return format!("T{}/{}", key.kind.as_str(), key.id).into_bytes();
+        }
         EntityKey::Agent(id) => (b'a', id.as_str().as_bytes()),
         EntityKey::Chat(id) => (b'c', id.as_str().as_bytes()),
         EntityKey::Visitor(visitor) => {
@@ -94,12 +97,14 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
             deferrals: m.totals.deferrals,
             offers: m.totals.offers,
             archive: archive::write_plan(&m.archive),
+            last_event: m.last_event,
             outbox: outbox::write_control(&m.outbox),
         }),
         Entity::Workspace(w) => Out::Workspace(w.to_proto()),
         Entity::Region(r) => Out::Region(r.to_proto()),
         Entity::Schedule(s) => Out::Schedule(model::write_schedule(s)),
         Entity::Queue(q) => Out::Queue(q.to_proto()),
+        Entity::Roster(entry) => Out::Roster(super::roster::write_entry(entry)),
         Entity::Agent(a) => Out::Agent(model::write_agent_state(a)),
         Entity::Chat(c) => Out::Chat(Box::new(chat::write_chat(c))),
         Entity::Stats(queue, stats) => Out::Stats(chat::write_stats(queue, stats)),
@@ -186,12 +191,14 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
                     .collect::<Result<_, CodecError>>()?,
                 totals,
                 archive: archive::read_plan(m.archive.unwrap_or_default()),
+                last_event: m.last_event,
                 outbox: outbox::read_control(m.outbox.unwrap_or_default()),
             })
         }
         In::Workspace(w) => Entity::Workspace(read_stored(&w, "workspace")?),
         In::Region(r) => Entity::Region(read_stored(&r, "region")?),
         In::Schedule(s) => Entity::Schedule(model::read_schedule(s)?),
+        In::Roster(entry) => Entity::Roster(super::roster::read_entry(entry)?),
         In::Queue(q) => Entity::Queue(read_stored(&q, "queue")?),
         In::Agent(a) => Entity::Agent(Arc::new(model::read_agent_state(a)?)),
         In::Chat(c) => Entity::Chat(Arc::new(chat::read_chat(*c)?)),

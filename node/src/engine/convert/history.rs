@@ -11,7 +11,7 @@ use prost::Message as _;
 use super::access::read_exact_digest;
 use super::command::{read_change, write_change};
 use super::model::require_field;
-use super::{CodecError, archive, chat, conversation};
+use super::{CodecError, archive, chat, conversation, event};
 
 /// Encodes all history entries that a command produces.
 pub fn encode_outcome(outcome: &Outcome) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
@@ -22,6 +22,7 @@ pub fn encode_outcome(outcome: &Outcome) -> impl Iterator<Item = (Vec<u8>, Vec<u
         dirty: _,
         history,
         entries,
+        events,
         response: _,
         version,
         record,
@@ -40,7 +41,12 @@ pub fn encode_outcome(outcome: &Outcome) -> impl Iterator<Item = (Vec<u8>, Vec<u
     let version = version.iter().flat_map(encode_version);
     let record = record.iter().map(encode_record);
     let entries = entries.iter().map(conversation::encode_row);
-    entries.chain(chats).chain(version).chain(record)
+    let events = events.iter().map(event::encode_event);
+    entries
+        .chain(events)
+        .chain(chats)
+        .chain(version)
+        .chain(record)
 }
 
 /// Encodes a closed chat's record, and the rows that list it under its contact and address.

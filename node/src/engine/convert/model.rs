@@ -9,6 +9,7 @@ use meridian_routing::state::{AgentCounters, AgentState};
 
 use super::CodecError;
 use super::config::{ConfigValue as _, read_stored};
+use super::tracking::{read_status, write_status};
 
 pub(super) type CodecResult<T> = Result<T, CodecError>;
 
@@ -173,6 +174,7 @@ pub(super) fn write_agent_state(a: &AgentState) -> log::AgentState {
     let t = a.tally;
     log::AgentState {
         config: Some(a.config.to_proto()),
+        reported: a.reported.map(write_status),
         presence: write_presence(a.presence),
         presence_before: write_presence(a.presence_before),
         epoch: a.epoch,
@@ -205,6 +207,7 @@ pub(super) fn read_agent_state(a: log::AgentState) -> CodecResult<AgentState> {
     Ok(AgentState {
         config: read_stored(&require_field(a.config, "agent.config")?, "agent")?,
         presence: read_presence(a.presence)?,
+        reported: a.reported.map(read_status).transpose()?,
         presence_before: read_presence(a.presence_before)?,
         epoch: a.epoch,
         node: a.node,

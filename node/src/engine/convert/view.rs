@@ -49,7 +49,8 @@ pub fn phase_to_api(phase: &Phase) -> api::ChatPhase {
     }
 }
 
-fn close_reason(c: &Chat) -> api::CloseReason {
+/// Returns the reason a chat closed; unspecified while it is open.
+pub fn close_reason(c: &Chat) -> api::CloseReason {
     match c.phase {
         Phase::Closed(ChatOutcome::Answered) => api::CloseReason::Answered,
         Phase::Closed(ChatOutcome::Abandoned) => api::CloseReason::Abandoned,
@@ -216,6 +217,8 @@ pub fn visitor_chat_to_api(state: &State, c: &Chat) -> api::VisitorChat {
             _ => String::new(),
         },
         rating: c.rating,
+        survey: super::quality::survey_to_api(c.asked_survey()).into(),
+        survey_answered: c.quality.score.is_some(),
     }
 }
 
@@ -336,11 +339,7 @@ pub fn emergency_closes_to_api(state: &State) -> Vec<api::EmergencyClose> {
 
 /// Converts an agent's state.
 pub fn agent_state_to_api(state: &State, a: &AgentState) -> api::AgentState {
-    let schedule = a
-        .config
-        .schedule
-        .as_ref()
-        .and_then(|s| state.schedules().get(s));
+    let schedule = state.agent_schedule(&a.config);
     api::AgentState {
         agent_id: a.config.id.to_string(),
         name: a.config.name.clone(),
@@ -353,6 +352,7 @@ pub fn agent_state_to_api(state: &State, a: &AgentState) -> api::AgentState {
         node_id: a.node,
         shift_changes_at: schedule
             .and_then(|s| find_shift_change(s, state.meta().now))
+            .filter(|at| *at < meridian_routing::limits::TIME_MAX)
             .and_then(to_timestamp),
         log_index: state.meta().index,
         overtime: a.overtime,
@@ -522,6 +522,8 @@ fn object_change(change: &UndoEntry) -> api::ObjectChange {
         RemoveQueue(id) => ("queue", id.to_string()),
         PutAgent(a) => ("agent", a.id.to_string()),
         RemoveAgent(id) => ("agent", id.to_string()),
+        PutRoster(entry) => (entry.key().kind.as_str(), entry.key().id),
+        RemoveRoster(key) => (key.kind.as_str(), key.id.clone()),
         LearnLanguage(r) => ("language", r.language.to_string()),
         IfVersion(version) => ("version", version.to_string()),
     };
@@ -701,6 +703,8 @@ mod tests {
         "VisitorChat.queue_closed",
         "VisitorChat.rating",
         "VisitorChat.snoozed",
+        "VisitorChat.survey",
+        "VisitorChat.survey_answered",
         "VisitorChat.topic",
         "VisitorChat.unread",
     ];

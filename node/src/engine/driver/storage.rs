@@ -104,7 +104,7 @@ impl Driver {
             }
             _ if !origin.visitor => return Ok(StorageCharge::default()),
             Command::StartChat(new) => (&new.chat, new.visitor.as_str(), CHAT_OVERHEAD_BYTES),
-            Command::RateChat { chat, .. } => (chat, "", 0),
+            Command::RecordFeedback(new) => (&new.chat, "", 0),
             // The website's claims are not the visitor's text.
             Command::UpdateContact { chat, change, .. } if change.claims_digest.is_none() => {
                 (chat, "", 0)

@@ -22,6 +22,8 @@ use crate::engine::convert::history;
 
 /// A reply to a peer ends with the chat that reaches this size.
 const COPY_BYTES: usize = 1 << 20;
+/// Maximum events in a reply to a peer.
+const COPY_EVENTS: usize = 4_096;
 
 impl HistoryReader {
     /// Reads a closed chat from this replica's history.
@@ -119,12 +121,17 @@ impl HistoryReader {
             .await
     }
 
-    /// Reads all records of the first chats that a peer asks for.
+    /// Reads all records of the first chats or events that a peer asks for.
     pub(crate) async fn copy_chats(
         &self,
         request: CopyChatsRequest,
     ) -> Result<Vec<log::BundleContent>, HistoryError> {
         self.replica.wait_applied(request.min_index).await?;
+        if request.first_event > 0 {
+            let copied = self.copy_events(request.first_event, request.last_event, COPY_EVENTS);
+            let records = copied.await?;
+            return Ok(vec![log::BundleContent { records }]);
+        }
 
         let copied = self.with_history_view(move |view| {
             let mut chats = Vec::new();
@@ -189,7 +196,7 @@ impl HistoryReader {
     }
 
     /// Runs `read` on a blocking thread, with a history at least as new as the state.
-    async fn with_history_view<T: Send + 'static>(
+    pub(super) async fn with_history_view<T: Send + 'static>(
         &self,
         read: impl FnOnce(&HistoryView) -> Result<T, StorageError> + Send + 'static,
     ) -> Result<T, HistoryError> {
@@ -210,7 +217,10 @@ fn list_owned(view: &HistoryView, owner: &[u8]) -> Result<BTreeSet<ChatId>, Stor
 }
 
 /// Reads the current record and entries of a closed chat, wherever they are stored.
-fn read_whole_chat(view: &HistoryView, id: &ChatId) -> Result<HistoryRecords, StorageError> {
+pub(super) fn read_whole_chat(
+    view: &HistoryView,
+    id: &ChatId,
+) -> Result<HistoryRecords, StorageError> {
     let key = history::chat_key(id);
     let mut records = view.read_packed(id.as_str().as_bytes(), &[][..]..=&[0xff][..])?;
     records.retain(|key, _| key.first() != Some(&OWNER_PREFIX));

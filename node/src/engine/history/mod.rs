@@ -4,8 +4,10 @@
 //! read.
 
 mod closed_chats;
+mod conversations;
 mod entries;
 mod error;
+mod events;
 
 use std::sync::Arc;
 
@@ -19,6 +21,7 @@ use meridian_routing::model::conversation::{ConversationEntry, Person};
 use meridian_routing::state::{Chat, State};
 use meridian_runtime::blocking::spawn_blocking;
 
+pub use self::conversations::ClosedConversation;
 pub use self::error::HistoryError;
 use crate::engine::convert::entry_view::pictured_entry_to_api;
 use crate::engine::convert::history;

@@ -21,6 +21,7 @@ use super::letter::{Brand, Letter, LetterMessage};
 use super::reply_address::sign_reply_address;
 use super::sign_in::write_sign_in_letter;
 use super::smtp::to_ascii_domain;
+use super::survey::{format_question, sign_survey_link};
 use super::words::Words;
 use crate::base::address::{normalize_address, parse_recipient};
 use crate::base::delivery::DeliveryError;
@@ -60,6 +61,7 @@ struct EmailDraft {
     /// The code, if the recipient has an open verification.
     code: Option<String>,
     link: Option<String>,
+    survey_link: Option<String>,
     reply_to: Option<Address>,
     message_id: String,
     /// The id that all emails of the chat refer to, so that they form one thread.
@@ -145,6 +147,7 @@ impl Mailer {
         let is_own = normalize_address(&chat.details.email) == normalize_address(&email.address);
         let continues = is_own && email.kind != EmailKind::Verification;
         let link = issue_chat_link(&chat, state, now + THREAD_KEPT_MS).filter(|_| continues);
+        let survey_link = sign_survey_link(state, &chat, now).filter(|_| continues);
         let mailbox = self.reply_to.as_ref().filter(|_| continues);
         let verification = chat.conversation.verification.as_deref();
         let verification = verification.filter(|open| open.is_open(&email.address, now));
@@ -162,6 +165,7 @@ impl Mailer {
             is_verified: is_own && chat.details.email_verified,
             code: verification.and_then(|open| derive_code(&chat.id, open, state)),
             link: link.map(|path| format!("{}{path}", self.public_url)),
+            survey_link: survey_link.map(|path| format!("{}{path}", self.public_url)),
             reply_to: mailbox.and_then(|mailbox| sign_reply_address(mailbox, &chat, state)),
             message_id: self.format_message_id(state, id)?,
             thread_id: self.format_message_id(state, &thread)?,
@@ -296,6 +300,8 @@ impl EmailDraft {
             notes.push(self.format_text("answers_only"));
         }
 
+        let question = self.chat.asked_survey();
+        let question = question.map(|kind| format_question(&self.words, kind));
         let zone = [("zone", self.zone.iana_name().unwrap_or("UTC"))];
         Ok(Some(Letter {
             subject: self.format_text(subject),
@@ -306,6 +312,7 @@ impl EmailDraft {
             notes,
             link: self.link.clone(),
             accepts_reply: self.reply_to.is_some(),
+            survey: question.zip(self.survey_link.clone()),
             footer: vec![
                 self.format_text("footer"),
                 self.words.format("time_zone", &zone),

@@ -46,6 +46,8 @@ pub(super) struct Letter {
     /// The link that continues the chat.
     pub(super) link: Option<String>,
     pub(super) accepts_reply: bool,
+    /// The question of the survey, and its link.
+    pub(super) survey: Option<(String, String)>,
     pub(super) footer: Vec<String>,
 }
 
@@ -61,6 +63,9 @@ impl Letter {
         }
         if self.accepts_reply {
             paragraphs.push(words.format("reply", &[]));
+        }
+        if let Some((question, link)) = &self.survey {
+            paragraphs.push(format!("{question}\n{link}"));
         }
 
         paragraphs.push(format!("-- \n{}\n", self.footer.join("\n")));
@@ -126,6 +131,11 @@ impl Letter {
             @if self.accepts_reply {
                 p style="margin:12px 0 0;color:#5c6663" { (words.format("reply", &[])) }
             }
+            @if let Some((question, link)) = &self.survey {
+                p style="margin:24px 0 0;padding:16px 0 0;border-top:1px solid #dfe2e1" {
+                    a href=(link) style="color:#18211f;font-weight:600" { (question) }
+                }
+            }
         }
     }
 }
@@ -181,7 +191,7 @@ fn render_button(label: &str, link: &str, color: &str) -> Markup {
 }
 
 /// Returns black or white, whichever has more contrast with `#rrggbb`.
-fn choose_label_color(background: &str) -> &'static str {
+pub(super) fn choose_label_color(background: &str) -> &'static str {
     let rgb = u32::from_str_radix(background.trim_start_matches('#'), 16).unwrap_or(0);
     let channels = rgb.to_be_bytes().into_iter().skip(1);
     let linear = channels.map(|channel| (f64::from(channel) / 255.0).powf(2.2));

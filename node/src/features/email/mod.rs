@@ -8,6 +8,7 @@ mod letter;
 pub(crate) mod reply_address;
 mod sign_in;
 pub(crate) mod smtp;
+pub(crate) mod survey;
 mod words;
 
 pub(crate) use self::brand::choose_words;

@@ -1,5 +1,6 @@
 //! The daily archive run. The leader proposes its cut-offs, and every node carries them out.
 
+mod events;
 mod pack;
 mod repair;
 
@@ -13,6 +14,7 @@ use meridian_raft::state_machine::ArchiveEditor;
 use meridian_routing::command::Command;
 use meridian_routing::ids::Millis;
 use meridian_routing::limits::CLOSED_KEPT_MS;
+use meridian_routing::model::retention::ArchivePlan;
 use meridian_runtime::blocking::spawn_blocking;
 use meridian_storage::StorageError;
 use tokio::time::{sleep, timeout};
@@ -94,12 +96,25 @@ async fn execute_run(driver: &Driver) -> anyhow::Result<()> {
         cursor = edit_archive(group, move |editor| pack::pack_rows(editor, &plan, after)).await?;
     }
     edit_archive(group, pack::delete_stale_listings).await?;
+    archive_events(group, &plan).await?;
     delete_replaced_data(driver, plan.log_expired_through()).await?;
 
     pruned?;
     spawn_blocking(move || reader.complete_archive_run(run)).await??;
     tracing::info!(index = run.index, "the archive run is complete");
     Ok(())
+}
+
+/// Packs the events of a plan, and unlists the expired ones.
+async fn archive_events(group: &RaftGroup, plan: &Arc<ArchivePlan>) -> anyhow::Result<()> {
+    let mut has_more = true;
+    while has_more {
+        let plan = plan.clone();
+        has_more = edit_archive(group, move |editor| events::pack_events(editor, &plan)).await?;
+    }
+
+    let plan = plan.clone();
+    edit_archive(group, move |editor| events::expire_events(editor, &plan)).await
 }
 
 /// Deletes the files that are no longer listed, and the log through `expired`.

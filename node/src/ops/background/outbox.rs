@@ -4,6 +4,7 @@
 //! repeat a call in flight. Only a failure between the call and its report causes a duplicate.
 
 pub(crate) mod email;
+pub(crate) mod hooks;
 
 use std::sync::Arc;
 use std::time::Duration;

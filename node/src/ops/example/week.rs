@@ -8,6 +8,7 @@ use meridian_routing::command::{Command, StampedCommand, TransferTo};
 use meridian_routing::ids::{AgentId, ChatId, Epoch, Millis, NodeId};
 use meridian_routing::model::conversation::{EntryList, MessageBatch, Participant, Person};
 use meridian_routing::model::effect::{Answer, Effect};
+use meridian_routing::model::quality::ChatFeedback;
 use meridian_routing::model::{Phase, Presence};
 use meridian_routing::state::{Chat, State};
 
@@ -399,15 +400,8 @@ impl WeekPlayer {
             rating => (rating, String::new()),
         };
 
-        let chat = chat.clone();
-        self.plan_command(
-            at,
-            Command::RateChat {
-                chat,
-                rating,
-                comment,
-            },
-        );
+        let rating = ChatFeedback::from_rating(chat.clone(), rating, comment);
+        self.plan_command(at, Command::RecordFeedback(Box::new(rating)));
     }
 }
 

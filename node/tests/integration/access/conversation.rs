@@ -1,8 +1,11 @@
 //! Tests the conversation service on a real node that requires authentication.
 
 mod contacts;
+mod events;
 mod oversight;
 mod permissions;
+mod quality;
+mod search;
 mod sessions;
 mod streams;
 mod waiting;

@@ -6,6 +6,7 @@ mod disaster;
 mod email;
 mod replies;
 pub mod smtp;
+mod survey;
 mod transcripts;
 mod verification;
 

@@ -3,8 +3,6 @@ workspace:
   name: Support
   widgets:
     - {id: website, origins: {{websites}}, queues: [support]}
-  saved_replies:
-    - {name: hello, text: "Hello! How can I help?"}
 
 regions:
   - {id: "{{region}}", time_zone: "{{time_zone}}", schedule: office}
@@ -24,3 +22,6 @@ agents:
     queues: [support]
     capacity: 3
     languages: [{language: en, level: fluent}]
+
+saved_replies:
+  - {id: hello, text: "Hello! How can I help?"}

@@ -2,7 +2,9 @@ use jiff::Timestamp;
 use meridian_calendar::{Millis, Span};
 use meridian_proto::livechat::v1 as api;
 
-use super::model::{self, CoverageSlot, DAY_MS};
+use meridian_roster::coverage::CoverageSlot;
+
+use super::model::{self, DAY_MS};
 use crate::config_file::ConfigFile;
 
 /// New York's night shift ends when London's day starts, except between their DST changes.

@@ -6,6 +6,7 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 
 use crate::client::{MESSAGE_BYTES_MAX, supervisor_client};
+use crate::commands::configuration::apply::undoes_desk_edits;
 use crate::commands::configuration::config::fetch_latest_config;
 use crate::commands::{Context, new_request_id, pagination, read_input};
 use crate::config_file::ConfigFile;
@@ -164,8 +165,16 @@ async fn apply_file(
             .apply(request)
             .await
     });
-    call.await
-        .map_err(|failure| file.locate_violations(failure))?;
+    match call.await {
+        Err(failure) if undoes_desk_edits(&failure) => {
+            context.output.print_note(
+                "The file was not applied, because it would undo changes made at the desk. \
+                 `meridian apply` lists them.",
+            );
+            return Ok(api::Configuration::default());
+        }
+        result => result.map_err(|failure| file.locate_violations(failure))?,
+    };
 
     if let Some(note) = note {
         context.output.print_note(&note);

@@ -4,9 +4,6 @@ workspace:
   name: Acme Support
   widgets:
     - {id: shop, origins: ["{{website}}"], queues: [support]}
-  saved_replies:
-    - {name: hello, text: "Hello! How can I help?"}
-    - {name: moment, text: "One moment, please. I am looking into it."}
 
 regions:
   - {id: dublin, time_zone: Europe/Dublin, schedule: dublin}
@@ -46,3 +43,7 @@ agents:
     queues: [support, billing]
     capacity: 2
     languages: [{language: en, level: fluent}, {language: zh, level: native}]
+
+saved_replies:
+  - {id: hello, text: "Hello! How can I help?"}
+  - {id: moment, text: "One moment, please. I am looking into it."}

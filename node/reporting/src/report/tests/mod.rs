@@ -1,6 +1,6 @@
 //! Checks reports against figures that were computed by hand.
 
-mod long_runs;
+mod call_records;
 mod script;
 
 use meridian_proto::livechat::v1 as api;
@@ -519,11 +519,14 @@ fn export_pages_skip_and_repeat_no_chat() {
 fn retention_deletes_old_facts_and_their_agents() {
     let test = script_mixed_day().build_store(LATER);
     let noon = parse_time("2026-11-02T12:00Z");
+    let ana = api::ReportFilter {
+        agent_id: Some("ana".to_owned()),
+        ..api::ReportFilter::default()
+    };
     let store = &test.store;
-    store.write(|tx| super::delete_facts(tx, noon)).unwrap();
+    assert!(store.has_facts(&ana).unwrap());
 
+    store.write(|tx| super::delete_facts(tx, noon)).unwrap();
     assert_eq!(list_rows(&test, MONDAY, Agent, |m| m.chats), "=1 bot=4");
-    let sql = "SELECT count(*) FROM labels WHERE agent IN ('ana', 'zoe')";
-    let left = store.read(|c| Ok(c.query_row(sql, [], |row| row.get::<_, i64>(0))?));
-    assert_eq!(left.unwrap(), 0);
+    assert!(!store.has_facts(&ana).unwrap());
 }

@@ -19,7 +19,7 @@ fn to_length(seconds: i64) -> Option<meridian_proto::time::Duration> {
     to_duration(seconds.unsigned_abs() * 1_000)
 }
 
-/// Returns an agent. Names from A to M are in the team `day` in `eu`, and others in `night` in `us`.
+/// Returns an agent. Ids before `n` are in the team `day` in `eu`, others in `night` in `us`.
 pub fn build_agent(id: &str) -> api::EventAgent {
     let (team, region) = if id < "n" {
         ("day", "eu")

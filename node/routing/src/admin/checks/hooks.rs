@@ -1,5 +1,6 @@
 //! Checks the rules across the fields of hooks and lookups.
 
+use crate::model::hooks::HOOK_EVENT_NAMES;
 use crate::model::validate::{CheckResult, invalid};
 use crate::model::{HookFormat, Workspace};
 
@@ -7,6 +8,7 @@ pub(super) fn check_hooks(workspace: &Workspace) -> CheckResult {
     for (i, hook) in workspace.hooks.iter().enumerate() {
         let at = format!("workspace.hooks[{i}]");
         check_destination(&at, &hook.url, &hook.url_secret)?;
+        check_event_names(&at, &hook.events)?;
 
         if hook.format == HookFormat::Slack && hook.url_secret.is_empty() {
             let fix = "put it in a file of --secrets, and name that file in url_secret";
@@ -21,6 +23,17 @@ pub(super) fn check_hooks(workspace: &Workspace) -> CheckResult {
     for (i, lookup) in workspace.lookups.iter().enumerate() {
         let at = format!("workspace.lookups[{i}]");
         check_destination(&at, &lookup.url, &lookup.url_secret)?;
+    }
+    Ok(())
+}
+
+fn check_event_names(at: &str, names: &[String]) -> CheckResult {
+    for (i, name) in names.iter().enumerate() {
+        if !HOOK_EVENT_NAMES.contains(&name.as_str()) {
+            let problem = format!("'{name}' is no type of event");
+            let fix = format!("use one of {}", HOOK_EVENT_NAMES.join(", "));
+            return Err(invalid(format!("{at}.events[{i}]"), problem, fix));
+        }
     }
     Ok(())
 }

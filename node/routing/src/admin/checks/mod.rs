@@ -3,6 +3,7 @@
 mod agent;
 mod hooks;
 mod queue;
+mod roster;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,6 +11,7 @@ use crate::command::ConfigChange;
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::effect::Reject;
+use crate::model::roster::{RosterEntry, RosterKey};
 use crate::model::validate::*;
 use crate::model::*;
 use crate::state::State;
@@ -22,6 +24,7 @@ pub(crate) struct PendingConfig<'a> {
     schedules: BTreeMap<&'a ScheduleId, Option<&'a Schedule>>,
     pub(crate) queues: BTreeMap<&'a QueueId, Option<&'a Queue>>,
     agents: BTreeMap<&'a AgentId, Option<&'a Agent>>,
+    roster: BTreeMap<RosterKey, Option<&'a RosterEntry>>,
 }
 
 fn check_timestamp(field: &str, time: Millis) -> CheckResult {
@@ -75,6 +78,7 @@ impl<'a> PendingConfig<'a> {
             schedules: BTreeMap::new(),
             queues: BTreeMap::new(),
             agents: BTreeMap::new(),
+            roster: BTreeMap::new(),
         };
         for change in changes {
             let twice = match change {
@@ -102,6 +106,14 @@ impl<'a> PendingConfig<'a> {
                     .agents
                     .insert(&a.id, Some(a))
                     .map(|_| ("agents", a.id.as_str())),
+                ConfigChange::PutRoster(entry) => {
+                    view.overlay_roster(entry.key(), Some(entry))?;
+                    None
+                }
+                ConfigChange::RemoveRoster(key) => {
+                    view.overlay_roster(key.clone(), None)?;
+                    None
+                }
                 ConfigChange::RemoveRegion(id) => {
                     state
                         .regions
@@ -227,6 +239,7 @@ impl<'a> PendingConfig<'a> {
             ConfigChange::IfVersion(version) => self.check_version(*version),
             ConfigChange::PutQueue(queue) => self.check_queue(queue, &format!("queues[{place}]")),
             ConfigChange::PutAgent(agent) => self.check_agent(agent, &format!("agents[{place}]")),
+            ConfigChange::PutRoster(entry) => self.check_roster_entry(entry, place),
             _ => Ok(()),
         }
     }

@@ -44,6 +44,10 @@ impl Index {
         differ("parked chats", same_sets(&self.parked, &other.parked))?;
         differ("order", order(self) == order(other))?;
         differ("sessions by node", self.nodes == other.nodes)?;
+        differ(
+            "personal schedules",
+            self.personal_schedules == other.personal_schedules,
+        )?;
         differ("agents by schedule", self.by_schedule == other.by_schedule)?;
         let ready = |i: &Index| {
             let some = i.agent_groups.iter().filter(|b| !b.members.is_empty());

@@ -89,6 +89,8 @@ pub(crate) struct Index {
     /// Chats by the node that their visitor's page is connected to.
     pub pages: BTreeMap<NodeId, BTreeSet<ChatId>>,
     pub by_schedule: BTreeMap<ScheduleId, BTreeSet<AgentId>>,
+    /// The working hours of each agent who has absences.
+    pub personal_schedules: BTreeMap<AgentId, crate::model::Schedule>,
     pub agent_group_ids: BTreeMap<Arc<AgentGroup>, AgentGroupId>,
     pub agent_groups: Vec<AgentGroupRows>,
     /// Agent groups by queue. Ordered by group key, because group ids differ between replicas.

@@ -78,6 +78,8 @@ impl State {
             self.work.touched.push(agent.clone());
             self.refresh_agent(agent);
         }
+
+        self.track_chat(id);
     }
 
     /// Appends an event to a chat's timeline. No index depends on the timeline.

@@ -99,6 +99,9 @@ impl ChatStarter {
         new.visitor.clone_from(&self.contact);
         *new.details = details;
         *new.profile = profile;
+        if let Some(newest) = &self.newest {
+            new.visit.contact_chat = newest.id.to_string();
+        }
 
         if let Some(visit) = visit {
             let previous = self.previous.as_ref();

@@ -72,6 +72,15 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
             let first = json!({"properties": {"after": {"pattern": r"^0{1,7}(\.0{1,9})?s$"}}});
             fields.restrict_value("steps", json!({"prefixItems": [first]}))
         }
+        "RateChatRequest" => {
+            let asks = |name: &str| json!({"allOf": [set("survey"), among("survey", &[name])]});
+            let up_to = |max: u32| {
+                let range = fields.restrict_value("rating", json!({"minimum": 1, "maximum": max}));
+                json!({"allOf": [set("rating"), range]})
+            };
+            let effort = json!({"allOf": [asks("SURVEY_KIND_CES"), up_to(7)]});
+            json!({"anyOf": [up_to(5), effort, asks("SURVEY_KIND_NPS")]})
+        }
         "RequestAssist" => among(
             "purpose",
             &["PURPOSE_HANDOVER", "PURPOSE_CONSULT", "PURPOSE_JOIN"],

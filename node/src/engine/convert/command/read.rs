@@ -40,11 +40,7 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             visit: conversation::read_visit(n.visit),
         }),
         Wire::LeaveChat(c) => Command::LeaveChat { chat: id(c.chat) },
-        Wire::RateChat(r) => Command::RateChat {
-            chat: id(r.chat),
-            rating: r.rating,
-            comment: r.comment,
-        },
+        Wire::RecordFeedback(new) => quality::read_feedback(new)?,
         Wire::ChooseLanguage(c) => Command::ChooseLanguage {
             chat: id(c.chat),
             language: c.language.into(),

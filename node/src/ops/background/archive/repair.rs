@@ -1,4 +1,4 @@
-//! Finds damaged archive files, and rebuilds them from the chats of other nodes.
+//! Finds damaged archive files, and rebuilds them from the chats or events of other nodes.
 //!
 //! Another node may have no identical file: it may have packed or erased on other days. The local
 //! index names the chats of a file, so the repair asks for those.
@@ -19,6 +19,7 @@ use meridian_storage::archive::{ArchiveWriter, HistoryRecords};
 use prost::Message as _;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::events::add_events;
 use super::pack::{bundle_chat, decode_chat_row};
 use super::{CHECK_INTERVAL, delete_replaced_data, edit_archive};
 use crate::engine::convert::archive::{parse_chat_id, tombstone_key};
@@ -113,7 +114,10 @@ async fn repair_file(driver: &Driver, digest: &[u8]) -> anyhow::Result<()> {
         tracing::error!(%problem, "an archive file is damaged; repairing it from other nodes");
     }
 
-    let (rebuilt, last_index) = rebuild_file(group, &file).await?;
+    let (rebuilt, last_index) = match file.first_event {
+        0 => rebuild_file(group, &file).await?,
+        _ => (rebuild_event_file(group, &file).await?, file.last_index),
+    };
     edit_archive(group, move |editor| {
         editor.replace_damaged_file(file, rebuilt, last_index)
     })
@@ -155,7 +159,13 @@ async fn rebuild_file(
     let mut rest = &ids[..];
     while !rest.is_empty() {
         let wanted = &rest[..rest.len().min(REQUEST_CHATS)];
-        let copies = copy_from_any_peer(group, wanted, file.last_index).await?;
+        let request = peer::CopyChatsRequest {
+            chats: wanted.iter().map(ChatId::to_string).collect(),
+            min_index: file.last_index,
+            ..Default::default()
+        };
+        let copies =
+            copy_from_any_peer(group, request, |copies| take_chats(wanted, copies)).await?;
         rest = &rest[copies.len()..];
 
         let mut bundles = Vec::new();
@@ -174,6 +184,37 @@ async fn rebuild_file(
         .await?;
     }
     Ok((writer, last_index))
+}
+
+/// Writes the events of `file` into a new one.
+async fn rebuild_event_file(
+    group: &RaftGroup,
+    file: &log::ArchiveFile,
+) -> anyhow::Result<ArchiveWriter> {
+    let mut writer = read_archive(group, |reader| {
+        ArchiveWriter::create(reader.archive().temp_file())
+    })
+    .await?;
+
+    let mut next = file.first_event;
+    while next <= file.last_event {
+        let request = peer::CopyChatsRequest {
+            chats: Vec::new(),
+            min_index: file.last_index,
+            first_event: next,
+            last_event: file.last_event,
+        };
+        let rows = copy_from_any_peer(group, request, move |copies| take_events(next, copies));
+        let rows = rows.await?;
+        next += rows.len() as u64;
+
+        writer = read_archive(group, move |_| {
+            add_events(&mut writer, rows)?;
+            Ok(writer)
+        })
+        .await?;
+    }
+    Ok(writer)
 }
 
 /// Returns the chats of a file that are not erased.
@@ -199,12 +240,12 @@ fn list_kept_chats(
     Ok(kept)
 }
 
-/// Returns the records of the first of `chats`, at least one.
-async fn copy_from_any_peer(
+/// Returns the result of `take` for the first reply that it accepts.
+async fn copy_from_any_peer<T>(
     group: &RaftGroup,
-    chats: &[ChatId],
-    min_index: u64,
-) -> anyhow::Result<Vec<HistoryRecords>> {
+    request: peer::CopyChatsRequest,
+    take: impl Fn(Vec<log::BundleContent>) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
     let status = group.status();
     let unreachable = group.ping_failures();
     let mut problems = Vec::new();
@@ -212,31 +253,43 @@ async fn copy_from_any_peer(
         if id == status.node_id || unreachable.contains_key(&id) {
             continue;
         }
-        match copy_from_peer(group, &(id, member.node), chats, min_index).await {
+        let copies = copy_from_peer(group, &(id, member.node), request.clone()).await;
+        match copies.and_then(&take) {
             Ok(copies) => return Ok(copies),
             Err(error) => problems.push(format!("node {id}: {error:#}")),
         }
     }
 
     ensure!(!problems.is_empty(), "no other node is reachable");
-    bail!("no other node has its chats: {}", problems.join("; "))
+    bail!("no other node has its content: {}", problems.join("; "))
 }
 
 async fn copy_from_peer(
     group: &RaftGroup,
     peer: &(NodeId, RaftNode),
-    chats: &[ChatId],
-    min_index: u64,
-) -> anyhow::Result<Vec<HistoryRecords>> {
-    let request = peer::CopyChatsRequest {
-        chats: chats.iter().map(ChatId::to_string).collect(),
-        min_index,
-    };
+    request: peer::CopyChatsRequest,
+) -> anyhow::Result<Vec<log::BundleContent>> {
     let request = Some(peer::forwarded_request::Request::CopyChats(request));
     let sent = group.request_bulk(peer, peer::ForwardedRequest { request }.encode_to_vec());
     let reply = timeout(REQUEST_TIMEOUT, sent).await.context("no reply")??;
-    let copies = peer::ForwardedResponse::decode(&reply[..])?.chats;
+    Ok(peer::ForwardedResponse::decode(&reply[..])?.chats)
+}
 
+/// Returns the rows of consecutive events from `first`, at least one.
+fn take_events(
+    first: u64,
+    mut copies: Vec<log::BundleContent>,
+) -> anyhow::Result<Vec<log::KeyValue>> {
+    let rows = copies.pop().unwrap_or_default().records;
+    ensure!(!rows.is_empty(), "it lacks event {first}");
+    Ok(rows)
+}
+
+/// Returns the records of the first of `chats`, at least one.
+fn take_chats(
+    chats: &[ChatId],
+    copies: Vec<log::BundleContent>,
+) -> anyhow::Result<Vec<HistoryRecords>> {
     let mut found = Vec::new();
     for (id, copy) in chats.iter().zip(copies) {
         let records = copy.records.into_iter();

@@ -1,11 +1,10 @@
-//! Proofs that need outside data or much time. Each has a target in the Makefile.
+//! Compares the reports of real calls with an independent calculation.
 
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::ReportDimension::{Agent, Day};
-use meridian_proto::livechat::v1::{Presence, SurveyKind, WaitResult};
+use meridian_proto::livechat::v1::ReportDimension::Day;
+use meridian_proto::livechat::v1::{SurveyKind, WaitResult};
 use meridian_proto::time::ToMillis as _;
 
 use super::script::{EventScript, TARGET, TestStore, build_request};
@@ -74,54 +73,4 @@ fn call_records_equal_an_independent_calculation() {
         .unwrap();
     assert!(python.status.success(), "{python:?}");
     assert_eq!(figures, String::from_utf8_lossy(&python.stdout));
-}
-
-/// Returns a field of /proc/self/status in MiB.
-fn read_memory(field: &str) -> u64 {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap();
-    let line = status.lines().find(|line| line.starts_with(field)).unwrap();
-    let kib: u64 = line.split_whitespace().nth(1).unwrap().parse().unwrap();
-    kib / 1_024
-}
-
-#[test]
-#[ignore = "needs an optimised build and minutes: make test-report-speed"]
-fn month_of_a_million_chats_reports_within_a_second() {
-    const CHATS_PER_DAY: i64 = 2_740;
-    let days: i64 = std::env::var("DAYS").map_or(365, |days| days.parse().unwrap());
-    let test = TestStore::open("2027-01-01T00:00Z");
-    let mut year = EventScript::new("2027-01-01T00:00Z");
-    for day in -days..0 {
-        let midnight = day * 24 * HOUR;
-        for agent in 0..60 {
-            let agent = format!("agent{agent}");
-            year.set_agent(midnight, &agent, Presence::Available, "q0", "en de");
-        }
-        for n in 0..CHATS_PER_DAY {
-            let id = format!("{:023}", (day + days) * CHATS_PER_DAY + n);
-            let language = ["en", "de", "ja", "es", "pl", "ar", "nb"][n as usize % 7];
-            let queue = format!("q{}", n % 11);
-            let mut chat = year.start_chat(midnight + n * 31, &id, &queue, language);
-            if n % 5 == 0 {
-                chat = chat.serve(3, "agent0", 30, api::HandlingResult::Transferred);
-            }
-            let chat = chat.answer(n % 43, &format!("agent{}", n % 60), 200 + n % 500);
-            chat.close(SurveyKind::Csat).rate(SurveyKind::Csat, 4);
-        }
-        test.store.append_events(&year.take_events()).unwrap();
-    }
-
-    for by in [&[Day][..], &[Agent, Day]] {
-        let mut request = build_request(["2026-12-01", "2026-12-31", "Europe/Oslo"], by);
-        request.compare = true;
-        let memory = read_memory("VmRSS");
-        let started = Instant::now();
-        let report = test.report(&request);
-        let elapsed = started.elapsed();
-        let growth = read_memory("VmHWM").saturating_sub(memory);
-
-        let chats = report.totals.unwrap().chats;
-        println!("{chats} chats and the month before, by {by:?}: {elapsed:.2?}, {growth} MiB");
-        assert!(chats > 80_000 && elapsed < Duration::from_secs(1) && growth <= 256);
-    }
 }

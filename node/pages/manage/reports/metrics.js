@@ -1,0 +1,183 @@
+// The metrics of a report: how each is read, written and compared, and which chats it opens.
+import { tags } from "../../shared/elements.js";
+import { parseDuration } from "../../shared/time.js";
+import { formatWait } from "../../shared/wait.js";
+import { loadWords, locale } from "../../shared/words.js";
+import { formatNumber, joinParts } from "../../desk/text.js";
+import { formatPercent } from "../text.js";
+
+/** @typedef {typeof import("../../words/reports/en.js").default} Words */
+/** @typedef {"mean" | "median" | "p90"} Statistic */
+/** @typedef {keyof typeof METRICS} MetricName */
+/**
+ * @typedef {object} Metric
+ * @property {(metrics: Api.ReportMetrics, statistic: Statistic) => number | undefined} read
+ * @property {(value: number) => string} format
+ * @property {string} figure The `ReportFigure` without its prefix. Empty if no closed chat has it.
+ * @property {number} better 1 if more is better, -1 if less is, and 0 if neither.
+ * @property {(metrics: Api.ReportMetrics) => unknown} [note] Qualifies the value.
+ */
+/**
+ * The fields of `ReportMetrics` that have a type.
+ * @template T
+ * @typedef {{ [K in keyof Api.ReportMetrics]-?: Api.ReportMetrics[K] extends T | undefined ? K : never
+ *   }[keyof Api.ReportMetrics]} FieldOf
+ */
+
+/** @type {import("../../shared/words.js").Translate<Words>} */
+export const t = await loadWords("reports");
+
+/** @param {number} value */
+export const formatDecimal = (value) => value.toLocaleString(locale, { maximumFractionDigits: 1 });
+
+export const formatSeconds = (/** @type {number} */ ms) => formatWait(1000 * Math.round(ms / 1000));
+
+/** @param {FieldOf<number>} field @param {string} figure @returns {Metric} */
+function defineCount(field, figure, better = 0) {
+  return { read: (metrics) => metrics[field] ?? 0, format: formatNumber, figure, better };
+}
+
+/** @param {FieldOf<number>} field @param {string} figure @returns {Metric} */
+function defineShare(field, figure, better = 0) {
+  return { read: (metrics) => metrics[field], format: formatPercent, figure, better };
+}
+
+/** @param {FieldOf<Api.DurationSummary>} field @param {string} figure @returns {Metric} */
+function defineDuration(field, figure, better = -1) {
+  return {
+    read(metrics, statistic) {
+      const summary = /** @type {Api.DurationSummary | undefined} */ (metrics[field]);
+      return summary && parseDuration(summary[statistic]);
+    },
+    format: formatSeconds,
+    figure,
+    better,
+  };
+}
+
+/**
+ * @param {"csat" | "nps" | "ces" | "botCsat"} field
+ * @param {string} figure
+ * @param {Metric["format"]} [format]
+ * @returns {Metric}
+ */
+function defineSurvey(field, figure, format = formatPercent) {
+  /** @param {Api.ReportMetrics} metrics */
+  function note(metrics) {
+    const { answers: count, responseRate } = metrics[field] ?? {};
+    const rate = responseRate && t("responseRate", { percent: formatPercent(responseRate, 0) });
+    return count && joinParts(t("answers", { count }), rate);
+  }
+  return { read: (metrics) => metrics[field]?.score, format, figure, better: 1, note };
+}
+
+/** @param {"sampledReviews" | "pickedReviews"} field @returns {Metric} */
+function defineReviews(field) {
+  return {
+    read: (metrics) => metrics[field]?.score,
+    format: formatPercent,
+    figure: "REVIEWED",
+    better: 1,
+    note: (metrics) => metrics[field]?.count && t("reviews", { count: metrics[field].count }),
+  };
+}
+
+export const METRICS = {
+  chats: defineCount("chats", "CHATS"),
+  received: defineCount("received", "RECEIVED"),
+  answered: defineCount("answered", "ANSWERED"),
+  answeredInTarget: defineCount("answeredInTarget", "ANSWERED_IN_TARGET"),
+  abandoned: defineCount("abandoned", "ABANDONED", -1),
+  flowedOut: defineCount("flowedOut", "FLOWED_OUT"),
+  waiting: defineCount("waiting", ""),
+  serviceLevel: defineShare("serviceLevel", "MISSED_TARGET", 1),
+  abandonment: defineShare("abandonment", "ABANDONED", -1),
+  speedOfAnswer: defineDuration("speedOfAnswer", "ANSWERED"),
+  speedOfAnswerWhileOpen: defineDuration("speedOfAnswerWhileOpen", "ANSWERED"),
+  firstResponse: defineDuration("firstResponse", "HANDLED"),
+  agentFirstResponse: defineDuration("agentFirstResponse", "HANDLED"),
+  handleTime: defineDuration("handleTime", "HANDLED", 0),
+  resolutionTime: defineDuration("resolutionTime", "RESOLVED"),
+  handled: defineCount("handled", "HANDLED"),
+  resolved: defineCount("resolved", "RESOLVED"),
+  occupancy: defineShare("occupancy", "HANDLED"),
+  concurrency: { ...defineShare("concurrency", "HANDLED"), format: formatDecimal },
+  offers: defineCount("offers", "OFFERS"),
+  offersDeclined: defineCount("offersDeclined", "OFFERS_DECLINED", -1),
+  offersMissed: defineCount("offersMissed", "OFFERS_MISSED", -1),
+  firstContactResolution: /** @type {Metric} */ ({
+    ...defineShare("firstContactResolution", "FIRST_CONTACT_RESOLVED", 1),
+    note: (metrics) => metrics.firstContactProvisional && t("provisional"),
+  }),
+  csat: defineSurvey("csat", "CSAT"),
+  nps: defineSurvey("nps", "NPS", formatDecimal),
+  ces: defineSurvey("ces", "CES"),
+  sampledReviews: defineReviews("sampledReviews"),
+  pickedReviews: defineReviews("pickedReviews"),
+  botSolved: defineCount("botSolved", "BOT_SOLVED", 1),
+  botLeft: defineCount("botLeft", "BOT_LEFT"),
+  botHandedOver: defineCount("botHandedOver", "BOT_HANDED_OVER"),
+  botFailed: defineCount("botFailed", "BOT_FAILED", -1),
+  botTime: defineDuration("botTime", "CHATS", 0),
+  botCsat: defineSurvey("botCsat", "BOT_CSAT"),
+};
+
+/** The metrics by topic. Each topic is one view of the table. */
+export const TOPICS = /** @satisfies {Record<string, MetricName[]>} */ ({
+  service: [
+    "received",
+    "answered",
+    "abandoned",
+    "flowedOut",
+    "waiting",
+    "serviceLevel",
+    "abandonment",
+  ],
+  times: [
+    "speedOfAnswer",
+    "speedOfAnswerWhileOpen",
+    "firstResponse",
+    "agentFirstResponse",
+    "handleTime",
+    "resolutionTime",
+  ],
+  volume: ["chats", "received", "answeredInTarget", "resolved"],
+  work: ["handled", "occupancy", "concurrency", "offers", "offersDeclined", "offersMissed"],
+  quality: ["csat", "nps", "ces", "firstContactResolution", "sampledReviews", "pickedReviews"],
+  bots: ["botSolved", "botLeft", "botHandedOver", "botFailed", "botTime", "botCsat"],
+});
+
+export const METRIC_NAMES = /** @type {MetricName[]} */ (Object.keys(METRICS));
+
+/** Names the chats of a figure. @param {string} figure */
+export function nameFigure(figure) {
+  if (figure === "MISSED_TARGET") return t("missedTarget");
+  if (figure === "REVIEWED") return t("reviewed");
+  const name = METRIC_NAMES.find((name) => METRICS[name].figure === figure);
+  return name ? t(name) : figure;
+}
+
+/** @param {Metric} metric @param {number | undefined} value */
+export const formatValue = (metric, value) => (value === undefined ? "–" : metric.format(value));
+
+/**
+ * Shows the change since the period before. A share changes by percentage points.
+ * @param {Metric} metric
+ * @param {number | undefined} value
+ * @param {number | undefined} previous
+ */
+export function renderChange({ format, better }, value, previous) {
+  if (value === undefined || previous === undefined) return;
+  const change = value - previous;
+  const size = format(Math.abs(change));
+  if (size === format(0)) return;
+
+  const tone = ["worse", "soft", "better"][Math.sign(change) * better + 1];
+  const amount =
+    format === formatPercent ? t("points", { points: formatDecimal(Math.abs(change)) }) : size;
+  const label = t(change > 0 ? "up" : "down", { amount });
+  return tags.span(
+    { class: `change ${tone}`, role: "img", "aria-label": label },
+    `${change > 0 ? "↑" : "↓"} ${amount}`,
+  );
+}

@@ -1,0 +1,273 @@
+// The Reports page: its filters, its requests and its layout.
+import { useSignal } from "@preact/signals";
+import { h } from "preact";
+import { call } from "../../shared/api.js";
+import { tags } from "../../shared/elements.js";
+import { openPicker, renderButton } from "../../desk/controls.js";
+import { saveText } from "../../desk/dialogs.js";
+import { announce } from "../../desk/state.js";
+import { joinParts, t as deskText } from "../../desk/text.js";
+import { findInvalidParam, renderFilterChip, useDirectory, useFilters } from "../filters.js";
+import { renderFailure, useLoad } from "../load.js";
+import { StoreNotices, t as sharedText } from "../text.js";
+import { drawOutcomes, drawTrend, listPoints } from "./charts.js";
+import { Demand } from "./demand.js";
+import { METRICS, METRIC_NAMES, TOPICS, formatValue, renderChange, t } from "./metrics.js";
+import { LOCAL_ZONE, ZONES, findToday, formatRange, listPresets } from "./period.js";
+import { DIMENSIONS, locateChats, nameGroup, parseSelection } from "./selection.js";
+import { ReportTable } from "./table.js";
+
+/** @import { ComponentChildren } from "preact" */
+/** @import { PageProps, Params } from "../../desk/pages.js" */
+/** @import { Filters } from "../filters.js" */
+/** @import { MetricName, Statistic } from "./metrics.js" */
+/** @import { Dimension } from "./selection.js" */
+/** @typedef {ReturnType<typeof parseView>} View */
+
+const { a, b, div, form, h1, h2, li, main, p, section, small, span, ul } = tags;
+
+/** @type {MetricName[]} */
+const HEADLINES = [
+  "received",
+  "serviceLevel",
+  "abandonment",
+  "speedOfAnswer",
+  "handleTime",
+  "csat",
+];
+const STATISTICS = /** @type {const} */ (["mean", "median", "p90"]);
+const PERIODS = /** @type {(keyof ReturnType<typeof listPresets>)[]} */ (
+  Object.keys(listPresets("UTC"))
+);
+const TOPIC_NAMES = /** @type {(keyof typeof TOPICS)[]} */ (Object.keys(TOPICS));
+const EXPORTS = /** @type {const} */ ([
+  ["FIGURES_CSV", "report", "csv"],
+  ["CHATS_CSV", "chats", "csv"],
+  ["CHATS_JSON_LINES", "chats", "jsonl"],
+]);
+
+/** Fills in the defaults. An address with dates keeps them, and one with a preset moves on. */
+function parseView(/** @type {Params} */ params) {
+  const zone = params.zone ?? LOCAL_ZONE;
+  const preset = PERIODS.find((name) => name === params.period) ?? "days7";
+  const [from, to] = listPresets(zone)[preset];
+  return {
+    period: params.from || params.to ? "custom" : preset,
+    from: params.from ?? from,
+    to: params.to ?? to,
+    zone,
+    statistic: STATISTICS.find((name) => name === params.statistic) ?? "mean",
+    trend: METRIC_NAMES.find((name) => name === params.trend) ?? "serviceLevel",
+    by: DIMENSIONS.find((name) => name === params.by) ?? "queue",
+    topic: TOPIC_NAMES.find((name) => name === params.topic) ?? "service",
+  };
+}
+
+/** @param {Params} params @param {Params} changes */
+function mergeChanges(params, changes) {
+  const { from, to } = parseView(params);
+  const isCustom = changes.period === "custom" || changes.from || changes.to;
+  if (isCustom) return { ...params, from, to, ...changes, period: "" };
+  return { ...params, ...changes, ...(changes.period && { from: "", to: "" }) };
+}
+
+/** @param {Api.ReportSelection} selection @param {Dimension} dimension */
+function buildRequest({ range, filter }, dimension) {
+  const name = /** @type {Api.ReportDimension} */ (`REPORT_DIMENSION_${dimension.toUpperCase()}`);
+  return { range, filter, groupBy: [name], compare: true };
+}
+
+/** Reads all parts together, so that the page never mixes two periods. */
+async function readReport(
+  /** @type {Api.ReportSelection} */ selection,
+  /** @type {Dimension} */ by,
+) {
+  const { range = {}, filter = {} } = selection;
+  const step = range.fromDate === range.toDate ? "hour" : "day";
+  const [timeline, groups, demand] = await Promise.all([
+    call("ReportService/GetReport", buildRequest(selection, step)),
+    call("ReportService/GetReport", buildRequest(selection, by)),
+    call("ReportService/GetDemand", { range, queueId: filter.queueId }),
+  ]);
+  const statuses = [timeline, groups, demand].map(({ status = {} }) => status);
+  const status = statuses.find(({ complete }) => !complete) ?? statuses[0];
+  return { selection, by, timeline, groups, demand, status };
+}
+
+/** @param {Api.GetReportRequest} report @param {(typeof EXPORTS)[number]} kind */
+async function exportReport(report, [format, name, extension]) {
+  const request = {
+    report,
+    format: /** @type {const} */ (`EXPORT_FORMAT_${format}`),
+    pageToken: "",
+  };
+  const texts = [];
+  do {
+    const page = await call("ReportService/ExportReport", request);
+    texts.push(page.text ?? "");
+    request.pageToken = page.nextPageToken ?? "";
+  } while (request.pageToken);
+
+  const file = `${name}-${report.range?.fromDate}-${report.range?.toDate}.${extension}`;
+  saveText(file, texts);
+  announce(t("exported", { file }));
+}
+
+/** @param {{ request: Api.GetReportRequest }} props */
+function ExportButton({ request }) {
+  const isBusy = useSignal(false);
+  const commands = EXPORTS.map((kind) => ({
+    label: t(`export_${kind[0]}`),
+    run() {
+      isBusy.value = true;
+      return exportReport(request, kind).finally(() => (isBusy.value = false));
+    },
+  }));
+  const run = () => isBusy.value || openPicker(t("export"), { list: () => commands });
+  return renderButton({ label: t(isBusy.value ? "exporting" : "export"), run }, "far");
+}
+
+/** @param {Filters} filters @param {Params} params */
+function renderFilters({ apply, onSubmit, renderInput, renderSelect, renderQueues }, params) {
+  const periods = [...PERIODS, /** @type {const} */ ("custom")].map((name) => [name, t(name)]);
+  const chips = DIMENSIONS.filter((name) => name !== "queue" && params[name]).map((name) =>
+    renderFilterChip(`${t(name)}: ${nameGroup(name, params[name])}`, () => apply({ [name]: "" })),
+  );
+  return [
+    form(
+      { class: "filters", onSubmit },
+      renderSelect("period", t("period"), periods),
+      renderInput("from", sharedText("from"), { type: "date" }),
+      renderInput("to", sharedText("to"), { type: "date" }),
+      renderSelect(
+        "zone",
+        t("zone"),
+        ZONES.map((zone) => [zone, zone.replaceAll("_", " ")]),
+      ),
+      renderQueues(),
+      renderSelect(
+        "statistic",
+        t("durations"),
+        STATISTICS.map((name) => [name, t(name)]),
+      ),
+    ),
+    chips.length > 0 && div({ class: "row" }, chips),
+  ];
+}
+
+/**
+ * @param {Api.GetReportResponse} report
+ * @param {Api.ReportSelection} selection
+ * @param {Statistic} statistic
+ */
+function renderHeadlines({ totals = {}, previousTotals = {} }, selection, statistic) {
+  const tiles = HEADLINES.map((name) => {
+    const metric = METRICS[name];
+    const value = metric.read(totals, statistic);
+    const before = metric.read(previousTotals, statistic);
+    const link = a(
+      { class: "card", href: locateChats(selection, metric.figure) },
+      span({ class: "soft" }, t(name)),
+      b({}, formatValue(metric, value)),
+      small(
+        {},
+        renderChange(metric, value, before),
+        span({ class: "soft" }, t("before", { value: formatValue(metric, before) })),
+      ),
+    );
+    return li({}, link);
+  });
+  return ul({ class: "headlines" }, tiles);
+}
+
+/** @param {string} title @param {ComponentChildren} tools @param {ComponentChildren[]} content */
+function renderCard(title, tools, ...content) {
+  return section(
+    { class: "card", "aria-label": title },
+    div({ class: "row head" }, h2({}, title), tools),
+    content,
+  );
+}
+
+/** @param {Awaited<ReturnType<typeof readReport>>} data @param {View} view @param {Filters} filters */
+function renderReport({ selection, by, timeline, groups, demand }, view, { apply, renderSelect }) {
+  const { statistic, trend, topic } = view;
+  const series = { points: listPoints(timeline), selection };
+  const trends = renderSelect(
+    "trend",
+    t("figure"),
+    METRIC_NAMES.map((name) => [name, t(name)]),
+  );
+  const grouping = renderSelect(
+    "by",
+    t("groupBy"),
+    DIMENSIONS.map((name) => [name, t(name)]),
+  );
+  const topics = TOPIC_NAMES.map((name) => {
+    const run = () => apply({ topic: name });
+    return renderButton({ label: t(`topic_${name}`), pressed: name === topic, run }, "quiet");
+  });
+  const table = { report: groups, selection, dimension: by, columns: TOPICS[topic], statistic };
+  const { queueId, ...others } = selection.filter ?? {};
+  return [
+    renderHeadlines(timeline, selection, statistic),
+    div(
+      { class: "charts" },
+      renderCard(t("outcomes"), undefined, drawOutcomes(series)),
+      renderCard(t("trend"), trends, drawTrend(series, trend, statistic)),
+    ),
+    // Demand has no filter but the queue.
+    !Object.keys(others).length &&
+      renderCard(t("demand"), undefined, h(Demand, { demand, queueId })),
+    renderCard(
+      t("details"),
+      grouping,
+      div({ class: "row" }, topics),
+      h(ReportTable, { ...table, narrow: apply }),
+    ),
+  ];
+}
+
+/** Names both periods, and warns if the later one is not over. @param {Api.GetReportResponse} report */
+function describePeriods({ range = {}, previousRange = {} }) {
+  const { toDate = "", timeZone = "UTC" } = range;
+  return joinParts(
+    t("compared", { period: formatRange(range), before: formatRange(previousRange) }),
+    toDate >= findToday(timeZone) && t("ongoing"),
+  );
+}
+
+/** @param {PageProps} props */
+export function Page({ params }) {
+  useDirectory();
+  const view = parseView(params);
+  const values = { ...params, ...view };
+  const selection = parseSelection(values);
+  const load = useLoad(() => readReport(selection, view.by), [selection, view.by]);
+  const filters = useFilters(
+    "reports",
+    values,
+    (changes) => mergeChanges(params, changes),
+    load.error,
+  );
+
+  const data = load.value?.status.complete ? load.value : undefined;
+  const periods = data && describePeriods(data.timeline);
+  return main(
+    { class: "page reports" },
+    div(
+      { class: "row title" },
+      h1({}, deskText("page_reports")),
+      p({ class: "soft", role: "status" }, load.isLoading ? sharedText("loading") : periods),
+      data && h(ExportButton, { request: buildRequest(selection, view.by) }),
+    ),
+    renderFilters(filters, params),
+    h(StoreNotices, { status: load.value?.status, reload: load.reload, hint: t("rebuildHint") }),
+    !findInvalidParam(load.error) && renderFailure(load),
+    data &&
+      div(
+        { class: "stack results", "aria-busy": load.isLoading },
+        renderReport(data, view, filters),
+      ),
+  );
+}

@@ -1,0 +1,56 @@
+export default {
+  // Filters
+  from: "Desde",
+  to: "Hasta",
+  agent: "Agente",
+  rating: "Valoración",
+  outcome: "Resultado",
+  tag: "Etiqueta",
+  words: "Palabras",
+  wordsHint: 'reembolso o "una frase entera"',
+  contactHint: "Correo o id",
+  source: "Buscar en",
+  everywhere: "Todo",
+  TEXT_SOURCE_MESSAGES: "Mensajes",
+  TEXT_SOURCE_NOTES: "Notas",
+  TEXT_SOURCE_COMMENT: "Comentario de la valoración",
+  TEXT_SOURCE_CONTACT: "Datos del cliente",
+  CLOSE_REASON_ANSWERED: "Atendido",
+  CLOSE_REASON_ABANDONED: "Abandonado",
+  CLOSE_REASON_UNANSWERED: "Caducado",
+  CLOSE_REASON_DISMISSED: "Descartado",
+  clear: "Borrar filtros",
+  removeFilter: "Quitar el filtro {name}",
+  invalid_from:
+    "El primer día no puede ser posterior al último. Un informe abarca 400 días como máximo.",
+  invalid_to:
+    "El último día no puede ser anterior al primero. Un informe abarca 400 días como máximo.",
+  invalid_zone: "El servidor no conoce esta zona horaria. Elige otra.",
+  invalid_words: "Escribe hasta 16 palabras con letras o cifras y cierra todas las comillas.",
+  invalid_contact: "Escribe un correo o un id de cliente. Busca los nombres en «Palabras».",
+  invalid_tag: "Escribe una etiqueta corta.",
+
+  // Notices
+  loading: "Cargando …",
+  example: "Datos de ejemplo: los chats anteriores a {time} son ficticios.",
+  rebuilding: "El servidor está reconstruyendo su historial: {percent} completado.",
+  hitsMissing: "Pueden faltar algunos chats.",
+
+  // Results
+  shown: "Chats: {count}",
+  shownOfMore: "Chats: {count} y otros anteriores",
+  fromReport: "Del informe: {name}",
+  onlyClosed: "Cada chat aparece una vez, tras cerrarse.",
+  noHits: "No se encontraron chats",
+  noHitsHint: "Prueba con menos palabras o filtros. Se buscan palabras enteras.",
+  noChatsHint: "Los chats aparecen aquí al cerrarse.",
+  newest: "Chats más recientes",
+  older: "Chats anteriores",
+  ratingOf: "Valoración: {rating} de 5",
+
+  // The transcript
+  back: "Atrás",
+  started: "Inicio",
+  allChats: "Todos los chats de este cliente",
+  unreadable: "Este chat caducó, se borró o no pertenece a tus colas.",
+};

@@ -1,0 +1,142 @@
+//! Validates teams, absences and saved replies.
+
+use super::{PendingConfig, check_timestamp};
+use crate::ids::*;
+use crate::limits::*;
+use crate::model::roster::{RosterEntry, RosterKey, RosterKind};
+use crate::model::validate::*;
+
+impl<'a> PendingConfig<'a> {
+    /// Overlays a put, or a removal if `entry` is `None`.
+    pub(super) fn overlay_roster(
+        &mut self,
+        key: RosterKey,
+        entry: Option<&'a RosterEntry>,
+    ) -> CheckResult {
+        let list = key.kind.plural();
+        if entry.is_none() && self.state.roster.get(&key).is_none() {
+            return Err(unknown_object(
+                &format!("remove_{list}"),
+                key.kind.as_str(),
+                &key.id,
+            ));
+        }
+        if self.roster.contains_key(&key) {
+            return Err(invalid(
+                list,
+                format!("'{}' is named twice", key.id),
+                "remove one",
+            ));
+        }
+
+        self.roster.insert(key, entry);
+        Ok(())
+    }
+
+    pub(super) fn require_agent(&self, field: &str, id: &AgentId) -> CheckResult {
+        let pending = self.agents.get(id);
+        if pending.map_or_else(|| self.state.agents.contains_key(id), Option::is_some) {
+            return Ok(());
+        }
+        Err(unknown_object(field, "agent", id.as_str()))
+    }
+
+    pub(super) fn check_roster_entry(&self, entry: &RosterEntry, place: usize) -> CheckResult {
+        let at = format!("{}[{place}]", entry.key().kind.plural());
+        match entry {
+            RosterEntry::Team(team) => team.check_fields(&at, self),
+            RosterEntry::SavedReply(reply) => reply.check_fields(&at, self),
+            RosterEntry::Absence(absence) => {
+                absence.check_fields(&at, self)?;
+                if absence.starts_at < absence.ends_at {
+                    return Ok(());
+                }
+                let field = format!("{at}.ends_at");
+                Err(invalid(
+                    field,
+                    "is not after starts_at",
+                    "give a later time",
+                ))
+            }
+            RosterEntry::DeskEdit(edit) => {
+                let count = edit.fields.len() as u64;
+                check_range(&format!("{at}.fields"), count, 1, EDITED_FIELDS_MAX as u64)?;
+                check_timestamp(&format!("{at}.at"), edit.at)
+            }
+        }
+    }
+
+    /// Checks the number of entries, and rejects the removal of an object that an entry uses.
+    pub(crate) fn check_roster(&self) -> CheckResult {
+        let stored = &self.state.roster;
+        self.check_count(RosterKind::Team, stored.teams().len(), TEAMS_MAX)?;
+        self.check_count(RosterKind::Absence, stored.absences().len(), ABSENCES_MAX)?;
+        self.check_count(
+            RosterKind::SavedReply,
+            stored.saved_replies().len(),
+            SAVED_REPLIES_MAX,
+        )?;
+
+        for (id, team) in stored.teams() {
+            let user = RosterKind::Team.key(id);
+            if let Some(region) = team
+                .region
+                .as_ref()
+                .filter(|id| self.regions.get(id) == Some(&None))
+            {
+                self.reject_unchanged(&user, "region", region.as_str())?;
+            }
+            if let Some(schedule) = team
+                .schedule
+                .as_ref()
+                .filter(|id| self.schedules.get(id) == Some(&None))
+            {
+                self.reject_unchanged(&user, "schedule", schedule.as_str())?;
+            }
+            self.check_queues_stay(&user, team.queues.iter().map(|served| &served.queue))?;
+        }
+        for (id, reply) in stored.saved_replies() {
+            self.check_queues_stay(&RosterKind::SavedReply.key(id), reply.queues.iter())?;
+        }
+        for (agent, _) in self.agents.iter().filter(|(_, put)| put.is_none()) {
+            for absence in stored.absences_of(agent) {
+                let user = RosterKind::Absence.key(&absence.id);
+                self.reject_unchanged(&user, "agent", agent.as_str())?;
+            }
+        }
+        Ok(())
+    }
+
+    fn check_count(&self, kind: RosterKind, stored: usize, max: usize) -> CheckResult {
+        let mut count = stored;
+        for (key, put) in self.roster.iter().filter(|(key, _)| key.kind == kind) {
+            count += usize::from(put.is_some());
+            count -= usize::from(self.state.roster.get(key).is_some());
+        }
+        check_range(kind.plural(), count as u64, 0, max as u64)
+    }
+
+    fn check_queues_stay<'q>(
+        &self,
+        user: &RosterKey,
+        mut queues: impl Iterator<Item = &'q QueueId>,
+    ) -> CheckResult {
+        match queues.find(|id| self.queue(id).is_none()) {
+            Some(queue) => self.reject_unchanged(user, "queue", queue.as_str()),
+            None => Ok(()),
+        }
+    }
+
+    /// Rejects the removal of the object `id`, unless its `user` changes too.
+    fn reject_unchanged(&self, user: &RosterKey, kind: &str, id: &str) -> CheckResult {
+        if self.roster.contains_key(user) {
+            return Ok(());
+        }
+        let problem = format!("{kind} '{id}' is still used by {user}");
+        Err(invalid(
+            format!("remove_{kind}s"),
+            problem,
+            "change or remove that first",
+        ))
+    }
+}

@@ -1,0 +1,79 @@
+//! Emits the start, the transfers and the close of a chat.
+
+use crate::command::NewChat;
+use crate::ids::*;
+use crate::model::ChatOutcome;
+use crate::model::event::{ChatClosed, ChatStarted, ChatTransferred, Fact};
+use crate::state::State;
+
+impl State {
+    /// Emits the arrival of a chat, in the queue that it asked for.
+    pub(crate) fn emit_start(&mut self, new: &NewChat) {
+        let chat = &self.chats[&new.chat];
+        let previous_chat = match new.visit.contact_chat.as_str() {
+            "" => &new.visit.previous_chat,
+            _ => &new.visit.contact_chat,
+        };
+        let fact = Fact::ChatStarted(ChatStarted {
+            languages: chat.languages.iter().map(|w| w.language.clone()).collect(),
+            region: chat.region.clone().unwrap_or_default(),
+            skills: chat.skills.clone(),
+            priority: chat.priority,
+            channel: chat.channel.clone(),
+            kind: chat.kind.clone(),
+            known_visitor: !chat.visitor.is_empty(),
+            previous_chat: previous_chat.clone(),
+            config_version: self.meta.version,
+        });
+
+        self.emit(&new.chat, &new.queue, fact);
+    }
+
+    /// Emits a transfer that is about to happen. Without `to_queue`, the chat keeps its queue.
+    pub(crate) fn emit_transfer(
+        &mut self,
+        id: &ChatId,
+        to_queue: Option<&QueueId>,
+        to_agent: Option<&AgentId>,
+    ) {
+        let chat = &self.chats[id];
+        let queue = to_queue.unwrap_or(&chat.queue).clone();
+        let fact = Fact::ChatTransferred(ChatTransferred {
+            from_queue: chat.queue.clone(),
+            from_agent: chat.agent().map(|agent| self.event_agent(agent)),
+            to_agent: to_agent.cloned(),
+        });
+
+        self.emit(id, &queue, fact);
+        self.edit_tracking(id, |tracking| tracking.transfers += 1);
+    }
+
+    /// Emits the close of a chat, and drops its tracking. `ended` is the end of its conversation.
+    pub(crate) fn emit_close(&mut self, id: &ChatId, outcome: ChatOutcome, ended: Millis) {
+        let tracking = self.edit_tracking(id, std::mem::take);
+        let chat = &self.chats[id];
+        let listed_tags = chat
+            .tags
+            .iter()
+            .filter(|tag| self.workspace.tags.contains(tag));
+        let fact = Fact::ChatClosed(ChatClosed {
+            outcome,
+            arrived: chat.arrived,
+            duration_ms: ended.abs_diff(chat.arrived),
+            bot_ms: tracking.bot_ms,
+            first_response_ms: tracking.first_response_ms,
+            agent: chat.answered_by.as_ref().map(|id| self.event_agent(id)),
+            handled_by_person: tracking.handled_by_person,
+            language: chat.first_language(),
+            region: chat.region.clone().unwrap_or_default(),
+            channel: chat.channel.clone(),
+            tags: listed_tags.cloned().collect(),
+            known_visitor: !chat.visitor.is_empty(),
+            transfers: tracking.transfers,
+            absent_ms: tracking.absent_since.map(|at| self.elapsed_ms(at)),
+            survey: chat.asked_survey(),
+        });
+
+        self.emit(id, &chat.queue.clone(), fact);
+    }
+}

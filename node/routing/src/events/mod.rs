@@ -1,0 +1,95 @@
+//! Emits the event stream.
+//!
+//! [`State::track_chat`] runs after every edit of a chat. It ends the wait and the handling that
+//! the chat's phase no longer allows, so no command can forget them.
+
+mod agents;
+mod chats;
+mod handlings;
+mod waits;
+
+use std::sync::Arc;
+
+use crate::ids::*;
+use crate::model::event::{Event, EventAgent, Fact};
+use crate::model::tracking::ChatTracking;
+use crate::state::{Chat, EntityKey, State};
+
+impl State {
+    /// Appends a fact to the stream.
+    pub(crate) fn emit(&mut self, chat: &ChatId, queue: &QueueId, fact: Fact) {
+        self.meta.last_event += 1;
+        self.work.events.push(Event {
+            number: self.meta.last_event,
+            at: self.meta.now,
+            chat: chat.clone(),
+            queue: queue.clone(),
+            fact,
+        });
+    }
+
+    /// Describes an agent as currently configured. A removed agent has only an id.
+    pub fn event_agent(&self, id: &AgentId) -> EventAgent {
+        let Some(agent) = self.agents.get(id) else {
+            return EventAgent {
+                id: id.clone(),
+                ..EventAgent::default()
+            };
+        };
+
+        EventAgent {
+            id: id.clone(),
+            bot: agent.config.bot,
+            team: agent.config.team.clone(),
+            region: agent.config.region.clone(),
+        }
+    }
+
+    /// Brings a chat's wait and handling in line with its phase.
+    pub(crate) fn track_chat(&mut self, id: &ChatId) {
+        let Some(chat) = self.chats.get(id) else {
+            return;
+        };
+
+        if !chat.is_closed() && chat.visitor_present() == chat.tracking.absent_since.is_some() {
+            let since = (!chat.visitor_present()).then_some(self.meta.now);
+            self.edit_tracking(id, |tracking| tracking.absent_since = since);
+        }
+
+        let ended_wait = self.track_wait(id);
+        self.track_handling(id, ended_wait);
+    }
+
+    /// Changes a chat's tracking. No index depends on it.
+    fn edit_tracking<T: Default>(
+        &mut self,
+        id: &ChatId,
+        change: impl FnOnce(&mut ChatTracking) -> T,
+    ) -> T {
+        let Some(chat) = self.chats.get_mut(id).map(Arc::make_mut) else {
+            return T::default();
+        };
+
+        self.work.dirty.push(EntityKey::Chat(id.clone()));
+        change(&mut chat.tracking)
+    }
+
+    /// Returns the time since `start`, in ms.
+    fn elapsed_ms(&self, start: Millis) -> u64 {
+        (self.meta.now - start).max(0).unsigned_abs()
+    }
+}
+
+impl Chat {
+    /// Returns the visitor's first language; empty = unknown.
+    pub fn first_language(&self) -> String {
+        let first = self.languages.first();
+        first.map_or_else(String::new, |wanted| wanted.language.to_string())
+    }
+
+    /// Returns the id that the chat's events name: for an assist, that of its parent.
+    fn event_id(&self) -> ChatId {
+        let parent = self.assist.as_ref().map(|(parent, _)| parent);
+        parent.unwrap_or(&self.id).clone()
+    }
+}

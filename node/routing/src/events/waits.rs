@@ -1,0 +1,157 @@
+//! Starts and ends waits, and counts them in the live statistics.
+//!
+//! A wait lasts while a present visitor expects an agent. The backlog and call-backs have none.
+
+use crate::ids::*;
+use crate::model::event::{Fact, WaitCause, WaitEnd, WaitResult};
+use crate::model::service_level::StatsEvent;
+use crate::model::tracking::OpenWait;
+use crate::model::*;
+use crate::state::{Chat, State};
+
+impl State {
+    /// Starts a wait of a chat that has entered a line, unless one is open.
+    ///
+    /// An absent visitor waits for nothing. Their first request for a person still counts as
+    /// received, and flows out at once.
+    pub(crate) fn start_wait(&mut self, id: &ChatId, cause: WaitCause) {
+        let chat = &self.chats[id];
+        let is_first = matches!(cause, WaitCause::Arrival | WaitCause::BotHandover);
+        let is_expected = chat.call_back == 0 && (chat.visitor_present() || is_first);
+        if chat.assist.is_some() || chat.tracking.wait.is_some() || !is_expected {
+            return;
+        }
+
+        let queue = self.queues.get(&chat.queue);
+        let is_present = chat.visitor_present();
+        let wait = OpenWait {
+            start_number: self.meta.last_event + 1,
+            since: self.meta.now,
+            cause,
+            queue: chat.queue.clone(),
+            language: chat.first_language().into(),
+            region: chat.region.clone().unwrap_or_default(),
+            target_ms: queue.map_or(0, |queue| queue.service_level_threshold_ms),
+            closed_since: chat.is_queue_closed().then_some(self.meta.now),
+            closed_ms: 0,
+        };
+        self.emit(id, &wait.queue, Fact::WaitStarted(wait.clone()));
+        self.count_event(&wait.queue, StatsEvent::Received);
+        self.edit_tracking(id, |tracking| tracking.wait = Some(Box::new(wait)));
+
+        if !is_present {
+            self.end_wait(id, WaitResult::LeftMessage);
+        }
+    }
+
+    /// Ends a chat's wait if it is over. Returns its start number and its duration in ms.
+    pub(super) fn track_wait(&mut self, id: &ChatId) -> Option<(u64, u64)> {
+        let chat = &self.chats[id];
+        let wait = chat.tracking.wait.as_ref()?;
+        let Some(result) = self.find_wait_result(chat, wait) else {
+            self.track_closed_time(id);
+            return None;
+        };
+
+        let ended = self.end_wait(id, result);
+        if result == WaitResult::Moved {
+            self.start_wait(id, WaitCause::Transfer);
+        }
+        ended
+    }
+
+    /// Returns the result of a wait, or `None` if it goes on.
+    fn find_wait_result(&self, chat: &Chat, wait: &OpenWait) -> Option<WaitResult> {
+        let has_asked = chat.conversation.last_visitor_number > 0;
+
+        Some(match &chat.phase {
+            Phase::Active { agent } if self.is_bot(agent) => WaitResult::Bot,
+            // Only a supervisor's answer makes a waiting chat pending.
+            Phase::Active { .. } | Phase::Pending { .. } => WaitResult::Answered,
+            Phase::Closed(ChatOutcome::Unanswered) => WaitResult::Expired,
+            Phase::Closed(_) if chat.ended_by == Some(Party::Staff) => WaitResult::Dismissed,
+            Phase::Closed(_) => WaitResult::Abandoned,
+            _ if chat.call_back != 0 => WaitResult::CallBack,
+            _ if chat.queue != wait.queue => WaitResult::Moved,
+            _ if chat.visitor_present() => return None,
+            // A visitor who was told to come back later abandons nothing.
+            _ if chat.is_queue_closed() && has_asked => WaitResult::LeftMessage,
+            _ => WaitResult::Abandoned,
+        })
+    }
+
+    /// Starts or stops the clock of the time that a wait spends outside opening hours.
+    fn track_closed_time(&mut self, id: &ChatId) {
+        let now = self.meta.now;
+        let is_closed = self.chats[id].is_queue_closed();
+
+        self.edit_tracking(id, |tracking| {
+            let Some(wait) = &mut tracking.wait else {
+                return;
+            };
+            if is_closed {
+                wait.closed_since.get_or_insert(now);
+            } else if let Some(since) = wait.closed_since.take() {
+                wait.closed_ms += now.abs_diff(since);
+            }
+        });
+    }
+
+    /// Ends a chat's open wait. Returns its start number and its duration in ms.
+    fn end_wait(&mut self, id: &ChatId, result: WaitResult) -> Option<(u64, u64)> {
+        let wait = self.edit_tracking(id, |tracking| tracking.wait.take())?;
+        if result != WaitResult::Bot {
+            self.edit_tracking(id, |tracking| {
+                tracking.person_awaited_at.get_or_insert(wait.since);
+            });
+        }
+
+        let duration_ms = self.elapsed_ms(wait.since);
+        let closed_ms = wait.closed_ms + wait.closed_since.map_or(0, |at| self.elapsed_ms(at));
+        let open_ms = duration_ms.saturating_sub(closed_ms);
+        let agent = self.chats[id].active_agent();
+        let end = WaitEnd {
+            result,
+            duration_ms,
+            open_ms,
+            within_target: result == WaitResult::Answered && open_ms <= u64::from(wait.target_ms),
+            agent: agent.map(|agent| self.event_agent(agent)),
+        };
+        self.count_wait(id, &wait, &end);
+
+        let start_number = wait.start_number;
+        self.emit(id, &wait.queue.clone(), Fact::WaitEnded(*wait, end));
+        Some((start_number, duration_ms))
+    }
+
+    /// Counts the end of a wait in its queue's statistics.
+    fn count_wait(&mut self, id: &ChatId, wait: &OpenWait, end: &WaitEnd) {
+        let chat = &self.chats[id];
+        // A deferral supersedes the estimate given at arrival.
+        let is_estimated = wait.cause == WaitCause::Arrival && chat.deferrals == 0;
+
+        let event = match end.result {
+            WaitResult::Answered => StatsEvent::Answered {
+                waited: self.meta.now - wait.since,
+                in_target: end.within_target,
+                estimate_ms: chat.estimate_ms.filter(|_| is_estimated),
+            },
+            WaitResult::Abandoned => StatsEvent::Abandoned,
+            WaitResult::Bot => StatsEvent::TakenByBot { since: wait.since },
+            _ => return,
+        };
+        self.count_event(&wait.queue, event);
+    }
+
+    /// Returns true if the agent is a bot.
+    pub(crate) fn is_bot(&self, agent: &AgentId) -> bool {
+        self.agents.get(agent).is_some_and(|agent| agent.config.bot)
+    }
+}
+
+impl Chat {
+    /// Returns true if the chat is deferred until its queue opens.
+    fn is_queue_closed(&self) -> bool {
+        self.deferred() == Some(DeferralReason::Closed)
+    }
+}

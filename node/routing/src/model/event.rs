@@ -1,0 +1,340 @@
+//! The numbered stream of facts that reports and hooks read. A fact holds no text of a
+//! conversation and no visitor id.
+//!
+//! events.proto documents the fields for readers of the stream.
+
+use crate::ids::*;
+use crate::model::tracking::{OpenHandling, OpenWait};
+use crate::model::{ChatOutcome, Presence, SkillLevel};
+
+/// A fact with its place in the stream.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Event {
+    /// Position in the stream, from 1 and without gaps.
+    pub number: u64,
+    /// Time of the command.
+    pub at: Millis,
+    /// The chat; empty for an agent's state.
+    pub chat: ChatId,
+    /// The queue; empty for an agent's state and for an erasure.
+    pub queue: QueueId,
+    /// The fact.
+    pub fact: Fact,
+}
+
+/// The content of an event.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Fact {
+    /// A chat arrived.
+    ChatStarted(ChatStarted),
+    /// A chat began to wait.
+    WaitStarted(OpenWait),
+    /// A wait ended.
+    WaitEnded(OpenWait, WaitEnd),
+    /// An offer to one agent ended.
+    OfferEnded(OfferEnded),
+    /// An agent took a chat, or began to assist in it.
+    HandlingStarted(OpenHandling),
+    /// An agent released a chat.
+    HandlingEnded(OpenHandling, HandlingEnd),
+    /// A chat was transferred, moved or handed over.
+    ChatTransferred(ChatTransferred),
+    /// A chat closed.
+    ChatClosed(ChatClosed),
+    /// The record of a closed chat changed.
+    ChatUpdated,
+    /// A chat was erased.
+    ChatErased,
+    /// An agent's state changed, or a day passed.
+    AgentChanged(AgentChanged),
+    /// A visitor answered a survey.
+    SurveyAnswered(SurveyAnswered),
+    /// A supervisor scored a chat.
+    ChatReviewed(ChatReviewed),
+    /// A supervisor followed up a low rating.
+    RatingFollowedUp,
+    /// A public message was stored while a hook subscribes to messages.
+    MessageAdded(MessageAdded),
+}
+
+/// An agent, as configured at the time of a fact.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct EventAgent {
+    /// Id.
+    pub id: AgentId,
+    /// True for a bot.
+    pub bot: bool,
+    /// Team; may be empty.
+    pub team: String,
+    /// Home region.
+    pub region: RegionId,
+}
+
+/// The arrival of a chat, with its original routing request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChatStarted {
+    /// The visitor's languages, best first.
+    pub languages: Vec<Language>,
+    /// The visitor's region; empty = unknown.
+    pub region: RegionId,
+    /// Skills wanted.
+    pub skills: Vec<SkillLevel>,
+    /// 0..=9.
+    pub priority: u32,
+    /// Inbound channel.
+    pub channel: String,
+    /// Kind; may be empty.
+    pub kind: String,
+    /// True if the visitor has a contact.
+    pub known_visitor: bool,
+    /// The same visitor's previous chat; empty = none.
+    pub previous_chat: String,
+    /// The configuration version.
+    pub config_version: u64,
+}
+
+/// The reason a chat waits. The numbers are those of the public API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WaitCause {
+    /// The chat arrived.
+    Arrival = 1,
+    /// A bot released the chat.
+    BotHandover = 2,
+    /// A person transferred or moved the chat, or it overflowed.
+    Transfer = 3,
+    /// The chat lost its agent.
+    Requeue = 4,
+    /// The chat returned from pending or escalated.
+    Return = 5,
+}
+
+impl WaitCause {
+    /// All variants, for decoding a stored discriminant.
+    pub const ALL: [Self; 5] = [
+        Self::Arrival,
+        Self::BotHandover,
+        Self::Transfer,
+        Self::Requeue,
+        Self::Return,
+    ];
+}
+
+/// The result of a wait. The numbers are those of the public API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WaitResult {
+    /// A person accepted the chat, or a supervisor answered it.
+    Answered = 1,
+    /// The visitor left.
+    Abandoned = 2,
+    /// A bot accepted the chat, so this was no wait for a person.
+    Bot = 3,
+    /// The chat went to another queue.
+    Moved = 4,
+    /// The question stays as a message.
+    LeftMessage = 5,
+    /// The visitor asked for a call.
+    CallBack = 6,
+    /// The chat found no agent in time.
+    Expired = 7,
+    /// The staff closed the chat.
+    Dismissed = 8,
+}
+
+/// The end of a wait.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WaitEnd {
+    /// The result.
+    pub result: WaitResult,
+    /// Elapsed time.
+    pub duration_ms: u64,
+    /// The part of the elapsed time in which the queue was open.
+    pub open_ms: u64,
+    /// True if a person answered within the target.
+    pub within_target: bool,
+    /// The agent or bot that took the chat.
+    pub agent: Option<EventAgent>,
+}
+
+/// The result of an offer. The numbers are those of the public API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OfferResult {
+    /// The agent accepted it.
+    Accepted = 1,
+    /// The agent declined it.
+    Declined = 2,
+    /// It timed out.
+    Missed = 3,
+    /// It was withdrawn.
+    Withdrawn = 4,
+}
+
+/// The end of an offer to one agent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OfferEnded {
+    /// The agent.
+    pub agent: EventAgent,
+    /// The result.
+    pub result: OfferResult,
+    /// Time for which the offer was open.
+    pub duration_ms: u64,
+}
+
+/// The result of a handling. The numbers are those of the public API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HandlingResult {
+    /// The staff ended the chat or the assist.
+    Completed = 1,
+    /// The visitor ended the chat, or a timer did.
+    VisitorLeft = 2,
+    /// The chat was transferred, moved or handed over.
+    Transferred = 3,
+    /// The agent's session or shift ended.
+    Requeued = 4,
+    /// The chat became pending.
+    Pending = 5,
+    /// The chat was escalated.
+    Escalated = 6,
+}
+
+/// The end of a handling.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HandlingEnd {
+    /// The result.
+    pub result: HandlingResult,
+    /// Handle time, including the wrap-up.
+    pub duration_ms: u64,
+    /// Time in the wrap-up that ended the handling.
+    pub wrap_up_ms: u64,
+}
+
+/// A transfer, move or handover.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChatTransferred {
+    /// The previous queue.
+    pub from_queue: QueueId,
+    /// The previous owner.
+    pub from_agent: Option<EventAgent>,
+    /// The agent named as the destination.
+    pub to_agent: Option<AgentId>,
+}
+
+/// The close of a chat.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChatClosed {
+    /// The reason.
+    pub outcome: ChatOutcome,
+    /// Arrival time.
+    pub arrived: Millis,
+    /// Time from the arrival to the end of the conversation.
+    pub duration_ms: u64,
+    /// Time for which a bot owned the chat.
+    pub bot_ms: u64,
+    /// Time from the start of the first wait for a person to a person's first message.
+    pub first_response_ms: Option<u64>,
+    /// The last owner.
+    pub agent: Option<EventAgent>,
+    /// True if a person owned the chat at any time.
+    pub handled_by_person: bool,
+    /// The visitor's first language; empty = unknown.
+    pub language: String,
+    /// The visitor's region; empty = unknown.
+    pub region: RegionId,
+    /// Inbound channel.
+    pub channel: String,
+    /// The chat's tags that the workspace lists. A typed tag could be personal text.
+    pub tags: Vec<String>,
+    /// True if the visitor has a contact.
+    pub known_visitor: bool,
+    /// Number of transfers, moves and handovers.
+    pub transfers: u32,
+    /// Time for which the visitor had been absent.
+    pub absent_ms: Option<u64>,
+    /// The survey that the visitor is asked.
+    pub survey: Option<SurveyKind>,
+}
+
+/// The part of an agent's state that changes without a change of the configuration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AgentStatus {
+    /// Presence.
+    pub presence: Presence,
+    /// True if the agent is scheduled to work, or chose overtime.
+    pub on_shift: bool,
+    /// Capacity units.
+    pub capacity: u32,
+}
+
+/// The state of an agent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AgentChanged {
+    /// The agent.
+    pub agent: EventAgent,
+    /// Presence, shift and capacity.
+    pub status: AgentStatus,
+    /// The agent's languages, without those through machine translation.
+    pub languages: Vec<Language>,
+    /// The agent's queues.
+    pub queues: Vec<QueueId>,
+}
+
+/// The question of a survey. The numbers are those of the public API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SurveyKind {
+    /// Customer satisfaction, 1 to 5.
+    Csat = 1,
+    /// Net promoter score, 0 to 10.
+    Nps = 2,
+    /// Customer effort score, 1 to 7.
+    Ces = 3,
+}
+
+/// A visitor's answer to a survey.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SurveyAnswered {
+    /// The question.
+    pub kind: SurveyKind,
+    /// The score.
+    pub score: u32,
+    /// The chat's last owner.
+    pub agent: Option<EventAgent>,
+    /// The visitor's first language; empty = unknown.
+    pub language: String,
+    /// The visitor's region; empty = unknown.
+    pub region: String,
+    /// True if the visitor wrote a comment.
+    pub has_comment: bool,
+    /// True if the score is low enough to alert a supervisor.
+    pub low: bool,
+    /// Time at which the chat closed; 0 = it is in wrap-up.
+    pub closed: Millis,
+}
+
+/// A supervisor's score.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChatReviewed {
+    /// The reviewed agent.
+    pub agent: EventAgent,
+    /// The score in percent.
+    pub score: u32,
+    /// True if a fatal question failed.
+    pub failed: bool,
+    /// The configuration version of the scorecard.
+    pub config_version: u64,
+    /// True if the supervisor chose the chat, false if it was sampled.
+    pub hand_picked: bool,
+    /// The supervisor's name.
+    pub reviewer: String,
+    /// The visitor's first language; empty = unknown.
+    pub language: String,
+}
+
+/// A public message, without its text.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MessageAdded {
+    /// The message's number in the conversation.
+    pub number: u32,
+    /// True if the visitor wrote it.
+    pub from_visitor: bool,
+    /// The agent or bot that wrote it.
+    pub agent: Option<EventAgent>,
+}

@@ -1,0 +1,284 @@
+//! Teams, absences and saved replies, and the record of changes that were made at the desk.
+//!
+//! Only absences affect routing. Nodes copy a team's settings to its members before they propose.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use crate::ids::{AgentId, Millis, ScheduleId};
+use crate::limits::TIME_MAX;
+use crate::model::{Absence, SavedReply, Schedule, Span, Team};
+
+/// The fields of one object that were changed at the desk, which a file must not undo unasked.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DeskEdit {
+    /// The object as `KIND/ID`.
+    pub object: String,
+    /// The changed fields and list entries, oldest first; opaque to the core.
+    pub fields: Vec<String>,
+    /// The actor of the last change.
+    pub by: String,
+    /// Time of the last change.
+    pub at: Millis,
+}
+
+/// One entry of the [`Roster`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RosterEntry {
+    /// A team.
+    Team(Box<Team>),
+    /// An absence.
+    Absence(Absence),
+    /// A saved reply.
+    SavedReply(SavedReply),
+    /// The changes of an object at the desk. Configuration versions do not include them.
+    DeskEdit(DeskEdit),
+}
+
+/// The kind of a [`RosterEntry`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RosterKind {
+    /// [`Team`].
+    Team,
+    /// [`Absence`].
+    Absence,
+    /// [`SavedReply`].
+    SavedReply,
+    /// [`DeskEdit`].
+    DeskEdit,
+}
+
+impl RosterKind {
+    /// Returns the kind's name in the API.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Team => "team",
+            Self::Absence => "absence",
+            Self::SavedReply => "saved_reply",
+            Self::DeskEdit => "desk_edit",
+        }
+    }
+
+    /// Returns the name of a list of such entries.
+    pub fn plural(self) -> &'static str {
+        match self {
+            Self::Team => "teams",
+            Self::Absence => "absences",
+            Self::SavedReply => "saved_replies",
+            Self::DeskEdit => "desk_edits",
+        }
+    }
+
+    /// Returns the key of the entry of this kind with `id`.
+    pub fn key(self, id: &str) -> RosterKey {
+        RosterKey {
+            kind: self,
+            id: id.to_owned(),
+        }
+    }
+}
+
+/// Identifies a [`RosterEntry`].
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RosterKey {
+    /// The entry's kind.
+    pub kind: RosterKind,
+    /// The entry's id, unique within its kind.
+    pub id: String,
+}
+
+impl fmt::Display for RosterKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} '{}'", self.kind.as_str().replace('_', " "), self.id)
+    }
+}
+
+impl RosterEntry {
+    /// Returns the entry's key.
+    pub fn key(&self) -> RosterKey {
+        match self {
+            Self::Team(team) => RosterKind::Team.key(&team.id),
+            Self::Absence(absence) => RosterKind::Absence.key(&absence.id),
+            Self::SavedReply(reply) => RosterKind::SavedReply.key(&reply.id),
+            Self::DeskEdit(edit) => RosterKind::DeskEdit.key(&edit.object),
+        }
+    }
+}
+
+/// The stored teams, absences, saved replies and desk edits.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Roster {
+    teams: BTreeMap<String, Team>,
+    absences: BTreeMap<String, Absence>,
+    saved_replies: BTreeMap<String, SavedReply>,
+    desk_edits: BTreeMap<String, DeskEdit>,
+    absences_by_agent: BTreeSet<(AgentId, String)>,
+}
+
+impl Roster {
+    /// Returns the teams by id.
+    pub fn teams(&self) -> &BTreeMap<String, Team> {
+        &self.teams
+    }
+
+    /// Returns the absences by id.
+    pub fn absences(&self) -> &BTreeMap<String, Absence> {
+        &self.absences
+    }
+
+    /// Returns the saved replies by id.
+    pub fn saved_replies(&self) -> &BTreeMap<String, SavedReply> {
+        &self.saved_replies
+    }
+
+    /// Returns the desk edits by object.
+    pub fn desk_edits(&self) -> &BTreeMap<String, DeskEdit> {
+        &self.desk_edits
+    }
+
+    /// Returns an agent's absences, sorted by id.
+    pub fn absences_of(&self, agent: &AgentId) -> impl Iterator<Item = &Absence> {
+        let rest = self
+            .absences_by_agent
+            .range((agent.clone(), String::new())..);
+        let own = rest.take_while(move |(absent, _)| absent == agent);
+        own.filter_map(|(_, id)| self.absences.get(id))
+    }
+
+    /// Returns a copy of an entry.
+    pub fn get(&self, key: &RosterKey) -> Option<RosterEntry> {
+        let id = &key.id;
+        Some(match key.kind {
+            RosterKind::Team => RosterEntry::Team(Box::new(self.teams.get(id)?.clone())),
+            RosterKind::Absence => RosterEntry::Absence(self.absences.get(id)?.clone()),
+            RosterKind::SavedReply => RosterEntry::SavedReply(self.saved_replies.get(id)?.clone()),
+            RosterKind::DeskEdit => RosterEntry::DeskEdit(self.desk_edits.get(id)?.clone()),
+        })
+    }
+
+    /// Returns the keys of all entries, in order.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = RosterKey> {
+        let teams = self.teams.keys().map(|id| RosterKind::Team.key(id));
+        teams
+            .chain(self.absences.keys().map(|id| RosterKind::Absence.key(id)))
+            .chain(
+                self.saved_replies
+                    .keys()
+                    .map(|id| RosterKind::SavedReply.key(id)),
+            )
+            .chain(
+                self.desk_edits
+                    .keys()
+                    .map(|id| RosterKind::DeskEdit.key(id)),
+            )
+    }
+
+    pub(crate) fn insert(&mut self, entry: RosterEntry) {
+        let key = entry.key();
+        self.remove(&key);
+
+        match entry {
+            RosterEntry::Team(team) => drop(self.teams.insert(key.id, *team)),
+            RosterEntry::Absence(absence) => {
+                self.absences_by_agent
+                    .insert((absence.agent.clone(), key.id.clone()));
+                self.absences.insert(key.id, absence);
+            }
+            RosterEntry::SavedReply(reply) => drop(self.saved_replies.insert(key.id, reply)),
+            RosterEntry::DeskEdit(edit) => drop(self.desk_edits.insert(key.id, edit)),
+        }
+    }
+
+    pub(crate) fn remove(&mut self, key: &RosterKey) {
+        match key.kind {
+            RosterKind::Team => drop(self.teams.remove(&key.id)),
+            RosterKind::Absence => {
+                if let Some(absence) = self.absences.remove(&key.id) {
+                    self.absences_by_agent.remove(&(absence.agent, absence.id));
+                }
+            }
+            RosterKind::SavedReply => drop(self.saved_replies.remove(&key.id)),
+            RosterKind::DeskEdit => drop(self.desk_edits.remove(&key.id)),
+        }
+    }
+}
+
+/// Starts the id of a personal schedule. No stored schedule's id can contain it.
+pub(crate) const PERSONAL_PREFIX: char = '@';
+
+/// Builds an agent's personal schedule: their `usual` one without their `absences`. An agent
+/// without a schedule works at all other times.
+pub fn build_personal_schedule(
+    agent: &str,
+    usual: Option<&Schedule>,
+    absences: &[Span],
+) -> Schedule {
+    let always = [Span {
+        start: 0,
+        end: TIME_MAX,
+    }];
+    let spans = usual.map_or(&always[..], |schedule| &schedule.spans);
+
+    Schedule {
+        id: ScheduleId::from(format!("{PERSONAL_PREFIX}{agent}")),
+        spans: subtract_spans(spans, absences),
+        horizon: usual.map_or(Millis::MAX, |schedule| schedule.horizon),
+        zone_data: String::new(),
+        source: Vec::new(),
+        offer_cutoff_ms: usual.map_or(0, |schedule| schedule.offer_cutoff_ms),
+        handover_ms: usual.map_or(0, |schedule| schedule.handover_ms),
+        requeue_on_timeout: usual.is_some_and(|schedule| schedule.requeue_on_timeout),
+    }
+}
+
+/// Returns the parts of the sorted `spans` outside `holes`, which may be unsorted and overlap.
+pub fn subtract_spans(spans: &[Span], holes: &[Span]) -> Vec<Span> {
+    let mut holes = holes.to_vec();
+    holes.sort_unstable();
+    let mut holes = holes.into_iter().peekable();
+
+    let mut rest = Vec::with_capacity(spans.len());
+    let mut covered_until = Millis::MIN;
+    for span in spans {
+        let mut start = span.start.max(covered_until);
+        while let Some(hole) = holes.next_if(|hole| hole.start < span.end) {
+            if start < hole.start {
+                rest.push(Span {
+                    start,
+                    end: hole.start,
+                });
+            }
+            covered_until = covered_until.max(hole.end);
+            start = start.max(covered_until);
+        }
+        if start < span.end {
+            rest.push(Span {
+                start,
+                end: span.end,
+            });
+        }
+    }
+    rest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn subtracts_unsorted_and_overlapping_holes() {
+        let to_spans = |pairs: &[(Millis, Millis)]| -> Vec<Span> {
+            pairs
+                .iter()
+                .map(|&(start, end)| Span { start, end })
+                .collect()
+        };
+        let spans = to_spans(&[(0, 10), (20, 30), (40, 50), (60, 70)]);
+        let holes = to_spans(&[(25, 26), (8, 45), (2, 3), (70, 80)]);
+
+        assert_eq!(
+            subtract_spans(&spans, &holes),
+            to_spans(&[(0, 2), (3, 8), (45, 50), (60, 70)])
+        );
+    }
+}

@@ -1,0 +1,99 @@
+//! The state that a chat keeps for its events: its open wait, its open handling, and its totals.
+
+use crate::ids::*;
+use crate::model::conversation::ResponseTimes;
+use crate::model::event::{EventAgent, WaitCause};
+
+/// The state behind a chat's events. It is empty once the chat is closed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ChatTracking {
+    /// The open wait.
+    pub wait: Option<Box<OpenWait>>,
+    /// The open handling.
+    pub handling: Option<Box<OpenHandling>>,
+    /// Time of the latest offer.
+    pub offered_at: Millis,
+    /// Time at which the visitor became absent.
+    pub absent_since: Option<Millis>,
+    /// Start of the first wait for a person, once that wait has ended.
+    pub person_awaited_at: Option<Millis>,
+    /// Time from the start of the first wait for a person to a person's first message.
+    pub first_response_ms: Option<u64>,
+    /// Time for which bots owned the chat.
+    pub bot_ms: u64,
+    /// True if a person has owned the chat.
+    pub handled_by_person: bool,
+    /// Number of transfers, moves and handovers.
+    pub transfers: u32,
+}
+
+/// A wait of a chat in one queue.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OpenWait {
+    /// Number of the event that started it.
+    pub start_number: u64,
+    /// Start.
+    pub since: Millis,
+    /// The reason.
+    pub cause: WaitCause,
+    /// The queue.
+    pub queue: QueueId,
+    /// The visitor's first language; empty = unknown.
+    pub language: Language,
+    /// The visitor's region; empty = unknown.
+    pub region: RegionId,
+    /// The queue's service level threshold at the start.
+    pub target_ms: u32,
+    /// Start of the current deferral for a closed queue.
+    pub closed_since: Option<Millis>,
+    /// Total time of earlier deferrals for a closed queue.
+    pub closed_ms: u64,
+}
+
+/// One agent's part of a chat.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OpenHandling {
+    /// Number of the event that started it.
+    pub start_number: u64,
+    /// Time of the acceptance.
+    pub since: Millis,
+    /// The agent or bot.
+    pub agent: EventAgent,
+    /// True if the agent assists the chat's owner.
+    pub assist: bool,
+    /// The queue.
+    pub queue: QueueId,
+    /// The visitor's first language; empty = unknown.
+    pub language: Language,
+    /// The visitor's region; empty = unknown.
+    pub region: RegionId,
+    /// True if this is the first person to own the chat.
+    pub first_answer: bool,
+    /// The start number and the duration in ms of the wait that the acceptance ended.
+    pub wait: Option<(u64, u64)>,
+    /// Start of the current wrap-up.
+    pub wrap_up_since: Option<Millis>,
+    /// The responses of both sides. The first one counts from the acceptance.
+    pub times: ResponseTimes,
+}
+
+impl ChatTracking {
+    /// Shifts all times, so that a correction of the cluster's time changes no duration.
+    pub(crate) fn move_times(&mut self, by: Millis) {
+        let mut times = vec![&mut self.offered_at];
+        times.extend(&mut self.absent_since);
+        times.extend(&mut self.person_awaited_at);
+        if let Some(wait) = self.wait.as_deref_mut() {
+            times.push(&mut wait.since);
+            times.extend(&mut wait.closed_since);
+        }
+        if let Some(handling) = self.handling.as_deref_mut() {
+            times.push(&mut handling.since);
+            times.extend(&mut handling.wrap_up_since);
+        }
+
+        for at in times {
+            *at = at.saturating_add(by);
+        }
+    }
+}

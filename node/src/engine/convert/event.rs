@@ -1,0 +1,240 @@
+//! Converts events to the public API's message, which is also their stored form.
+
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::{to_duration, to_timestamp};
+use meridian_routing::model::ChatOutcome;
+use meridian_routing::model::event::*;
+use meridian_routing::model::tracking::{OpenHandling, OpenWait};
+use prost::Message as _;
+
+use super::CodecError;
+use super::view::presence_to_api;
+
+/// Key prefix of event rows.
+pub const EVENT_PREFIX: u8 = b'n';
+/// An archive bundle holds the events whose numbers have the same quotient by this.
+pub const BUNDLE_EVENTS: u64 = 512;
+
+/// Returns the storage key of an event.
+pub fn event_key(number: u64) -> Vec<u8> {
+    [&[EVENT_PREFIX][..], &number.to_be_bytes()].concat()
+}
+
+/// Returns the number in an event's storage key, or `None` for another key.
+pub fn number_of_key(key: &[u8]) -> Option<u64> {
+    let number = key.strip_prefix(&[EVENT_PREFIX])?;
+    Some(u64::from_be_bytes(number.try_into().ok()?))
+}
+
+/// Returns the id of the archive bundle that holds an event. No chat id starts with a zero byte.
+pub fn bundle_id(number: u64) -> Vec<u8> {
+    [&[0][..], &(number / BUNDLE_EVENTS).to_be_bytes()].concat()
+}
+
+/// Encodes an event as a key and a value.
+pub fn encode_event(event: &Event) -> (Vec<u8>, Vec<u8>) {
+    (event_key(event.number), event_to_api(event).encode_to_vec())
+}
+
+/// Decodes a stored event.
+///
+/// # Errors
+/// The bytes are not an event.
+pub fn decode_event(bytes: &[u8]) -> Result<api::Event, CodecError> {
+    api::Event::decode(bytes).map_err(|error| CodecError::Decode {
+        what: "event",
+        why: error.to_string(),
+    })
+}
+
+/// Converts an event.
+pub fn event_to_api(event: &Event) -> api::Event {
+    api::Event {
+        number: event.number,
+        occurred_at: to_timestamp(event.at),
+        chat_id: event.chat.to_string(),
+        queue_id: event.queue.to_string(),
+        fact: Some(fact_to_api(&event.fact)),
+    }
+}
+
+fn fact_to_api(fact: &Fact) -> api::event::Fact {
+    use api::event::Fact as Out;
+
+    match fact {
+        Fact::ChatStarted(start) => Out::ChatStarted(start_to_api(start)),
+        Fact::WaitStarted(wait) => Out::WaitStarted(wait_to_api(wait)),
+        Fact::WaitEnded(wait, end) => Out::WaitEnded(ended_wait_to_api(wait, end)),
+        Fact::OfferEnded(offer) => Out::OfferEnded(api::OfferEnded {
+            agent: Some(agent_to_api(&offer.agent)),
+            result: offer.result as i32,
+            duration: to_duration(offer.duration_ms),
+        }),
+        Fact::HandlingStarted(handling) => Out::HandlingStarted(handling_to_api(handling)),
+        Fact::HandlingEnded(handling, end) => {
+            Out::HandlingEnded(ended_handling_to_api(handling, end))
+        }
+        Fact::ChatTransferred(transfer) => Out::ChatTransferred(api::ChatTransferred {
+            from_queue_id: transfer.from_queue.to_string(),
+            from_agent: transfer.from_agent.as_ref().map(agent_to_api),
+            to_agent_id: transfer.to_agent.clone().unwrap_or_default().into(),
+        }),
+        Fact::ChatClosed(close) => Out::ChatClosed(close_to_api(close)),
+        Fact::ChatUpdated => Out::ChatUpdated(api::ChatUpdated {}),
+        Fact::ChatErased => Out::ChatErased(api::ChatErased {}),
+        Fact::AgentChanged(state) => Out::AgentChanged(state_to_api(state)),
+        Fact::SurveyAnswered(answer) => Out::SurveyAnswered(survey_to_api(answer)),
+        Fact::ChatReviewed(review) => Out::ChatReviewed(review_to_api(review)),
+        Fact::RatingFollowedUp => Out::RatingFollowedUp(api::RatingFollowedUp {}),
+        Fact::MessageAdded(message) => Out::MessageAdded(api::MessageAdded {
+            message_number: message.number,
+            from_visitor: message.from_visitor,
+            agent: message.agent.as_ref().map(agent_to_api),
+        }),
+    }
+}
+
+pub(super) fn agent_to_api(agent: &EventAgent) -> api::EventAgent {
+    api::EventAgent {
+        agent_id: agent.id.to_string(),
+        bot: agent.bot,
+        team: agent.team.clone(),
+        region_id: agent.region.to_string(),
+    }
+}
+
+fn start_to_api(start: &ChatStarted) -> api::ChatStarted {
+    let skills = start.skills.iter().map(|wanted| api::SkillLevel {
+        skill: wanted.skill.to_string(),
+        level: wanted.level,
+    });
+
+    api::ChatStarted {
+        languages: start.languages.iter().map(ToString::to_string).collect(),
+        region_id: start.region.to_string(),
+        skills: skills.collect(),
+        priority: start.priority,
+        channel: start.channel.clone(),
+        kind: start.kind.clone(),
+        known_visitor: start.known_visitor,
+        previous_chat_id: start.previous_chat.clone(),
+        config_version: start.config_version,
+    }
+}
+
+fn wait_to_api(wait: &OpenWait) -> api::ChatWait {
+    api::ChatWait {
+        start_number: wait.start_number,
+        started_at: to_timestamp(wait.since),
+        cause: wait.cause as i32,
+        language: wait.language.to_string(),
+        region_id: wait.region.to_string(),
+        target: to_duration(wait.target_ms.into()),
+        ..Default::default()
+    }
+}
+
+fn ended_wait_to_api(wait: &OpenWait, end: &WaitEnd) -> api::ChatWait {
+    api::ChatWait {
+        result: end.result as i32,
+        duration: to_duration(end.duration_ms),
+        open_duration: to_duration(end.open_ms),
+        within_target: end.within_target,
+        agent: end.agent.as_ref().map(agent_to_api),
+        ..wait_to_api(wait)
+    }
+}
+
+fn handling_to_api(handling: &OpenHandling) -> api::ChatHandling {
+    api::ChatHandling {
+        start_number: handling.start_number,
+        started_at: to_timestamp(handling.since),
+        agent: Some(agent_to_api(&handling.agent)),
+        assist: handling.assist,
+        language: handling.language.to_string(),
+        region_id: handling.region.to_string(),
+        first_answer: handling.first_answer,
+        wait_number: handling.wait.map_or(0, |(number, _)| number),
+        waited: handling.wait.and_then(|(_, ms)| to_duration(ms)),
+        ..Default::default()
+    }
+}
+
+fn ended_handling_to_api(handling: &OpenHandling, end: &HandlingEnd) -> api::ChatHandling {
+    let times = &handling.times;
+
+    api::ChatHandling {
+        result: end.result as i32,
+        duration: to_duration(end.duration_ms),
+        wrap_up: to_duration(end.wrap_up_ms),
+        first_reply: times.first_ms.and_then(to_duration),
+        agent_responses: times.staff_count,
+        agent_response_time: to_duration(times.staff_ms),
+        visitor_responses: times.visitor_count,
+        visitor_response_time: to_duration(times.visitor_ms),
+        ..handling_to_api(handling)
+    }
+}
+
+fn close_to_api(close: &ChatClosed) -> api::ChatClosed {
+    let reason = match close.outcome {
+        ChatOutcome::Answered => api::CloseReason::Answered,
+        ChatOutcome::Abandoned => api::CloseReason::Abandoned,
+        ChatOutcome::Unanswered => api::CloseReason::Unanswered,
+        ChatOutcome::Dismissed => api::CloseReason::Dismissed,
+    };
+
+    api::ChatClosed {
+        reason: reason.into(),
+        arrived_at: to_timestamp(close.arrived),
+        duration: to_duration(close.duration_ms),
+        bot_duration: to_duration(close.bot_ms),
+        first_response: close.first_response_ms.and_then(to_duration),
+        agent: close.agent.as_ref().map(agent_to_api),
+        handled_by_person: close.handled_by_person,
+        language: close.language.clone(),
+        region_id: close.region.to_string(),
+        channel: close.channel.clone(),
+        tags: close.tags.clone(),
+        known_visitor: close.known_visitor,
+        transfers: close.transfers,
+        visitor_absent: close.absent_ms.and_then(to_duration),
+        survey: close.survey.map_or(0, |kind| kind as i32),
+    }
+}
+
+fn state_to_api(state: &AgentChanged) -> api::AgentChanged {
+    api::AgentChanged {
+        agent: Some(agent_to_api(&state.agent)),
+        presence: presence_to_api(state.status.presence).into(),
+        on_shift: state.status.on_shift,
+        capacity: state.status.capacity,
+        languages: state.languages.iter().map(ToString::to_string).collect(),
+        queue_ids: state.queues.iter().map(ToString::to_string).collect(),
+    }
+}
+
+fn survey_to_api(answer: &SurveyAnswered) -> api::SurveyAnswered {
+    api::SurveyAnswered {
+        kind: answer.kind as i32,
+        score: answer.score,
+        agent: answer.agent.as_ref().map(agent_to_api),
+        language: answer.language.clone(),
+        region_id: answer.region.clone(),
+        has_comment: answer.has_comment,
+        low: answer.low,
+        closed_at: to_timestamp(answer.closed),
+    }
+}
+
+fn review_to_api(review: &ChatReviewed) -> api::ChatReviewed {
+    api::ChatReviewed {
+        agent: Some(agent_to_api(&review.agent)),
+        score: review.score,
+        failed: review.failed,
+        config_version: review.config_version,
+        hand_picked: review.hand_picked,
+        reviewer: review.reviewer.clone(),
+        language: review.language.clone(),
+    }
+}

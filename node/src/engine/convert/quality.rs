@@ -1,0 +1,216 @@
+//! Converts surveys and reviews to and from the storage format, and to the public API.
+
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::log::v1 as log;
+use meridian_proto::log::v1::record_feedback::{self, Feedback as WireFeedback};
+use meridian_proto::time::to_timestamp;
+use meridian_routing::command::Command;
+use meridian_routing::ids::AgentId;
+use meridian_routing::model::ScorecardQuestion;
+use meridian_routing::model::event::SurveyKind;
+use meridian_routing::model::quality::*;
+use meridian_routing::state::{Chat, State};
+
+use super::config::{ConfigValue as _, read_stored};
+use super::model::{CodecResult, require_field};
+
+/// Converts a question of a survey for the API. The storage format has the same numbers.
+pub fn survey_to_api(kind: Option<SurveyKind>) -> api::SurveyKind {
+    match kind {
+        None => api::SurveyKind::Unspecified,
+        Some(SurveyKind::Csat) => api::SurveyKind::Csat,
+        Some(SurveyKind::Nps) => api::SurveyKind::Nps,
+        Some(SurveyKind::Ces) => api::SurveyKind::Ces,
+    }
+}
+
+/// Returns the question of a survey with a number, or `None` for 0 and for unknown numbers.
+pub fn read_survey(number: i32) -> Option<SurveyKind> {
+    match api::SurveyKind::try_from(number).ok()? {
+        api::SurveyKind::Unspecified => None,
+        api::SurveyKind::Csat => Some(SurveyKind::Csat),
+        api::SurveyKind::Nps => Some(SurveyKind::Nps),
+        api::SurveyKind::Ces => Some(SurveyKind::Ces),
+    }
+}
+
+/// Converts the visitor's answer to a chat's survey, if there is one.
+pub fn answer_to_api(chat: &Chat) -> Option<api::SurveyAnswer> {
+    Some(api::SurveyAnswer {
+        kind: survey_to_api(chat.quality.survey).into(),
+        score: chat.quality.score?,
+        comment: chat.comment.clone(),
+        answered_at: to_timestamp(chat.quality.answered_at),
+        low: chat.quality.is_low(),
+    })
+}
+
+/// Converts a question of a scorecard for the API.
+pub fn question_to_api(question: &ScorecardQuestion) -> api::ScorecardQuestion {
+    question.to_proto()
+}
+
+/// Returns an agent's name, or the id of a removed agent.
+pub fn format_agent_name(state: &State, id: &AgentId) -> String {
+    let agent = state.agents().get(id);
+    agent.map_or_else(|| id.to_string(), |agent| agent.config.name.clone())
+}
+
+/// Converts a review of a chat for the API.
+pub fn review_to_api(state: &State, chat: &Chat, review: &Review) -> api::Review {
+    let grades = review.grades.iter();
+    let grades = grades.map(|(question, grade)| api::GradedQuestion {
+        question: Some(question.to_proto()),
+        grade: *grade as i32,
+    });
+    let comments = review.comments.iter().map(|comment| api::MessageComment {
+        number: comment.number,
+        text: comment.text.clone(),
+    });
+
+    api::Review {
+        chat_id: chat.id.to_string(),
+        queue_id: chat.queue.to_string(),
+        agent_id: review.agent.to_string(),
+        agent_name: format_agent_name(state, &review.agent),
+        reviewer: review.reviewer.clone(),
+        reviewed_at: to_timestamp(review.at),
+        score: review.score(),
+        failed: review.is_failed(),
+        hand_picked: review.hand_picked,
+        scorecard_version: review.scorecard_version(),
+        grades: grades.collect(),
+        comments: comments.collect(),
+        summary: review.summary.clone(),
+    }
+}
+
+pub(super) fn write_quality(quality: &QualityRecord) -> Option<log::QualityRecord> {
+    (*quality != QualityRecord::default()).then(|| log::QualityRecord {
+        survey: survey_to_api(quality.survey).into(),
+        score: quality.score,
+        answered_at: quality.answered_at,
+        followed_up_by: quality.followed_up_by.clone(),
+        reviews: quality.reviews.iter().map(write_review).collect(),
+    })
+}
+
+pub(super) fn read_quality(quality: Option<log::QualityRecord>) -> CodecResult<QualityRecord> {
+    let quality = quality.unwrap_or_default();
+    let reviews = quality.reviews.into_iter().map(read_review);
+
+    Ok(QualityRecord {
+        survey: read_survey(quality.survey),
+        score: quality.score,
+        answered_at: quality.answered_at,
+        followed_up_by: quality.followed_up_by,
+        reviews: reviews.collect::<CodecResult<_>>()?,
+    })
+}
+
+fn write_review(review: &Review) -> log::Review {
+    let grades = review.grades.iter();
+    let grades = grades.map(|(question, grade)| log::review::GradedQuestion {
+        question: Some(question.to_proto()),
+        grade: *grade as i32,
+    });
+    let comments = review.comments.iter();
+    let comments = comments.map(|comment| log::review::MessageComment {
+        number: comment.number,
+        text: comment.text.clone(),
+    });
+
+    log::Review {
+        agent: review.agent.to_string(),
+        reviewer: review.reviewer.clone(),
+        at: review.at,
+        grades: grades.collect(),
+        comments: comments.collect(),
+        summary: review.summary.clone(),
+        hand_picked: review.hand_picked,
+    }
+}
+
+fn read_review(review: log::Review) -> CodecResult<Review> {
+    let mut grades = Vec::new();
+    for graded in review.grades {
+        let question = require_field(graded.question, "review.grades.question")?;
+        let grade = require_field(Grade::from_number(graded.grade), "review.grades.grade")?;
+        grades.push((read_stored(&question, "review.grades.question")?, grade));
+    }
+    let comments = review.comments.into_iter().map(|comment| MessageComment {
+        number: comment.number,
+        text: comment.text,
+    });
+
+    Ok(Review {
+        agent: review.agent.into(),
+        reviewer: review.reviewer,
+        at: review.at,
+        grades,
+        comments: comments.collect(),
+        summary: review.summary,
+        hand_picked: review.hand_picked,
+    })
+}
+
+pub(super) fn write_feedback(new: &ChatFeedback) -> log::RecordFeedback {
+    let feedback = match &new.feedback {
+        Feedback::Answer {
+            kind,
+            score,
+            comment,
+        } => WireFeedback::Answer(record_feedback::Answer {
+            kind: survey_to_api(Some(*kind)).into(),
+            score: *score,
+            comment: comment.clone(),
+        }),
+        Feedback::FollowUp(name) => WireFeedback::FollowUp(name.clone()),
+        Feedback::Review(review) => WireFeedback::Review(write_review(review)),
+    };
+    let evicted = new.evicted.clone();
+    let evicted = evicted.map(
+        |EvictedChat { record, subject }| record_feedback::EvictedChat {
+            record,
+            queue: subject.queue.into(),
+            agent: subject.agent.map(String::from),
+            language: subject.language,
+            region: subject.region,
+            closed: subject.closed,
+        },
+    );
+
+    log::RecordFeedback {
+        chat: new.chat.to_string(),
+        feedback: Some(feedback),
+        evicted,
+    }
+}
+
+pub(super) fn read_feedback(new: log::RecordFeedback) -> CodecResult<Command> {
+    let feedback = match require_field(new.feedback, "record_feedback.feedback")? {
+        WireFeedback::Answer(answer) => Feedback::Answer {
+            kind: require_field(read_survey(answer.kind), "record_feedback.answer.kind")?,
+            score: answer.score,
+            comment: answer.comment,
+        },
+        WireFeedback::FollowUp(name) => Feedback::FollowUp(name),
+        WireFeedback::Review(review) => Feedback::Review(read_review(review)?),
+    };
+    let evicted = new.evicted.map(|evicted| EvictedChat {
+        record: evicted.record,
+        subject: FeedbackSubject {
+            queue: evicted.queue.into(),
+            agent: evicted.agent.map(AgentId::from),
+            language: evicted.language,
+            region: evicted.region,
+            closed: evicted.closed,
+        },
+    });
+
+    Ok(Command::RecordFeedback(Box::new(ChatFeedback {
+        chat: new.chat.into(),
+        feedback,
+        evicted,
+    })))
+}

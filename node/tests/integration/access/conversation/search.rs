@@ -1,0 +1,63 @@
+//! Tests the permissions and the audit of searches.
+
+use super::*;
+
+const SEARCH: &str = "HistoryService/SearchChats";
+
+/// Returns the ids of a page's chats, and true if it has a token for another page.
+async fn find_chats(fixture: &AuthFixture, key: &str, request: Value) -> (Vec<String>, bool) {
+    let caller = fixture.json_caller(key, json!({}));
+    let page = caller.call_ok(SEARCH, request).await;
+    assert_eq!(page["store"]["complete"], true);
+
+    let chats = page["chats"].as_array().into_iter().flatten();
+    let ids = chats.map(|chat| chat["chatId"].as_str().unwrap().to_owned());
+    (ids.collect(), page["nextPageToken"].is_string())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_search_shows_only_own_queues_and_is_audited_without_its_query() {
+    let fixture = AuthFixture::with_bank(&[]).await;
+    fixture.put_key("sam", AccessRole::Supervisor, "sam").await;
+    fixture.put_key("sue", AccessRole::Supervisor, "sue").await;
+
+    let banked = fixture.open_chat(json!({"queueId": "bank"})).await;
+    close_chat(&banked).await;
+    fixture.evict_closed_chats().await;
+    let public = fixture.open_chat(json!({})).await;
+    public.call_ok(SEND, message_body(1, &["oops"])).await;
+    public.call_ok(REMOVE, json!({"number": 2})).await;
+    close_chat(&public).await;
+    let newest = vec![public.chat_id()];
+    let nothing = (Vec::new(), false);
+
+    // Not even the token tells Sue of the other chat.
+    let first = json!({"query": "words", "pageSize": 1});
+    let page = find_chats(&fixture, "sam", first.clone()).await;
+    assert_eq!(page, (newest.clone(), true));
+    assert_eq!(find_chats(&fixture, "sue", first).await, (newest, false));
+
+    let of_figure = json!({"report": {"filter": {"queueId": "bank"}}});
+    for request in [json!({"queueId": "bank"}), of_figure] {
+        let page = find_chats(&fixture, "sam", request.clone()).await;
+        assert_eq!(page.0, [banked.chat_id()]);
+        assert_eq!(find_chats(&fixture, "sue", request).await, nothing);
+    }
+    let removed = find_chats(&fixture, "sam", json!({"query": "oops"})).await;
+    assert_eq!(removed, nothing);
+
+    let auditor = fixture.json_caller("auditor", json!({}));
+    let audit = auditor.call_ok("AccessService/ListAuditRecords", json!({}));
+    let audit = audit.await;
+    let records = audit["records"].as_array().unwrap().iter();
+    let of_sue = records.filter(|record| record["actor"] == "supervisor:sue");
+    let action = format!("read excerpts of chats '{}'", public.chat_id());
+    assert_eq!(Vec::from_iter(of_sue.map(|r| &r["action"])), [&action]);
+    assert!(!audit.to_string().contains("words"));
+
+    let sam = fixture.json_caller("sam", json!({}));
+    for request in [json!({"query": "\"open"}), json!({"pageToken": "?"})] {
+        assert_eq!(sam.call_rejected(SEARCH, request).await, "INVALID_FIELD");
+    }
+    fixture.node.stop().await;
+}

@@ -1,0 +1,86 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { ScriptedAgent } from "./harness/agent.js";
+import { inspect, openPage } from "./harness/browser.js";
+import { MailServer } from "./harness/mail.js";
+import { Office } from "./harness/office.js";
+
+describe("surveys and reviews", () => {
+  const mail = new MailServer();
+  const office = new Office({ flags: (origin) => mail.listFlags(origin) });
+
+  it("carries low ratings to a supervisor, and a review to the agent", async (test) => {
+    const [brunoId] = await office.hire("support", ["Bruno Costa"], { queue: { survey: "nps" } });
+    const bruno = await ScriptedAgent.signOn(office.cluster, brunoId);
+
+    // One visitor answers in the widget.
+    const visitor = await office.visit(test);
+    await visitor.say("My parcel is late");
+    await bruno.accept();
+    await bruno.say("Not my problem");
+    await bruno.act({ endChat: { chatId: bruno.chatId } });
+    await visitor.frame.getByRole("radio", { name: "0", exact: true }).check();
+    await visitor.frame.getByLabel("Comment").fill("<b>Rude</b>");
+    await inspect(visitor.frame, "quality-widget");
+    await visitor.click("Submit");
+    await visitor.waitForText("Thank you!");
+
+    // Another answers by the link in an email, in their language.
+    const address = "jo@example.com";
+    const chat = await office.addChat("Hallo", {
+      languages: ["de"],
+      contactDetails: { name: "Jo", email: address },
+    });
+    await bruno.accept();
+    await bruno.say("Guten Tag");
+    await bruno.act({ endChat: { chatId: chat.chatId } });
+    await chat.call("FileService/EmailTranscript", { requestId: "mail", address });
+    const pattern = /https:\S+\/survey\?\S+/;
+    const page = await openPage(test, office.browser, { viewport: { width: 360, height: 640 } });
+    await page.goto((await mail.waitForEmail(address, pattern)).text.match(pattern)[0]);
+    await page.getByRole("radio", { name: "2" }).check();
+    await inspect(page, "quality-link");
+    await page.getByRole("button", { name: "Absenden" }).click();
+    await page.getByText("Vielen Dank!").waitFor();
+
+    // The supervisor signs in afterwards.
+    const sam = await office.signIn(test, "sam", { role: "supervisor" });
+    await sam.waitForText("Low ratings to follow up: 2");
+    await sam.click("Show");
+    await sam.click("Mark as followed up", sam.page.getByRole("row", { name: "CSAT · 2 of 5" }));
+    await sam.page.getByRole("link", { name: "Jo" }).waitFor({ state: "detached" });
+    await sam.click("Next week");
+    await sam.waitForText("The sample changes");
+    await sam.waitForText("<b>Rude</b>");
+    await inspect(sam.page, "quality-lists");
+
+    await sam.page.getByRole("link", { name: "Open chat" }).click();
+    await sam.click("Comment", sam.page.locator(".message", { hasText: "Not my problem" }));
+    await sam.dialog.getByLabel("Comment").fill("Offer to trace it");
+    await sam.submit();
+    for (const [index, name] of ["Yes", "Partly", "No", "Not applicable", "Yes"].entries()) {
+      const question = sam.page.locator(".scorecard fieldset").nth(index);
+      await question.getByRole("radio", { name, exact: true }).check();
+    }
+    await sam.page.getByLabel("Summary").fill("Stay friendly");
+    await inspect(sam.page, "quality-form");
+    await sam.click("Save review");
+    await sam.waitForText("61%");
+    await sam.click("Mark as followed up");
+    await sam.waitForText("Followed up by sam");
+    assert.equal(await sam.page.getByText("Low ratings to follow up").count(), 0);
+
+    // The agent reads the review, with the comment at its message.
+    const desk = await office.startWork(test, brunoId);
+    await desk.waitForText("One of your chats has a new review");
+    await desk.click("Show");
+    await desk.waitForText("Stay friendly");
+    assert.equal(await desk.page.getByText("Weekly sample").count(), 0);
+    await inspect(desk.page, "quality-own");
+    await desk.page.getByRole("link", { name: "Open chat" }).click();
+    const message = desk.page.locator(".message", { hasText: "Not my problem" });
+    await desk.waitForText("Offer to trace it", message);
+    assert.equal(await desk.page.getByText("has a new review").count(), 0);
+    await inspect(desk.page, "quality-transcript");
+  });
+});

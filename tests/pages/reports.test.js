@@ -1,0 +1,184 @@
+// History, Reports and the wallboard's totals, over one day with known chats.
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { before, describe, it } from "node:test";
+import { ScriptedAgent } from "./harness/agent.js";
+import { inspect, openPage } from "./harness/browser.js";
+import { findNoonZone } from "./harness/clock.js";
+import { Office } from "./harness/office.js";
+import { eventually } from "./harness/wait.js";
+
+const timezoneId = findNoonZone();
+/** With the two answered chats, these fill more than one page of History. */
+const ABANDONED = 24;
+const COMPLAINT = "My <b>parcel</b> is late again";
+
+describe("the manager's pages", () => {
+  const office = new Office();
+
+  /** Plays a chat that an agent answers, tags and closes, and that the visitor rates. */
+  async function serveChat(agent, topic, { language, note, tag, rating }) {
+    const { chatId, call } = await office.addChat(topic, { languages: [language] });
+    await agent.accept();
+    await agent.say("Let me check.");
+    await agent.say(note, { internal: true });
+    await agent.act({ setTags: { chatId, tags: [tag] } });
+    await agent.act({ endChat: { chatId } });
+    await agent.act({ finishWrapUp: { chatId } });
+    await call("VisitorService/RateChat", { requestId: randomUUID(), rating });
+  }
+
+  before(async () => {
+    const [agentId] = await office.hire("billing", ["Bruno Costa"], { queue: { wrap_up: "5m" } });
+    const abandon = async (_, number) => {
+      const chat = await office.addChat(`荷物が届きません ${number}`, { languages: ["ja"] });
+      await chat.call("VisitorService/LeaveChat", { requestId: randomUUID() });
+    };
+    await Promise.all(Array.from({ length: ABANDONED }, abandon));
+
+    const bruno = await ScriptedAgent.signOn(office.cluster, agentId);
+    const invoice = { language: "de", note: "Sent a copy", tag: "invoice", rating: 5 };
+    await serveChat(bruno, "Wo ist die Rechnung?", invoice);
+    await serveChat(bruno, COMPLAINT, {
+      language: "en",
+      note: "Refund AB-1234",
+      tag: "late",
+      rating: 1,
+    });
+  });
+
+  async function openAt(test, address, options) {
+    const desk = await office.signIn(test, "sara", { role: "supervisor", timezoneId, ...options });
+    await desk.page.locator("main.team").waitFor();
+    await desk.page.goto(`${office.cluster.origin}/desk#/${address}`);
+    return desk;
+  }
+
+  function waitForHits(page, texts) {
+    return eventually(async () => {
+      assert.deepEqual(await page.locator(".hits .excerpt > bdi").allTextContents(), texts);
+    });
+  }
+
+  async function expectFieldError(page, label, text) {
+    const field = page.getByLabel(label, { exact: true }).and(page.locator("[aria-invalid]"));
+    const description = page.locator(`#${await field.getAttribute("aria-describedby")}`);
+    assert.match(await description.textContent(), text);
+  }
+
+  it("pages, filters and searches closed chats, and opens one", async (test) => {
+    const desk = await openAt(test, "history", { expectedErrors: /status of 400.*SearchChats/ });
+    const { page } = desk;
+    await desk.waitForText("Chats: 25, and older ones");
+    await page.getByRole("link", { name: "Older chats" }).click();
+    await page.getByText("Chats: 1", { exact: true }).waitFor();
+    assert.equal(await page.locator(":focus").textContent(), "History");
+
+    await page.getByLabel("Agent").selectOption("Bruno Costa");
+    await waitForHits(page, [COMPLAINT, "Wo ist die Rechnung?"]);
+    await inspect(page, "history");
+    await page.getByLabel("Rating", { exact: true }).selectOption("4–5 ★");
+    await waitForHits(page, ["Wo ist die Rechnung?"]);
+    await page.getByLabel("Tag").fill("late");
+    await desk.press("Enter");
+    await desk.waitForText("No chats found");
+    await page.getByRole("link", { name: "Clear filters" }).click();
+
+    const words = page.getByLabel("Words");
+    await words.fill("届き 17");
+    await desk.press("Enter");
+    await waitForHits(page, ["荷物が届きません 17"]);
+    await words.fill('"unclosed');
+    await desk.press("Enter");
+    await expectFieldError(page, "Words", /close every quote/);
+    await words.fill("ab-1234");
+    await desk.press("Enter");
+    await page.locator("mark", { hasText: "AB-1234" }).click();
+
+    await desk.waitForText("Refund AB-1234", page.locator(".found.internal"));
+    await desk.waitForText("Bruno Costa", page.getByRole("region", { name: "This chat" }));
+    await page.reload();
+    await desk.waitForText(COMPLAINT, page.locator(".message.visitor"));
+    await inspect(page, "history-transcript");
+    await desk.click("Back");
+    await waitForHits(page, ["Refund AB-1234"]);
+    assert.equal(await words.inputValue(), "ab-1234");
+  });
+
+  it("reports the day, opens the chats of each figure, and exports", async (test) => {
+    const desk = await openAt(test, "reports", { expectedErrors: /status of 400.*ReportService/ });
+    const { page } = desk;
+    await page.getByRole("link", { name: "Received 26 up by 26 was 0" }).waitFor();
+    await page.getByRole("link", { name: "Service level 7.7%" }).waitFor();
+    await page.getByRole("rowheader", { name: "Japanese Received: 24 ▲ No speaker: 24" }).waitFor();
+    await inspect(page, "reports");
+
+    await page.getByRole("link", { name: "CSAT 50%" }).click();
+    await waitForHits(page, [COMPLAINT, "Wo ist die Rechnung?"]);
+    await page.goBack();
+    await page.getByRole("application", { name: /^Received/ }).press("End");
+    await desk.waitForText("Abandoned 24", page.locator(".tip"));
+    await desk.press("ArrowLeft", "Enter");
+    await desk.waitForText("No chats found");
+    await page.goBack();
+    await page.getByRole("link", { name: /^German · 1[23]:00 · Received per hour: 0\.1/ }).click();
+    await waitForHits(page, ["Wo ist die Rechnung?"]);
+    await page.goBack();
+
+    await page.getByLabel("Period").selectOption("Today");
+    await page.getByLabel("Group by").selectOption("Language");
+    const english = page.locator(".groups").getByRole("row", { name: /^English/ });
+    await english.getByRole("link").first().click();
+    await waitForHits(page, [COMPLAINT]);
+    await page.goBack();
+    await desk.click("Abandoned");
+    await desk.waitForText("Japanese", page.locator(".groups .total + tr"));
+    await desk.click("Japanese");
+    await page.getByRole("link", { name: "Abandonment 100%" }).waitFor();
+
+    const download = page.waitForEvent("download");
+    await desk.click("Export");
+    await desk.pick("One row per chat, as CSV");
+    const file = await download;
+    assert.match(file.suggestedFilename(), /^chats-([\d-]{10})-\1\.csv$/);
+    assert.equal(
+      readFileSync(await file.path(), "utf8")
+        .trim()
+        .split("\n").length,
+      1 + ABANDONED,
+    );
+
+    await page.getByLabel("From").fill("2001-01-01");
+    await expectFieldError(page, "From", /at most 400 days/);
+    await page.goto(`${office.cluster.origin}/desk#/reports?zone=Mars/Olympus`);
+    await expectFieldError(page, "Time zone", /does not know/);
+  });
+
+  it("shows no figures during a rebuild, and fits a phone in Arabic", async (test) => {
+    let isRebuilding = true;
+    const prepare = (page) =>
+      page.route("**/*ReportService/GetDemand", (route) =>
+        isRebuilding ? route.fulfill({ json: { status: { percent: 40 } } }) : route.continue(),
+      );
+    const viewport = { width: 360, height: 2400 };
+    const { page } = await openAt(test, "reports", { locale: "ar", viewport, prepare });
+    await page.locator(".banner", { hasText: /40|٤٠/ }).waitFor();
+    assert.equal(await page.locator(".headlines").count(), 0);
+
+    isRebuilding = false;
+    await page.locator(".headlines").waitFor();
+    assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 360);
+    await inspect(page, "reports-ar-phone");
+  });
+
+  it("puts today's totals on the wallboard", async (test) => {
+    const page = await openPage(test, office.browser, { timezoneId });
+    const key = await office.cluster.createKey("wall", "wallboard");
+    await page.goto(`${office.cluster.origin}/wall#key=${key}`);
+    await eventually(async () => {
+      const totals = await page.locator(".today dd").allTextContents();
+      assert.match(totals.join(), /^26,2,24,8%,0:\d\d,50%$/);
+    });
+  });
+});
