@@ -71,13 +71,13 @@ impl Trial {
         let deadline = Instant::now() + Duration::from_secs(60);
 
         loop {
+            // The node waits a moment for its index before it rejects a call.
             let output = self.run_as("token", &line);
             if output.status.success() {
                 let mut report: Value = serde_json::from_slice(&output.stdout).unwrap();
                 return report["totals"].take();
             }
             assert!(Instant::now() < deadline, "{}", err(&output));
-            std::thread::sleep(Duration::from_millis(100));
         }
     }
 
