@@ -1,5 +1,5 @@
-// Follows a team of sixty and its visitors from Friday to Thursday. The configuration is the shipped
-// example. Only the website's address and public key differ, as they would for any user.
+// Follows a team of sixty, its visitors and its manager from Friday to Thursday. The configuration
+// is the shipped example. Only the website's address and public key differ, as for any user.
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
@@ -126,7 +126,7 @@ describe("the week", () => {
 
     await applyExample();
     const bruno = await startWork(week, "bruno", LISBON);
-    let marta, silent, patient, link;
+    let marta, silent, patient, link, complaint;
 
     await step("Friday: German and French browsers reach an English speaker", async (test) => {
       const german = ["de-DE", "de", "en-US", "en"];
@@ -177,6 +177,11 @@ describe("the week", () => {
       await bruno.say("Sorry, it is SUN20");
       await marta.waitForText("SUN20");
       await finishChat(bruno, thread.at(-1));
+      complaint = await waitForChat(thread.at(-1));
+      await marta.frame.getByRole("radio", { name: "1 of 5" }).check();
+      await marta.frame.getByLabel("Comment").fill("I had to ask twice");
+      await marta.click("Submit");
+      await marta.waitForText("Thank you!");
       await marta.page.close();
     });
 
@@ -420,6 +425,61 @@ describe("the week", () => {
         );
         assert.ok([401, 403].includes(status), `status ${status}`);
       }
+    });
+
+    let maria;
+    await step("Thursday: the manager invites a colleague and records a sick day", async (test) => {
+      const email = "maria@acme.example";
+      await office.cluster.run("agents", "invite", "maria", "--role=supervisor", `--email=${email}`);
+      const { text } = await mail.waitForEmail(email, /#link=/);
+      maria = await office.createDesk(week, { timezoneId: LISBON, expectedErrors });
+      await maria.page.goto(text.match(/https:\S+/)[0]);
+      await maria.click("Sign in as maria");
+
+      await maria.click("People");
+      await maria.click("Add a person");
+      await maria.dialog.getByLabel("Name", { exact: true }).fill("Noa Reis");
+      await maria.dialog.getByLabel("Team").selectOption("lisbon");
+      await maria.click("Save");
+      const invitation = await maria.dialog.getByLabel("Sign-in link", { exact: true }).inputValue();
+      await maria.press("Escape");
+      const noa = await office.createDesk(test, { expectedErrors });
+      await noa.page.goto(invitation);
+      await noa.click("Sign in as noa.reis");
+      await noa.waitForText("Hello, Noa Reis");
+
+      const readEva = () => office.cluster.call("SupervisorService/GetAgent", { agentId: "eva" });
+      assert.ok((await readEva()).agent.onShift);
+      await maria.click("Add absence", maria.page.getByRole("row", { name: /^Eva / }));
+      await maria.submit();
+      assert.ok(!(await readEva()).agent.onShift);
+    });
+
+    await step("Thursday: she finds Friday's complaint, reviews it, and exports the week", async () => {
+      const { page } = maria;
+      await maria.click("History");
+      await page.getByLabel("Rating", { exact: true }).selectOption("1–2 ★");
+      await page.getByRole("link", { name: /Marta Silva.*I had to ask twice/ }).click();
+      await maria.waitForText("Sorry, it is SUN20");
+      const questions = page.locator(".scorecard fieldset");
+      await questions.first().waitFor();
+      for (const question of await questions.all()) await question.getByLabel("Yes").check();
+      await maria.click("Save review");
+      await maria.waitForText("The review is saved.");
+
+      await maria.click("Reports");
+      await page.getByRole("link", { name: "CSAT 0%" }).waitFor();
+      await maria.click("Satisfaction");
+      await maria.waitForText("Reviews: 1");
+      await page.screenshot({ path: join(PICTURES, "week-report.png") });
+      const download = page.waitForEvent("download");
+      await maria.click("Export");
+      await maria.pick("One row per chat, as CSV");
+      const csv = readFileSync(await (await download).path(), "utf8");
+      const [names, ...rows] = csv.trim().split(/\r?\n/).map((line) => line.split(","));
+      assert.equal(rows.length, 32);
+      const row = rows.find(([chatId]) => chatId === complaint.chatId);
+      assert.equal(row[names.indexOf("agent")], "bruno");
     });
   });
 });
