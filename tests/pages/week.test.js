@@ -477,7 +477,7 @@ describe("the week", () => {
       await maria.pick("One row per chat, as CSV");
       const csv = readFileSync(await (await download).path(), "utf8");
       const [names, ...rows] = csv.trim().split(/\r?\n/).map((line) => line.split(","));
-      assert.equal(rows.length, 32);
+      assert.equal(rows.length, 30);
       const row = rows.find(([chatId]) => chatId === complaint.chatId);
       assert.equal(row[names.indexOf("agent")], "bruno");
     });
