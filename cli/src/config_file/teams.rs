@@ -252,6 +252,26 @@ agents: [{id: ana, schedule: ~}, {id: bruno, name: B}, {id: zoe, name: Zoe, team
     }
 
     #[test]
+    fn only_the_members_of_an_ended_break_group_move() {
+        let current = parse_example();
+        let mut put = Configuration {
+            teams: vec![current.teams[0].clone()],
+            ..Default::default()
+        };
+        put.teams[0].breaks.pop();
+
+        let mut removed = Removals::new();
+        teams::expand_teams(&current, &mut put, &mut removed).unwrap();
+
+        let groups = put
+            .agents
+            .iter()
+            .map(|a| &a.schedule["lisbon.break-".len()..]);
+        assert_eq!(groups.collect::<Vec<_>>(), ["1", "2", "3", "1", "2"]);
+        assert_eq!(removed["schedule"], ["lisbon.break-4"]);
+    }
+
+    #[test]
     fn the_shown_configuration_gives_the_same_cluster() {
         let mut stored = parse_example();
         stored.agents[0].schedule.clear();

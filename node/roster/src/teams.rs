@@ -45,7 +45,7 @@ pub fn expand_teams(
     for team in teams.after.values() {
         put_break_schedules(team, current, put)?;
     }
-    teams.remove_break_schedules(removed)?;
+    teams.remove_break_schedules(put, removed)?;
     teams.update_members(current, put, removed);
     Ok(())
 }
@@ -102,8 +102,12 @@ struct TeamChange<'a> {
 }
 
 impl TeamChange<'_> {
-    /// Removes the schedules of the break groups that end.
-    fn remove_break_schedules(&self, removed: &mut Removals) -> Result<(), RosterError> {
+    /// Removes the schedules of the break groups that end, unless `put` keeps them.
+    fn remove_break_schedules(
+        &self,
+        put: &Configuration,
+        removed: &mut Removals,
+    ) -> Result<(), RosterError> {
         let kept: BTreeSet<_> = self
             .after
             .values()
@@ -116,7 +120,8 @@ impl TeamChange<'_> {
         }
 
         for id in self.before.values().flat_map(|t| list_break_schedules(t)) {
-            if !kept.contains(&id) && !removed.contains(&id) {
+            let is_put = put.schedules.iter().any(|schedule| schedule.id == id);
+            if !is_put && !kept.contains(&id) && !removed.contains(&id) {
                 removed.push(id);
             }
         }
