@@ -4,7 +4,6 @@ use meridian_proto::livechat::v1::{ChatHit, ContactDetails, TextSource};
 use meridian_proto::time::to_timestamp;
 use meridian_reporting::{ChatDocument, ChatText};
 use meridian_routing::model::conversation::ConversationEntry;
-use meridian_routing::model::timeline::EventKind;
 use meridian_routing::state::Chat;
 
 use crate::engine::convert::view::close_reason;
@@ -62,7 +61,7 @@ fn build_hit(chat: &Chat) -> ChatHit {
         arrived_at: to_timestamp(chat.arrived),
         closed_at: to_timestamp(chat.closed),
         close_reason: close_reason(chat).into(),
-        agent_ids: list_agents(chat),
+        agent_ids: chat.list_owners().iter().map(ToString::to_string).collect(),
         contact_id: chat.visitor.clone(),
         contact_details: Some(ContactDetails {
             name: chat.details.name.clone(),
@@ -76,21 +75,4 @@ fn build_hit(chat: &Chat) -> ChatHit {
         comment: chat.comment.clone(),
         snippet: None,
     }
-}
-
-/// Returns the agents that accepted a chat, in order and once each.
-fn list_agents(chat: &Chat) -> Vec<String> {
-    let acceptances = chat
-        .events
-        .iter()
-        .filter(|event| matches!(event.kind, EventKind::Accepted | EventKind::HandedOver));
-    let owners = acceptances.filter_map(|event| event.agent.as_ref());
-
-    let mut agents = Vec::new();
-    for agent in owners.chain(&chat.answered_by).map(ToString::to_string) {
-        if !agents.contains(&agent) {
-            agents.push(agent);
-        }
-    }
-    agents
 }
