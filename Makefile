@@ -35,7 +35,9 @@ demo: build ## simulate a day on three nodes, fail a region, and check every cha
 
 test: test-rust test-pages ## run all tests
 
-check: setup style schema pages chart pure deny lint ## run all lints
+check: lint-quick lint ## run all lints
+
+lint-quick: setup style schema pages chart pure deny ## run all lints except clippy
 
 test-rust: setup-tests ## run the tests of all crates
 	cargo test --workspace --locked
