@@ -147,6 +147,7 @@ fn reject_unknown_files(data_dir: &Path) -> Result<(), StorageError> {
         "snapshots",
         "archive",
         "acme",
+        "reporting",
         NAME,
         &unfinished,
         watermark::NAME,
