@@ -91,7 +91,7 @@ async fn call(node: &Process, method: &str, request: Value) -> Value {
 async fn start_chat(node: &Process, topic: &str) -> Value {
     let request = json!({
         "requestId": topic, "queueId": "support", "languages": ["en"], "topic": topic,
-        "contactDetails": {"name": "Kim"},
+        "visitorId": topic, "contactDetails": {"name": "Kim"},
     });
     call(node, "VisitorService/StartChat", request).await["chat"]["chatId"].take()
 }
