@@ -270,7 +270,7 @@ fn validates_names_and_types() {
     assert_error(
         "workspace:",
         "workspaces: «1\nworkspace:",
-        "workspaces: is not a field; the fields are workspace, regions, schedules, queues, agents, teams",
+        "workspaces: is not a field; the fields are workspace, regions, schedules, queues, teams, agents, absences, saved_replies",
     );
     assert_error(
         "fallback_languages: true",

@@ -188,10 +188,7 @@ impl TeamChange<'_> {
 
 /// Copies each setting that the member shared with the `old` team from the `new` one.
 fn follow_team(member: &mut Agent, old: Option<&Team>, new: &Team) {
-    let empty = Team {
-        share: DEFAULT_SHARE,
-        ..Team::default()
-    };
+    let empty = Team::default();
     let old = old.unwrap_or(&empty);
 
     follow(&mut member.schedule, &old.schedule, &new.schedule);
@@ -204,12 +201,13 @@ fn follow_team(member: &mut Agent, old: Option<&Team>, new: &Team) {
     follow(&mut member.ramp_up, &old.ramp_up, &new.ramp_up);
     follow(&mut member.bot, &old.bot, &new.bot);
     follow(&mut member.picture, &old.picture, &new.picture);
-    let share = if new.share == 0 {
-        DEFAULT_SHARE
-    } else {
-        new.share
-    };
-    follow(&mut member.share, &old.share, &share);
+    let [own, old_share, share] = [member.share, old.share, new.share].map(|share| match share {
+        0 => DEFAULT_SHARE,
+        set => set,
+    });
+    if own == old_share && own != share {
+        member.share = share;
+    }
 
     // An agent needs the remaining settings, so members keep those that the team drops.
     if !new.region.is_empty() {
