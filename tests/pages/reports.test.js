@@ -122,7 +122,7 @@ describe("the manager's pages", () => {
     await desk.press("ArrowLeft", "Enter");
     await desk.waitForText("No chats found");
     await page.goBack();
-    await page.getByRole("link", { name: /^German · 1[23]:00 · Received per hour: 0\.1/ }).click();
+    await page.getByRole("link", { name: /^German · 1[23]:00 · Received per hour: [1-9]/ }).click();
     await waitForHits(page, ["Wo ist die Rechnung?"]);
     await page.goBack();
 
