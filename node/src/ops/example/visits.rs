@@ -116,9 +116,9 @@ impl ExampleVisit {
             language: self.audience.tag.as_str().into(),
             weight: 1_000,
         };
+        // An address would get every unread answer by email.
         let details = ContactDetails {
             name: self.name.to_owned(),
-            email: format!("{customer}@example.com"),
             ..ContactDetails::default()
         };
         let visit = VisitContext {
