@@ -224,12 +224,13 @@ impl InvitationFixture {
     }
 
     async fn check_supervisor_cannot_take_over(&mut self, anna: &Browser) {
-        self.add_agent("judge").await;
+        // An API key has this name already.
+        self.add_agent("root").await;
         for request in [
             json!({"name": "anna", "email": "mei@example.com"}),
             json!({"name": "anna", "role": "supervisor"}),
             json!({"name": "lars"}),
-            json!({"name": "judge"}),
+            json!({"name": "root"}),
             json!({"name": "mei"}),
         ] {
             let denied = invite(&self.mei, request.clone()).await;
