@@ -49,11 +49,24 @@ const STORIES: [(&str, &[Step]); 10] = {
         ("front", &[Accept, VisitorLeaves]),
         ("front", &[Accept, Transfer("night"), VisitorLeaves]),
         ("support", &[Accept, Transfer("billing"), Accept, End]),
-        ("night", &[SupervisorMoves("billing"), Accept, VisitorLeaves]),
+        (
+            "night",
+            &[SupervisorMoves("billing"), Accept, VisitorLeaves],
+        ),
         ("night", &[VisitorLeaves]),
         ("support", &[Decline, VisitorLeaves]),
         ("night", &[]),
-        ("front", &[Accept, Transfer("support"), Accept, Transfer("billing"), Accept, End]),
+        (
+            "front",
+            &[
+                Accept,
+                Transfer("support"),
+                Accept,
+                Transfer("billing"),
+                Accept,
+                End,
+            ],
+        ),
     ]
 };
 
@@ -102,7 +115,11 @@ impl Player {
 
     fn count_release(&mut self, bot_result: &'static str) {
         self.is_owned = false;
-        self.count(if self.queue == "front" { bot_result } else { "handled" });
+        self.count(if self.queue == "front" {
+            bot_result
+        } else {
+            "handled"
+        });
     }
 
     async fn start_chat(&mut self, node: &Process, queue: &'static str) {
@@ -120,7 +137,6 @@ impl Player {
         self.chat_id = started.await.chat.expect("the chat").chat_id;
         self.queue = queue;
         self.has_answer = false;
-        self.count("chats");
     }
 
     async fn act(&mut self, action: Action) {
@@ -152,11 +168,15 @@ impl Player {
         match step {
             Step::Accept => {
                 let assignment = self.await_offer().await;
-                self.act(Action::AcceptOffer(AcceptOffer { chat_id, assignment })).await;
+                self.act(Action::AcceptOffer(AcceptOffer {
+                    chat_id,
+                    assignment,
+                }))
+                .await;
 
                 self.is_owned = true;
-                self.has_answer = true;
                 if self.queue != "front" {
+                    self.has_answer = true;
                     self.count_wait("answered");
                 }
             }
@@ -178,13 +198,11 @@ impl Player {
                 self.act(Action::TransferChat(transfer)).await;
 
                 self.count_release("bot_handed_over");
-                self.has_answer = self.queue != "front";
                 self.queue = queue;
             }
             Step::End => {
                 self.act(Action::EndChat(EndChat { chat_id })).await;
                 self.count_release("bot_solved");
-                self.count("resolved");
             }
             Step::SupervisorMoves(queue) => {
                 move_chat(node, chat_id, queue).await;
@@ -197,9 +215,6 @@ impl Player {
                     self.count_release("bot_left");
                 } else {
                     self.count_wait("abandoned");
-                }
-                if self.has_answer {
-                    self.count("resolved");
                 }
             }
         }
@@ -246,13 +261,18 @@ pub(crate) async fn list_events(node: &Process) -> Vec<Event> {
     let mut events: Vec<Event> = Vec::new();
     let mut after = 0;
     loop {
-        let page = call_node(node, ListEventsRequest { after, limit: 70 }, async |c, r| {
-            EventServiceClient::new(c).list_events(r).await
-        });
+        let page = call_node(
+            node,
+            ListEventsRequest { after, limit: 70 },
+            async |c, r| EventServiceClient::new(c).list_events(r).await,
+        );
         let page = page.await;
 
         let numbers = page.events.iter().map(|event| event.number);
-        assert!(numbers.eq(after + page.expired_count + 1..=page.next_after), "{page:?}");
+        assert!(
+            numbers.eq(after + page.expired_count + 1..=page.next_after),
+            "{page:?}"
+        );
         assert!(after == 0 || page.expired_count == 0, "{page:?}");
         events.extend(page.events);
         after = page.next_after;
@@ -322,6 +342,12 @@ async fn play_day(nodes: &mut [Process], rounds: usize) -> Books {
                 nodes[leader].kill();
             }
             player.play(&nodes[follower], *step).await;
+        }
+
+        // A whole chat counts for its last queue.
+        player.count("chats");
+        if player.has_answer {
+            player.count("resolved");
         }
         if steps.is_empty() {
             player.count_wait("waiting");

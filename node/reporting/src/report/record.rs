@@ -119,8 +119,13 @@ fn record_arrival(
 
 /// Records the start of a wait, or replaces it by its end.
 fn record_wait(tx: &Transaction, event: &api::Event, wait: &api::ChatWait) -> rusqlite::Result<()> {
-    let at = wait.started_at.to_millis();
     let number = wait.start_number.cast_signed();
+    // A correction of the cluster's time moves the start that a wait's end reports.
+    let find = "SELECT at FROM waits WHERE chat = ? AND number = ?";
+    let mut find = tx.prepare_cached(find)?;
+    let started = find.query_row(params![event.chat_id, number], |row| row.get(0));
+    let at: i64 = started.optional()?.unwrap_or(wait.started_at.to_millis());
+
     // A bot's acceptance is no answer, and its wait was no wait for a person.
     if wait.result() == api::WaitResult::Bot {
         let sql = "DELETE FROM waits WHERE at = ? AND number = ?";

@@ -530,3 +530,24 @@ fn retention_deletes_old_facts_and_their_agents() {
     assert_eq!(list_rows(&test, MONDAY, Agent, |m| m.chats), "=1 bot=4");
     assert!(!store.has_facts(&ana).unwrap());
 }
+
+#[test]
+fn a_wait_counts_once_across_a_correction_of_the_time() {
+    let mut day = EventScript::new(MIDNIGHT);
+    let chat = day.start_chat(HOUR, "c1", "support", "en");
+    chat.wait(5, WaitResult::Abandoned, "");
+    let mut events = day.take_events();
+    let Some(api::event::Fact::WaitEnded(end)) = &mut events[2].fact else {
+        panic!("the third event ends the wait");
+    };
+    end.started_at.as_mut().unwrap().seconds += HOUR;
+
+    let store = TestStore::open(LATER);
+    store.store.append_events(&events).unwrap();
+
+    let totals = read_totals(&store, MONDAY);
+    assert_eq!(
+        [totals.received, totals.abandoned, totals.waiting],
+        [1, 1, 0]
+    );
+}
