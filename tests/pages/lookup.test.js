@@ -54,7 +54,7 @@ describe("customer lookups", () => {
     const [agent, colleague] = await office.hire("lookups", ["Bruno Costa", "Ida Berg"], {
       workspace: { lookups },
     });
-    const desk = await office.startWork(test, agent);
+    const desk = await office.startWork(test, agent, { expectedErrors: /status of 403/ });
     const details = desk.page.getByRole("complementary");
     const warning = details.getByText("This identity is not verified");
 
@@ -70,15 +70,19 @@ describe("customer lookups", () => {
     await inspect(desk.page, "desk-lookup");
 
     const count = asked.length;
-    const denied = await fetch(`${office.cluster.origin}/livechat.v1.HookService/LookUpCustomer`, {
+    const request = {
       method: "POST",
+      credentials: "omit",
       headers: {
         authorization: `Bearer ${await office.createKey(colleague)}`,
         "content-type": "application/json",
       },
       body: JSON.stringify({ chatId, staff: { agentId: colleague } }),
-    });
-    assert.equal(denied.status, 403);
+    };
+    const denied = await desk.page.evaluate(async (request) => {
+      return (await fetch("/livechat.v1.HookService/LookUpCustomer", request)).json();
+    }, request);
+    assert.equal(denied.message, "this is not your chat");
     assert.equal(asked.length, count);
 
     await office.addChat("Hello again", { visitorId: "4711" });
