@@ -76,6 +76,16 @@ impl FieldRule {
     fn entries_max(&self) -> u32 {
         self.setting.entries.map_or(u32::MAX, |(_, max)| max)
     }
+
+    /// Counts the entries in one occurrence of the field. A packed one holds many varints.
+    fn count_entries(&self, content: &[u8]) -> u32 {
+        if !self.setting.field.is_packed() {
+            return 1;
+        }
+
+        let last_bytes = content.iter().filter(|byte| **byte < 0x80);
+        last_bytes.count().max(1) as u32
+    }
 }
 
 /// Counts the entries of an encoded message. Leaves malformed input to the decoder.
@@ -95,7 +105,7 @@ fn check_message<'a>(
         }
 
         let count = counts.entry(&rule.path).or_default();
-        *count += 1;
+        *count += rule.count_entries(content);
         let max = rule.entries_max();
         if *count > max {
             let problem = format!("has too many entries; give at most {max}");
@@ -204,7 +214,7 @@ impl http_body::Body for CheckedBody {
 #[cfg(test)]
 mod tests {
     use meridian_proto::livechat::v1::{
-        EstimateWaitRequest, StartChatRequest, UpdateContactRequest,
+        EstimateWaitRequest, ReviewChatRequest, StartChatRequest, UpdateContactRequest,
     };
     use prost::Message as _;
 
@@ -215,9 +225,10 @@ mod tests {
     fn list_unbounded(rules: &[FieldRule]) -> Vec<String> {
         let mut names = Vec::new();
         for rule in rules {
-            // One packed field holds many numbers, which `check_message` does not count.
+            // `count_entries` cannot count packed numbers of a fixed width.
             let field = &rule.setting.field;
-            if rule.is_repeated() && (rule.entries_max() > 1_000 || field.is_packed()) {
+            let is_countable = !field.is_packed() || field.kind().as_enum().is_some();
+            if rule.is_repeated() && (rule.entries_max() > 1_000 || !is_countable) {
                 names.push(field.full_name().to_owned());
             }
             names.extend(list_unbounded(&rule.children));
@@ -278,6 +289,20 @@ mod tests {
             too_long
         );
         assert_eq!(pass_message(ESTIMATE_WAIT, in_parts).await, too_long);
+    }
+
+    #[tokio::test]
+    async fn counts_the_entries_of_a_packed_list() {
+        let path = "/livechat.v1.QualityService/ReviewChat";
+
+        for (count, is_allowed) in [(20, true), (21, false)] {
+            let request = ReviewChatRequest {
+                grades: vec![300; count],
+                ..Default::default()
+            };
+            let passed = pass_message(path, request.encode_to_vec()).await;
+            assert_eq!(passed.is_ok(), is_allowed, "{count}: {passed:?}");
+        }
     }
 
     #[tokio::test]
