@@ -56,7 +56,6 @@ describe("the team editor", () => {
     await dialog.getByLabel("Team").selectOption("tokyo");
     await desk.click("Add a skill");
     await fill("Skill", "returns");
-    await inspect(page, "people-add");
     await desk.click("Save");
     assert.match(await dialog.getByLabel("Sign-in link", { exact: true }).inputValue(), /\/desk/);
     await desk.press("Escape");
@@ -71,7 +70,7 @@ describe("the team editor", () => {
     await fill("From", `${day}T09:00`);
     await fill("Until", `${day}T18:00`);
     await desk.click("Save");
-    await desk.waitForText("sales · Korean", dialog);
+    await desk.waitForText(/sales · Korean .*09:00.12:00/, dialog);
     await inspect(page, "people-gap");
     assert.equal((await read()).absences, undefined);
     await desk.submit();
@@ -83,7 +82,6 @@ describe("the team editor", () => {
     await fill("Date", day);
     await desk.click("Save");
     await desk.waitForText("sales · Japanese", dialog);
-    await inspect(page, "people-holiday");
     await desk.submit();
     const holidays = (await read()).schedules.map((schedule) => schedule.holidays);
     assert.deepEqual(holidays, [[day], [day], [day]]);

@@ -17,13 +17,15 @@ import { formatSpan, t } from "./text.js";
  * @property {() => Api.EditRosterRequest} buildEdit
  * @property {boolean} [isNew] True if the edit must not replace an object.
  * @property {string} [action] The label of the submit button.
+ * @property {string} [timeZone] The zone in which gaps are shown. Defaults to the reader's.
  * @property {() => void} [remove] Asks to remove the object.
  * @property {() => unknown} [onSaved]
  */
 
 const { button, div, form, li, p, ul } = tags;
 
-const GAPS_SHOWN = 6;
+const GAPS_SHOWN = 4;
+const READER_ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
 
 /** @param {string} title @param {RosterView} view @param {EditorProps} props */
 export function openEditor(title, view, props) {
@@ -54,7 +56,8 @@ function sendEdit(edit) {
 }
 
 /** @param {EditorProps & { view: RosterView }} props */
-function Editor({ view, renderFields, buildEdit, isNew, action = t("save"), remove, onSaved }) {
+function Editor(props) {
+  const { view, renderFields, buildEdit, isNew, action = t("save"), remove, onSaved } = props;
   const renders = useSignal(0);
   const problem = useSignal("");
   const isBusy = useSignal(false);
@@ -115,9 +118,9 @@ function Editor({ view, renderFields, buildEdit, isNew, action = t("save"), remo
   void renders.value;
   const preview = warning.value?.edit === JSON.stringify(buildEdit()) && warning.value.preview;
   return form(
-    { class: "stack roster-form", onSubmit, onInput: refresh, onClick: refresh },
-    renderFields(),
-    preview && renderGaps(preview),
+    { class: "roster-form", onSubmit, onInput: refresh, onClick: refresh },
+    div({ class: "stack fields" }, renderFields()),
+    preview && renderGaps(preview, props.timeZone),
     problem.value && p({ role: "alert", class: "now" }, problem.value),
     div(
       { class: "row" },
@@ -129,16 +132,17 @@ function Editor({ view, renderFields, buildEdit, isNew, action = t("save"), remo
 }
 
 /** @param {Api.EditRosterResponse} preview */
-function renderGaps({ gaps = [], gapCount = 0 }) {
+function renderGaps({ gaps = [], gapCount = 0 }, timeZone = READER_ZONE) {
   const lines = gaps
     .slice(0, GAPS_SHOWN)
     .map(({ queueId, language, span = {} }) =>
-      li({}, joinParts(queueId, formatLanguage(language), formatSpan(span))),
+      li({}, joinParts(queueId, formatLanguage(language), formatSpan(span, timeZone))),
     );
+  const more = gapCount > GAPS_SHOWN && t("moreGaps", { number: gapCount - GAPS_SHOWN });
   return div(
-    { class: "gaps soon", role: "alert", ref: (box) => box?.scrollIntoView({ block: "nearest" }) },
+    { class: "gaps soon", role: "alert" },
     p({}, t("gaps")),
     ul({}, lines),
-    gapCount > GAPS_SHOWN && p({}, t("moreGaps", { number: gapCount - GAPS_SHOWN })),
+    p({}, joinParts(more, t("timesIn", { timeZone }))),
   );
 }

@@ -26,6 +26,9 @@ const { datalist, div, label, option, p, textarea } = tags;
 
 const DAY_MS = 86_400_000;
 
+/** False if people sign in at an identity provider. */
+export const HAS_LINKS = document.documentElement.dataset.oidc !== "true";
+
 /** @param {string[]} ids */
 const listChoices = (ids = []) => ids.map((id) => [id, id]);
 
@@ -54,6 +57,7 @@ export function describeSchedule(roster, scheduleId = "") {
 /** Renders the settings that people and teams have. @param {RosterView} view @param {Draft} draft */
 function renderSettings({ roster }, draft, isTeam = false) {
   const regions = listChoices(roster.regions?.map(({ id = "" }) => id));
+  if (!draft.region) regions.unshift(["", "–"]);
   const ids = ["", ...(roster.schedules ?? []).map(({ id = "" }) => id)];
   const schedules = ids
     .filter((id) => {
@@ -65,7 +69,7 @@ function renderSettings({ roster }, draft, isTeam = false) {
   return [
     div(
       { class: "pair" },
-      renderSelect(t("region"), draft.region, regions, (id) => (draft.region = id)),
+      renderSelect(t("region"), draft.region ?? "", regions, (id) => (draft.region = id)),
       renderInput(t("capacity"), draft, "capacity", capacity),
     ),
     renderSelect(t("schedule"), draft.schedule ?? "", schedules, (id) => (draft.schedule = id)),
@@ -121,13 +125,14 @@ export function editPerson(view, agent) {
 
   openEditor(agent?.name ?? t("addPerson"), view, {
     isNew: !agent,
+    timeZone: agent && findTimeZone(roster, agent.id),
     renderFields: () => [
       div(
         { class: "pair" },
         renderInput(t("name"), draft, "name", { required: true, maxLength: 128 }),
         !agent && renderInput(t("signInName"), draft, "id", { ...ID_RULES, value: findId() }),
       ),
-      !agent && renderInput(t("email"), account, "email", { type: "email" }),
+      !agent && HAS_LINKS && renderInput(t("email"), account, "email", { type: "email" }),
       teamIds.size > 0 &&
         renderSelect(
           t("team"),
@@ -145,7 +150,9 @@ export function editPerson(view, agent) {
           removeAgents: [draft.id],
         })),
     onSaved: () =>
-      agent || attempt(() => invitePerson(view, { ...draft, id: findId() }, account.email)),
+      !agent &&
+      HAS_LINKS &&
+      attempt(() => invitePerson(view, { ...draft, id: findId() }, account.email)),
   });
 }
 
@@ -204,6 +211,7 @@ export function editAbsence(view, absence) {
   const time = { type: "datetime-local", required: true };
 
   openEditor(t("absenceOf", { name }), view, {
+    timeZone,
     renderFields: () => [
       div(
         { class: "pair" },
@@ -229,7 +237,6 @@ export function editAbsence(view, absence) {
 export function editTeam(view, team) {
   /** @type {Draft} */
   const draft = structuredClone(team) ?? createDraft(view.roster);
-  draft.region ??= view.roster.regions?.[0]?.id;
 
   openEditor(team?.id ?? t("addTeam"), view, {
     isNew: !team,
@@ -268,6 +275,7 @@ export function editSchedule(view, schedule) {
 
   openEditor(id ?? t("addSchedule"), view, {
     isNew: !schedule,
+    timeZone: schedule?.timeZone,
     renderFields: () => [
       div(
         { class: "pair" },

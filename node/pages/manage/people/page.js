@@ -8,6 +8,7 @@ import { formatLanguage, joinParts, t as desk } from "../../desk/text.js";
 import { renderFailure, useLoad } from "../load.js";
 import { locatePage } from "../../desk/pages.js";
 import {
+  HAS_LINKS,
   describeSchedule,
   editAbsence,
   editPerson,
@@ -153,9 +154,9 @@ function renderPeople(view, accounts, search) {
     listLanguages(agent),
     describeSchedule(roster, agent.schedule),
     div(
-      { class: "row actions" },
+      { class: "row row-links" },
       renderLink(t("addAbsence"), () => editAbsence(view, { agent: agent.id })),
-      !agent.bot && renderLink(t("link"), () => invitePerson(view, agent)),
+      HAS_LINKS && !agent.bot && renderLink(t("link"), () => invitePerson(view, agent)),
     ),
   ]);
   const searchField = input({
