@@ -40,6 +40,7 @@ workspace:
           -----END PUBLIC KEY-----
       require_token: true
   tags: [refund, delivery]
+  event_retention_days: 500
 
 regions:
   - {id: eu, time_zone: Europe/Berlin, schedule: day, neighbours: [us]}

@@ -89,6 +89,9 @@ fn assert_configuration_round_trips(state: &State) {
             ConfigChange::PutAgent(a) => {
                 assert_eq!(Some(&a), state.agents().get(&a.id).map(|s| &s.config));
             }
+            ConfigChange::PutRoster(entry) => {
+                assert_eq!(state.roster().get(&entry.key()), Some(entry));
+            }
             other => panic!("{other:?}"),
         }
     }
