@@ -141,6 +141,8 @@ pub(super) fn read_reply(reply: log::Reply) -> Result<Result<Answer, Reject>, Co
                         "API key",
                         "join token",
                         "block",
+                        "account",
+                        "hook",
                     ];
                     let kind = kinds.into_iter().find(|k| *k == r.kind);
                     Reject::Unknown {
