@@ -143,6 +143,9 @@ pub(super) fn read_reply(reply: log::Reply) -> Result<Result<Answer, Reject>, Co
                         "block",
                         "account",
                         "hook",
+                        "team",
+                        "absence",
+                        "saved_reply",
                     ];
                     let kind = kinds.into_iter().find(|k| *k == r.kind);
                     Reject::Unknown {
