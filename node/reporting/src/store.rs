@@ -81,7 +81,8 @@ impl Store {
         }
     }
 
-    /// Opens the file. Replaces it with an empty one if it has another schema or `source`.
+    /// Opens the file. Replaces it with an empty one if it has another schema or `source`, or the
+    /// chats of an unfinished scan.
     ///
     /// # Errors
     /// [`StoreError::Sqlite`] or [`StoreError::Io`].
@@ -118,9 +119,10 @@ impl Store {
 
     fn open_existing(&self, identity: &str) -> Option<Connection> {
         let connection = self.connect_writer().ok()?;
-        let stored = connection.query_row("SELECT identity FROM progress", [], |row| {
-            row.get::<_, String>(0)
-        });
+        // The next scan would not find, and so not remove, a chat that was erased in between.
+        let select = "SELECT identity FROM progress
+            WHERE scanned_through IS NOT NULL OR NOT EXISTS (SELECT 1 FROM closed_chats)";
+        let stored = connection.query_row(select, [], |row| row.get::<_, String>(0));
         (stored.ok()? == identity).then_some(connection)
     }
 

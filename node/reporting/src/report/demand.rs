@@ -13,6 +13,9 @@ use super::scan::{WAITS, scan_facts, scan_labels};
 use super::tally::ReportTally;
 use crate::{QueueScope, Store, StoreError};
 
+/// Maximum number of languages. Visitors can name any number, and each takes 24 tallies.
+pub(super) const LANGUAGES_MAX: usize = 200;
+
 /// One value for each hour of the day.
 type ByHour<T> = [T; 24];
 
@@ -105,6 +108,7 @@ fn tally_waits(
     scan_labels(connection, &api::ReportFilter::default(), scope, |label| {
         languages.insert(label.id, label.language);
     })?;
+    keep_busiest_languages(connection, period, &mut languages)?;
 
     let mut tallies: BTreeMap<String, Box<ByHour<ReportTally>>> = BTreeMap::new();
     scan_facts(connection, &WAITS, period, |label, slot, fact| {
@@ -114,6 +118,30 @@ fn tally_waits(
         }
     })?;
     Ok(tallies)
+}
+
+/// Keeps only the labels of the [`LANGUAGES_MAX`] languages with the most waits.
+fn keep_busiest_languages(
+    connection: &Connection,
+    period: &ReportPeriod,
+    labels: &mut HashMap<i64, String>,
+) -> rusqlite::Result<()> {
+    let mut counts: BTreeMap<String, u64> = labels.values().map(|l| (l.clone(), 0)).collect();
+    if counts.len() <= LANGUAGES_MAX {
+        return Ok(());
+    }
+
+    scan_facts(connection, &WAITS, period, |label, _, _| {
+        if let Some(count) = labels.get(&label).and_then(|l| counts.get_mut(l)) {
+            *count += 1;
+        }
+    })?;
+
+    let mut ranked = Vec::from_iter(counts);
+    ranked.sort_by_key(|(_, count)| Reverse(*count));
+    let busiest: HashMap<_, _> = ranked.into_iter().take(LANGUAGES_MAX).collect();
+    labels.retain(|_, language| busiest.contains_key(language));
+    Ok(())
 }
 
 /// Returns the staffed milliseconds of each language.

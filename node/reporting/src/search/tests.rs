@@ -317,6 +317,15 @@ fn a_purge_applies_each_queues_retention() {
 }
 
 #[test]
+fn an_unfinished_scan_leaves_no_chats() {
+    let fixture = SearchFixture::new(vec![build_chat("a", 0, &["hello"])]);
+    assert_eq!(fixture.find_ids(&ask_for("hello")), "a");
+
+    fixture.store.open("test").unwrap();
+    assert_eq!(fixture.find_ids(&ask_for("hello")), "");
+}
+
+#[test]
 fn a_store_is_kept_only_for_the_same_source() {
     let fixture = SearchFixture::new(vec![build_chat("a", 0, &["hello"])]);
     fixture.store.complete_scan(5).unwrap();

@@ -218,6 +218,14 @@ impl QualityService for QualityHandler {
             let rating = low_rating_to_api(&self.driver.state(), &chat);
             response.ratings.push(rating);
         }
+
+        let ratings = response.ratings.iter();
+        let commented: Vec<_> = ratings
+            .filter(|low| low.answer.as_ref().is_some_and(|a| !a.comment.is_empty()))
+            .map(|low| low.chat_id.as_str())
+            .collect();
+        let principal = &reviewer.principal;
+        principal.audit_excerpts(&self.driver, &commented).await?;
         Ok(Response::new(response))
     }
 

@@ -62,8 +62,7 @@ impl Driver {
         let size = disk.f_blocks.saturating_mul(disk.f_frsize);
         let free = disk.f_bavail.saturating_mul(disk.f_frsize);
         let free = free.saturating_sub(claim.bytes);
-        let default = (size / 100 * RESERVE_PERCENT).min(RESERVE_BYTES_MAX);
-        let reserve = self.disk_reserve.get().copied().unwrap_or(default);
+        let reserve = self.find_reserve(size);
 
         // Some network file systems report no size.
         if size == 0 || free >= reserve || free >= reserve / 2 && self.has_answer(claim.chat) {
@@ -79,6 +78,22 @@ impl Driver {
             );
         }
         Err(WriteError::Storage(StorageRefusal::DiskLow))
+    }
+
+    /// Returns true if this node's disk has `bytes` free besides its reserve, or does not tell.
+    pub fn has_disk_room(&self, bytes: u64) -> bool {
+        let Some(disk) = self.group().ok().and_then(|group| group.disk_stats()) else {
+            return true;
+        };
+
+        let size = disk.f_blocks.saturating_mul(disk.f_frsize);
+        let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+        size == 0 || free.saturating_sub(bytes) >= self.find_reserve(size)
+    }
+
+    fn find_reserve(&self, disk_size: u64) -> u64 {
+        let default = (disk_size / 100 * RESERVE_PERCENT).min(RESERVE_BYTES_MAX);
+        self.disk_reserve.get().copied().unwrap_or(default)
     }
 
     /// Settles the storage budgets periodically. Runs until aborted.

@@ -28,6 +28,8 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(60);
 const BATCH_EVENTS: usize = 1_000;
 /// Chats per transaction.
 const BATCH_CHATS: usize = 200;
+/// A scan stops this far from the disk's reserve, so that it never takes the room of new chats.
+const SCAN_ROOM_BYTES: u64 = 64 << 20;
 
 #[derive(Debug, thiserror::Error)]
 enum IndexError {
@@ -41,6 +43,8 @@ enum IndexError {
     Task(#[from] JoinError),
     #[error("{0}")]
     Outdated(&'static str),
+    #[error("the disk is too full to rebuild the store; free some space")]
+    DiskLow,
 }
 
 impl IndexError {
@@ -205,7 +209,12 @@ impl Reporting {
 
     /// Indexes the current form of each chat, and removes those that the history hides.
     async fn index_chats(&self, mut ids: &[ChatId]) -> Result<(), IndexError> {
+        let is_scan = self.read_cursor().scanned_through.is_none();
         while !ids.is_empty() {
+            if is_scan && !self.driver.has_disk_room(SCAN_ROOM_BYTES) {
+                return Err(IndexError::DiskLow);
+            }
+
             let batch = ids[..ids.len().min(BATCH_CHATS)].to_vec();
             let read = self.history.read_closed_conversations(batch).await?;
             let (done, rest) = ids.split_at(read.len());

@@ -13,6 +13,7 @@ use meridian_proto::time::ToMillis as _;
 use rusqlite::params_from_iter;
 
 use self::script::{EventScript, TestStore, build_request, parse_time};
+use super::demand::LANGUAGES_MAX;
 use super::figures::format_key_part;
 use crate::{QueueScope, StoreError};
 
@@ -369,6 +370,20 @@ fn compute_demand(store: &TestStore, queue: &str) -> Vec<api::LanguageDemand> {
         .store
         .compute_demand(&request, &store.scope, &store.status, store.now);
     demand.unwrap().languages
+}
+
+#[test]
+fn demand_keeps_only_the_busiest_languages() {
+    let mut day = EventScript::new(MIDNIGHT);
+    let rare = (0..LANGUAGES_MAX).map(|i| format!("a{i}"));
+    for (i, language) in rare.chain(["zu".into(), "zu".into()]).enumerate() {
+        let chat = day.start_chat(HOUR, &i.to_string(), "support", &language);
+        chat.wait(5, WaitResult::Abandoned, "").close(Csat);
+    }
+
+    let demand = compute_demand(&day.build_store(LATER), "");
+    assert_eq!(demand.len(), LANGUAGES_MAX);
+    assert_eq!((demand[0].language.as_str(), demand[0].received), ("zu", 2));
 }
 
 #[test]

@@ -102,6 +102,13 @@ async fn ratings_and_reviews_reach_only_their_readers() {
     assert_eq!(sue.call_rejected(GET, of_first.clone()).await, DENIED);
     assert_eq!(sue.call_rejected(FOLLOW_UP, of_first.clone()).await, DENIED);
 
+    // Showing the comment is audited.
+    let auditor = fixture.json_caller("auditor", json!({}));
+    let audit = auditor.call_ok("AccessService/ListAuditRecords", json!({}));
+    let audit = audit.await.to_string();
+    let action = format!("read excerpts of chats '{}'", first.chat_id());
+    assert!(audit.contains(&action), "{audit}");
+
     // The sample has one of the two chats. The review of the other is hand-picked.
     let sample = list_sample(&sam).await;
     assert_eq!(sample.len(), 1);
