@@ -55,7 +55,11 @@ async fn point_in_time_backup_has_matching_history() {
     let lived = write_log_only_node(dir.path(), commands()).await;
     let now = history_of(&lived);
     let kinds: BTreeSet<u8> = now.keys().map(|key| key[0]).collect();
-    assert_eq!(kinds, BTreeSet::from(*b"acmuvw"), "something of every kind");
+    assert_eq!(
+        kinds,
+        BTreeSet::from(*b"acmnuvw"),
+        "something of every kind"
+    );
     for (n, (then, _)) in lived.iter().enumerate() {
         let filter = filter_history_at(then.clone());
         let shown = |(key, value): (&Vec<u8>, &Vec<u8>)| Some((key.clone(), filter(key, value)?));
