@@ -124,7 +124,10 @@ impl Assets {
             documents: documents.collect(),
             files: files
                 .into_iter()
-                .map(|(name, content)| (name, Asset::new(content)))
+                .map(|(name, content)| {
+                    let asset = Asset::new(drop_comment_lines(&name, content));
+                    (name, asset)
+                })
                 .collect(),
             version,
         }
@@ -205,6 +208,23 @@ impl Assets {
             Asset::new(html).to_response(request, "text/html; charset=utf-8", "no-cache");
         Some((headers, response).into_response())
     }
+}
+
+/// Empties the lines of a script that hold only a comment. The other lines keep their numbers.
+fn drop_comment_lines(name: &str, content: Vec<u8>) -> Vec<u8> {
+    if !name.ends_with(".js") {
+        return content;
+    }
+
+    let script = String::from_utf8_lossy(&content);
+    let lines = script.split('\n').map(|line| {
+        let text = line.trim();
+        let after_block = text.split_once("*/").map(|(_, rest)| rest);
+        let is_comment =
+            text.starts_with("// ") || (text.starts_with("/**") && after_block == Some(""));
+        if is_comment { "" } else { line }
+    });
+    Vec::from_iter(lines).join("\n").into_bytes()
 }
 
 /// Reads all regular files below `root`.
@@ -339,6 +359,16 @@ mod tests {
         assert!(serve(&old.version, "a.js").is_none());
         assert!(serve(&new.version, "a/index.html").is_none());
         assert!(serve(&new.version, "a/../a.js").is_none());
+    }
+
+    #[test]
+    fn scripts_lose_only_whole_comment_lines() {
+        let code = "/** @type {A} */ (a) /** b */\n/**\n * c\n */\n  open('https://d'); // e\n";
+        let script = format!("// One\n  /** Two */\n{code}").into_bytes();
+
+        let served = drop_comment_lines("a.js", script.clone());
+        assert_eq!(served, format!("\n\n{code}").into_bytes());
+        assert_eq!(drop_comment_lines("a.mjs", script.clone()), script);
     }
 
     #[test]
