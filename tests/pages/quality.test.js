@@ -68,7 +68,7 @@ describe("surveys and reviews", () => {
     await sam.waitForText("61%");
     await sam.click("Mark as followed up");
     await sam.waitForText("Followed up by sam");
-    assert.equal(await sam.page.getByText("Low ratings to follow up").count(), 0);
+    await sam.page.getByText("Low ratings to follow up").waitFor({ state: "detached" });
 
     // The agent reads the review, with the comment at its message.
     const desk = await office.startWork(test, brunoId);

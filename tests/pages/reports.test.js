@@ -73,7 +73,7 @@ describe("the manager's pages", () => {
     await desk.waitForText("Chats: 25, and older ones");
     await page.getByRole("link", { name: "Older chats" }).click();
     await page.getByText("Chats: 1", { exact: true }).waitFor();
-    assert.equal(await page.locator(":focus").textContent(), "History");
+    await page.locator("h1:focus", { hasText: /^History$/ }).waitFor();
 
     await page.getByLabel("Agent").selectOption("Bruno Costa");
     await waitForHits(page, [COMPLAINT, "Wo ist die Rechnung?"]);
@@ -84,6 +84,7 @@ describe("the manager's pages", () => {
     await desk.press("Enter");
     await desk.waitForText("No chats found");
     await page.getByRole("link", { name: "Clear filters" }).click();
+    await desk.waitForText("Chats: 25, and older ones");
 
     const words = page.getByLabel("Words");
     await words.fill("届き 17");

@@ -172,7 +172,16 @@ async fn panels_and_alerts_query_existing_metrics() {
         ..Default::default()
     };
     let anna = world::support_agent("anna", "r1", "en", 1);
-    world::apply_config(&nodes, world::always_open(queue, vec![anna])).await;
+    let mut config = world::always_open(queue, vec![anna]);
+    // Only a configured hook has metrics. The traffic gives this one nothing to send.
+    config.workspace.as_mut().expect("a workspace").hooks = vec![Hook {
+        id: "crm".into(),
+        url: "https://crm.example/events".into(),
+        signing_secrets: vec!["key".into()],
+        events: vec!["chat_erased".into()],
+        ..Default::default()
+    }];
+    world::apply_config(&nodes, config).await;
     let anna = Desktop::open_on_any(&nodes, 0).await;
     let channels = nodes.iter().map(|n: &Process| n.channel.clone()).collect();
     let mut traffic = tokio::spawn(generate_traffic(channels, anna));

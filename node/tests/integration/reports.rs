@@ -7,9 +7,10 @@ use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::to_duration;
 
+use crate::archive::call_node;
 use crate::cluster::desktop::{Desktop, start_chat};
 use crate::cluster::world::{always_open, apply_config, support_agent};
-use crate::cluster::{Process, start_cluster};
+use crate::cluster::{Process, start_cluster, wait_until};
 
 async fn apply_team(nodes: &[Process]) {
     let bot = Agent {
@@ -87,14 +88,24 @@ async fn play_chats(node: &Process) -> String {
     abandoned
 }
 
+/// Returns a report, once the node's store has caught up.
 async fn fetch_report(node: &Process, by: ReportDimension) -> GetReportResponse {
     let request = GetReportRequest {
         group_by: vec![by.into()],
         ..Default::default()
     };
-    let mut client = ReportServiceClient::new(node.channel.clone());
-    let report = client.get_report(request).await.expect("a report");
-    report.into_inner()
+    let fetch = async || {
+        let report = call_node(node, request.clone(), async |c, r| {
+            ReportServiceClient::new(c).get_report(r).await
+        });
+        report.await
+    };
+
+    wait_until("the store is complete", async || {
+        fetch().await.status.expect("a status").complete
+    })
+    .await;
+    fetch().await
 }
 
 #[tokio::test(flavor = "multi_thread")]
