@@ -21,6 +21,9 @@ pub enum StoreError {
     /// Another process keeps the write-ahead log from being emptied.
     #[error("another program reads the store's file; close it")]
     InUse,
+    /// The query was stopped.
+    #[error("the query took too long; choose a shorter period, fewer queues or rarer words")]
+    Interrupted,
     /// SQLite failed.
     #[error(transparent)]
     Sqlite(#[from] rusqlite::Error),

@@ -4,6 +4,7 @@
 //! from its history at any time. All calls block.
 
 mod error;
+mod interrupt;
 mod purge;
 pub mod quality;
 pub mod report;
@@ -11,6 +12,7 @@ mod search;
 mod store;
 
 pub use self::error::StoreError;
+pub use self::interrupt::Interrupter;
 pub use self::purge::Cutoffs;
 pub use self::search::{Candidate, ChatDocument, ChatSearch, ChatText};
 pub use self::store::{Cursor, QueueScope, SqlFragment, Store};

@@ -8,7 +8,7 @@ use parking_lot::{Mutex, RwLock};
 use rusqlite::types::Value;
 use rusqlite::{Connection, OpenFlags, Transaction};
 
-use crate::{StoreError, quality, report, search};
+use crate::{StoreError, interrupt, quality, report, search};
 
 const FILE_NAME: &str = "store.sqlite";
 /// A reader waits this long for a checkpoint that locks the file.
@@ -245,6 +245,7 @@ impl Store {
 
         let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let mut connection = Connection::open_with_flags(self.dir.join(FILE_NAME), flags)?;
+        interrupt::watch_connection(&connection)?;
         connection.busy_timeout(BUSY_TIMEOUT)?;
         connection.execute_batch("PRAGMA temp_store = MEMORY")?;
 

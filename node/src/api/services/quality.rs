@@ -283,8 +283,11 @@ impl QualityService for QualityHandler {
         let is_own = reads_own_reviews(&reviewer.principal, &request.agent_id)?;
         let before = parse_page_token(&request.page_token)?;
 
-        let scope = if is_own {
+        let key_queues = &reviewer.principal.queues;
+        let scope = if is_own && key_queues.is_empty() {
             QueueScope::All
+        } else if is_own {
+            QueueScope::Only(key_queues.iter().map(ToString::to_string).collect())
         } else {
             reviewer.principal.queue_scope(&self.driver.state())
         };

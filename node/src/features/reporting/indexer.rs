@@ -68,13 +68,23 @@ impl Reporting {
         self.mark_current(Instant::now());
 
         let mut pause = PASS_INTERVAL;
+        let mut replaced_run = None;
         loop {
             let Err(error) = self.follow_history().await;
             if self.driver.lifecycle().is_stopping() {
                 return;
             }
 
-            let rebuilds = error.needs_rebuild();
+            // Erased words must not outlast a failure. A new file lacks them, so one is enough.
+            let due_run = self.find_due_plan().map(|plan| plan.index);
+            let is_overdue = pause == RETRY_PAUSE_MAX
+                && self.progress.borrow().failure.is_some()
+                && due_run.is_some_and(|run| replaced_run != Some(run));
+            if is_overdue {
+                replaced_run = due_run;
+            }
+
+            let rebuilds = error.needs_rebuild() || is_overdue;
             tracing::warn!(%error, rebuilds, "the store for search and reports failed; retrying");
             self.progress.send_modify(|progress| {
                 let failed_before = progress.failure.replace(error.to_string()).is_some();

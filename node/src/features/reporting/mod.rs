@@ -8,9 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_proto::livechat::v1::StoreStatus;
-use meridian_reporting::{Cursor, Store, StoreError};
+use meridian_reporting::{Cursor, Interrupter, Store, StoreError};
 use meridian_runtime::blocking::spawn_blocking;
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, Semaphore, oneshot, watch};
+use tokio::task::{JoinError, JoinHandle};
 use tokio::time::{Instant, timeout};
 use tonic::Status;
 
@@ -25,6 +26,10 @@ const DIRECTORY: &str = "reporting";
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Queries that run at once. Further ones wait, so that they leave processors to the chats.
 const QUERIES_MAX: usize = 2;
+/// A read is interrupted after this time, so that the waiting ones get their turn.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
+/// The pause between the interrupts of a read that has not ended yet.
+const INTERRUPT_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The store of one node.
 pub struct Reporting {
@@ -160,10 +165,11 @@ pub struct StoreView<'a> {
 }
 
 impl StoreView<'_> {
-    /// Runs `read` on a blocking thread.
+    /// Runs `read` on a blocking thread. Interrupts it if this future is dropped.
     ///
     /// # Errors
     /// INVALID_FIELD for [`StoreError::Invalid`]. UNAVAILABLE if the store fails or was replaced.
+    /// LIMIT_EXCEEDED if the read takes too long.
     pub async fn read<T: Send + 'static>(
         &self,
         read: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
@@ -172,12 +178,17 @@ impl StoreView<'_> {
         let store = self.reporting.store.clone();
         let permit = self.reporting.queries.clone().acquire_owned().await;
 
-        let result = spawn_blocking(move || {
+        let interrupter = Interrupter::default();
+        let watched = interrupter.clone();
+        let work = spawn_blocking(move || {
             let _permit = permit;
-            read(&store)
+            watched.run(|| read(&store))
         });
-        let result = result
+
+        let (_caller, caller_gone) = oneshot::channel();
+        let result = tokio::spawn(limit_read(work, interrupter, caller_gone))
             .await
+            .and_then(|joined| joined)
             .map_err(|error| status_with_reason(StatusReason::Internal, error.to_string()))?;
 
         if progress.borrow().generation != self.generation {
@@ -190,10 +201,31 @@ impl StoreView<'_> {
     }
 }
 
+/// Waits for a read. Interrupts it once its time is over or its caller is gone.
+async fn limit_read<T>(
+    mut work: JoinHandle<T>,
+    interrupter: Interrupter,
+    caller_gone: oneshot::Receiver<()>,
+) -> Result<T, JoinError> {
+    tokio::select! {
+        biased;
+        result = &mut work => return result,
+        _ = timeout(QUERY_TIMEOUT, caller_gone) => {}
+    }
+
+    loop {
+        interrupter.interrupt();
+        if let Ok(result) = timeout(INTERRUPT_INTERVAL, &mut work).await {
+            return result;
+        }
+    }
+}
+
 /// Converts an error of the store. Clients retry a failed store on another node.
 pub fn store_status(error: StoreError) -> Status {
     match error {
         StoreError::Invalid { field, problem } => invalid(field, &problem),
+        slow @ StoreError::Interrupted => status_with_reason(StatusReason::Limit, slow.to_string()),
         failure => status_with_reason(
             StatusReason::ReplicaLags,
             format!("this node cannot search or report now: {failure}"),

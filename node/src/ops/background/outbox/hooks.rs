@@ -28,6 +28,8 @@ use crate::features::hooks::{CallError, HookCaller, find_subject, is_subscribed}
 const ROUND_TIME: Duration = Duration::from_secs(5);
 /// Minimum time between a hook's rounds. It bounds the writes that a hook causes.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
+/// Maximum number of pauses after a round that had nothing to send.
+const IDLE_PAUSES_MAX: usize = 10;
 /// Maximum number of new events in one round.
 const ROUND_EVENTS_MAX: usize = 500;
 
@@ -105,11 +107,43 @@ impl HookSender {
         let began = Instant::now();
         if let Some((hook, cursor)) = self.claim_hook(&id).await {
             let round = self.run_round(&hook, &cursor, began).await;
+            let position = round.position;
+            let is_idle = cursor.held.is_empty()
+                && round.delivered == 0
+                && round.undelivered.is_empty()
+                && round.outage.is_empty();
+
             self.report_round(round).await;
+            if is_idle {
+                self.wait_for_work(&hook, position).await;
+                return id;
+            }
         }
 
         sleep(ROUND_PAUSE).await;
         id
+    }
+
+    /// Pauses until the hook has an event to send or a full round to skip, or for about a second.
+    ///
+    /// It only reads, so the events that a hook does not subscribe to cause few writes.
+    async fn wait_for_work(&self, hook: &Hook, mut position: u64) {
+        let mut room = ROUND_EVENTS_MAX;
+        for _ in 0..IDLE_PAUSES_MAX {
+            sleep(ROUND_PAUSE).await;
+            if self.driver.lifecycle().is_stopping() {
+                return;
+            }
+            let Ok(events) = self.history.read_events(position, room).await else {
+                return;
+            };
+
+            room = room.saturating_sub(events.len());
+            if room == 0 || events.iter().any(|event| is_subscribed(hook, event)) {
+                return;
+            }
+            position = events.last().map_or(position, |event| event.number);
+        }
     }
 
     async fn claim_hook(&self, id: &str) -> Option<(Hook, HookCursor)> {
