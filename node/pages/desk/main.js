@@ -25,7 +25,6 @@ import {
 import { Sidebar } from "./sidebar.js";
 import { checkSignIn, isSupervisor, me, problem, refreshDesk, signedOut } from "./state.js";
 import { pollTeam } from "./supervision.js";
-import { Team } from "./team.js";
 import { joinParts, t } from "./text.js";
 import { closeSession, findSession, offers, phase, reconnectAfterSleep } from "./work.js";
 
@@ -40,13 +39,24 @@ const pendingLink = signal(
 /** A one-time link that waits for the user's consent. */
 const invitation = signal({ token: "", isSignedIn: false });
 
+/** The supervisor's overview. Agents do not load it. */
+const overview = signal(/** @type {typeof import("./team.js") | undefined} */ (undefined));
+
+function loadOverview() {
+  import("./team.js").then(
+    (module) => (overview.value = module),
+    () => (problem.value = t("unreachable")),
+  );
+}
+
 function renderMain() {
   const chat = selected.value;
   if (chat) return h(ChatView, { key: chat.id, chat });
 
   const page = currentPage.value;
   if (page) return h(LazyPage, { key: page.name, ...page });
-  return h(isSupervisor.value ? Team : EmptyDesk, {});
+  if (!isSupervisor.value) return h(EmptyDesk, {});
+  return overview.value ? h(overview.value.Team, {}) : renderScreen(t("connecting"));
 }
 
 function Desk() {
@@ -122,6 +132,7 @@ reloadOnNewVersion(() => phase.value !== "working" && !chats.value.length && !cu
 addEventListener("beforeunload", (event) => {
   if (chats.value.some((chat) => chat.hasUnsentWords)) event.preventDefault();
 });
+isSupervisor.subscribe((isNeeded) => isNeeded && loadOverview());
 signedOut.subscribe((cause) => cause && closeSession("idle"));
 effect(() => {
   const count = chats.value.reduce((sum, chat) => sum + chat.unread, 0);
