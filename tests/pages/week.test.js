@@ -430,7 +430,13 @@ describe("the week", () => {
     let maria;
     await step("Thursday: the manager invites a colleague and records a sick day", async (test) => {
       const email = "maria@acme.example";
-      await office.cluster.run("agents", "invite", "maria", "--role=supervisor", `--email=${email}`);
+      await office.cluster.run(
+        "agents",
+        "invite",
+        "maria",
+        "--role=supervisor",
+        `--email=${email}`,
+      );
       const { text } = await mail.waitForEmail(email, /#link=/);
       maria = await office.createDesk(week, { timezoneId: LISBON, expectedErrors });
       await maria.page.goto(text.match(/https:\S+/)[0]);
@@ -441,7 +447,9 @@ describe("the week", () => {
       await maria.dialog.getByLabel("Name", { exact: true }).fill("Noa Reis");
       await maria.dialog.getByLabel("Team").selectOption("lisbon");
       await maria.click("Save");
-      const invitation = await maria.dialog.getByLabel("Sign-in link", { exact: true }).inputValue();
+      const invitation = await maria.dialog
+        .getByLabel("Sign-in link", { exact: true })
+        .inputValue();
       await maria.press("Escape");
       const noa = await office.createDesk(test, { expectedErrors });
       await noa.page.goto(invitation);
@@ -455,31 +463,37 @@ describe("the week", () => {
       assert.ok(!(await readEva()).agent.onShift);
     });
 
-    await step("Thursday: she finds Friday's complaint, reviews it, and exports the week", async () => {
-      const { page } = maria;
-      await maria.click("History");
-      await page.getByLabel("Rating", { exact: true }).selectOption("1–2 ★");
-      await page.getByRole("link", { name: /Marta Silva.*I had to ask twice/ }).click();
-      await maria.waitForText("Sorry, it is SUN20");
-      const questions = page.locator(".scorecard fieldset");
-      await questions.first().waitFor();
-      for (const question of await questions.all()) await question.getByLabel("Yes").check();
-      await maria.click("Save review");
-      await maria.waitForText("The review is saved.");
+    await step(
+      "Thursday: she finds Friday's complaint, reviews it, and exports the week",
+      async () => {
+        const { page } = maria;
+        await maria.click("History");
+        await page.getByLabel("Rating", { exact: true }).selectOption("1–2 ★");
+        await page.getByRole("link", { name: /Marta Silva.*I had to ask twice/ }).click();
+        await maria.waitForText("Sorry, it is SUN20");
+        const questions = page.locator(".scorecard fieldset");
+        await questions.first().waitFor();
+        for (const question of await questions.all()) await question.getByLabel("Yes").check();
+        await maria.click("Save review");
+        await maria.waitForText("The review is saved.");
 
-      await maria.click("Reports");
-      await page.getByRole("link", { name: "CSAT 0%" }).waitFor();
-      await maria.click("Satisfaction");
-      await maria.waitForText("Reviews: 1");
-      await page.screenshot({ path: join(PICTURES, "week-report.png") });
-      const download = page.waitForEvent("download");
-      await maria.click("Export");
-      await maria.pick("One row per chat, as CSV");
-      const csv = readFileSync(await (await download).path(), "utf8");
-      const [names, ...rows] = csv.trim().split(/\r?\n/).map((line) => line.split(","));
-      assert.equal(rows.length, 30);
-      const row = rows.find(([chatId]) => chatId === complaint.chatId);
-      assert.equal(row[names.indexOf("agent")], "bruno");
-    });
+        await maria.click("Reports");
+        await page.getByRole("link", { name: "CSAT 0%" }).waitFor();
+        await maria.click("Satisfaction");
+        await maria.waitForText("Reviews: 1");
+        await page.screenshot({ path: join(PICTURES, "week-report.png") });
+        const download = page.waitForEvent("download");
+        await maria.click("Export");
+        await maria.pick("One row per chat, as CSV");
+        const csv = readFileSync(await (await download).path(), "utf8");
+        const [names, ...rows] = csv
+          .trim()
+          .split(/\r?\n/)
+          .map((line) => line.split(","));
+        assert.equal(rows.length, 30);
+        const row = rows.find(([chatId]) => chatId === complaint.chatId);
+        assert.equal(row[names.indexOf("agent")], "bruno");
+      },
+    );
   });
 });
