@@ -88,6 +88,9 @@ write_cargo_config() { # [LIBRARY_DIRECTORY]
   mkdir -p "$ROOT/.cargo"
   {
     echo "$header"
+    echo '[build]'
+    echo 'rustc-workspace-wrapper = "tests/scripts/rustc-tests"'
+    echo
     echo '[env]'
     echo 'CXX = { value = "tests/scripts/rocksdb-c++", relative = true }'
     if [ $# = 1 ]; then
