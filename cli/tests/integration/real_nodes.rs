@@ -445,6 +445,13 @@ async fn cluster_has_a_leader_after_init() {
         ];
         meridian(&args.concat()).await
     };
+    // The short timeouts below must not include the node's start.
+    let started = std::process::Command::new("curl")
+        .args(["--silent", "--retry-connrefused", "--retry", "6"])
+        .arg(format!("{url}/healthz"))
+        .output();
+    assert!(started.unwrap().status.success());
+
     // The second member is not running, or its address is wrong.
     let wrong = ["cluster", "init", "--timeout", "1s", "--endpoint", &url];
     let wrong = [&wrong[..], &[&members[0], "--member=2=us@localhost:9"]].concat();
