@@ -426,11 +426,20 @@ proptest! {
                 wrong.apply("", Command::SetTime { to });
             }
             if n >= corrected {
-                prop_assert_eq!(dump_without_meta(&right.state), dump_without_meta(&wrong.state), "after {:?}", step);
+                prop_assert_eq!(dump_shifted(&right.state), dump_shifted(&wrong.state), "after {:?}", step);
             }
         }
-        prop_assert_eq!(dump_without_meta(&right.state), dump_without_meta(&wrong.state));
+        prop_assert_eq!(dump_shifted(&right.state), dump_shifted(&wrong.state));
     }
+}
+
+/// Returns the entities whose times follow a correction of the clock.
+///
+/// A revocation keeps its times, because it must outlast tokens whose signed expiry cannot move.
+fn dump_shifted(state: &State) -> Vec<String> {
+    let mut entities = dump_without_meta(state);
+    entities.retain(|entity| !entity.starts_with("Some(RevokedSessions("));
+    entities
 }
 
 fn tick(play: &mut Play) -> Outcome {

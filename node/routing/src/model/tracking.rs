@@ -3,6 +3,7 @@
 use crate::ids::*;
 use crate::model::conversation::ResponseTimes;
 use crate::model::event::{EventAgent, WaitCause};
+use crate::model::shift_time;
 
 /// The state behind a chat's events. It is empty once the chat is closed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -93,7 +94,7 @@ impl ChatTracking {
         }
 
         for at in times {
-            *at = at.saturating_add(by);
+            *at = shift_time(*at, by);
         }
     }
 }
