@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use meridian_connectors::http::FilteredHttpClient;
 use meridian_raft::{GroupConfig, NodeId, RaftGroup, RaftRole, StartError, Timing, TimingError};
 use meridian_routing::command::Command;
 use meridian_tls::TlsError;
@@ -32,7 +33,6 @@ use crate::app::exporter::{self, METRICS_CONNECTIONS_MAX};
 use crate::base::apply_observer::{ApplyTraceWriter, InvariantObserver};
 use crate::base::dial::PeerDialer;
 use crate::base::env::{ApplyObserver, Environment, MailServer};
-use crate::base::http::FilteredHttpClient;
 use crate::base::metrics;
 use crate::base::otlp;
 use crate::base::settings::{LeadershipMode, NodeSettings};

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 
 use futures::{Stream, StreamExt as _};
+use meridian_connectors::http::HttpClient;
 use meridian_runtime::clock::{Clock, WallClock};
 use meridian_storage::Storage;
 use meridian_tls::Identity;
@@ -20,7 +21,6 @@ use tonic::transport::server::{Connected, TcpIncoming};
 use tonic::transport::{Channel, Endpoint};
 
 use crate::base::delivery::DeliveryError;
-use crate::base::http::HttpClient;
 
 /// A source of random numbers, either unpredictable or seeded.
 pub trait Random: Send + Sync + 'static {

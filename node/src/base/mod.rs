@@ -6,7 +6,6 @@ pub mod credentials;
 pub mod delivery;
 pub mod dial;
 pub mod env;
-pub mod http;
 pub mod identity;
 pub mod logging;
 pub(crate) mod media_types;

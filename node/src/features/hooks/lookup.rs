@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use meridian_connectors::http::parse_url;
 use meridian_proto::livechat::v1::{CustomerField, CustomerRecord};
 use meridian_routing::model::CustomerLookup;
 use meridian_routing::model::contact::is_anonymous;
@@ -10,7 +11,6 @@ use serde_json::{Value, json};
 
 use super::payload::describe_contact;
 use super::{CallError, HookCaller, check_status, limit_time};
-use crate::base::http::parse_url;
 
 /// Maximum time that an agent waits for a system.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);

@@ -4,11 +4,12 @@
 
 mod lookup;
 mod payload;
-mod signature;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use meridian_connectors::http::{HttpClient, HttpError, HttpRequest, HttpResponse};
+use meridian_connectors::signature::{self, SigningKey};
 use meridian_proto::livechat::v1 as api;
 use meridian_routing::model::hooks::HOOK_POLICY;
 use meridian_routing::model::{CustomerLookup, Hook};
@@ -17,8 +18,6 @@ use tokio::time::timeout;
 pub(crate) use self::lookup::is_verified;
 use self::payload::Payload;
 pub(crate) use self::payload::{find_subject, find_type, is_subscribed};
-use self::signature::SigningKey;
-use crate::base::http::{HttpClient, HttpError, HttpRequest, HttpResponse};
 use crate::base::secrets::{SecretError, SecretStore};
 use crate::base::settings::NodeSettings;
 use crate::engine::driver::Driver;
@@ -169,8 +168,11 @@ impl HookCaller {
         let mut headers = signature::build_headers(&keys, &payload.id, seconds, &payload.body);
         headers.push(("content-type", payload.media_type.to_owned()));
 
-        let body = payload.body;
-        Ok(self.http.post(HttpRequest { url, headers, body }).await?)
+        let request = HttpRequest {
+            headers,
+            ..HttpRequest::post(url, payload.body)
+        };
+        Ok(self.http.send(request).await?)
     }
 
     async fn read_url(&self, target: CallTarget<'_>) -> Result<String, CallError> {

@@ -5,11 +5,11 @@ use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
 
 /// A key that the sender and the receiver share.
-pub(super) struct SigningKey(Hmac<Sha256>);
+pub struct SigningKey(Hmac<Sha256>);
 
 impl SigningKey {
     /// Parses `whsec_` and 24 to 64 bytes in base64.
-    pub(super) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let encoded = text.trim().strip_prefix("whsec_")?;
         let bytes = BASE64.decode(encoded.as_bytes()).ok()?;
         if !(24..=64).contains(&bytes.len()) {
@@ -26,7 +26,7 @@ impl SigningKey {
 }
 
 /// Returns the headers of one attempt, with a signature for each key.
-pub(super) fn build_headers(
+pub fn build_headers(
     keys: &[SigningKey],
     id: &str,
     seconds: i64,

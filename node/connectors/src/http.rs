@@ -11,13 +11,14 @@ use std::sync::{Arc, LazyLock};
 
 use ipnet::IpNet;
 use meridian_runtime::blocking::spawn_blocking;
+pub use reqwest::Method;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::redirect::Policy;
 use reqwest::{Client, Url};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::sync::OnceCell;
 
-/// Maximum size of a response's body.
+/// Default maximum size of a response's body.
 pub const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 /// The networks that are not on the public internet, from IANA's special-purpose registries.
@@ -31,11 +32,11 @@ static PRIVATE_NETWORKS: LazyLock<Vec<IpNet>> = LazyLock::new(|| {
 /// Makes outgoing HTTP calls. The caller drops each future at its timeout.
 #[tonic::async_trait]
 pub trait HttpClient: Send + Sync + 'static {
-    /// Posts a body, and returns the response whatever its status.
+    /// Sends a request, and returns the response whatever its status.
     ///
     /// # Errors
     /// No response arrived.
-    async fn post(&self, request: HttpRequest) -> Result<HttpResponse, HttpError>;
+    async fn send(&self, request: HttpRequest) -> Result<HttpResponse, HttpError>;
 
     /// Connects to a URL's host, and sends nothing.
     ///
@@ -44,14 +45,51 @@ pub trait HttpClient: Send + Sync + 'static {
     async fn probe(&self, url: &str) -> Result<(), HttpError>;
 }
 
-/// A POST request. It has no `Debug`, because its URL may be a secret.
+/// A request. It has no `Debug`, because its URL and headers may be secrets.
 pub struct HttpRequest {
+    /// The method.
+    pub method: Method,
     /// The URL.
     pub url: String,
     /// The headers.
     pub headers: Vec<(&'static str, String)>,
     /// The body.
-    pub body: String,
+    pub body: Vec<u8>,
+    /// Maximum size of the response's body.
+    pub response_bytes_max: usize,
+}
+
+impl HttpRequest {
+    /// Creates a POST request.
+    pub fn post(url: impl Into<String>, body: impl Into<Vec<u8>>) -> Self {
+        Self {
+            method: Method::POST,
+            url: url.into(),
+            headers: Vec::new(),
+            body: body.into(),
+            response_bytes_max: RESPONSE_BYTES_MAX,
+        }
+    }
+
+    /// Creates a POST request with a JSON body.
+    pub fn post_json(url: impl Into<String>, body: &serde_json::Value) -> Self {
+        Self::post(url, body.to_string()).with_header("content-type", "application/json")
+    }
+
+    /// Creates a GET request.
+    pub fn get(url: impl Into<String>) -> Self {
+        Self {
+            method: Method::GET,
+            ..Self::post(url, [])
+        }
+    }
+
+    /// Adds a header.
+    #[must_use]
+    pub fn with_header(mut self, name: &'static str, value: impl Into<String>) -> Self {
+        self.headers.push((name, value.into()));
+        self
+    }
 }
 
 /// The response to an [`HttpRequest`].
@@ -59,7 +97,7 @@ pub struct HttpRequest {
 pub struct HttpResponse {
     /// The status code.
     pub status: u16,
-    /// The body; `None` if it broke off or exceeds [`RESPONSE_BYTES_MAX`].
+    /// The body; `None` if it broke off or exceeds the request's limit.
     pub body: Option<Vec<u8>>,
 }
 
@@ -179,7 +217,7 @@ impl FilteredHttpClient {
 
 #[tonic::async_trait]
 impl HttpClient for FilteredHttpClient {
-    async fn post(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+    async fn send(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let url = parse_url(&request.url)?;
         // An address in the URL never reaches the resolver.
         let literal: Option<IpAddr> = find_host(&url).parse().ok();
@@ -188,7 +226,7 @@ impl HttpClient for FilteredHttpClient {
         }
 
         let client = self.client.get_or_try_init(|| self.build_client()).await?;
-        let mut call = client.post(url).body(request.body);
+        let mut call = client.request(request.method, url).body(request.body);
         for (name, value) in request.headers {
             call = call.header(name, value);
         }
@@ -196,7 +234,7 @@ impl HttpClient for FilteredHttpClient {
 
         Ok(HttpResponse {
             status: response.status().as_u16(),
-            body: read_body(response).await,
+            body: read_body(response, request.response_bytes_max).await,
         })
     }
 
@@ -213,7 +251,10 @@ impl HttpClient for FilteredHttpClient {
 }
 
 /// Parses an `https:` or `http:` URL.
-pub(crate) fn parse_url(text: &str) -> Result<Url, HttpError> {
+///
+/// # Errors
+/// The text is no such URL.
+pub fn parse_url(text: &str) -> Result<Url, HttpError> {
     let url = Url::parse(text).ok();
     url.filter(|url| matches!(url.scheme(), "https" | "http"))
         .ok_or(HttpError::InvalidUrl)
@@ -223,10 +264,10 @@ fn find_host(url: &Url) -> &str {
     url.host_str().unwrap_or_default().trim_matches(['[', ']'])
 }
 
-async fn read_body(mut response: reqwest::Response) -> Option<Vec<u8>> {
+async fn read_body(mut response: reqwest::Response, bytes_max: usize) -> Option<Vec<u8>> {
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await.ok()? {
-        if body.len() + chunk.len() > RESPONSE_BYTES_MAX {
+        if body.len() + chunk.len() > bytes_max {
             return None;
         }
         body.extend_from_slice(&chunk);
@@ -242,12 +283,8 @@ mod tests {
     use super::*;
 
     async fn post(allowed: &[IpNet], url: String) -> Result<HttpResponse, HttpError> {
-        let request = HttpRequest {
-            url,
-            headers: Vec::new(),
-            body: String::new(),
-        };
-        FilteredHttpClient::new(allowed).post(request).await
+        let request = HttpRequest::post(url, "");
+        FilteredHttpClient::new(allowed).send(request).await
     }
 
     /// Calls a server that answers one request with `response`.

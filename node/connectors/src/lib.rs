@@ -1,0 +1,7 @@
+//! Protocol clients for the systems that a cluster calls.
+//!
+//! They know nothing of Raft or of the routing state. All calls go through an
+//! [`HttpClient`](http::HttpClient), which the simulator replaces.
+
+pub mod http;
+pub mod signature;
