@@ -146,3 +146,11 @@ absences:
 saved_replies:
   - {id: hello, text: "Hello! How can I help?"}
   - {id: refund, text: Your refund is on its way., queues: [sales]}
+  - id: delivery
+    public: true
+    language: en
+    title: Delivery times
+    text: "Hello {{visitor_name|there}}! Orders arrive within three working days."
+    phrasings: ["When will my order arrive?", "How long does shipping take?"]
+    translations:
+      - {language: de, title: Lieferzeiten, text: Wir liefern in drei Werktagen., phrasings: ["Wann kommt mein Paket?"]}

@@ -132,6 +132,7 @@ const SERVICES: &[(&str, Methods)] = &[
             ("WhoAmI", STAFF_AND_WALLBOARDS),
             ("GetDesk", AGENTS),
             ("GetChatContext", AGENTS),
+            ("SuggestReplies", AGENTS),
             ("WatchWallboard", STAFF_AND_WALLBOARDS),
             ("GetWidget", VISITORS),
         ],

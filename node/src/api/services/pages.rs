@@ -318,6 +318,13 @@ impl PageService for PageHandler {
         }))
     }
 
+    async fn suggest_replies(
+        &self,
+        _: Request<SuggestRepliesRequest>,
+    ) -> Result<Response<SuggestRepliesResponse>, Status> {
+        Ok(Response::new(SuggestRepliesResponse::default()))
+    }
+
     type WatchWallboardStream = UnboxingStream<Result<Wallboard, Status>>;
 
     async fn watch_wallboard(

@@ -61,6 +61,7 @@ fn reply(id: &str, queues: &[&str], text: &str) -> SavedReply {
         id: id.into(),
         text: text.into(),
         queues: to_strings(queues),
+        ..Default::default()
     }
 }
 
