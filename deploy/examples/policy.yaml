@@ -9,6 +9,7 @@ workspace:
     - {channel: chat, kind: sales, weight: 2}
     - {channel: sms, weight: 1, interrupting: true}
   email_unread_after: 5m
+  support_addresses: [{address: help@shop.example, queue: support, language: en}]
   review_sample_size: 5
   scorecard:
     - {id: solved, text: "Was the request solved?", weight: 3}

@@ -223,3 +223,5 @@ pub const READ_MARKS_MAX: usize = 1_000;
 pub const FILE_NAME_BYTES_MAX: usize = 255;
 /// Maximum address of the visitor's page, in bytes.
 pub const PAGE_URL_BYTES_MAX: usize = 1_024;
+/// Maximum subject or `Message-ID` that a chat keeps of its first email, in bytes.
+pub const EMAIL_HEADER_BYTES_MAX: usize = 256;

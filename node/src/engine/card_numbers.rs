@@ -46,6 +46,7 @@ pub fn mask_command<S: Deref<Target = State>>(
         Command::StartChat(new) => {
             let mut texts = vec![&mut new.topic, &mut new.details.name];
             texts.push(&mut new.details.phone);
+            texts.push(&mut new.visit.email_subject);
             texts.extend(new.profile.attributes.values_mut());
             (TextOwner::Queue(&new.queue), texts)
         }

@@ -269,6 +269,7 @@ pub fn gen_workspace(source: &mut FuzzInput<'_>) -> Workspace {
             weight: gen_number(s, &[1, 2, 3, 100]),
             interrupting: s.once_in(2),
         }),
+        support_addresses: Vec::new(),
         email_unread_after_ms: 1_000,
         scorecard: Vec::new(),
         review_sample_size: 3,

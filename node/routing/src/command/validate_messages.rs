@@ -79,6 +79,13 @@ impl VisitContext {
         check_length("widget", &self.widget, 0, ID_BYTES_MAX)?;
         check_length("page_url", &self.page_url, 0, PAGE_URL_BYTES_MAX)?;
         check_length("contact_chat", &self.contact_chat, 0, CHAT_ID_BYTES_MAX)?;
+        check_length("subject", &self.email_subject, 0, EMAIL_HEADER_BYTES_MAX)?;
+        check_length(
+            "message_id",
+            &self.email_message_id,
+            0,
+            EMAIL_HEADER_BYTES_MAX,
+        )?;
         check_length(
             "previous_chat_id",
             &self.previous_chat,

@@ -183,7 +183,10 @@ impl State {
     fn clear_topic(&mut self, id: &ChatId) {
         let assists: Vec<_> = self.assists_of(id).map(|c| c.id.clone()).collect();
         for chat in assists.iter().chain([id]) {
-            self.edit_chat(chat, |c| c.topic.clear());
+            self.edit_chat(chat, |c| {
+                c.topic.clear();
+                c.visit.email_subject.clear();
+            });
         }
     }
 

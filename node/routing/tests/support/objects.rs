@@ -217,6 +217,7 @@ pub fn parse_workspace(args: &Args<'_>) -> Command {
             .iter()
             .map(parse_capacity_cost)
             .collect(),
+        support_addresses: Vec::new(),
         email_unread_after_ms: args.ms("email_unread", Workspace::default().email_unread_after_ms),
         break_after_ms: args.ms("break_after", 0),
         min_break_ms: args.ms("min_break", 0),

@@ -1,6 +1,7 @@
 //! Validates a set of configuration changes against the configuration that would result.
 
 mod agent;
+mod email;
 mod hooks;
 mod queue;
 mod roster;
@@ -223,6 +224,7 @@ impl<'a> PendingConfig<'a> {
         match change {
             ConfigChange::PutWorkspace(workspace) => {
                 workspace.check_fields("workspace", self)?;
+                email::check_support_addresses(workspace)?;
                 hooks::check_hooks(workspace)
             }
             ConfigChange::PutRegion(region) => {
@@ -334,6 +336,12 @@ impl<'a> PendingConfig<'a> {
         for lookup in &self.workspace.lookups {
             if let Some(queue) = lookup.queues.iter().find(|queue| queues.contains(queue)) {
                 return Err(gone("queue", queue, format!("lookup '{}'", lookup.id)));
+            }
+        }
+        for support in &self.workspace.support_addresses {
+            if queues.contains(&support.queue) {
+                let by = format!("support address '{}'", support.address);
+                return Err(gone("queue", &support.queue, by));
             }
         }
         for widget in &self.workspace.widgets {
