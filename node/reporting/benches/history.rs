@@ -2,11 +2,15 @@
 //!
 //! `HISTORY_CHATS` sets the number of chats. The searches time the index alone: a node also reads
 //! each hit from its history.
+//!
+//! `HISTORY_DIR` names a directory that keeps the filled store for later runs. A run fills it again
+//! after a change to the schema or the number of chats.
 
 #[allow(dead_code)] // Shared with the tests of the reports.
 #[path = "../src/report/tests/script.rs"]
 mod script;
 
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -111,6 +115,43 @@ fn fill_store(store: &Store, count: u64) -> Duration {
     spent
 }
 
+fn copy_store(from: &Path, to: &Path) -> std::io::Result<()> {
+    let files = std::fs::read_dir(from)?;
+    if to.exists() {
+        std::fs::remove_dir_all(to)?;
+    }
+
+    std::fs::create_dir_all(to)?;
+    for file in files {
+        let file = file?;
+        std::fs::copy(file.path(), to.join(file.file_name()))?;
+    }
+    Ok(())
+}
+
+/// Opens a full store in `dir`. It is a copy of the kept one, because the purge changes it.
+fn prepare_store(dir: &Path, count: u64) -> Store {
+    let kept = std::env::var_os("HISTORY_DIR").map(|kept| Path::new(&kept).join("store"));
+    if let Some(kept) = kept.as_ref().filter(|kept| kept.exists()) {
+        copy_store(kept, dir).expect("a copy of the kept store");
+    }
+
+    let store = Store::new(dir);
+    store.open(&format!("{count} chats")).expect("a store");
+    if store.read_cursor().expect("a cursor").event > 0 {
+        println!("{count} chats of {MESSAGES} messages, from the kept store");
+        return store;
+    }
+
+    let indexing = fill_store(&store, count).as_secs_f64() * 1e6 / count as f64;
+    store.complete_scan(0).expect("a complete store");
+    println!("{count} chats of {MESSAGES} messages; indexing took {indexing:.0} µs per chat");
+    if let Some(kept) = kept {
+        copy_store(dir, &kept).expect("a kept store");
+    }
+    store
+}
+
 /// Returns the 95th percentile of the time for a first page, in milliseconds.
 fn time_searches(store: &Store, has_hits: bool, build_query: impl Fn(u64) -> String) -> f64 {
     let mut times = Vec::new();
@@ -168,10 +209,10 @@ fn main() -> ExitCode {
     let count: u64 = count.expect("HISTORY_CHATS is a number");
     let memory_before = read_memory("VmRSS:");
 
-    let filled = TestStore::open("2027-01-01T00:00:00Z");
+    let dir = tempfile::TempDir::new().expect("a directory");
+    let mut filled = TestStore::open("2027-01-01T00:00:00Z");
+    filled.store = prepare_store(&dir.path().join("store"), count);
     let store = &filled.store;
-    let indexing = fill_store(store, count).as_secs_f64() * 1e6 / count as f64;
-    println!("{count} chats of {MESSAGES} messages; indexing took {indexing:.0} µs per chat");
 
     let rare = time_searches(store, true, |n| spell_word(90_000 + n));
     let common = time_searches(store, true, |n| spell_word(1 + n % 5));

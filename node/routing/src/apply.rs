@@ -225,7 +225,11 @@ impl State {
                 self.revoke_browser(browser);
                 Ok(Answer::Done)
             }
-            Command::RewriteClosedChat { chat, record } => self.rewrite_closed_chat(chat, record),
+            Command::RewriteClosedChat {
+                chat,
+                queue,
+                record,
+            } => self.rewrite_closed_chat(chat, queue, record),
             Command::Tick => Ok(Answer::Done),
             Command::SetFeatureLevel { level } => self.set_feature_level(*level),
             Command::PinLeader { region } => {

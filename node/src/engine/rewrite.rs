@@ -47,7 +47,12 @@ pub async fn rewrite_closed_chat(
         }
 
         let chat = id.clone();
-        let build = |record| Command::RewriteClosedChat { chat, record };
+        let queue = changed.queue.clone();
+        let build = |record| Command::RewriteClosedChat {
+            chat,
+            queue,
+            record,
+        };
         if replace_record(driver, WriteOrigin::default(), changed, build).await? {
             return Ok(true);
         }

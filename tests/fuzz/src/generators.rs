@@ -172,6 +172,7 @@ fn gen_contact_command(source: &mut FuzzInput<'_>, chat: ChatId) -> Command {
         })),
         2 => Command::RewriteClosedChat {
             chat,
+            queue: source.choose(&QUEUES).into(),
             record: gen_text(source).into_bytes(),
         },
         _ => Command::UpdateContact {

@@ -55,6 +55,7 @@ impl ReportService for MockReports {
             totals: row.metrics,
             previous_totals: row.previous,
             rows: vec![row],
+            kept_from_date: String::new(),
         }))
     }
 

@@ -118,6 +118,7 @@ impl State {
     pub(crate) fn rewrite_closed_chat(
         &mut self,
         id: &ChatId,
+        queue: &QueueId,
         record: &[u8],
     ) -> Result<Answer, Reject> {
         if self.chats.contains_key(id) {
@@ -126,7 +127,7 @@ impl State {
         }
 
         self.work.rewritten = Some(record.to_vec());
-        self.emit(id, &QueueId::default(), Fact::ChatUpdated);
+        self.emit(id, queue, Fact::ChatUpdated);
         Ok(Answer::Done)
     }
 

@@ -393,6 +393,8 @@ pub enum Command {
     RewriteClosedChat {
         /// The chat.
         chat: ChatId,
+        /// The chat's queue, for the event.
+        queue: QueueId,
         /// The encoded record. The proposer reads and changes it, because the core has no rows.
         record: Vec<u8>,
     },

@@ -451,12 +451,15 @@ fn write_command(command: &Command) -> Wire {
         Command::RevokeBrowser { browser } => Wire::RevokeBrowser(log::RevokeBrowser {
             browser: browser.clone(),
         }),
-        Command::RewriteClosedChat { chat, record } => {
-            Wire::RewriteClosedChat(log::RewriteClosedChat {
-                chat: chat.to_string(),
-                record: record.clone(),
-            })
-        }
+        Command::RewriteClosedChat {
+            chat,
+            queue,
+            record,
+        } => Wire::RewriteClosedChat(log::RewriteClosedChat {
+            queue: queue.to_string(),
+            chat: chat.to_string(),
+            record: record.clone(),
+        }),
         Command::Tick => Wire::Tick(log::Tick {}),
         Command::SetFeatureLevel { level } => {
             Wire::SetFeatureLevel(log::SetFeatureLevel { level: *level })
