@@ -22,6 +22,9 @@ workspace:
   lookups:
     - {id: crm, title: CRM, url: "https://crm.example/lookup", signing_secrets: [crm-key], queues: [support]}
     - {id: shop, url_secret: shop-url, signing_secrets: [shop-key]}
+  bots:
+    - {agent: robo, url: "https://bot.example/turns", signing_secrets: [robo-key], concurrency: 16}
+    - {agent: sage, kind: openai, url_secret: llm-url, model: small, instructions: Be brief., api_key_secret: llm-key}
   widgets:
     - id: shop
       title: Acme help
@@ -140,6 +143,7 @@ agents:
     team: red
     share: 150
   - {id: robo, name: Robo, region: eu, languages: [{language: en, level: fluent}], queues: [support], capacity: 50, bot: true}
+  - {id: sage, name: Sage, region: eu, languages: [{language: en, level: fluent}], queues: [support], capacity: 50, bot: true}
 
 absences:
   - {id: ana-course, agent: ana, starts_at: 2027-03-01T00:00:00Z, ends_at: 2027-03-03T00:00:00Z, note: Course}

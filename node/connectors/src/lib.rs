@@ -4,4 +4,5 @@
 //! [`HttpClient`](http::HttpClient), which the simulator replaces.
 
 pub mod http;
+pub mod openai;
 pub mod signature;

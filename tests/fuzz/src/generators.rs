@@ -279,6 +279,7 @@ pub fn gen_workspace(source: &mut FuzzInput<'_>) -> Workspace {
         min_break_ms: gen_number(source, &TIMES),
         hooks: Vec::new(),
         lookups: Vec::new(),
+        bots: Vec::new(),
         widgets: Vec::new(),
         tags: Vec::new(),
     }

@@ -226,6 +226,7 @@ pub fn parse_workspace(args: &Args<'_>) -> Command {
         event_retention_days: 0,
         hooks: Vec::new(),
         lookups: Vec::new(),
+        bots: Vec::new(),
         widgets: Vec::new(),
         tags: Vec::new(),
     }));

@@ -39,7 +39,7 @@ fn check_event_names(at: &str, names: &[String]) -> CheckResult {
 }
 
 /// Requires a URL or the name of a secret one. No error repeats the URL.
-fn check_destination(at: &str, url: &str, url_secret: &str) -> CheckResult {
+pub(super) fn check_destination(at: &str, url: &str, url_secret: &str) -> CheckResult {
     let field = format!("{at}.url");
     match (url, url_secret) {
         ("", "") => return Err(invalid(field, "is missing", "give url or url_secret")),

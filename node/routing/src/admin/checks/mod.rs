@@ -4,6 +4,7 @@ mod agent;
 mod email;
 mod hooks;
 mod queue;
+mod responders;
 mod roster;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -225,6 +226,7 @@ impl<'a> PendingConfig<'a> {
             ConfigChange::PutWorkspace(workspace) => {
                 workspace.check_fields("workspace", self)?;
                 email::check_support_addresses(workspace)?;
+                responders::check_responders(workspace)?;
                 hooks::check_hooks(workspace)
             }
             ConfigChange::PutRegion(region) => {
@@ -344,6 +346,7 @@ impl<'a> PendingConfig<'a> {
                 return Err(gone("queue", &support.queue, by));
             }
         }
+        self.check_responder_agents()?;
         for widget in &self.workspace.widgets {
             if let Some(queue) = widget.queues.iter().find(|queue| queues.contains(queue)) {
                 return Err(gone("queue", queue, format!("widget '{}'", widget.id)));
