@@ -4,6 +4,7 @@ pub mod archive;
 pub mod drain;
 pub mod isolation;
 pub mod join_request;
+pub mod leader_jobs;
 pub mod node_urls;
 pub mod orphans;
 pub mod outbox;
