@@ -81,7 +81,7 @@ impl State {
     pub(crate) fn record_feedback(&mut self, new: &ChatFeedback) -> Result<Answer, Reject> {
         let id = &new.chat;
         if let Some(evicted) = &new.evicted {
-            self.rewrite_closed_chat(id, &evicted.record)?;
+            self.rewrite_closed_chat(id, &evicted.subject.queue, &evicted.record)?;
             self.emit_feedback(id, &evicted.subject, &new.feedback);
             return Ok(Answer::Done);
         }
