@@ -34,6 +34,17 @@ workspace:
       logo: https://shop.example/logo.svg
       greetings: [{text: Welcome to Acme!}, {language: de, text: Willkommen bei Acme!}]
       texts: [{language: en, key: chat, text: Ask us}]
+      invitations:
+        - id: cart
+          pages: ["/cart*"]
+          after: 1m
+          min_cart_value: 100
+          queue: support
+          texts: [{language: en, text: "Questions about delivery?", accept: Ask us, decline: Not now}]
+      quiet_pages: ["*checkout*", "/account*"]
+      reinvite_after: 14d
+      reinvite_after_decline: 45d
+      uninvited_share: 20%
       origins: ["https://shop.example", "https://*.shop.example"]
       queues: [support]
       public_keys:

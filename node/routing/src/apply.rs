@@ -258,6 +258,10 @@ impl State {
             }
             Command::ChangeAccount { name, change } => self.change_account(name, change, actor),
             Command::MarkExample { until } => self.mark_example(*until),
+            Command::CountInvitations(entries) => {
+                self.count_invitations(entries);
+                Ok(Answer::Done)
+            }
             Command::DrainNodes { nodes, within_ms } => {
                 match within_ms {
                     Some(within_ms) => self.meta.drains.start(nodes, *within_ms, actor, now)?,

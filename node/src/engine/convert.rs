@@ -17,6 +17,7 @@ pub mod entry_view;
 pub mod event;
 pub mod history;
 mod hooks;
+mod invitation;
 mod model;
 mod nodes;
 pub mod outbox;

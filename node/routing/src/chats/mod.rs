@@ -7,6 +7,7 @@ mod closing;
 mod contact;
 mod deferral;
 mod escalation;
+mod invitation;
 mod language_choice;
 mod pending;
 mod preference;
@@ -101,7 +102,8 @@ impl State {
             last_agent: continued.or_else(|| self.last_agent(queue, &new.visitor)),
             returning: false,
             region_hold: None,
-            people_only: false,
+            // An invitation promises a person.
+            people_only: !new.visit.invitation.is_empty(),
             assist: None,
             patience_ms: 0,
             assist_count: 0,

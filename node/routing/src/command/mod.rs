@@ -12,6 +12,7 @@ use crate::model::block::NewBlock;
 use crate::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
 use crate::model::conversation::{EntryRow, MessageBatch, Participant, ReadMark, VisitContext};
 use crate::model::hooks::HookRound;
+use crate::model::invitation::{InvitationCohort, InvitationCounts};
 use crate::model::language::ResolvedLanguage;
 use crate::model::nodes::JoinToken;
 use crate::model::outbox::{AttemptReport, DeliveryId};
@@ -438,6 +439,8 @@ pub enum Command {
         /// The change.
         change: AccountChange,
     },
+    /// Adds a node's counts of invitations to the event stream.
+    CountInvitations(Vec<(InvitationCohort, InvitationCounts)>),
     /// Marks the history of a new cluster as generated.
     MarkExample {
         /// The end of the generated history.
@@ -548,6 +551,7 @@ impl Command {
             Self::RevokeSessions { .. } => "revoke_sessions",
             Self::ChangeAccount { .. } => "change_account",
             Self::MarkExample { .. } => "mark_example",
+            Self::CountInvitations(_) => "count_invitations",
             Self::Record { .. } => "record_audit",
             Self::DrainNodes { .. } => "drain_nodes",
             Self::SetNodeUrl { .. } => "set_node_url",

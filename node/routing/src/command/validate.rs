@@ -269,6 +269,7 @@ impl Command {
                 session.as_ref().map_or(Ok(()), |own| id("session", own))
             }
             Self::ChangeAccount { name, change } => change.validate(name),
+            Self::CountInvitations(entries) => invitation::check_cohorts(entries),
             Self::MarkExample { until } => {
                 let until = u64::try_from(*until).unwrap_or(0);
                 check_range("until", until, 1, TIME_MAX.unsigned_abs())

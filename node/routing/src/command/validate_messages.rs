@@ -3,6 +3,7 @@
 use crate::limits::*;
 use crate::model::conversation::*;
 use crate::model::effect::Reject;
+use crate::model::invitation::INVITATION_BYTES_MAX;
 use crate::model::validate::{check_length, check_range};
 
 impl MessageBatch {
@@ -77,6 +78,7 @@ impl VisitContext {
     pub(crate) fn validate(&self) -> Result<(), Reject> {
         check_length("time_zone", &self.time_zone, 0, ID_BYTES_MAX)?;
         check_length("widget", &self.widget, 0, ID_BYTES_MAX)?;
+        check_length("invitation", &self.invitation, 0, INVITATION_BYTES_MAX)?;
         check_length("page_url", &self.page_url, 0, PAGE_URL_BYTES_MAX)?;
         check_length("contact_chat", &self.contact_chat, 0, CHAT_ID_BYTES_MAX)?;
         check_length("subject", &self.email_subject, 0, EMAIL_HEADER_BYTES_MAX)?;

@@ -390,6 +390,8 @@ pub struct VisitContext {
     pub time_zone: String,
     /// The page on which the chat started; may be empty.
     pub page_url: String,
+    /// The text of the invitation that the visitor accepted; empty = none.
+    pub invitation: String,
     /// The closed chat that this one continues. It is unverified and grants no access.
     pub previous_chat: String,
     /// The widget in which the chat started; empty = none.

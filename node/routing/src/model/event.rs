@@ -4,6 +4,7 @@
 //! events.proto documents the fields for readers of the stream.
 
 use crate::ids::*;
+use crate::model::invitation::{InvitationCohort, InvitationCounts};
 use crate::model::tracking::{OpenHandling, OpenWait};
 use crate::model::{ChatOutcome, Presence, SkillLevel};
 
@@ -53,6 +54,8 @@ pub enum Fact {
     ChatReviewed(ChatReviewed),
     /// A supervisor followed up a low rating.
     RatingFollowedUp,
+    /// A node added to the counts of an invitation rule.
+    InvitationsCounted(InvitationCohort, InvitationCounts),
     /// A public message was stored while a hook subscribes to messages.
     MessageAdded(MessageAdded),
 }

@@ -36,6 +36,7 @@ pub const HOOK_EVENT_NAMES: &[&str] = &[
     "chat_erased",
     "chat_updated",
     "rating_followed_up",
+    "invitations_counted",
     MESSAGE_ADDED,
     CHAT_ANSWERED,
     BAD_RATING,

@@ -12,6 +12,7 @@ pub mod effect;
 pub mod eligibility;
 pub mod event;
 pub mod hooks;
+pub mod invitation;
 pub mod language;
 pub mod nodes;
 pub mod outbox;

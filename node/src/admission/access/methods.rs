@@ -112,6 +112,10 @@ const SERVICES: &[(&str, Methods)] = &[
         ],
     ),
     (
+        "livechat.v1.InvitationService",
+        &[("GetInvitationReport", READERS)],
+    ),
+    (
         "livechat.v1.RosterService",
         &[("GetRoster", SUPERVISORS), ("EditRoster", SUPERVISORS)],
     ),

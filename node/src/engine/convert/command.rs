@@ -13,6 +13,7 @@ use sha2::{Digest as _, Sha256};
 
 use self::read::read_command;
 use super::config::{ConfigValue as _, read_stored};
+use super::invitation::{read_counts, write_counts};
 pub use super::reply::{decode_reply, encode_reply};
 use super::{
     CodecError, access, account, block, chat, contact, conversation, model, nodes, outbox, quality,
@@ -476,6 +477,7 @@ fn write_command(command: &Command) -> Wire {
         Command::ChangeAccount { name, change } => {
             Wire::ChangeAccount(account::write_change(name, change))
         }
+        Command::CountInvitations(entries) => Wire::CountInvitations(write_counts(entries)),
         Command::MarkExample { until } => Wire::MarkExample(log::MarkExample { until: *until }),
         Command::RevokeSessions { name, session } => Wire::RevokeSessions(log::RevokeSessions {
             name: name.clone(),

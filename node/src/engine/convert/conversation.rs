@@ -321,6 +321,7 @@ pub(super) fn write_visit(visit: &VisitContext) -> log::VisitContext {
     log::VisitContext {
         time_zone: visit.time_zone.clone(),
         page_url: visit.page_url.clone(),
+        invitation: visit.invitation.clone(),
         previous_chat: visit.previous_chat.clone(),
         contact_chat: visit.contact_chat.clone(),
         email_subject: visit.email_subject.clone(),
@@ -337,6 +338,7 @@ pub(super) fn read_visit(visit: Option<log::VisitContext>) -> Box<VisitContext> 
     Box::new(VisitContext {
         time_zone: visit.time_zone,
         page_url: visit.page_url,
+        invitation: visit.invitation,
         previous_chat: visit.previous_chat,
         contact_chat: visit.contact_chat,
         email_subject: visit.email_subject,

@@ -8,6 +8,7 @@ use meridian_routing::model::tracking::{OpenHandling, OpenWait};
 use prost::Message as _;
 
 use super::CodecError;
+use super::invitation::counts_to_api;
 use super::view::presence_to_api;
 
 /// Key prefix of event rows.
@@ -85,6 +86,9 @@ fn fact_to_api(fact: &Fact) -> api::event::Fact {
         Fact::AgentChanged(state) => Out::AgentChanged(state_to_api(state)),
         Fact::SurveyAnswered(answer) => Out::SurveyAnswered(survey_to_api(answer)),
         Fact::ChatReviewed(review) => Out::ChatReviewed(review_to_api(review)),
+        Fact::InvitationsCounted(cohort, counts) => {
+            Out::InvitationsCounted(counts_to_api(cohort, counts))
+        }
         Fact::RatingFollowedUp => Out::RatingFollowedUp(api::RatingFollowedUp {}),
         Fact::MessageAdded(message) => Out::MessageAdded(api::MessageAdded {
             message_number: message.number,

@@ -137,6 +137,7 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         note: c.note.clone(),
         time_zone: c.visit.time_zone.clone(),
         page_url: c.visit.page_url.clone(),
+        invitation: c.visit.invitation.clone(),
         previous_chat_id: c.visit.previous_chat.clone(),
         response_times: response_times_to_api(&c.conversation.times),
     }
@@ -210,6 +211,7 @@ pub fn visitor_chat_to_api(state: &State, c: &Chat) -> api::VisitorChat {
         joined_names: joined.map(|a| a.config.name.clone()).collect(),
         close_reason: close_reason(c).into(),
         topic: c.topic.clone(),
+        invitation: c.visit.invitation.clone(),
         snoozed: is_snoozed(c),
         call_back_at: to_timestamp(c.call_back),
         escalation_channel: match &c.phase {

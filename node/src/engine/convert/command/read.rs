@@ -249,6 +249,7 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             replace: s.replace,
         },
         Wire::ChangeAccount(change) => account::read_change(change)?,
+        Wire::CountInvitations(counts) => read_counts(counts),
         Wire::MarkExample(mark) => Command::MarkExample { until: mark.until },
         Wire::RevokeSessions(r) => Command::RevokeSessions {
             name: r.name,
