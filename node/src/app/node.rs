@@ -259,7 +259,7 @@ impl Node {
             history: history.clone(),
             caller: hook_caller.clone(),
         };
-        let mailer = Mailer::new(history.clone(), settings);
+        let mailer = Mailer::new(history.clone(), attachments.clone(), settings);
         let email = EmailHandler::new(
             driver.clone(),
             history.clone(),

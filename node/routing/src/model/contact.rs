@@ -25,7 +25,7 @@ pub const ATTRIBUTE_VALUE_BYTES_MAX: usize = 256;
 
 /// The start of the namespaces of browsers.
 pub const BROWSER_PREFIX: &str = "browser/";
-/// The namespace of contacts that only replies by email have named. It cannot be configured.
+/// The namespace of contacts that only an email has named. It cannot be configured.
 pub const REPLY_NAMESPACE: &str = "email/reply";
 
 /// Returns true if no website or API key vouches for a contact id. Its visitor can get another.

@@ -2,21 +2,24 @@
 //!
 //! Anybody can type a stranger's address. A visitor's own words, and their name, therefore go only
 //! to the chat's verified address. Links and reply addresses go only to the chat's address.
+//! An answer to an email repeats its subject, because mail programs need that for a thread.
 
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use lettre::message::header::{HeaderName, HeaderValue};
-use lettre::message::{Mailbox, MessageBuilder, MultiPart};
+use lettre::message::{Mailbox, MessageBuilder, MultiPart, SinglePart};
 use lettre::{Address, Message};
 use meridian_routing::ids::Millis;
 use meridian_routing::model::conversation::{ConversationEntry, ScanVerdict};
 use meridian_routing::model::outbox::{Delivery, DeliveryId, Email, EmailKind};
 use meridian_routing::state::{Chat, State};
 
+use super::EMAIL_CHANNEL;
 use super::brand::{choose_words, find_brand};
 use super::code::derive_code;
+use super::enclosures::read_enclosures;
 use super::letter::{Brand, Letter, LetterMessage};
 use super::reply_address::sign_reply_address;
 use super::sign_in::write_sign_in_letter;
@@ -29,6 +32,7 @@ use crate::base::settings::NodeSettings;
 use crate::engine::driver::{Driver, WriteError};
 use crate::engine::grants::{disguise_email_id, issue_chat_link};
 use crate::engine::history::{HistoryError, HistoryReader};
+use crate::features::attachments::AttachmentStore;
 use crate::features::contacts::THREAD_KEPT_MS;
 use crate::features::transcript::direction::{remove_direction_controls, replace_controls};
 use crate::features::transcript::{TranscriptReader, is_by_visitor};
@@ -44,6 +48,7 @@ const AUTOMATIC_HEADERS: [(&str, &str); 2] = [
 /// Composes email.
 pub(crate) struct Mailer {
     history: HistoryReader,
+    attachments: Option<Arc<AttachmentStore>>,
     from: Mailbox,
     reply_to: Option<Address>,
     public_url: String,
@@ -70,9 +75,14 @@ struct EmailDraft {
 
 impl Mailer {
     /// Creates the mailer if email is configured.
-    pub(crate) fn new(history: HistoryReader, settings: &NodeSettings) -> Option<Self> {
+    pub(crate) fn new(
+        history: HistoryReader,
+        attachments: Option<Arc<AttachmentStore>>,
+        settings: &NodeSettings,
+    ) -> Option<Self> {
         Some(Self {
             history,
+            attachments,
             from: settings.email.email_from.clone()?,
             reply_to: settings.email.email_reply_to.clone(),
             public_url: settings.web.public_url().unwrap_or_default().to_owned(),
@@ -106,10 +116,19 @@ impl Mailer {
             EmailKind::Verification => draft.write_code(),
             _ => draft.write_messages(&self.history, delivery).await?,
         };
+        let Some(letter) = letter else {
+            return Ok(None);
+        };
 
-        let message = letter.map(|letter| self.build_message(&draft, &letter, to, delivery.due));
-        let message = message.transpose();
-        message.map_err(|error| DeliveryError::Permanent(error.to_string()))
+        let files = match &self.attachments {
+            Some(store) if draft.answers_email() => {
+                read_enclosures(store, &id.chat, &letter).await?
+            }
+            _ => Vec::new(),
+        };
+        let message = self.build_message(&draft, &letter, files, to, delivery.due);
+        let message = message.map_err(|error| DeliveryError::Permanent(error.to_string()))?;
+        Ok(Some(message))
     }
 
     /// Composes the email with a sign-in link. Returns `None` if the link has ended.
@@ -156,6 +175,10 @@ impl Mailer {
             chat: id.chat.clone(),
             index: 0,
         };
+        let thread_id = match chat.visit.email_message_id.as_str() {
+            "" => self.format_message_id(state, &thread)?,
+            first => format!("<{first}>"),
+        };
 
         Some(EmailDraft {
             kind: email.kind,
@@ -168,7 +191,7 @@ impl Mailer {
             survey_link: survey_link.map(|path| format!("{}{path}", self.public_url)),
             reply_to: mailbox.and_then(|mailbox| sign_reply_address(mailbox, &chat, state)),
             message_id: self.format_message_id(state, id)?,
-            thread_id: self.format_message_id(state, &thread)?,
+            thread_id,
             chat,
         })
     }
@@ -214,6 +237,7 @@ impl Mailer {
         &self,
         draft: &EmailDraft,
         letter: &Letter,
+        files: Vec<SinglePart>,
         to: Address,
         due: Millis,
     ) -> Result<Message, lettre::error::Error> {
@@ -232,14 +256,37 @@ impl Mailer {
                 .references(thread.clone());
         }
 
-        message.multipart(MultiPart::alternative_plain_html(
+        let body = MultiPart::alternative_plain_html(
             letter.render_text(&draft.words),
             letter.render_html(&draft.words, &draft.brand),
-        ))
+        );
+        if files.is_empty() {
+            return message.multipart(body);
+        }
+        let mixed = MultiPart::mixed().multipart(body);
+        message.multipart(files.into_iter().fold(mixed, MultiPart::singlepart))
     }
 }
 
 impl EmailDraft {
+    /// Returns true if it carries answers in a chat that an email started.
+    fn answers_email(&self) -> bool {
+        self.kind == EmailKind::Unread && self.chat.channel == EMAIL_CHANNEL
+    }
+
+    /// Returns the subject of the visitor's email as that of a reply, or else the text `key`.
+    fn format_subject(&self, key: &str) -> String {
+        let subject = &self.chat.visit.email_subject;
+        if !self.answers_email() || subject.is_empty() {
+            return self.format_text(key);
+        }
+
+        if subject.to_lowercase().starts_with("re:") {
+            return subject.clone();
+        }
+        format!("Re: {subject}")
+    }
+
     /// Returns a text whose only placeholder is the team.
     fn format_text(&self, key: &str) -> String {
         self.words.format(key, &[("team", &self.brand.team)])
@@ -304,7 +351,7 @@ impl EmailDraft {
         let question = question.map(|kind| format_question(&self.words, kind));
         let zone = [("zone", self.zone.iana_name().unwrap_or("UTC"))];
         Ok(Some(Letter {
-            subject: self.format_text(subject),
+            subject: self.format_subject(subject),
             greeting: self.format_greeting(),
             intro: self.format_text(intro),
             code: None,
@@ -344,7 +391,7 @@ impl EmailDraft {
     fn present_entry(&self, entry: ConversationEntry) -> Option<LetterMessage> {
         let by_visitor = is_by_visitor(&entry);
         let content = entry.content?;
-        let file = content.attachment.map(|file| {
+        let file = content.attachment.as_ref().map(|file| {
             let is_blocked = file.verdict == ScanVerdict::Blocked;
             let key = if is_blocked { "file_refused" } else { "file" };
             self.words.format(key, &[("name", &file.name)])
@@ -364,6 +411,7 @@ impl EmailDraft {
             date: self.words.format_date(entry.at, &self.zone),
             text: content.text,
             file,
+            attachment: content.attachment,
         })
     }
 }

@@ -3,6 +3,7 @@
 //! The HTML has inline styles and a table, because many mail programs ignore anything else.
 
 use maud::{DOCTYPE, Markup, html};
+use meridian_routing::model::conversation::Attachment;
 
 use super::words::Words;
 use crate::features::transcript::direction::{
@@ -32,6 +33,7 @@ pub(super) struct LetterMessage {
     pub(super) text: String,
     /// The line that names the attached file.
     pub(super) file: Option<String>,
+    pub(super) attachment: Option<Attachment>,
 }
 
 /// The content of an email, in the order in which it is shown.
@@ -218,6 +220,7 @@ mod tests {
                 date: "today".into(),
                 text: "<script>\u{202e}x\nBruno: שלום".into(),
                 file: None,
+                attachment: None,
             }],
             ..Letter::default()
         };

@@ -3,6 +3,7 @@
 mod brand;
 pub(crate) mod code;
 mod compose;
+mod enclosures;
 pub mod incoming;
 mod letter;
 pub(crate) mod reply_address;
@@ -16,6 +17,9 @@ pub(crate) use self::compose::Mailer;
 use crate::base::delivery::DeliveryError;
 use crate::engine::driver::WriteError;
 use crate::engine::history::HistoryError;
+
+/// The channel of the chats that an email starts.
+pub(crate) const EMAIL_CHANNEL: &str = "email";
 
 impl From<WriteError> for DeliveryError {
     fn from(error: WriteError) -> Self {

@@ -6,6 +6,7 @@ mod disaster;
 mod email;
 mod replies;
 pub mod smtp;
+mod support;
 mod survey;
 mod transcripts;
 mod verification;
@@ -13,7 +14,7 @@ mod verification;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use meridian_proto::livechat::v1::{Agent, Queue};
+use meridian_proto::livechat::v1::{Agent, Queue, SupportAddress};
 use meridian_proto::time::to_duration;
 use serde_json::{Value, json};
 
@@ -24,6 +25,7 @@ use crate::curl::{CurlResponse, curl};
 
 /// The `staff` field of a visitor's request.
 const VISITOR: Value = Value::Null;
+const SUPPORT_ADDRESS: &str = "support@example.com";
 
 /// Three nodes with one attachment store, and agent `anna` at the first.
 struct FilesFixture {
@@ -80,7 +82,13 @@ impl FilesFixture {
             ..support_agent("bot", "r1", "en", 9)
         };
         let mut config = always_open(Queue::default(), vec![anna, bot]);
-        config.workspace.as_mut().unwrap().email_unread_after = to_duration(email_unread_after_ms);
+        let workspace = config.workspace.as_mut().unwrap();
+        workspace.email_unread_after = to_duration(email_unread_after_ms);
+        workspace.support_addresses = vec![SupportAddress {
+            address: SUPPORT_ADDRESS.into(),
+            queue: "support".into(),
+            language: String::new(),
+        }];
         apply_config(&nodes[..2], config).await;
         let mut anna = Desktop::open(&nodes[0], 0).await.unwrap();
         anna.set_available().await;

@@ -42,6 +42,8 @@ class Handler:
         for name, kind in [("text", "plain"), ("html", "html")]:
             if body := message.get_body((kind,)):
                 fields[name] = body.get_content().replace("\r\n", "\n")
+        if message.get_content_type() == "multipart/mixed":
+            fields["files"] = {p.get_filename(): p.get_payload(decode=True).decode() for p in message.iter_attachments()}
         print(json.dumps(fields), flush=True)
         if to.startswith("stall@") and not self.stalled:
             # The sender never learns that this email arrived.

@@ -1,7 +1,8 @@
-//! Replies by email, the verification of addresses, and the limits on email that visitors cause.
+//! Incoming email, the verification of addresses, and the limits on email that visitors cause.
 
 mod limits;
 mod receive;
+mod support;
 mod verification;
 
 use std::sync::Arc;

@@ -50,7 +50,7 @@ impl EmailHandler {
 
         let _permit = self.receiving.acquire().await;
         let email = block_in_place(|| IncomingEmail::parse(raw));
-        let mut email = email.map_err(|error| invalid("message", &error.to_string()))?;
+        let email = email.map_err(|error| invalid("message", &error.to_string()))?;
         self.driver.wait_linearizable().await?;
 
         if email.is_automatic || self.is_own_address(&email.from) {
@@ -59,7 +59,22 @@ impl EmailHandler {
         }
 
         let found = self.find_addressed_chat(caller, &email.recipients).await?;
-        let (addressed, claim) = found.ok_or_else(unknown_address)?;
+        if let Some((addressed, claim)) = found {
+            return self.receive_reply(caller, addressed, &claim, email).await;
+        }
+
+        let support = self.find_support_address(caller, &email.recipients);
+        let support = support.ok_or_else(unknown_address)?;
+        self.receive_question(caller, &support, email).await
+    }
+
+    async fn receive_reply(
+        &self,
+        caller: &EmailCaller,
+        addressed: Arc<Chat>,
+        claim: &ReplyClaim,
+        mut email: IncomingEmail,
+    ) -> Result<ReceiveEmailResponse, Status> {
         // Mail servers bounce this error. They would retry a failed precondition for days.
         let contact = continue_contact(&addressed);
         check_sender(&self.driver.state(), &addressed.id, &contact)
@@ -86,6 +101,12 @@ impl EmailHandler {
     }
 
     fn is_own_address(&self, address: &str) -> bool {
+        let state = self.driver.state();
+        let mut support = state.workspace().support_addresses.iter();
+        if support.any(|support| support.address == address) {
+            return true;
+        }
+
         let mut own = self.from.iter().chain(&self.reply_to);
         own.any(|own| {
             address.eq_ignore_ascii_case(own.as_ref()) || ReplyClaim::parse(own, address).is_some()
@@ -192,7 +213,15 @@ impl EmailHandler {
             self.source_waiting_max,
         );
         clear_blocked_source(&self.driver.state(), &mut new);
+        self.start_chat(caller, key, new).await
+    }
 
+    pub(super) async fn start_chat(
+        &self,
+        caller: &EmailCaller,
+        key: RequestKey,
+        new: NewChat,
+    ) -> Result<ChatId, Status> {
         match self.write(caller, key, Command::StartChat(new)).await? {
             Answer::Chat { chat, .. } => Ok(chat),
             _ => Err(Status::internal("a chat was started without an id")),
@@ -200,7 +229,7 @@ impl EmailHandler {
     }
 
     /// Stores the files, and adds a message for each. One last message names the refused ones.
-    async fn add_files(
+    pub(super) async fn add_files(
         &self,
         caller: &EmailCaller,
         addressed: &Chat,
@@ -277,7 +306,7 @@ impl EmailHandler {
         text[..text.floor_char_boundary(MESSAGE_BYTES_MAX)].into()
     }
 
-    async fn append_messages(
+    pub(super) async fn append_messages(
         &self,
         caller: &EmailCaller,
         chat: &ChatId,
@@ -378,12 +407,12 @@ fn continue_chat(id: ChatId, previous: &Chat, source_waiting_max: u32) -> NewCha
 }
 
 /// Returns the messages of an email's text. Rejects an email that does not fit one batch.
-fn divide_text(email: &IncomingEmail) -> Result<Vec<MessageContent>, Status> {
+pub(super) fn divide_text(email: &IncomingEmail) -> Result<Vec<MessageContent>, Status> {
     let messages = split_into_messages(&email.text, &email.quoted_text);
     if messages.is_empty() && email.files.is_empty() {
         return Err(invalid(
             "message",
-            "has neither text nor files; write your reply into its body",
+            "has neither text nor files; write your message into its body",
         ));
     }
 
@@ -395,7 +424,7 @@ fn divide_text(email: &IncomingEmail) -> Result<Vec<MessageContent>, Status> {
     Ok(messages)
 }
 
-fn respond(result: EmailResult, chat: &str) -> ReceiveEmailResponse {
+pub(super) fn respond(result: EmailResult, chat: &str) -> ReceiveEmailResponse {
     ReceiveEmailResponse {
         result: result.into(),
         chat_id: chat.to_owned(),

@@ -8,7 +8,7 @@ mod tests;
 
 use data_encoding::HEXLOWER;
 use mail_parser::Message;
-use meridian_routing::limits::{FILE_NAME_BYTES_MAX, MESSAGE_BYTES_MAX};
+use meridian_routing::limits::{EMAIL_HEADER_BYTES_MAX, FILE_NAME_BYTES_MAX, MESSAGE_BYTES_MAX};
 use meridian_routing::model::conversation::MessageContent;
 use sha2::{Digest as _, Sha256};
 
@@ -54,6 +54,12 @@ pub struct IncomingEmail {
     pub(crate) id: String,
     /// The address in `From`, in lower case. It proves nothing.
     pub(crate) from: String,
+    /// The name in `From`; may be empty.
+    pub(crate) from_name: String,
+    /// The subject on one line; may be empty.
+    pub(crate) subject: String,
+    /// The `Message-ID` without brackets; empty if an answer cannot refer to it.
+    pub(crate) message_id: String,
     /// The recipients in lower case.
     pub(crate) recipients: Vec<String>,
     /// True if a program wrote it: an absence notice, a delivery report or a newsletter.
@@ -84,6 +90,8 @@ impl IncomingEmail {
 
         let from = message.from().and_then(|from| from.first()?.address());
         let from = from.unwrap_or_default().to_lowercase();
+        let from_name = message.from().and_then(|from| from.first()?.name());
+        let message_id = message.message_id().filter(|id| is_plain_message_id(id));
         let content = reader.read_content(root, 0)?;
         let body = read_body(&content.texts)?;
         let files: Vec<_> = content.files.iter().filter_map(read_file).collect();
@@ -95,10 +103,13 @@ impl IncomingEmail {
         }
 
         Ok(Self {
-            id: identify_email(&message, &body, &files),
+            id: identify_email(&message, &from, &body, &files),
             is_automatic: is_automatic(&message, &from),
             bounced_reply_to: find_bounced_reply_to(&content.files),
             from,
+            from_name: join_words(from_name.unwrap_or_default()),
+            subject: join_words(message.subject().unwrap_or_default()),
+            message_id: message_id.unwrap_or_default().to_owned(),
             recipients,
             text,
             quoted_text,
@@ -110,9 +121,35 @@ impl IncomingEmail {
     /// could otherwise write as the visitor.
     pub fn hide_credentials(&mut self, signature: &str) {
         for text in [&mut self.text, &mut self.quoted_text] {
-            *text = hide_links(&text.replace(signature, "…"));
+            *text = text.replace(signature, "…");
+        }
+        self.hide_chat_links();
+    }
+
+    /// Removes the links that open a chat.
+    pub(crate) fn hide_chat_links(&mut self) {
+        for text in [&mut self.text, &mut self.quoted_text] {
+            *text = hide_links(text);
         }
     }
+
+    /// Makes the subject the first paragraph of the text.
+    pub(crate) fn prepend_subject(&mut self) {
+        let text = format!("{}\n\n{}", self.subject, self.text);
+        text.trim().clone_into(&mut self.text);
+    }
+}
+
+/// Puts a decoded header on one line, without control characters.
+fn join_words(header: &str) -> String {
+    let words = header.split(|c: char| c.is_whitespace() || c.is_control());
+    let words: Vec<_> = words.filter(|word| !word.is_empty()).collect();
+    words.join(" ")
+}
+
+fn is_plain_message_id(id: &str) -> bool {
+    let mut bytes = id.bytes();
+    id.len() <= EMAIL_HEADER_BYTES_MAX && bytes.all(|b| b.is_ascii_graphic() && !b"<>".contains(&b))
 }
 
 /// Replaces each token of a chat link, also inside the redirects that link scanners add.
@@ -172,8 +209,10 @@ fn is_address_delimiter(c: char) -> bool {
 }
 
 /// Hashes what stays the same in each delivery. Some programs reuse or omit the `Message-ID`.
-fn identify_email(message: &Message<'_>, body: &str, files: &[IncomingFile]) -> String {
+fn identify_email(message: &Message<'_>, from: &str, body: &str, files: &[IncomingFile]) -> String {
     let mut digest = Sha256::new();
+    digest.update(from);
+    digest.update(message.subject().unwrap_or_default());
     digest.update(message.message_id().unwrap_or_default());
     digest.update(message.header_raw("Date").unwrap_or_default().trim());
     digest.update(body.trim_end());
@@ -194,6 +233,7 @@ fn is_automatic(message: &Message<'_>, from: &str) -> bool {
                 matches!(value, "bulk" | "junk" | "list" | "auto_reply")
             }
             "content-type" => value == "multipart/report",
+            "list-unsubscribe" => true,
             "return-path" => value == "<>",
             _ => false,
         }
