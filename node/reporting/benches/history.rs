@@ -88,7 +88,7 @@ fn play_chat(script: &mut EventScript, words: &mut WordSource, n: u64, at: i64) 
     }
 }
 
-/// Fills the store. Returns the time that the store took.
+/// Fills the store. Returns the processor time that the store took.
 fn fill_store(store: &Store, count: u64) -> Duration {
     let mut script = EventScript::new(START);
     let mut words = WordSource(1);
@@ -107,10 +107,10 @@ fn fill_store(store: &Store, count: u64) -> Duration {
             .collect();
         let events = script.take_events();
 
-        let started = Instant::now();
+        let before = read_processor_time();
         store.index_chats(&chats, &[]).expect("indexed chats");
         store.append_events(&events).expect("recorded events");
-        spent += started.elapsed();
+        spent += read_processor_time() - before;
     }
     spent
 }
@@ -174,15 +174,43 @@ fn time_searches(store: &Store, has_hits: bool, build_query: impl Fn(u64) -> Str
     times[times.len() * 95 / 100].as_secs_f64() * 1e3
 }
 
-/// Returns the time of a month's report by day, beside the period before, in milliseconds.
-fn time_report(store: &TestStore) -> f64 {
+/// Returns the time of a month on the Reports page, in milliseconds.
+///
+/// The page asks for the days and the queues, each beside the period before, and for the demand.
+/// They run in turn here, while a node runs two at once.
+fn time_report(filled: &TestStore) -> f64 {
     let range = ["2026-10-01", "2026-10-31", "Europe/Berlin"];
-    let mut request = build_request(range, &[api::ReportDimension::Day]);
-    request.compare = true;
-
     let started = Instant::now();
-    assert_eq!(store.report(&request).rows.len(), 31);
+    let busy_before = read_processor_time();
+
+    for (dimension, rows) in [
+        (api::ReportDimension::Day, 31),
+        (api::ReportDimension::Queue, 10),
+    ] {
+        let mut request = build_request(range, &[dimension]);
+        request.compare = true;
+        assert_eq!(filled.report(&request).rows.len(), rows);
+    }
+
+    let request = api::GetDemandRequest {
+        range: build_request(range, &[]).range,
+        queue_id: String::new(),
+    };
+    let demand = filled
+        .store
+        .compute_demand(&request, &filled.scope, &filled.status, filled.now);
+    assert_eq!(demand.expect("the demand").languages.len(), 3);
+
+    let busy = (read_processor_time() - busy_before).as_millis();
+    println!("a month's report took {busy} ms of processor time");
     started.elapsed().as_secs_f64() * 1e3
+}
+
+/// Reads the processor time of the main thread from Linux.
+fn read_processor_time() -> Duration {
+    let stats = std::fs::read_to_string("/proc/self/schedstat").expect("Linux");
+    let nanos = stats.split(' ').next().and_then(|text| text.parse().ok());
+    Duration::from_nanos(nanos.expect("a time"))
 }
 
 /// Erases one chat. Returns the time of the purge, in seconds.
@@ -229,7 +257,7 @@ fn main() -> ExitCode {
         ("common word, p95 in ms", common, 100.0),
         ("rare and common words, p95 in ms", mixed, 100.0),
         ("common phrase without a hit, p95 in ms", absent, 1_000.0),
-        ("a month's report, in ms", report, 1_000.0),
+        ("a month on the Reports page, in ms", report, 1_000.0),
         ("peak memory growth, in MiB", memory, 256.0),
     ] {
         println!("| {name} | {value:.1} | {limit} |");

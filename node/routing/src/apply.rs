@@ -5,7 +5,7 @@ use std::sync::Arc;
 use meridian_mutants::{self as mutants, Mutant};
 
 use crate::chats::assist::AssistParams;
-use crate::command::describe::describe_command;
+use crate::command::describe::{describe_command, find_audited_actor};
 use crate::command::version::ConfigVersion;
 use crate::command::{Command, StampedCommand};
 use crate::ids::name::Name;
@@ -436,7 +436,7 @@ impl State {
         let meta = &mut self.meta;
         let record = meta
             .audit
-            .append(meta.index, meta.now, &stamped.actor, what);
+            .append(meta.index, meta.now, find_audited_actor(stamped), what);
         self.work.record = Some(record);
     }
 

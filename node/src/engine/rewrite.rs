@@ -83,7 +83,10 @@ pub async fn record_feedback(
     }
     if driver.state().chats().contains_key(&new.chat) {
         let command = prepare_command(driver.replica(), command);
-        match driver.write(key, actor, origin.clone(), command).await {
+        match driver
+            .write(key, actor.clone(), origin.clone(), command)
+            .await
+        {
             Ok(_) => return Ok(()),
             Err(WriteError::Rejected(Reject::Unknown { .. })) => {}
             Err(error) => return Err(error.into()),
@@ -91,13 +94,14 @@ pub async fn record_feedback(
     }
 
     // Boxed to keep the future of the common case small.
-    let late = record_late_feedback(driver, history, origin, &new.chat, new.feedback);
+    let late = record_late_feedback(driver, history, &actor, origin, &new.chat, new.feedback);
     Box::pin(late).await
 }
 
 async fn record_late_feedback(
     driver: &Driver,
     history: &HistoryReader,
+    actor: &str,
     origin: WriteOrigin,
     id: &ChatId,
     mut feedback: Feedback,
@@ -121,11 +125,18 @@ async fn record_late_feedback(
         };
 
         let subject = changed.feedback_subject();
+        // A visitor's answer is not audited, and their id stays out of the command.
+        let is_answer = matches!(feedback, Feedback::Answer { .. });
+        let actor = if is_answer { "" } else { actor }.to_owned();
         let build = |record| {
             Command::RecordFeedback(Box::new(ChatFeedback {
                 chat: id.clone(),
                 feedback: feedback.clone(),
-                evicted: Some(EvictedChat { record, subject }),
+                evicted: Some(EvictedChat {
+                    record,
+                    actor,
+                    subject,
+                }),
             }))
         };
         if replace_record(driver, origin.clone(), changed, build).await? {

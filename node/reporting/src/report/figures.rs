@@ -8,7 +8,7 @@ use rusqlite::Connection;
 
 use super::agent_time::{load_profiles, scan_staffed_time};
 use super::period::{HourSlot, ReportPeriod, select_today};
-use super::scan::{FACT_TABLES, FactLabel, scan_facts, scan_labels};
+use super::scan::{FACT_TABLES, FactLabel, LabelMap, scan_facts, scan_labels};
 use super::tally::{ReportFact, ReportTally};
 use crate::{QueueScope, Store, StoreError};
 
@@ -31,18 +31,48 @@ struct RowKey {
 struct ReportPlan {
     group_by: Vec<ReportDimension>,
     groups: Vec<GroupNames>,
+    by_day: bool,
+    by_hour: bool,
     /// The selected labels, each with its group and whether its agent is a bot.
-    labels: HashMap<i64, (usize, bool)>,
+    labels: LabelMap<(usize, bool)>,
     /// The profiles whose staffed time counts; `None` = all.
     profiles: Option<HashMap<i64, String>>,
     now: i64,
 }
 
 /// The tallies of one period.
-#[derive(Default)]
 struct PeriodTallies {
     totals: ReportTally,
-    rows: HashMap<RowKey, ReportTally>,
+    rows: Vec<(RowKey, ReportTally)>,
+    /// The position of each key in `rows`.
+    positions: HashMap<RowKey, usize>,
+    /// Each group's last row. Facts come in the order of time, so it saves most lookups.
+    last_rows: Vec<Option<(RowKey, usize)>>,
+}
+
+impl PeriodTallies {
+    fn new(groups: usize) -> Self {
+        Self {
+            totals: ReportTally::default(),
+            rows: Vec::new(),
+            positions: HashMap::new(),
+            last_rows: vec![None; groups],
+        }
+    }
+
+    /// Returns a row's tally, and creates it if it is new.
+    fn open_row(&mut self, key: RowKey) -> &mut ReportTally {
+        let position = match self.last_rows[key.group] {
+            Some((last, position)) if last == key => position,
+            _ => *self.positions.entry(key).or_insert_with(|| {
+                self.rows.push((key, ReportTally::default()));
+                self.rows.len() - 1
+            }),
+        };
+
+        self.last_rows[key.group] = Some((key, position));
+        &mut self.rows[position].1
+    }
 }
 
 impl Store {
@@ -98,6 +128,7 @@ impl Store {
             }
 
             report.rows = plan.sort_rows(rows, &period);
+            omit_shares_of_people(&mut report, &filter);
             Ok(report)
         })
     }
@@ -142,6 +173,39 @@ impl Store {
     }
 }
 
+/// Removes the service level and the abandonment of teams and agents. An abandoned wait belongs
+/// to none of them, so both would flatter.
+fn omit_shares_of_people(report: &mut api::GetReportResponse, filter: &api::ReportFilter) {
+    let mut figures = Vec::new();
+    if selects_people(filter) {
+        figures.extend([&mut report.totals, &mut report.previous_totals]);
+    }
+    for row in &mut report.rows {
+        if selects_people(filter) || row.key.as_ref().is_some_and(selects_people) {
+            figures.extend([&mut row.metrics, &mut row.previous]);
+        }
+    }
+
+    for metrics in figures.into_iter().flatten() {
+        metrics.service_level = None;
+        metrics.abandonment = None;
+    }
+}
+
+fn selects_people(filter: &api::ReportFilter) -> bool {
+    filter.agent_id.is_some() || filter.team_id.is_some()
+}
+
+/// Sets a report's `kept_from_date` if it reaches back before `kept_from`, in UTC milliseconds.
+pub fn mark_expired_days(report: &mut api::GetReportResponse, kept_from: i64) {
+    let earliest = report.previous_range.as_ref().or(report.range.as_ref());
+    let period = ReportPeriod::resolve(earliest, &api::ReportFilter::default(), kept_from);
+
+    if let Some(period) = period.ok().filter(|period| period.bounds().0 < kept_from) {
+        report.kept_from_date = period.format_next_whole_day(kept_from);
+    }
+}
+
 pub(super) fn parse_dimensions(numbers: &[i32]) -> Result<Vec<ReportDimension>, StoreError> {
     let mut dimensions = Vec::new();
     for number in numbers {
@@ -174,7 +238,7 @@ impl ReportPlan {
 
         let mut indexes = HashMap::new();
         let mut groups = Vec::new();
-        let mut labels = HashMap::new();
+        let mut labels = LabelMap::default();
         scan_labels(connection, filter, &label_scope, |label| {
             let id = label.id;
             let bot = label.bot;
@@ -187,6 +251,8 @@ impl ReportPlan {
         })?;
 
         Ok(Self {
+            by_day: group_by.contains(&ReportDimension::Day),
+            by_hour: group_by.contains(&ReportDimension::Hour),
             group_by,
             groups,
             labels,
@@ -200,7 +266,7 @@ impl ReportPlan {
         connection: &Connection,
         period: &ReportPeriod,
     ) -> Result<PeriodTallies, StoreError> {
-        let mut tallies = PeriodTallies::default();
+        let mut tallies = PeriodTallies::new(self.groups.len());
         let has_rows = !self.group_by.is_empty();
         for table in &FACT_TABLES {
             scan_facts(connection, table, period, |label, slot, fact| {
@@ -240,24 +306,18 @@ impl ReportPlan {
         slot: HourSlot,
         fact: ReportFact,
     ) {
-        let Some(&(group, bot)) = self.labels.get(&label) else {
+        let Some(&(group, bot)) = self.labels.get(label) else {
             return;
         };
         tallies.totals.add(fact, bot, self.now);
 
         if to_row && tallies.rows.len() <= ROWS_MAX {
-            let by_day = self.group_by.contains(&ReportDimension::Day);
-            let by_hour = self.group_by.contains(&ReportDimension::Hour);
             let key = RowKey {
                 group,
-                day: by_day.then_some(slot.day),
-                hour: by_hour.then_some(slot.hour),
+                day: self.by_day.then_some(slot.day),
+                hour: self.by_hour.then_some(slot.hour),
             };
-            tallies
-                .rows
-                .entry(key)
-                .or_default()
-                .add(fact, bot, self.now);
+            tallies.open_row(key).add(fact, bot, self.now);
         }
     }
 

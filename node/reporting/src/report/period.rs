@@ -136,6 +136,11 @@ impl ReportPeriod {
         format_day(self.first_day + i64::from(day))
     }
 
+    /// Formats the first local day that starts at or after a time, as YYYY-MM-DD.
+    pub fn format_next_whole_day(&self, at: i64) -> String {
+        format_day(to_local(&self.zone, at - 1).div_euclid(DAY_MS) + 1)
+    }
+
     /// Formats a time as RFC 3339, to the second and with the zone's offset.
     pub fn format_time(&self, at: i64) -> String {
         let instant = to_instant(at - at.rem_euclid(1_000));

@@ -36,7 +36,7 @@ pub(super) fn execute(tx: &Transaction, sql: &str, values: impl Params) -> rusql
     tx.prepare_cached(sql)?.execute(values).map(drop)
 }
 
-/// Returns the id of a label, and creates it if it is new. `region` is the visitor's.
+/// Returns the id of a label, and creates it if it is new. An agent's region replaces `region`.
 pub(super) fn intern_label(
     tx: &Transaction,
     queue: &str,
@@ -132,7 +132,12 @@ fn record_wait(tx: &Transaction, event: &api::Event, wait: &api::ChatWait) -> ru
         return execute(tx, sql, [at, number]);
     }
 
-    let agent = wait.agent.as_ref();
+    // All waits count for the visitor's region, so that its service level has the abandoned ones.
+    let agent = wait.agent.clone().map(|agent| api::EventAgent {
+        region_id: wait.region_id.clone(),
+        ..agent
+    });
+    let agent = agent.as_ref();
     let label = intern_label(tx, &event.queue_id, &wait.language, &wait.region_id, agent)?;
     execute(
         tx,

@@ -117,6 +117,29 @@ pub(super) struct FactLabel {
     pub bot: bool,
 }
 
+/// A value for some labels. Their ids are small, and each fact needs a lookup.
+pub(super) struct LabelMap<T>(Vec<Option<T>>);
+
+impl<T> Default for LabelMap<T> {
+    fn default() -> Self {
+        Self(Vec::new())
+    }
+}
+
+impl<T> LabelMap<T> {
+    pub fn insert(&mut self, id: i64, value: T) {
+        let index = id as usize;
+        if self.0.len() <= index {
+            self.0.resize_with(index + 1, || None);
+        }
+        self.0[index] = Some(value);
+    }
+
+    pub fn get(&self, id: i64) -> Option<&T> {
+        self.0.get(id as usize)?.as_ref()
+    }
+}
+
 /// Visits the labels that a filter and a scope select.
 pub(super) fn scan_labels(
     connection: &Connection,

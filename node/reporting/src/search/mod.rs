@@ -37,6 +37,8 @@ pub(crate) const SCHEMA: &str = "
         messages, notes, comment, contact, labels,
         content = '', contentless_delete = 1, tokenize = 'ascii'
     );
+    -- Wide merges rewrite each word less often. The daily purge leaves one segment anyway.
+    INSERT INTO words (words, rank) VALUES ('automerge', 16), ('crisismerge', 64);
 ";
 
 /// A chat's key is the millisecond of its close times this number, plus a part of its own.

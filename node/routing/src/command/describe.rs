@@ -1,11 +1,12 @@
 //! Describes commands in the words of the audit log.
 
 use crate::command::version::{ConfigVersion, EditKind, UndoEntry};
-use crate::command::{Command, ConfigChange};
+use crate::command::{Command, ConfigChange, StampedCommand};
 use crate::ids::NodeId;
 use crate::limits::{AUDIT_OBJECTS_MAX, TIME_MAX};
 use crate::model::CloseTarget;
 use crate::model::block::NewBlock;
+use crate::model::quality::{ChatFeedback, Feedback};
 
 /// Describes a command for the audit log. Returns `None` for routine commands of agents, visitors
 /// and nodes; chat timelines cover those.
@@ -39,6 +40,7 @@ pub(crate) fn describe_command(
         } => format!("took part in chat '{chat}': {how:?}"),
         Command::MoveChat { chat, to, .. } => format!("moved chat '{chat}' to {to}"),
         Command::CloseChat { chat, .. } => format!("closed chat '{chat}'"),
+        Command::RecordFeedback(new) => describe_feedback(new)?,
         Command::BlockVisitor(new) => describe_block(new),
         Command::UnblockVisitor { chat } => format!("unblocked the visitor of chat '{chat}'"),
         Command::EraseChats { chats, .. } => {
@@ -92,6 +94,24 @@ pub(crate) fn describe_command(
         Command::Record { what } => what.clone(),
         _ => return None,
     })
+}
+
+/// Returns the actor that the audit log names for a command.
+pub(crate) fn find_audited_actor(stamped: &StampedCommand) -> &str {
+    let evicted = match &stamped.command {
+        Command::RecordFeedback(new) => new.evicted.as_ref(),
+        _ => None,
+    };
+    evicted.map_or(&stamped.actor, |evicted| &evicted.actor)
+}
+
+fn describe_feedback(new: &ChatFeedback) -> Option<String> {
+    let chat = &new.chat;
+    match &new.feedback {
+        Feedback::Answer { .. } => None,
+        Feedback::FollowUp(_) => Some(format!("followed up the rating of chat '{chat}'")),
+        Feedback::Review(review) => Some(format!("reviewed '{}' in chat '{chat}'", review.agent)),
+    }
 }
 
 /// Omits the contact and the reason, because erasure cannot reach the audit log.

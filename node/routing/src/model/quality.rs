@@ -324,6 +324,8 @@ pub struct FeedbackSubject {
 pub struct EvictedChat {
     /// The new record, encoded.
     pub record: Vec<u8>,
+    /// The caller, for the audit log. The command's own actor names the chat, to order rewrites.
+    pub actor: String,
     /// The parts that the event names.
     pub subject: FeedbackSubject,
 }

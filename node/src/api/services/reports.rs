@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use meridian_proto::livechat::v1::report_service_server::ReportService;
 use meridian_proto::livechat::v1::*;
+use meridian_reporting::report::mark_expired_days;
 use meridian_reporting::{QueueScope, Store, StoreError};
+use meridian_routing::model::retention::days_to_ms;
 use tonic::{Request, Response, Status};
 
 use super::principal_of;
@@ -112,7 +114,9 @@ impl ReportService for ReportHandler {
         self.check_filter(&principal_of(&request), Some(request.get_ref()))
             .await?;
 
-        let report = self.run_query(request, Store::compute_report).await?;
+        let mut report = self.run_query(request, Store::compute_report).await?;
+        let kept_from = days_to_ms(self.driver.state().meta().archive.first_event_day);
+        mark_expired_days(&mut report, kept_from);
         Ok(Response::new(report))
     }
 

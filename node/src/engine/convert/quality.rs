@@ -170,7 +170,12 @@ pub(super) fn write_feedback(new: &ChatFeedback) -> log::RecordFeedback {
     };
     let evicted = new.evicted.clone();
     let evicted = evicted.map(
-        |EvictedChat { record, subject }| record_feedback::EvictedChat {
+        |EvictedChat {
+             record,
+             subject,
+             actor,
+         }| record_feedback::EvictedChat {
+            actor,
             record,
             queue: subject.queue.into(),
             agent: subject.agent.map(String::from),
@@ -199,6 +204,7 @@ pub(super) fn read_feedback(new: log::RecordFeedback) -> CodecResult<Command> {
     };
     let evicted = new.evicted.map(|evicted| EvictedChat {
         record: evicted.record,
+        actor: evicted.actor,
         subject: FeedbackSubject {
             queue: evicted.queue.into(),
             agent: evicted.agent.map(AgentId::from),

@@ -2,6 +2,7 @@
 
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::event::Fact;
+use meridian_proto::time::ToMillis as _;
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::contact::is_anonymous;
 use meridian_routing::model::conversation::EntryList;
@@ -62,9 +63,23 @@ pub(crate) fn is_subscribed(hook: &Hook, event: &api::Event) -> bool {
 fn find_selection(event: &api::Event) -> Option<&'static str> {
     match event.fact.as_ref()? {
         Fact::HandlingStarted(handling) if handling.first_answer => Some(CHAT_ANSWERED),
+        Fact::WaitEnded(wait) if is_answered_by_supervisor(wait) => Some(CHAT_ANSWERED),
         Fact::SurveyAnswered(answer) if answer.low => Some(BAD_RATING),
         _ => None,
     }
+}
+
+/// A supervisor's answer to a waiting chat starts no handling.
+fn is_answered_by_supervisor(wait: &api::ChatWait) -> bool {
+    wait.result() == api::WaitResult::Answered && wait.agent.is_none()
+}
+
+/// Identifies an event within its cluster's UUID.
+///
+/// A cluster that is created again with the same name and members has the same UUID, and counts
+/// from 1 again. The time tells their events apart.
+fn identify_event(event: &api::Event) -> String {
+    format!("{:x}-{}", event.occurred_at.to_millis(), event.number)
 }
 
 impl HookCaller {
@@ -76,7 +91,7 @@ impl HookCaller {
         let mut data = json!(event);
         self.add_chat_data(hook, event, &mut data).await?;
 
-        let id = self.format_id(&event.number.to_string());
+        let id = self.format_id(&identify_event(event));
         if hook.format == HookFormat::Slack {
             return Ok(build_slack_payload(id, &describe_event(event, &data)));
         }
@@ -304,6 +319,37 @@ mod tests {
         hook.queues = vec!["sales".into()];
         hook.events = vec![MESSAGE_ADDED.to_owned(), CHAT_ANSWERED.to_owned()];
         assert_eq!(select(&hook), [true, false, true, false]);
+    }
+
+    #[test]
+    fn a_supervisors_answer_counts_as_chat_answered() {
+        let hook = Hook {
+            events: vec![CHAT_ANSWERED.to_owned()],
+            ..Hook::default()
+        };
+        let selects = |result: api::WaitResult, agent| {
+            let wait = api::ChatWait {
+                result: result.into(),
+                agent,
+                ..api::ChatWait::default()
+            };
+            is_subscribed(&hook, &build_event("sales", Fact::WaitEnded(wait)))
+        };
+
+        assert!(selects(api::WaitResult::Answered, None));
+        assert!(!selects(api::WaitResult::Abandoned, None));
+        let agent = api::EventAgent::default();
+        assert!(!selects(api::WaitResult::Answered, Some(agent)));
+    }
+
+    #[test]
+    fn events_of_a_recreated_cluster_have_new_ids() {
+        let [old, new] = [1_000, 2_000].map(|at| api::Event {
+            number: 7,
+            occurred_at: meridian_proto::time::to_timestamp(at),
+            ..api::Event::default()
+        });
+        assert_ne!(identify_event(&old), identify_event(&new));
     }
 
     #[test]

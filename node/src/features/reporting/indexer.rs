@@ -28,8 +28,8 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(60);
 const BATCH_EVENTS: usize = 1_000;
 /// Chats per transaction.
 const BATCH_CHATS: usize = 200;
-/// A scan stops this far from the disk's reserve, so that it never takes the room of new chats.
-const SCAN_ROOM_BYTES: u64 = 64 << 20;
+/// Writing stops this far from the disk's reserve, so that it never takes the room of new chats.
+const ROOM_BYTES: u64 = 64 << 20;
 
 #[derive(Debug, thiserror::Error)]
 enum IndexError {
@@ -43,7 +43,7 @@ enum IndexError {
     Task(#[from] JoinError),
     #[error("{0}")]
     Outdated(&'static str),
-    #[error("the disk is too full to rebuild the store; free some space")]
+    #[error("the disk is too full to update the store; free some space")]
     DiskLow,
 }
 
@@ -137,6 +137,17 @@ impl Reporting {
         Ok(spawn_blocking(move || work(&store)).await??)
     }
 
+    /// Runs `work` like [`Self::edit_store`], unless the disk is near its reserve.
+    async fn grow_store<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, IndexError> {
+        if !self.driver.has_disk_room(ROOM_BYTES) {
+            return Err(IndexError::DiskLow);
+        }
+        self.edit_store(work).await
+    }
+
     /// Opens the file. Replaces it if it is damaged or belongs to another cluster.
     async fn open_store(&self) -> Result<(), IndexError> {
         let source = self.driver.group()?.status().cluster_uuid().to_owned();
@@ -219,12 +230,7 @@ impl Reporting {
 
     /// Indexes the current form of each chat, and removes those that the history hides.
     async fn index_chats(&self, mut ids: &[ChatId]) -> Result<(), IndexError> {
-        let is_scan = self.read_cursor().scanned_through.is_none();
         while !ids.is_empty() {
-            if is_scan && !self.driver.has_disk_room(SCAN_ROOM_BYTES) {
-                return Err(IndexError::DiskLow);
-            }
-
             let batch = ids[..ids.len().min(BATCH_CHATS)].to_vec();
             let read = self.history.read_closed_conversations(batch).await?;
             let (done, rest) = ids.split_at(read.len());
@@ -232,7 +238,7 @@ impl Reporting {
 
             let hidden = done.iter().zip(&read).filter(|(_, found)| found.is_none());
             let removed: Vec<_> = hidden.map(|(id, _)| id.to_string()).collect();
-            self.edit_store(move |store| {
+            self.grow_store(move |store| {
                 let chats: Vec<_> = read.into_iter().flatten().map(build_document).collect();
                 store.index_chats(&chats, &removed)
             })
@@ -276,7 +282,7 @@ impl Reporting {
         self.index_chats(&Vec::from_iter(changed)).await?;
 
         let reached = events.last().map_or(last_event, |event| event.number);
-        self.edit_store(move |store| store.append_events(&events))
+        self.grow_store(move |store| store.append_events(&events))
             .await?;
         self.progress
             .send_modify(|progress| progress.cursor.event = reached);
@@ -303,10 +309,10 @@ impl Reporting {
             facts: days_to_ms(plan.first_event_day),
         };
 
-        self.edit_store(move |store| store.begin_purge(&cutoffs))
+        self.grow_store(move |store| store.begin_purge(&cutoffs))
             .await?;
         while !self
-            .edit_store(move |store| store.continue_purge(run))
+            .grow_store(move |store| store.continue_purge(run))
             .await?
         {
             self.catch_up().await?;

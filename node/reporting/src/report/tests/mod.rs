@@ -161,8 +161,44 @@ fn mixed_day_has_the_defined_figures() {
     assert_eq!(languages, "de=2 en=2 ja=1 pt=1");
     let teams = list_rows(&store, MONDAY, ReportDimension::Team, |m| m.answered);
     assert_eq!(teams, "=0 day=2 night=1");
-    let regions = list_rows(&store, MONDAY, ReportDimension::Region, |m| m.answered);
+    let regions = list_rows(&store, MONDAY, ReportDimension::Region, |m| m.handled);
     assert_eq!(regions, "=0 eu=2 us=1");
+}
+
+#[test]
+fn no_service_level_leaves_out_abandoned_waits() {
+    let store = script_mixed_day().build_store(LATER);
+
+    // The script's visitors have no region.
+    let regions = list_rows(&store, MONDAY, ReportDimension::Region, |m| m.service_level);
+    assert_eq!(regions, "=Some(50.0) eu=None us=None");
+    let teams = list_rows(&store, MONDAY, ReportDimension::Team, |m| m.service_level);
+    assert_eq!(teams, "=None day=None night=None");
+
+    let mut request = build_request(MONDAY, &[]);
+    request.filter.get_or_insert_default().agent_id = Some("ana".to_owned());
+    let m = store.report(&request).totals.unwrap();
+    assert_eq!(
+        (m.answered, m.service_level, m.abandonment),
+        (2, None, None)
+    );
+}
+
+#[test]
+fn a_report_names_the_first_day_that_is_kept() {
+    let store = TestStore::open(LATER);
+    let find_kept_day = |zone, compare| {
+        let mut request = build_request(["2026-11-02", "2026-11-08", zone], &[]);
+        request.compare = compare;
+        let mut report = store.report(&request);
+        super::mark_expired_days(&mut report, parse_time(MIDNIGHT));
+        report.kept_from_date
+    };
+
+    assert_eq!(find_kept_day("UTC", false), "");
+    assert_eq!(find_kept_day("UTC", true), "2026-11-02");
+    assert_eq!(find_kept_day("Asia/Tokyo", false), "2026-11-03");
+    assert_eq!(find_kept_day("America/Lima", false), "");
 }
 
 #[test]
