@@ -3,6 +3,7 @@ import { h } from "preact";
 import { acceptDrops } from "../shared/composer.js";
 import { tags } from "../shared/elements.js";
 import { parseTimestamp } from "../shared/time.js";
+import { messenger, nameChannel } from "./chats.js";
 import { now } from "./clock.js";
 import { listChatCommands, listMoreCommands } from "./commands.js";
 import { Composer } from "./composer.js";
@@ -13,7 +14,7 @@ import { Thread } from "./thread.js";
 
 /** @import { DeskChat } from "./chats.js" */
 
-const { bdi, div, h1, main, p, span } = tags;
+const { bdi, div, h1, main, p, span, strong } = tags;
 
 /** Explains why a chat has no agent for now. @param {Api.Chat} chat */
 function describePause({ phase, dueAt, snoozed }) {
@@ -30,7 +31,7 @@ function describeSituation(chat) {
   if (chat.group === "wrapUp") return t("wrapUpHint");
   if (state.purpose === "PURPOSE_CONSULT") return t("adviserHint");
   if (chat.isStranded) return t("nobodyTakesOver");
-  return describePause(state) || (!chat.isVisitorPresent && t("visitorAway"));
+  return describePause(state) || (!chat.isVisitorPresent && !chat.isRemote && t("visitorAway"));
 }
 
 /** Names the served language if it is not the visitor's first. @param {Api.Chat} chat */
@@ -47,6 +48,7 @@ function renderHead(chat) {
   const presence = chat.isVisitorPresent
     ? span({ class: "presence PRESENCE_AVAILABLE" }, t("present"))
     : span({ class: "presence" }, t("absent"));
+  const channel = (chat.channel && messenger.value?.nameMessenger(chat.channel)) || nameChannel(state);
   const more = {
     label: t("more"),
     run: () => openPicker(chat.name, { list: () => listMoreCommands(chat) }),
@@ -55,7 +57,8 @@ function renderHead(chat) {
   return div(
     { class: "chat-head row" },
     h1({ class: "clipped" }, bdi({}, chat.name)),
-    !chat.gone.value && presence,
+    !chat.gone.value && !chat.isRemote && presence,
+    channel && strong({}, channel),
     span(
       { class: "soft" },
       joinParts(state.vip && "VIP", state.queueId, since, describeLanguage(state)),
@@ -78,6 +81,7 @@ export function ChatView({ chat }) {
         describeSituation(chat),
       ),
       h(Thread, { chat }),
+      messenger.value && h(messenger.value.ReplyWindow, { chat }),
       h(Composer, { chat }),
     ),
     h(Details, { chat }),

@@ -22,6 +22,9 @@ export const chats = signal(/** @type {DeskChat[]} */ ([]));
 export const selectedId = signal("");
 export const selected = computed(() => findChat(selectedId.value));
 
+/** The module for chats by messenger, once such a chat has come. */
+export const messenger = signal(/** @type {typeof import("./channel.js") | undefined} */ (undefined));
+
 export const GROUPS = /** @type {const} */ (["yours", "wrapUp", "supervised", "gone", "pending"]);
 
 /** The chats by group. In each group, the visitor who has waited longest comes first. */
@@ -44,6 +47,10 @@ export function nameVisitor(chat, customerId = "") {
   const code = getConversationId(chat).slice(-3).toUpperCase();
   return stripDirection(name ?? email ?? customerId) || t("visitor", { code });
 }
+
+/** Names a chat's channel, unless that is the website. @param {Api.Chat} chat */
+export const nameChannel = ({ channel = "chat" }) =>
+  channel === "email" ? t("email") : channel !== "chat" && channel;
 
 /** @param {Api.Chat} chat */
 export const namePhase = ({ phase, snoozed }) =>
@@ -103,6 +110,16 @@ export class DeskChat {
 
   get name() {
     return nameVisitor({ chatId: this.id, contactDetails: this.details }, this.customerId);
+  }
+
+  /** The deliveries of a chat by messenger. */
+  get channel() {
+    return this.conversation.activity.value.channel;
+  }
+
+  /** True if the visitor writes by email or messenger, and thus has no page to leave. */
+  get isRemote() {
+    return Boolean(this.channel) || this.state.value.channel === "email";
   }
 
   get isVisitorPresent() {
@@ -238,6 +255,9 @@ export class DeskChat {
     const { last } = this.conversation.messages;
     this.conversation.apply(update);
     this.typingNotes.value = update.typingNotes ?? [];
+    if (this.channel && !messenger.value) {
+      import("./channel.js").then((module) => (messenger.value = module), () => {});
+    }
 
     // No stream tells an agent that a pending chat has returned to the line.
     if (this.group === "pending" && last && update.messages?.entries) refreshDirectory();

@@ -8,6 +8,7 @@ import { formatDuration } from "../shared/words.js";
 import {
   GROUPS,
   isMe,
+  nameChannel,
   namePhase,
   nameVisitor,
   selected,
@@ -78,9 +79,9 @@ function OfferCard({ offer }) {
       { class: "soft" },
       p(
         {},
-        joinParts(offer.chat.vip && "VIP", queueId, formatLanguage(servedLanguage ?? languages[0])),
+        joinParts(offer.chat.vip && "VIP", nameChannel(offer.chat), queueId, formatLanguage(servedLanguage ?? languages[0])),
       ),
-      backlog && p({}, t("absent")),
+      backlog && !nameChannel(offer.chat) && p({}, t("absent")),
       timeZone && h(LocalTime, { timeZone }),
     ),
     div({ class: "row" }, renderButton(accept, "primary"), renderButton(decline)),
@@ -125,7 +126,7 @@ function ChatItem({ chat }) {
     },
     strong({ class: "clipped" }, bdi({}, chat.name)),
     h(ChatTime, { chat }),
-    bdi({ class: "soft clipped" }, isMe(last?.author) ? t("youWrote", { text }) : text),
+    bdi({ class: "soft clipped" }, joinParts(nameChannel(chat.state.value), isMe(last?.author) ? t("youWrote", { text }) : text)),
     count > 0 && badge,
   );
 }

@@ -9,7 +9,7 @@ import { tags } from "../shared/elements.js";
 import { parseTimestamp } from "../shared/time.js";
 import { formatTime } from "../shared/words.js";
 import { isVisible } from "./alerts.js";
-import { isFromVisitor, isMe } from "./chats.js";
+import { isFromVisitor, isMe, messenger } from "./chats.js";
 import { now } from "./clock.js";
 import { CROSS, openForm, renderButton, renderIconButton } from "./controls.js";
 import { attempt, checkSignIn, describeError } from "./state.js";
@@ -21,7 +21,7 @@ import { formatDate, joinParts, t, translateName } from "./text.js";
 const { bdi, div, p, span } = tags;
 
 /** The deliveries that need the agent's attention. @type {Record<string, string>} */
-const DELIVERY_TONES = { ANSWER_DELIVERY_FAILED: "now", ANSWER_DELIVERY_NO_ADDRESS: "soon" };
+const DELIVERY_TONES = { ANSWER_DELIVERY_FAILED: "now", ANSWER_DELIVERY_UNDELIVERED: "now", ANSWER_DELIVERY_NO_ADDRESS: "soon" };
 
 /** Places each note after the public entry that it follows. @param {Conversation} conversation */
 function mergeLists({ messages, notes }) {
@@ -50,7 +50,9 @@ function renderBubble(chat, chatId, { entry = {}, internal = false }) {
   const reader = entry.attachment && new Conversation(chatId, () => {}, chat.feed.getReader);
   const fileUrl = reader?.locateAttachment({ number: entry.number, internal });
   const onError = (/** @type {unknown} */ error) => attempt(() => Promise.reject(error));
-  return div({ class: "bubble" }, renderContent(entry, { t, fileUrl, onError }));
+  const shown = messenger.value?.splitPlaceholder(entry);
+  const content = renderContent(shown?.entry ?? entry, { t, fileUrl, onError });
+  return div({ class: "bubble" }, shown?.notice, content);
 }
 
 /** @param {DeskChat} chat @param {Api.TranscriptLine} line */
@@ -86,14 +88,16 @@ function renderLine(chat, chatId, line) {
   const isCurrent = chatId === chat.id;
   const side = internal ? "internal" : isFromVisitor(entry) ? "visitor" : "staff";
   const { visitorReadNumber = 0 } = chat.conversation.activity.value;
-  const isRead = isCurrent && side === "staff" && number <= visitorReadNumber;
+  const isAnswer = isCurrent && side === "staff";
+  const isRead = isAnswer && !chat.channel && number <= visitorReadNumber;
+  const progress = isAnswer && chat.channel && !entry.removed && messenger.value?.renderProgress(number, chat.conversation.activity.value);
   const marks = [time, entry.byEmail && t("byEmail"), internal && t("note"), isRead && t("read")];
   return div(
     { key, class: `message ${side} ${entry.removed ? "hollow" : ""}` },
     renderBubble(chat, chatId, line),
     div(
       { class: "byline" },
-      span({}, bdi({}, name), " · ", joinParts(...marks)),
+      span({}, bdi({}, name), " · ", joinParts(...marks, ...(messenger.value?.listMarks(entry) ?? [])), progress && [" · ", progress]),
       isCurrent && renderRemoveButton(chat, line),
     ),
   );
@@ -114,7 +118,7 @@ function renderUnsent({ conversation, draft, mayWriteNotes }, unsent) {
   const resend = { label: t("tryAgain"), run: () => conversation.resend(unsent) };
   const discard = { label: t("remove"), run: () => conversation.discard(unsent) };
   const refusal = file && error && draft.explainRefusal(file.name, error.reason);
-  const cause = refusal || (error && (describeError(error) || error.message));
+  const cause = refusal || (error && (messenger.value?.explainRefusal(error) || describeError(error) || error.message));
   const failure = [
     span({ class: "now" }, t("notSent", { message: cause ?? "" })),
     mayWriteNotes && renderButton(resend, "quiet"),
@@ -209,7 +213,7 @@ export function Thread({ chat }) {
     .map((author) => t("typing", { name: nameAuthor(chat, author) }));
   // The bylines already mark a read answer, and a present visitor will read it.
   const { answerDelivery } = activity.value;
-  const delivery = !/READ$/.test(answerDelivery ?? "") && describeDelivery(answerDelivery);
+  const delivery = !chat.channel && !/READ$/.test(answerDelivery ?? "") && describeDelivery(answerDelivery);
 
   useLayoutEffect(() => {
     if (isVisible.value) chat.markRead();

@@ -158,6 +158,7 @@ export default {
   ANSWER_DELIVERY_UNREAD: "لم يُقرأ بعد",
   ANSWER_DELIVERY_MAIL_QUEUED: "لم يُقرأ بعد. سيُرسل بالبريد الإلكتروني.",
   ANSWER_DELIVERY_MAILED: "أُرسل بالبريد الإلكتروني",
+  ANSWER_DELIVERY_UNDELIVERED: "لم تصل",
   ANSWER_DELIVERY_FAILED: "تعذّر إرسال البريد. تحقق من العنوان.",
   ANSWER_DELIVERY_NO_ADDRESS: "لم يُقرأ، ولا يوجد عنوان بريد. ينتظر الرد في المحادثة.",
   ENTRY_KIND_JOINED: "انضمام {name}",

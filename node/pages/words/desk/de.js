@@ -162,6 +162,7 @@ export default {
   ANSWER_DELIVERY_UNREAD: "Noch nicht gelesen",
   ANSWER_DELIVERY_MAIL_QUEUED: "Noch nicht gelesen. Eine E-Mail folgt.",
   ANSWER_DELIVERY_MAILED: "Per E-Mail gesendet",
+  ANSWER_DELIVERY_UNDELIVERED: "Nicht zugestellt",
   ANSWER_DELIVERY_FAILED: "Die E-Mail kam nicht an. Stimmt die Adresse?",
   ANSWER_DELIVERY_NO_ADDRESS:
     "Nicht gelesen, und keine Adresse für eine E-Mail. Die Antwort wartet im Chat.",

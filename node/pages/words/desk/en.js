@@ -159,6 +159,7 @@ export default {
   ANSWER_DELIVERY_UNREAD: "Not read yet",
   ANSWER_DELIVERY_MAIL_QUEUED: "Not read yet. It will be emailed.",
   ANSWER_DELIVERY_MAILED: "Sent by email",
+  ANSWER_DELIVERY_UNDELIVERED: "Not delivered",
   ANSWER_DELIVERY_FAILED: "The email failed. Check the address.",
   ANSWER_DELIVERY_NO_ADDRESS: "Not read, and no address to email. The answer waits in the chat.",
   ENTRY_KIND_JOINED: "{name} joined",

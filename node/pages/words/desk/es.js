@@ -159,6 +159,7 @@ export default {
   ANSWER_DELIVERY_UNREAD: "Aún sin leer",
   ANSWER_DELIVERY_MAIL_QUEUED: "Aún sin leer. Se enviará por correo.",
   ANSWER_DELIVERY_MAILED: "Enviada por correo",
+  ANSWER_DELIVERY_UNDELIVERED: "No entregado",
   ANSWER_DELIVERY_FAILED: "El correo falló. Revisa la dirección.",
   ANSWER_DELIVERY_NO_ADDRESS: "Sin leer y sin dirección de correo. La respuesta espera en el chat.",
   ENTRY_KIND_JOINED: "{name} se ha unido",

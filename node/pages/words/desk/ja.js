@@ -160,6 +160,7 @@ export default {
   ANSWER_DELIVERY_UNREAD: "未読",
   ANSWER_DELIVERY_MAIL_QUEUED: "未読です。メールで送信されます。",
   ANSWER_DELIVERY_MAILED: "メールで送信済み",
+  ANSWER_DELIVERY_UNDELIVERED: "配信されませんでした",
   ANSWER_DELIVERY_FAILED: "メールを送信できませんでした。アドレスを確認してください。",
   ANSWER_DELIVERY_NO_ADDRESS: "未読で、メールの宛先がありません。回答はチャットに残ります。",
   ENTRY_KIND_JOINED: "{name} が参加しました",

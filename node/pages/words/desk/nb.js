@@ -159,6 +159,7 @@ export default {
   ANSWER_DELIVERY_UNREAD: "Ikke lest ennå",
   ANSWER_DELIVERY_MAIL_QUEUED: "Ikke lest ennå. Det sendes på e-post.",
   ANSWER_DELIVERY_MAILED: "Sendt på e-post",
+  ANSWER_DELIVERY_UNDELIVERED: "Ikke levert",
   ANSWER_DELIVERY_FAILED: "E-posten kom ikke fram. Sjekk adressen.",
   ANSWER_DELIVERY_NO_ADDRESS: "Ikke lest, og ingen e-postadresse. Svaret venter i chatten.",
   ENTRY_KIND_JOINED: "{name} ble med",

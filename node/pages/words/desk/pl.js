@@ -159,6 +159,7 @@ export default {
   ANSWER_DELIVERY_UNREAD: "Jeszcze nieprzeczytana",
   ANSWER_DELIVERY_MAIL_QUEUED: "Jeszcze nieprzeczytana. Zostanie wysłana e-mailem.",
   ANSWER_DELIVERY_MAILED: "Wysłana e-mailem",
+  ANSWER_DELIVERY_UNDELIVERED: "Nie dostarczono",
   ANSWER_DELIVERY_FAILED: "E-mail nie dotarł. Sprawdź adres.",
   ANSWER_DELIVERY_NO_ADDRESS: "Nieprzeczytana, brak adresu e-mail. Odpowiedź czeka w czacie.",
   ENTRY_KIND_JOINED: "{name} dołącza",

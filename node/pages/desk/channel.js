@@ -1,0 +1,109 @@
+// The parts of a chat by messenger: deliveries, placeholders and templates. It loads on demand.
+import { tags } from "../shared/elements.js";
+import { parseTimestamp } from "../shared/time.js";
+import { loadWords } from "../shared/words.js";
+import { now } from "./clock.js";
+import { openPicker, renderButton } from "./controls.js";
+import { formatDate, formatMoment, joinParts } from "./text.js";
+import { resumeChat } from "./work.js";
+
+/** @import { DeskChat } from "./chats.js" */
+
+const { bdi, div, em, p, span } = tags;
+
+/** @type {import("../shared/words.js").Translate<typeof import("../words/channel/en.js").default>} */
+const t = await loadWords("channel");
+
+/** @type {Record<string, string>} */
+const PROVIDERS = { CHANNEL_PROVIDER_TELEGRAM: "Telegram", CHANNEL_PROVIDER_WHATSAPP: "WhatsApp" };
+const PLACEHOLDERS = /** @type {const} */ (["sticker", "location", "contact", "file", "reaction"]);
+
+/** The desk announces the end of the reply window this long before. */
+const WINDOW_WARNING_MS = 2 * 3_600_000;
+
+/** A message that arrives later than this also shows the time at which it was written. */
+const LATE_MS = 60_000;
+
+/** Names the messenger, and the channel if its id says more. @param {Api.ChannelActivity} channel */
+export function nameMessenger({ provider = "", channelId }) {
+  const name = PROVIDERS[provider];
+  return joinParts(name, name?.toLowerCase() !== channelId && channelId);
+}
+
+/**
+ * Returns the marks of a message's byline.
+ * @param {Api.ConversationEntry} entry
+ */
+export function listMarks({ channelMarks: { sentAt, edited, template } = {}, createdAt }) {
+  const writtenMs = parseTimestamp(sentAt);
+  const isLate = writtenMs && parseTimestamp(createdAt) - writtenMs > LATE_MS;
+  return [
+    isLate && t("written", { time: formatDate(writtenMs) }),
+    edited && t("edited"),
+    template && t("template"),
+  ];
+}
+
+/**
+ * Says how far a staff message has come.
+ * @param {number} number
+ * @param {Api.ConversationActivity} activity
+ */
+export function renderProgress(number, { channel = {}, visitorReadNumber = 0 }) {
+  const { failures = [], sentNumber = 0, deliveredNumber = 0 } = channel;
+  const failure = failures.find((failed) => failed.number === number);
+  if (failure) {
+    const reason = bdi({ lang: "en" }, failure.reason);
+    return span({ class: "now" }, t("notDelivered"), ": ", reason);
+  }
+
+  if (number <= visitorReadNumber) return t("read");
+  if (number <= deliveredNumber) return t("delivered");
+  return t(number <= sentNumber ? "sent" : "waiting");
+}
+
+/**
+ * Explains content that the chat could not take. Returns that, and the entry without its marker.
+ * @param {Api.ConversationEntry} entry
+ */
+export function splitPlaceholder(entry) {
+  const kind = entry.channelMarks?.placeholder;
+  if (!kind || entry.removed) return { entry };
+
+  const known = PLACEHOLDERS.find((name) => name === kind) ?? "unsupported";
+  const text = entry.text?.replace(`[${kind}]`, "").trim();
+  return { notice: p({ class: "text" }, em({}, t(known))), entry: { ...entry, text } };
+}
+
+/** Words an error that only a messenger causes. @param {{ reason: string }} error */
+export const explainRefusal = ({ reason }) => reason === "REPLY_WINDOW_CLOSED" && t("onlyTemplates");
+
+/** @param {DeskChat} chat @param {string} text */
+async function sendTemplate(chat, text) {
+  if (chat.group === "pending") await resumeChat(chat);
+  chat.conversation.send({ text });
+}
+
+/** @param {DeskChat} chat @param {Api.ChannelTemplate[]} templates */
+function pickTemplate(chat, templates) {
+  const commands = templates.map(({ name, language, text = "" }) => ({
+    label: text,
+    detail: joinParts(name, language),
+    run: () => sendTemplate(chat, text),
+  }));
+  openPicker(t("sendTemplate"), { list: () => commands });
+}
+
+/** Warns before the reply window ends, and then offers the templates. @param {{ chat: DeskChat }} props */
+export function ReplyWindow({ chat }) {
+  const { replyWindowEndsAt, templates } = chat.conversation.activity.value.channel ?? {};
+  const endMs = parseTimestamp(replyWindowEndsAt);
+  if (!endMs || !chat.mayReply || endMs - now.value > WINDOW_WARNING_MS) return null;
+
+  const props = { class: "situation soon row", role: "status" };
+  if (now.value < endMs) return div(props, t("windowEnds", { time: formatMoment(endMs, now.value) }));
+  if (!templates) return div(props, t("windowClosed"), " ", t("noTemplates"));
+
+  const command = { label: t("sendTemplate"), run: () => pickTemplate(chat, templates) };
+  return div(props, t("windowClosed"), renderButton(command));
+}
