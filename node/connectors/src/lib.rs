@@ -3,6 +3,7 @@
 //! They know nothing of Raft or of the routing state. All calls go through an
 //! [`HttpClient`](http::HttpClient), which the simulator replaces.
 
+pub mod bot;
 pub mod http;
 pub mod openai;
 pub mod signature;

@@ -1,0 +1,187 @@
+//! Parses and checks a bot's answer.
+
+use serde_json::Value;
+
+/// A valid answer to a turn.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BotAnswer {
+    /// The message to the visitor; may be empty unless the bot waits.
+    pub say: String,
+    /// The buttons under the message.
+    pub choices: Vec<BotChoice>,
+    /// The next step.
+    pub then: NextStep,
+    /// A note for the staff.
+    pub note: String,
+    /// The skills and levels that a hand-over asks for.
+    pub skills: Vec<(String, u32)>,
+    /// The queue of a hand-over; empty = the chat's own.
+    pub queue_id: String,
+}
+
+/// A button.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BotChoice {
+    /// The id that the visitor's message will carry; may be empty.
+    pub id: String,
+    /// The label; empty for the built-in label of `person` or `solved`.
+    pub text: String,
+}
+
+/// The step after an answer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum NextStep {
+    /// The bot keeps the chat.
+    #[default]
+    Wait,
+    /// The chat goes to a person.
+    HandOver,
+    /// The chat ends.
+    Close,
+}
+
+impl NextStep {
+    /// Returns the name in the protocol.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Wait => "wait",
+            Self::HandOver => "hand_over",
+            Self::Close => "close",
+        }
+    }
+}
+
+/// The defect of an answer. It quotes nothing, because a bot may repeat the visitor's words.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AnswerError {
+    /// The body is too large, or the connection ended early.
+    #[error("it broke off, or exceeds 64 KiB")]
+    Incomplete,
+    /// The body has another format.
+    #[error("it is not a JSON object")]
+    NotAnObject,
+    /// A field is not part of the protocol.
+    #[error("it has a field other than say, choices, then, note, skills and queueId")]
+    UnknownField,
+    /// A field has a wrong value.
+    #[error("`{field}` must be {expected}")]
+    Field {
+        /// The field's name.
+        field: &'static str,
+        /// The valid values.
+        expected: &'static str,
+    },
+}
+
+pub(super) fn reject_field(field: &'static str, expected: &'static str) -> AnswerError {
+    AnswerError::Field { field, expected }
+}
+
+impl BotAnswer {
+    /// Parses the JSON of an answer. A field with `null` counts as absent.
+    ///
+    /// # Errors
+    /// [`AnswerError`]. The routing core checks the sizes.
+    pub fn parse(body: &[u8]) -> Result<Self, AnswerError> {
+        let Ok(Value::Object(fields)) = serde_json::from_slice(body) else {
+            return Err(AnswerError::NotAnObject);
+        };
+
+        let mut answer = Self::default();
+        for (name, value) in fields.iter().filter(|(_, value)| !value.is_null()) {
+            match name.as_str() {
+                "say" => answer.say = parse_text("say", value)?,
+                "choices" => answer.choices = parse_choices(value)?,
+                "then" => answer.then = parse_next_step(value)?,
+                "note" => answer.note = parse_text("note", value)?,
+                "skills" => answer.skills = parse_skills(value)?,
+                "queueId" => answer.queue_id = parse_text("queueId", value)?,
+                _ => return Err(AnswerError::UnknownField),
+            }
+        }
+
+        if answer.say.is_empty() && answer.then == NextStep::Wait {
+            return Err(reject_field("say", "a message, unless the bot leaves"));
+        }
+        Ok(answer)
+    }
+}
+
+fn parse_text(field: &'static str, value: &Value) -> Result<String, AnswerError> {
+    let text = value.as_str().ok_or(reject_field(field, "a string"))?;
+    Ok(text.trim().to_owned())
+}
+
+fn parse_next_step(value: &Value) -> Result<NextStep, AnswerError> {
+    let mut steps = [NextStep::Wait, NextStep::HandOver, NextStep::Close].into_iter();
+    let step = steps.find(|step| value.as_str() == Some(step.as_str()));
+    step.ok_or(reject_field("then", "wait, hand_over or close"))
+}
+
+fn parse_choices(value: &Value) -> Result<Vec<BotChoice>, AnswerError> {
+    let choices = value.as_array();
+    let parsed = choices.and_then(|choices| choices.iter().map(parse_choice).collect());
+    let expected = "a list of labels, or of objects with id and text";
+    parsed.ok_or(reject_field("choices", expected))
+}
+
+fn parse_choice(value: &Value) -> Option<BotChoice> {
+    let id = value["id"].as_str().unwrap_or_default();
+    let text = value.as_str().or(value["text"].as_str());
+    let text = text.unwrap_or_default().trim();
+
+    let has_label = !text.is_empty() || matches!(id, "person" | "solved");
+    has_label.then(|| BotChoice {
+        id: id.to_owned(),
+        text: text.to_owned(),
+    })
+}
+
+fn parse_skills(value: &Value) -> Result<Vec<(String, u32)>, AnswerError> {
+    let error = reject_field("skills", "an object with a level for each skill");
+
+    let mut skills = Vec::new();
+    for (skill, level) in value.as_object().ok_or(error)? {
+        let level = level.as_u64().and_then(|level| level.try_into().ok());
+        skills.push((skill.clone(), level.ok_or(error)?));
+    }
+    Ok(skills)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_every_field() {
+        let body =
+            br#"{"say": " Hi ", "choices": ["A", {"id": "b", "text": "B"}, {"id": "person"}],
+            "then": "hand_over", "note": null, "skills": {"claims": 2}, "queueId": "sales"}"#;
+        let answer = BotAnswer::parse(body).unwrap();
+
+        let choices = answer.choices.iter();
+        let choices: Vec<_> = choices.map(|c| format!("{}={}", c.id, c.text)).collect();
+        assert_eq!(choices, ["=A", "b=B", "person="]);
+        assert_eq!(answer.say, "Hi");
+        assert_eq!(answer.then, NextStep::HandOver);
+        assert_eq!(answer.skills, [("claims".to_owned(), 2)]);
+        assert_eq!(answer.queue_id, "sales");
+    }
+
+    #[test]
+    fn names_the_defect_without_quoting_the_bot() {
+        let cases = [
+            ("4711", "not a JSON object"),
+            (r#"{"4711": "Hi"}"#, "a field other than"),
+            (r#"{"say": " "}"#, "`say`"),
+            (r#"{"say": 4711}"#, "`say`"),
+            (r#"{"say": "Hi", "then": "4711"}"#, "`then`"),
+            (r#"{"say": "Hi", "choices": [{"id": "4711"}]}"#, "`choices`"),
+            (r#"{"say": "Hi", "skills": {"4711": -1}}"#, "`skills`"),
+        ];
+        for (body, wanted) in cases {
+            let error = BotAnswer::parse(body.as_bytes()).unwrap_err().to_string();
+            assert!(error.contains(wanted) && !error.contains("4711"), "{error}");
+        }
+    }
+}
