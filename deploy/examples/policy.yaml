@@ -19,6 +19,16 @@ workspace:
   hooks:
     - {id: crm, url: "https://crm.example/events", signing_secrets: [crm-key], events: [chat_closed], queues: [support], include_contact: true}
     - {id: slack, url_secret: slack-url, format: slack}
+  channels:
+    - {id: telegram, provider: telegram, queue: support, language: en, token_secret: telegram-token, api_url: "https://api.telegram.org", idle_timeout: 8m}
+    - id: whatsapp
+      provider: whatsapp
+      queue: support
+      token_secret: whatsapp-token
+      phone_number_id: "106540352242922"
+      app_secret: whatsapp-app-secret
+      verify_token_secret: whatsapp-verify-token
+      templates: [{name: follow_up, language: en_US, text: We have news about your question. Reply to continue.}]
   lookups:
     - {id: crm, title: CRM, url: "https://crm.example/lookup", signing_secrets: [crm-key], queues: [support]}
     - {id: shop, url_secret: shop-url, signing_secrets: [shop-key]}

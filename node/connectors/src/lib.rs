@@ -4,6 +4,7 @@
 //! [`HttpClient`](http::HttpClient), which the simulator replaces.
 
 pub mod bot;
+pub mod channel;
 pub mod http;
 pub mod openai;
 pub mod signature;

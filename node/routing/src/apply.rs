@@ -9,9 +9,10 @@ use crate::command::describe::{describe_command, find_audited_actor};
 use crate::command::version::ConfigVersion;
 use crate::command::{Command, StampedCommand};
 use crate::ids::name::Name;
-use crate::ids::{AgentId, ChatId, Epoch, NodeId};
+use crate::ids::{AgentId, ChatId, Epoch, Millis, NodeId};
 use crate::limits::*;
 use crate::model::audit::AuditEntry;
+use crate::model::channel::MessageDigest;
 use crate::model::conversation::{EntryRow, StaffResponse};
 use crate::model::effect::{Answer, Effect, Reject};
 use crate::model::event::Event;
@@ -45,6 +46,8 @@ pub struct Outcome {
     pub erased: Vec<(ChatId, u64)>,
     /// The encoded record of an evicted chat, to write to the history.
     pub rewritten: Option<Vec<u8>>,
+    /// The digest of a received message and the time, to write to the history.
+    pub received: Option<(MessageDigest, Millis)>,
 }
 
 impl State {
@@ -92,6 +95,8 @@ impl State {
         match &stamped.command {
             Command::Configure(changes) => self.configure(changes, actor),
             Command::StartChat(new) => self.start_chat(new),
+            Command::ReceiveMessage(received) => self.receive_message(received),
+            Command::RecordChannelReceipt(receipt) => self.record_channel_receipt(receipt),
             Command::LeaveChat { chat } => self.leave_chat(chat),
             Command::RecordFeedback(new) => self.record_feedback(new),
             Command::ChooseLanguage {
@@ -359,7 +364,7 @@ impl State {
         }
 
         // A late copy of a start would bring the erased chat back.
-        if matches!(stamped.command, Command::StartChat(_))
+        if matches!(stamped.command, Command::StartChat(_) | Command::ReceiveMessage(_))
             && self
                 .requests
                 .is_erased(&stamped.request_id, &stamped.request_digest)
@@ -475,6 +480,7 @@ impl State {
             record: work.record,
             erased: work.erased,
             rewritten: work.rewritten,
+            received: work.received,
         }
     }
 }

@@ -9,6 +9,9 @@ pub enum DeliveryError {
     /// A retry of this delivery may succeed.
     #[error("{0}")]
     Transient(String),
+    /// The destination asks for a pause of this many milliseconds before the retry.
+    #[error("the provider limits the rate of messages")]
+    Throttled(u32),
     /// No retry can succeed.
     #[error("{0}")]
     Permanent(String),

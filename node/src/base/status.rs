@@ -79,6 +79,7 @@ impl StatusReason {
             Self::Message(MessageError::OutOfOrder) => "OUT_OF_ORDER",
             Self::Message(MessageError::NotParticipant) => "NOT_PARTICIPANT",
             Self::Message(MessageError::ChatClosed) => "CHAT_CLOSED",
+            Self::Message(MessageError::ReplyWindowClosed) => "REPLY_WINDOW_CLOSED",
             Self::VisitorBlocked => "VISITOR_BLOCKED",
             Self::Lagging => "MEMBER_LAGGING",
             Self::NotRetained => "NOT_RETAINED",

@@ -50,6 +50,12 @@ pub fn mask_command<S: Deref<Target = State>>(
             texts.extend(new.profile.attributes.values_mut());
             (TextOwner::Queue(&new.queue), texts)
         }
+        Command::ReceiveMessage(received) => {
+            let received = &mut **received;
+            let texts = received.content.iter_mut().flat_map(list_message_texts);
+            let texts = texts.chain([&mut received.new.details.name]);
+            (TextOwner::Queue(&received.new.queue), texts.collect())
+        }
         Command::UpdateContact { chat, change, .. } => {
             let change = &mut **change;
             let texts = change.name.iter_mut().chain(&mut change.phone);

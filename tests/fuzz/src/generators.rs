@@ -277,6 +277,7 @@ pub fn gen_workspace(source: &mut FuzzInput<'_>) -> Workspace {
         event_retention_days: 0,
         break_after_ms: gen_number(source, &TIMES),
         min_break_ms: gen_number(source, &TIMES),
+        channels: Vec::new(),
         hooks: Vec::new(),
         lookups: Vec::new(),
         bots: Vec::new(),

@@ -60,6 +60,9 @@ impl Chat {
         if let PageState::Disconnected(until) = &mut self.page {
             *until = shift_time(*until, by);
         }
+        if let Some(link) = &mut self.conversation.channel {
+            link.visitor_wrote_at = shift_time(link.visitor_wrote_at, by);
+        }
         let times = [
             &mut self.arrived,
             &mut self.waiting_since,

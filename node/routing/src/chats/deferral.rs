@@ -11,6 +11,7 @@ use meridian_mutants::{self as mutants, Mutant};
 
 use crate::ids::*;
 use crate::limits::*;
+use crate::model::channel::ChannelNotice;
 use crate::model::effect::{Answer, Reject};
 use crate::model::event::WaitCause;
 use crate::model::timeline::{EventKind, TimelineEvent};
@@ -228,6 +229,12 @@ impl State {
             }
         });
         self.meta.totals.deferrals += u64::from(!already_deferred);
+
+        match why {
+            DeferralReason::Closed => self.notify_channel(id, ChannelNotice::OutOfHours),
+            DeferralReason::MaxWait => self.notify_channel(id, ChannelNotice::Busy),
+            DeferralReason::CallBack => {}
+        }
     }
 
     /// Returns the next opening of the chat's queue. For an open queue, returns the next shift

@@ -25,6 +25,7 @@ use crate::chats::preference::Preferences;
 use crate::command::NewChat;
 use crate::ids::*;
 use crate::limits::*;
+use crate::model::channel::ReceivedMessage;
 use crate::model::conversation::Conversation;
 use crate::model::effect::{Answer, Reject, UnmetPreference};
 use crate::model::event::WaitCause;
@@ -161,6 +162,15 @@ impl State {
     }
 
     pub(crate) fn start_chat(&mut self, new: &NewChat) -> Result<Answer, Reject> {
+        self.open_chat(new, None)
+    }
+
+    /// Starts a chat, with the message that it was `received` by if it comes from a messenger.
+    pub(crate) fn open_chat(
+        &mut self,
+        new: &NewChat,
+        received: Option<&ReceivedMessage>,
+    ) -> Result<Answer, Reject> {
         if self.chats.contains_key(&new.chat) {
             return Err(Reject::Conflict(format!(
                 "chat '{}' exists already; choose another id",
@@ -179,6 +189,9 @@ impl State {
             if new.by_email {
                 self.check_backlog_full(queue)?;
                 chat.backlog_due = self.backlog_due(&chat);
+            } else if received.is_some() {
+                // A messenger cannot show that the line is full, and its visitor does not watch it.
+                self.check_backlog_full(queue)?;
             } else {
                 self.check_full(queue)?;
             }
@@ -201,6 +214,9 @@ impl State {
         self.index_visitor(&new.chat);
         self.emit_start(new);
         self.append_visitor_text(&new.chat, &new.topic);
+        if let Some(received) = received {
+            self.link_channel(received);
+        }
         self.enqueue_or_defer(&new.chat, place);
         self.start_wait(&new.chat, WaitCause::Arrival);
 

@@ -9,6 +9,7 @@ use crate::ids::*;
 use crate::model::access::{ApiKey, Digest, Secret};
 use crate::model::account::AccountChange;
 use crate::model::block::NewBlock;
+use crate::model::channel::{ChannelReceipt, ReceivedMessage};
 use crate::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
 use crate::model::conversation::{EntryRow, MessageBatch, Participant, ReadMark, VisitContext};
 use crate::model::hooks::HookRound;
@@ -48,6 +49,10 @@ pub enum Command {
     Configure(Vec<ConfigChange>),
     /// A visitor starts a chat.
     StartChat(NewChat),
+    /// Appends a message from a messenger to its sender's open chat, or starts a chat with it.
+    ReceiveMessage(Box<ReceivedMessage>),
+    /// Records a messenger's report about a sent message.
+    RecordChannelReceipt(ChannelReceipt),
     /// The visitor leaves: abandons a waiting chat, ends an active one.
     LeaveChat {
         /// The chat.
@@ -494,6 +499,8 @@ impl Command {
         match self {
             Self::Configure(_) => "configure",
             Self::StartChat(_) => "start_chat",
+            Self::ReceiveMessage(_) => "receive_message",
+            Self::RecordChannelReceipt(_) => "record_channel_receipt",
             Self::LeaveChat { .. } => "leave_chat",
             Self::RecordFeedback(_) => "record_feedback",
             Self::ChooseLanguage { .. } => "choose_language",

@@ -30,6 +30,8 @@ impl Command {
         let node_id = |node: NodeId| check_range("node_id", node, 1, u64::MAX);
         match self {
             Self::StartChat(new) => new.validate(),
+            Self::ReceiveMessage(received) => received.validate(),
+            Self::RecordChannelReceipt(receipt) => receipt.validate(),
             Self::LeaveChat { chat } | Self::RequestCallBack { chat, .. } => chat_id(chat),
             Self::ArchiveChats { .. } => Ok(()),
             Self::UpdateContact { chat, change, .. } => chat_id(chat).and(change.validate()),
@@ -310,7 +312,7 @@ impl Command {
 }
 
 impl NewChat {
-    fn validate(&self) -> Result<(), Reject> {
+    pub(crate) fn validate(&self) -> Result<(), Reject> {
         check_length("chat_id", self.chat.as_str(), 1, ID_BYTES_MAX)?;
         check_length("queue_id", self.queue.as_str(), 1, ID_BYTES_MAX)?;
         let count = self.languages.len() as u64;

@@ -35,7 +35,8 @@ impl MessageBatch {
 }
 
 impl MessageContent {
-    fn validate(&self) -> Result<(), Reject> {
+    pub(crate) fn validate(&self) -> Result<(), Reject> {
+        self.channel_marks.iter().try_for_each(|m| m.validate())?;
         let needs_text = self.attachment.is_none() && self.quoted_text.is_empty();
         check_length("text", &self.text, needs_text.into(), MESSAGE_BYTES_MAX)?;
         let room = MESSAGE_BYTES_MAX - self.text.len();

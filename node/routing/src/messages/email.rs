@@ -14,9 +14,12 @@ use crate::state::{Chat, State};
 const DELAYS_MAX: Millis = 5;
 
 impl Chat {
-    /// Returns the address for unread answers; empty = none.
+    /// Returns the address for unread answers; empty = none. A messenger needs no email.
     pub(crate) fn email_address(&self) -> &str {
-        &self.details.email
+        match self.conversation.channel {
+            Some(_) => "",
+            None => &self.details.email,
+        }
     }
 }
 
@@ -32,6 +35,16 @@ impl State {
         let number = conversation.last_staff_number;
         if number == 0 {
             return None;
+        }
+
+        if let Some(link) = &conversation.channel {
+            return Some(if link.failures.contains_key(&number) {
+                AnswerDelivery::Undelivered
+            } else if conversation.visitor_read >= number {
+                AnswerDelivery::Read
+            } else {
+                AnswerDelivery::Unread
+            });
         }
 
         let present = !chat.is_closed() && chat.visitor_present();
@@ -57,7 +70,9 @@ impl State {
     /// in the outbox, so that it learns the result.
     pub(crate) fn eviction_time(&self, chat: &Chat) -> Option<Millis> {
         let settled = chat.closed.max(chat.conversation.mailed.finished_at);
-        (self.last_queued_answer(&chat.id) == 0).then_some(settled + CLOSED_KEPT_MS)
+        let link = chat.conversation.channel.as_deref();
+        let is_sending = link.is_some_and(|link| !link.waiting.is_empty());
+        (!is_sending && self.last_queued_answer(&chat.id) == 0).then_some(settled + CLOSED_KEPT_MS)
     }
 
     /// Records whether a node has an SMTP server. The first such node turns email on.
@@ -265,7 +280,7 @@ impl State {
     }
 
     /// Changes a chat's record of mailed answers, and moves the eviction of a closed chat.
-    fn edit_mailed_answers(&mut self, id: &ChatId, change: impl FnOnce(&mut MailedAnswers)) {
+    pub(super) fn edit_mailed_answers(&mut self, id: &ChatId, change: impl FnOnce(&mut MailedAnswers)) {
         self.edit_conversation(id, |c| change(&mut c.mailed));
 
         if self.store_if_closed(id) {
@@ -275,7 +290,7 @@ impl State {
     }
 
     /// Writes a closed chat to the history again. Returns false for any other chat.
-    fn store_if_closed(&mut self, id: &ChatId) -> bool {
+    pub(super) fn store_if_closed(&mut self, id: &ChatId) -> bool {
         let Some(chat) = self.chats.get(id).filter(|chat| chat.is_closed()) else {
             return false;
         };

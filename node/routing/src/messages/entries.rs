@@ -5,6 +5,7 @@ use std::sync::Arc;
 use meridian_mutants::{self as mutants, Mutant};
 
 use crate::ids::*;
+use crate::model::channel::ChannelNotice;
 use crate::model::conversation::*;
 use crate::model::{Phase, Purpose};
 use crate::state::index::{Deadline, move_deadline};
@@ -95,6 +96,9 @@ impl State {
             // A pending chat gets an entry of its own.
             (Phase::Pending { .. }, _) | (_, None) => {}
             (_, Some(agent)) => {
+                if self.is_bot(&agent) {
+                    self.notify_channel(id, ChannelNotice::HandOver);
+                }
                 self.announce(id, EntryKind::HandedOver, Some(Person::Agent(agent)));
             }
         }

@@ -43,6 +43,11 @@ impl State {
             return (0, ABSENT_GRACE_MS);
         }
 
+        // A messenger's visitor has no page to show a warning. They become absent by themselves.
+        if self.chats[id].conversation.channel.is_some() {
+            return (0, 0);
+        }
+
         let queue = self.queues.get(&self.chats[id].queue);
         queue.map_or((0, 0), |q| (q.idle_warning_ms, q.idle_close_ms))
     }

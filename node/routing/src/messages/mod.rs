@@ -1,5 +1,6 @@
 //! Sends, removes and marks messages, in the order of the log.
 
+mod channels;
 mod email;
 mod entries;
 mod hooks;
@@ -12,6 +13,7 @@ use meridian_mutants::{self as mutants, Mutant};
 
 use crate::ids::*;
 use crate::limits::*;
+use crate::model::channel::ChannelItem;
 use crate::model::conversation::*;
 use crate::model::effect::{Answer, MessageError, Reject};
 use crate::model::timeline::EventKind;
@@ -45,6 +47,8 @@ impl State {
             return Err(Reject::Message(MessageError::OutOfOrder, problem));
         }
         chat.conversation.check_size(person, batch.list)?;
+        let marked = self.mark_templates(chat, batch)?;
+        let batch = marked.as_ref().unwrap_or(batch);
 
         // A reply by email starts its chat without a first message. Offers show this one.
         if batch.by_email && chat.conversation.public_count == 0 {
@@ -122,6 +126,7 @@ impl State {
                 self.work.response = self.work.response.or(response);
                 self.restart_idle_time(id);
                 self.mail_unread_answers(id);
+                self.send_to_channel(id, ChannelItem::Message(number));
             }
         }
 

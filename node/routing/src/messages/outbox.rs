@@ -100,11 +100,12 @@ impl State {
         }
 
         if report.result != AttemptResult::Retry {
-            return self.finish_delivery(&report.id, report.result);
+            return self.finish_delivery(&report.id, report.result, &report.reason);
         }
         let policy = delivery.destination.kind().policy();
+        let backoff = policy.backoff_ms(delivery.attempts);
         let postponed = Delivery {
-            ready_at: self.meta.now + policy.backoff_ms(delivery.attempts),
+            ready_at: self.meta.now + backoff.max(report.retry_after_ms.into()),
             claim: 0,
             ..delivery.clone()
         };
@@ -112,11 +113,14 @@ impl State {
     }
 
     /// Deletes a delivery, and tells its chat the result.
-    fn finish_delivery(&mut self, id: &DeliveryId, result: AttemptResult) {
+    fn finish_delivery(&mut self, id: &DeliveryId, result: AttemptResult, reason: &str) {
         let Some(delivery) = self.remove_delivery(id) else {
             return;
         };
 
+        if delivery.destination.kind() == DestinationKind::Channel {
+            self.finish_channel_item(&id.chat, result, reason);
+        }
         if delivery.carries_answers() {
             if result == AttemptResult::Failed {
                 self.carry_failed_answers(&id.chat, &delivery);
@@ -135,7 +139,7 @@ impl State {
         let ids: Vec<_> = selected.map(|(id, _)| id.clone()).collect();
 
         for id in ids {
-            self.finish_delivery(&id, AttemptResult::Skipped);
+            self.finish_delivery(&id, AttemptResult::Skipped, "");
         }
     }
 }

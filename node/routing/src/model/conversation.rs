@@ -5,6 +5,7 @@
 
 use crate::ids::*;
 use crate::model::access::Digest;
+use crate::model::channel::{ChannelLink, ChannelMarks};
 use crate::model::outbox::MailedAnswers;
 
 /// One of the two lists of a chat. Each is numbered from 1 without gaps.
@@ -149,6 +150,8 @@ pub struct MessageContent {
     pub attachment: Option<Attachment>,
     /// The earlier email that a reply quotes. It counts towards the limit of the text.
     pub quoted_text: String,
+    /// A messenger's information about the message.
+    pub channel_marks: Option<Box<ChannelMarks>>,
 }
 
 impl MessageContent {
@@ -288,6 +291,8 @@ pub struct Conversation {
     pub transcript_emails: u32,
     /// The finished emails with unread answers.
     pub mailed: MailedAnswers,
+    /// The connection to the visitor's messenger; `None` in other chats.
+    pub channel: Option<Box<ChannelLink>>,
     /// The latest attempt to verify the visitor's address.
     pub verification: Option<Box<EmailVerification>>,
     /// Rolling checksum of all entries. It makes the state hash cover the stored text.

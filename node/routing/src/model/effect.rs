@@ -155,4 +155,6 @@ pub enum MessageError {
     NotParticipant,
     /// The chat is closed.
     ChatClosed,
+    /// The visitor's messenger accepts only templates now.
+    ReplyWindowClosed,
 }

@@ -6,6 +6,7 @@ pub mod access;
 pub mod account;
 pub mod audit;
 pub mod block;
+pub mod channel;
 pub mod contact;
 pub mod conversation;
 pub mod effect;

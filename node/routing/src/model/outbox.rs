@@ -8,6 +8,7 @@ use std::ops::RangeInclusive;
 
 use crate::ids::{ChatId, Millis, NodeId};
 use crate::limits::DAY_MS;
+use crate::model::channel::ChannelItem;
 
 /// Maximum number of deliveries that one command claims or finishes.
 pub const DELIVERY_BATCH_MAX: usize = 1_000;
@@ -32,6 +33,8 @@ pub struct DeliveryId {
 pub enum Destination {
     /// A mailbox.
     Email(Email),
+    /// The messenger of the chat's visitor. A chat has at most one such delivery.
+    Channel(ChannelItem),
 }
 
 impl Destination {
@@ -39,6 +42,7 @@ impl Destination {
     pub fn kind(&self) -> DestinationKind {
         match self {
             Self::Email(_) => DestinationKind::Email,
+            Self::Channel(_) => DestinationKind::Channel,
         }
     }
 }
@@ -48,6 +52,8 @@ impl Destination {
 pub enum DestinationKind {
     /// See [`Destination::Email`].
     Email,
+    /// See [`Destination::Channel`].
+    Channel,
     /// A receiver of events; see [`crate::model::hooks`]. The limits apply to each hook.
     Hook,
 }
@@ -62,6 +68,13 @@ impl DestinationKind {
                 timeout_ms: 30_000,
                 backoff_ms_max: 900_000,
                 retry_for_ms: 3 * DAY_MS as Millis,
+            },
+            Self::Channel => DeliveryPolicy {
+                queued_max: 50_000,
+                concurrency: 32,
+                timeout_ms: 20_000,
+                backoff_ms_max: 60_000,
+                retry_for_ms: 3_600_000,
             },
             Self::Hook => DeliveryPolicy {
                 queued_max: 1_000,
@@ -179,6 +192,7 @@ impl Delivery {
     pub fn email(&self) -> Option<&Email> {
         match &self.destination {
             Destination::Email(email) => Some(email),
+            Destination::Channel(_) => None,
         }
     }
 
@@ -215,6 +229,10 @@ pub struct AttemptReport {
     pub claim: u64,
     /// The result.
     pub result: AttemptResult,
+    /// The delay that the destination asked for before a retry; 0 = none.
+    pub retry_after_ms: u32,
+    /// The reason for a failure, which the staff sees for a messenger.
+    pub reason: String,
 }
 
 /// The cluster-wide switches of the outbox.
@@ -252,6 +270,8 @@ pub enum AnswerDelivery {
     Failed,
     /// The visitor is absent and left no address, or the cluster sends no email.
     NoAddress,
+    /// The visitor's messenger did not deliver it.
+    Undelivered,
 }
 
 /// All deliveries, by id and in the order of their next attempts.

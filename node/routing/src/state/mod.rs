@@ -13,6 +13,7 @@ use crate::model::access::Keyring;
 use crate::model::account::Account;
 use crate::model::audit::AuditEntry;
 use crate::model::block::VisitorBlock;
+use crate::model::channel::MessageDigest;
 use crate::model::conversation::{EntryRow, StaffResponse};
 use crate::model::effect::Effect;
 use crate::model::event::Event;
@@ -72,6 +73,7 @@ pub(crate) struct PendingWork {
     pub(crate) record: Option<AuditEntry>,
     pub(crate) erased: Vec<(ChatId, u64)>,
     pub(crate) rewritten: Option<Vec<u8>>,
+    pub(crate) received: Option<(MessageDigest, Millis)>,
     /// Agents whose load or state changed, some more than once.
     pub(crate) touched: Vec<AgentId>,
     /// Chat groups and steps that need matching.

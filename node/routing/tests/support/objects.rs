@@ -224,6 +224,7 @@ pub fn parse_workspace(args: &Args<'_>) -> Command {
         scorecard: super::quality::parse_scorecard(args),
         review_sample_size: 3,
         event_retention_days: 0,
+        channels: Vec::new(),
         hooks: Vec::new(),
         lookups: Vec::new(),
         bots: Vec::new(),

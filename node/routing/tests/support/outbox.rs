@@ -27,6 +27,8 @@ impl Play {
                     id: id.clone(),
                     claim: args.number("claim", delivery.claim),
                     result: parse_result(args.word(1)),
+                    retry_after_ms: args.ms("retry_after", 0),
+                    reason: args.named.get("reason").copied().unwrap_or_default().into(),
                 });
                 Command::ReportAttempts(reports.collect())
             }

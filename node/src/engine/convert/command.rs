@@ -16,7 +16,7 @@ use super::config::{ConfigValue as _, read_stored};
 use super::invitation::{read_counts, write_counts};
 pub use super::reply::{decode_reply, encode_reply};
 use super::{
-    CodecError, access, account, block, chat, contact, conversation, model, nodes, outbox, quality,
+    CodecError, access, account, block, channel, chat, contact, conversation, model, nodes, outbox, quality,
 };
 
 /// Newest command format this program writes and reads.
@@ -163,19 +163,9 @@ fn decode_envelope(bytes: &[u8]) -> Result<log::StampedCommand, CodecError> {
     }
 }
 
-fn write_command(command: &Command) -> Wire {
-    let of_agent = |agent: &AgentId, epoch: &Epoch, chat: Option<&ChatId>| log::SessionRef {
-        agent: agent.to_string(),
-        epoch: *epoch,
-        chat: chat.map(|c| c.to_string()).unwrap_or_default(),
-    };
-    match command {
-        Command::Configure(changes) => Wire::Configure(log::Configure {
-            changes: changes.iter().map(write_change).collect(),
-        }),
-        Command::StartChat(new) => {
+fn write_new_chat(new: &NewChat) -> log::NewChat {
             let (languages, language_weights) = model::write_wanted_languages(&new.languages);
-            Wire::StartChat(log::NewChat {
+log::NewChat {
                 chat: new.chat.to_string(),
                 queue: new.queue.to_string(),
                 languages,
@@ -203,7 +193,28 @@ fn write_command(command: &Command) -> Wire {
                     .iter()
                     .map(model::write_resolved_language)
                     .collect(),
-            })
+            }
+}
+
+fn write_command(command: &Command) -> Wire {
+    let of_agent = |agent: &AgentId, epoch: &Epoch, chat: Option<&ChatId>| log::SessionRef {
+        agent: agent.to_string(),
+        epoch: *epoch,
+        chat: chat.map(|c| c.to_string()).unwrap_or_default(),
+    };
+    match command {
+        Command::Configure(changes) => Wire::Configure(log::Configure {
+            changes: changes.iter().map(write_change).collect(),
+        }),
+        Command::StartChat(new) => Wire::StartChat(write_new_chat(new)),
+        Command::ReceiveMessage(received) => Wire::ReceiveMessage(log::ReceiveMessage {
+            new: Some(write_new_chat(&received.new)),
+            recipient: received.recipient.clone(),
+            digest: received.digest.to_vec(),
+            content: received.content.as_ref().map(conversation::write_content),
+        }),
+        Command::RecordChannelReceipt(receipt) => {
+            Wire::RecordChannelReceipt(channel::write_receipt(receipt))
         }
         Command::LeaveChat { chat } => Wire::LeaveChat(log::ChatRef {
             chat: chat.to_string(),

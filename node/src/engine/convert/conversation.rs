@@ -9,6 +9,7 @@ use prost::Message as _;
 
 use super::CodecError;
 use super::access::read_exact_digest;
+use super::channel::{read_channel_marks, read_link, write_channel_marks, write_link};
 use super::model::{CodecResult, require_field};
 
 /// Returns the history key of an entry. Each list is a key range of its own, in number order.
@@ -83,18 +84,20 @@ fn read_entry(e: log::ConversationEntry) -> CodecResult<ConversationEntry> {
     })
 }
 
-fn write_content(content: &MessageContent) -> log::MessageContent {
+pub(super) fn write_content(content: &MessageContent) -> log::MessageContent {
     log::MessageContent {
         text: content.text.clone(),
         quoted_text: content.quoted_text.clone(),
+        channel_marks: content.channel_marks.as_deref().map(write_channel_marks),
         attachment: content.attachment.as_ref().map(write_attachment),
     }
 }
 
-fn read_content(content: log::MessageContent) -> CodecResult<MessageContent> {
+pub(super) fn read_content(content: log::MessageContent) -> CodecResult<MessageContent> {
     Ok(MessageContent {
         text: content.text,
         quoted_text: content.quoted_text,
+        channel_marks: content.channel_marks.map(read_channel_marks),
         attachment: content.attachment.map(read_attachment).transpose()?,
     })
 }
@@ -266,6 +269,7 @@ pub(super) fn write_conversation(c: &Conversation) -> log::Conversation {
         transcript_emails: c.transcript_emails,
         verification: c.verification.as_deref().map(write_verification),
         checksum: c.checksum,
+        channel: c.channel.as_deref().map(write_link),
         mailed_number: c.mailed.last_number,
         mail_sent: c.mailed.sent,
         mail_finished_at: c.mailed.finished_at,
@@ -301,6 +305,7 @@ pub(super) fn read_conversation(c: log::Conversation) -> Conversation {
         transcript_emails: c.transcript_emails,
         verification: c.verification.map(read_verification),
         checksum: c.checksum,
+        channel: c.channel.map(read_link),
         mailed: MailedAnswers {
             last_number: c.mailed_number,
             sent: c.mail_sent,

@@ -6,6 +6,7 @@ use meridian_routing::model::Agent;
 use meridian_routing::model::conversation::{Attachment, Author, ConversationEntry, Person};
 use meridian_routing::state::State;
 
+use super::channel::marks_to_api;
 use crate::engine::images::format_image_url;
 
 /// Converts an entry. A visitor gets no ids of the staff or of their senders.
@@ -27,6 +28,7 @@ pub fn entry_to_api(entry: ConversationEntry, reader: &Person) -> api::Conversat
         author: entry.author.map(|author| author_to_api(author, reader)),
         text: content.text,
         quoted_text: content.quoted_text,
+        channel_marks: content.channel_marks.map(|marks| marks_to_api(*marks)),
         by_email: entry.by_email,
         attachment: content.attachment.map(attachment_to_api),
         removed,

@@ -11,7 +11,7 @@ use prost::Message as _;
 use super::access::read_exact_digest;
 use super::command::{read_change, write_change};
 use super::model::require_field;
-use super::{CodecError, archive, chat, conversation, event};
+use super::{CodecError, archive, channel, chat, conversation, event};
 
 /// Encodes all history entries that a command produces.
 pub fn encode_outcome(outcome: &Outcome) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
@@ -28,6 +28,7 @@ pub fn encode_outcome(outcome: &Outcome) -> impl Iterator<Item = (Vec<u8>, Vec<u
         record,
         erased,
         rewritten,
+        received,
     } = outcome;
     // A row that does not decode would stop every archive run.
     let rewritten = rewritten.iter().filter_map(|bytes| decode_chat(bytes).ok());
@@ -44,6 +45,7 @@ pub fn encode_outcome(outcome: &Outcome) -> impl Iterator<Item = (Vec<u8>, Vec<u
     let events = events.iter().map(event::encode_event);
     entries
         .chain(events)
+        .chain(received.iter().map(channel::encode_digest))
         .chain(chats)
         .chain(version)
         .chain(record)

@@ -6,6 +6,7 @@ use meridian_routing::model::outbox::*;
 use meridian_routing::state::{Chat, Entity, State};
 
 use super::CodecError;
+use super::channel::{read_item, write_item};
 use super::model::require_field;
 
 /// Returns the fate of the staff's last answer.
@@ -18,6 +19,7 @@ pub fn answer_delivery_to_api(state: &State, chat: &Chat) -> api::AnswerDelivery
         Some(AnswerDelivery::Mailed) => api::AnswerDelivery::Mailed,
         Some(AnswerDelivery::Failed) => api::AnswerDelivery::Failed,
         Some(AnswerDelivery::NoAddress) => api::AnswerDelivery::NoAddress,
+        Some(AnswerDelivery::Undelivered) => api::AnswerDelivery::Undelivered,
     }
 }
 
@@ -37,6 +39,7 @@ pub(super) fn read_delivery_id(id: log::DeliveryId) -> DeliveryId {
 
 pub(super) fn write_delivery(id: &DeliveryId, delivery: &Delivery) -> log::Delivery {
     let destination = match &delivery.destination {
+        Destination::Channel(item) => log::delivery::Destination::Channel(write_item(*item)),
         Destination::Email(email) => log::delivery::Destination::Email(log::delivery::Email {
             kind: email.kind as u32,
             address: email.address.clone(),
@@ -58,6 +61,7 @@ pub(super) fn write_delivery(id: &DeliveryId, delivery: &Delivery) -> log::Deliv
 pub(super) fn read_delivery(stored: log::Delivery) -> Result<Entity, CodecError> {
     let id = read_delivery_id(require_field(stored.id, "delivery.id")?);
     let destination = match require_field(stored.destination, "delivery.destination")? {
+        log::delivery::Destination::Channel(item) => Destination::Channel(read_item(item)),
         log::delivery::Destination::Email(email) => {
             let kind = EmailKind::ALL.get(email.kind as usize).copied();
             Destination::Email(Email {
@@ -85,6 +89,8 @@ pub(super) fn write_report(report: &AttemptReport) -> log::report_attempts::Repo
         id: Some(write_delivery_id(&report.id)),
         claim: report.claim,
         result: report.result as u32,
+        retry_after_ms: report.retry_after_ms,
+        reason: report.reason.clone(),
     }
 }
 
@@ -96,6 +102,8 @@ pub(super) fn read_report(
         id: read_delivery_id(require_field(report.id, "report.id")?),
         claim: report.claim,
         result: require_field(result, "report.result")?,
+        retry_after_ms: report.retry_after_ms,
+        reason: report.reason,
     })
 }
 

@@ -127,7 +127,7 @@ impl Driver {
             return Ok(self.writes.acquire_unqueued());
         };
         let priority = match command {
-            Command::SendMessages(_) => WritePriority::Message,
+            Command::SendMessages(_) | Command::ReceiveMessage(_) => WritePriority::Message,
             _ if origin.visitor => WritePriority::Visitor,
             _ => WritePriority::Staff,
         };

@@ -14,6 +14,7 @@ use futures::stream::FuturesUnordered;
 use meridian_raft::RaftRole;
 use meridian_routing::command::Command;
 use meridian_routing::ids::Millis;
+use meridian_routing::model::channel::REASON_BYTES_MAX;
 use meridian_routing::model::outbox::{
     AttemptReport, AttemptResult, Delivery, DeliveryId, DeliveryPolicy, DestinationKind,
 };
@@ -168,10 +169,20 @@ async fn attempt_delivery<S: DeliverySender>(
         tracing::warn!(chat = %id.chat, ?kind, result = label, %error, "a delivery failed");
     }
 
+    let mut reason = match &sent {
+        Err(error) if S::KIND == DestinationKind::Channel => error.to_string(),
+        _ => String::new(),
+    };
+    reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
     let report = AttemptReport {
         id,
         claim: delivery.claim,
         result,
+        retry_after_ms: match sent {
+            Err(DeliveryError::Throttled(ms)) => ms,
+            _ => 0,
+        },
+        reason,
     };
     report_attempt(driver, report).await;
     !matches!(sent, Err(DeliveryError::Unavailable(_)))

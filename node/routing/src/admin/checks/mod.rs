@@ -2,6 +2,7 @@
 
 mod agent;
 mod email;
+mod channels;
 mod hooks;
 mod queue;
 mod responders;
@@ -225,6 +226,7 @@ impl<'a> PendingConfig<'a> {
         match change {
             ConfigChange::PutWorkspace(workspace) => {
                 workspace.check_fields("workspace", self)?;
+                channels::check_channels(workspace)?;
                 email::check_support_addresses(workspace)?;
                 responders::check_responders(workspace)?;
                 hooks::check_hooks(workspace)
@@ -347,6 +349,12 @@ impl<'a> PendingConfig<'a> {
             }
         }
         self.check_responder_agents()?;
+        for channel in &self.workspace.channels {
+            if queues.contains(&channel.queue) {
+                let user = format!("channel '{}'", channel.id);
+                return Err(gone("queue", &channel.queue, user));
+            }
+        }
         for widget in &self.workspace.widgets {
             if let Some(queue) = widget.queues.iter().find(|queue| queues.contains(queue)) {
                 return Err(gone("queue", queue, format!("widget '{}'", widget.id)));

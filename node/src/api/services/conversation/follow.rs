@@ -16,6 +16,7 @@ use super::list::{PAGE_SIZE, PAGE_SIZE_MAX, PageStart, read_page};
 use crate::admission::access::chats::{ChatCaller, foreign_chat};
 use crate::api::services::chat_stream::POSITION_POLL_INTERVAL;
 use crate::base::status::not_found;
+use crate::engine::convert::channel::channel_activity_to_api;
 use crate::engine::convert::entry_view::pictured_author_to_api;
 use crate::engine::convert::outbox::answer_delivery_to_api;
 use crate::engine::convert::view;
@@ -192,6 +193,7 @@ impl ChatFollower {
                 agent_read_number: conversation.agent_read,
                 typing,
                 answer_delivery: answer_delivery.unwrap_or_default().into(),
+                channel: channel_activity_to_api(state, chat).filter(|_| !is_visitor),
             },
             typing_notes,
             chat: is_visitor.then(|| view::visitor_chat_to_api(state, chat)),

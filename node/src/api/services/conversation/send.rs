@@ -150,6 +150,7 @@ fn build_content(
     Ok(MessageContent {
         text: message.text,
         quoted_text: String::new(),
+        channel_marks: None,
         attachment,
     })
 }

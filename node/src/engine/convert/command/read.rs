@@ -1,18 +1,12 @@
 //! Converts the commands of the log to those of the routing core.
 
+use meridian_routing::model::channel::ReceivedMessage;
+
 use super::*;
 
-pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
-    let (agent, id) = (AgentId::from, ChatId::from);
-    Ok(match wire {
-        Wire::Configure(c) => Command::Configure(
-            c.changes
-                .into_iter()
-                .map(read_change)
-                .collect::<Result<_, _>>()?,
-        ),
-        Wire::StartChat(n) => Command::StartChat(NewChat {
-            chat: id(n.chat),
+fn read_new_chat(n: log::NewChat) -> NewChat {
+NewChat {
+            chat: n.chat.into(),
             queue: QueueId::from(n.queue),
             languages: model::read_wanted_languages(n.languages, &n.language_weights),
             language_chosen: n.language_chosen,
@@ -25,7 +19,7 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             visitor: n.visitor,
             details: Box::new(contact::read_details(n.details)),
             profile: Box::new(contact::read_profile(n.profile)),
-            last_agent: n.last_agent.map(agent),
+            last_agent: n.last_agent.map(AgentId::from),
             skills: model::read_skills(n.skills),
             priority: n.priority,
             weight: n.weight,
@@ -33,12 +27,33 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             vip: n.vip,
             channel: n.channel,
             kind: n.kind,
-            preferred_agent: n.preferred_agent.map(agent),
+            preferred_agent: n.preferred_agent.map(AgentId::from),
             lease_ms: n.lease_ms,
             by_email: n.by_email,
             source_waiting_max: n.source_waiting_max,
             visit: conversation::read_visit(n.visit),
-        }),
+        }
+}
+
+pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
+    let (agent, id) = (AgentId::from, ChatId::from);
+    Ok(match wire {
+        Wire::Configure(c) => Command::Configure(
+            c.changes
+                .into_iter()
+                .map(read_change)
+                .collect::<Result<_, _>>()?,
+        ),
+        Wire::StartChat(new) => Command::StartChat(read_new_chat(new)),
+        Wire::ReceiveMessage(received) => Command::ReceiveMessage(Box::new(ReceivedMessage {
+            new: read_new_chat(model::require_field(received.new, "receive_message.new")?),
+            recipient: received.recipient,
+            digest: model::require_field(received.digest.try_into().ok(), "receive_message.digest")?,
+            content: received.content.map(conversation::read_content).transpose()?,
+        })),
+        Wire::RecordChannelReceipt(receipt) => {
+            Command::RecordChannelReceipt(channel::read_receipt(receipt)?)
+        }
         Wire::LeaveChat(c) => Command::LeaveChat { chat: id(c.chat) },
         Wire::RecordFeedback(new) => quality::read_feedback(new)?,
         Wire::ChooseLanguage(c) => Command::ChooseLanguage {

@@ -1,0 +1,276 @@
+//! The interface to a messenger's provider.
+
+use std::time::Duration;
+
+use data_encoding::HEXLOWER;
+pub use reqwest::header::HeaderMap;
+use sha2::{Digest as _, Sha256};
+
+use crate::http::HttpError;
+
+/// Speaks one provider's protocol for one account. No error contains a secret or a URL.
+///
+/// An adapter holds its account's secrets, so the node creates one for each use.
+#[tonic::async_trait]
+pub trait ChannelAdapter: Send + Sync {
+    /// Returns the text that answers a GET of the webhook; `None` = reject the request.
+    fn answer_challenge(&self, _query: &str) -> Option<String> {
+        None
+    }
+
+    /// Rejects a webhook by its headers alone, before its body is read.
+    ///
+    /// # Errors
+    /// The headers cannot come from the provider.
+    fn check_headers(&self, headers: &HeaderMap) -> Result<(), WebhookError>;
+
+    /// Verifies a webhook, and returns its updates. Skips those that concern no conversation.
+    ///
+    /// # Errors
+    /// [`WebhookError`].
+    fn parse_webhook(
+        &self,
+        headers: &HeaderMap,
+        body: &[u8],
+    ) -> Result<Vec<ChannelUpdate>, WebhookError>;
+
+    /// Tells the provider that a message is stored, if it wants to know.
+    async fn acknowledge(&self, _message: &InboundMessage) {}
+
+    /// Downloads a file by the provider's id.
+    ///
+    /// # Errors
+    /// [`ChannelError::Rejected`] if the file exceeds `bytes_max` or is gone.
+    async fn download_file(&self, id: &str, bytes_max: usize) -> Result<Vec<u8>, ChannelError>;
+
+    /// Sends a message, in several parts if the provider needs that.
+    ///
+    /// # Errors
+    /// [`ChannelError`].
+    async fn send_message(&self, message: &OutboundMessage) -> Result<(), ChannelError>;
+
+    /// Asks the provider about the account and its webhook.
+    ///
+    /// # Errors
+    /// [`ChannelError`].
+    async fn check_account(&self) -> Result<ProviderAccount, ChannelError>;
+
+    /// Makes the provider post to `url`.
+    ///
+    /// # Errors
+    /// [`ChannelError`].
+    async fn register_webhook(&self, url: &str) -> Result<(), ChannelError>;
+}
+
+/// The reason that a webhook is rejected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum WebhookError {
+    /// The secret or the signature is missing or wrong.
+    #[error("the webhook's secret or signature is wrong")]
+    Forged,
+    /// The body does not have the provider's format.
+    #[error("the webhook's body is not in the provider's format")]
+    Malformed,
+}
+
+/// The reason that a call to a provider failed. The staff sees it.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ChannelError {
+    /// No response arrived.
+    #[error(transparent)]
+    Http(#[from] HttpError),
+    /// A retry may succeed, perhaps after an operator has acted.
+    #[error("{0}")]
+    Unavailable(String),
+    /// The provider asks for a pause.
+    #[error("the provider limits the rate of calls")]
+    Throttled(Duration),
+    /// No retry can succeed.
+    #[error("{0}")]
+    Rejected(String),
+}
+
+/// One fact in a webhook.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ChannelUpdate {
+    /// A visitor wrote.
+    Message(InboundMessage),
+    /// A sent message made progress.
+    Status {
+        /// The message's [`OutboundMessage::reference`].
+        reference: String,
+        /// The progress.
+        status: MessageStatus,
+    },
+}
+
+/// The progress of a sent message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MessageStatus {
+    /// It has left the provider.
+    Sent,
+    /// It has reached the visitor's device.
+    Delivered,
+    /// The visitor has seen it.
+    Read,
+    /// It will not arrive, for this reason.
+    Failed(String),
+}
+
+/// A visitor's message.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct InboundMessage {
+    /// An id that stays the same in the provider's retries, and is unique for the sender.
+    pub id: String,
+    /// The provider's id of the sender. Answers go to it.
+    pub sender: String,
+    /// The sender's display name; may be empty.
+    pub sender_name: String,
+    /// The sender's phone number; may be empty.
+    pub phone: String,
+    /// The language of the sender's app, as a BCP-47 tag; may be empty.
+    pub language: String,
+    /// The provider's time, in milliseconds since 1970; 0 = unknown.
+    pub sent_at: i64,
+    /// True if this is the new version of an earlier message.
+    pub edited: bool,
+    /// The text, a file's caption, a button's label, or a placeholder's details.
+    pub text: String,
+    /// The kind of content.
+    pub content: InboundContent,
+}
+
+/// The kind of an [`InboundMessage`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum InboundContent {
+    /// Only text.
+    #[default]
+    Text,
+    /// A file to download.
+    File {
+        /// The provider's id of the file.
+        id: String,
+        /// A file name with an extension.
+        name: String,
+    },
+    /// A click on the button with this [`ChannelButton::id`].
+    Button(String),
+    /// Content that is not stored, such as `sticker`, `location`, `contact` or `unsupported`.
+    Placeholder(&'static str),
+}
+
+/// A message to a visitor.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OutboundMessage {
+    /// The visitor's [`InboundMessage::sender`].
+    pub recipient: String,
+    /// An opaque text that the provider's statuses should repeat; empty = none are needed.
+    pub reference: String,
+    /// Plain text; empty only with a file.
+    pub text: String,
+    /// The attached file.
+    pub file: Option<OutboundFile>,
+    /// Up to ten buttons below the text.
+    pub buttons: Vec<ChannelButton>,
+    /// The template to send in place of the text.
+    pub template: Option<OutboundTemplate>,
+}
+
+/// The file of an [`OutboundMessage`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OutboundFile {
+    /// The file name.
+    pub name: String,
+    /// The media type.
+    pub media_type: String,
+    /// The content.
+    pub content: Vec<u8>,
+}
+
+/// A message that the provider has approved.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OutboundTemplate {
+    /// Its name at the provider.
+    pub name: String,
+    /// The provider's code of its language.
+    pub language: String,
+}
+
+/// A button of an [`OutboundMessage`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChannelButton {
+    /// An opaque text of at most 64 bytes, which a click returns.
+    pub id: String,
+    /// The label. An adapter may shorten it, because the id leads to the whole text.
+    pub label: String,
+}
+
+/// An account as its provider sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ProviderAccount {
+    /// The name or number that visitors write to.
+    pub name: String,
+    /// The registered webhook; empty = none, and `None` = the provider does not say.
+    pub webhook_url: Option<String>,
+    /// Number of updates that the provider has yet to post.
+    pub pending_updates: u32,
+    /// The reason that the provider cannot post them; empty = none.
+    pub webhook_error: String,
+}
+
+/// Divides a text into parts of at most `units_max` UTF-16 code units. A part ends with a line or
+/// a word if one is near. Parts of only white space are left out.
+pub fn split_text(mut text: &str, units_max: usize) -> Vec<&str> {
+    let mut parts = Vec::new();
+    while !text.is_empty() {
+        let mut units = 0;
+        let overflow = text.char_indices().find(|(_, c)| {
+            units += c.len_utf16();
+            units > units_max
+        });
+
+        let end = overflow.map_or(text.len(), |(limit, _)| {
+            let mut breaks = ['\n', ' '].into_iter().filter_map(|c| text[..limit].rfind(c));
+            breaks.find(|at| *at > limit / 2).map_or(limit, |at| at + 1)
+        });
+        let (part, rest) = text.split_at(end);
+        parts.extend(Some(part).filter(|part| !part.trim().is_empty()));
+        text = rest;
+    }
+    parts
+}
+
+/// Encodes text fields and one file as `multipart/form-data`. Returns the content type and the body.
+pub fn encode_form(
+    fields: &[(&str, &str)],
+    file_field: &str,
+    file: &OutboundFile,
+) -> (String, Vec<u8>) {
+    // No file can contain its own digest.
+    let boundary = HEXLOWER.encode(&Sha256::digest(&file.content));
+    let open = format!("--{boundary}\r\nContent-Disposition: form-data; name=");
+
+    let mut head = String::new();
+    for (name, value) in fields {
+        head.extend([open.as_str(), "\"", name, "\"\r\n\r\n", value, "\r\n"]);
+    }
+    let name = file.name.replace(['"', '\\', '\r', '\n'], "_");
+    head.extend([open.as_str(), "\"", file_field, "\"; filename=\"", &name, "\"\r\n"]);
+    head.extend(["Content-Type: ", file.media_type.as_str(), "\r\n\r\n"]);
+
+    let tail = format!("\r\n--{boundary}--\r\n");
+    let body = [head.as_bytes(), &file.content, tail.as_bytes()].concat();
+    (format!("multipart/form-data; boundary={boundary}"), body)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn splits_at_words_and_counts_utf16() {
+        assert_eq!(split_text("one two three", 9), ["one two ", "three"]);
+        assert_eq!(split_text("😀😀😀", 4), ["😀😀", "😀"]);
+        assert_eq!(split_text("abcd    ", 4), ["abcd"]);
+    }
+}

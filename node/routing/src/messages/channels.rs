@@ -1,0 +1,229 @@
+//! Receives messages from messengers, and sends the staff's messages to them in order.
+//!
+//! A messenger has no page. Its visitor counts as present for the channel's idle timeout after each
+//! message, like the visitor of a page that has just disconnected.
+
+use crate::ids::ChatId;
+use crate::limits::TEXT_BYTES_MAX;
+use crate::model::channel::*;
+use crate::model::conversation::*;
+use crate::model::effect::{Answer, MessageError, Reject};
+use crate::model::outbox::{AttemptResult, Delivery, Destination};
+use crate::state::{Chat, State};
+
+/// The sender id of a messenger's messages.
+const CHANNEL_SENDER: &str = "channel";
+
+impl State {
+    /// Returns the open chat of a messenger's contact.
+    pub fn find_channel_chat(&self, contact: &str) -> Option<&Chat> {
+        let mut chats = self.chats_of_contact(contact).map(|chat| &**chat);
+        chats.find(|chat| !chat.is_closed() && chat.conversation.channel.is_some())
+    }
+
+    /// Appends a message to its sender's open chat, or starts a chat with it.
+    pub(crate) fn receive_message(&mut self, received: &ReceivedMessage) -> Result<Answer, Reject> {
+        let open = self.find_channel_chat(&received.new.visitor);
+        let open = open.map(|chat| chat.id.clone());
+        let content = received.content.as_ref();
+
+        // The file is stored under the id of its chat.
+        let has_file = content.is_some_and(|content| content.attachment.is_some());
+        if has_file && open.as_ref() != Some(&received.new.chat) {
+            return Err(Reject::chat_closed(&received.new.chat));
+        }
+
+        let id = open.clone().unwrap_or_else(|| received.new.chat.clone());
+        match (open, content) {
+            (None, _) => drop(self.open_chat(&received.new, Some(received))?),
+            (Some(_), Some(content)) => self.append_received(&id, content)?,
+            (Some(_), None) => {}
+        }
+
+        if content.is_some() {
+            self.remember_digest(received.digest);
+        }
+        Ok(self.chat_answer(&id))
+    }
+
+    /// Writes the digest of a received message to the history, where nodes look for retries.
+    pub(crate) fn remember_digest(&mut self, digest: MessageDigest) {
+        self.work.received = Some((digest, self.meta.now));
+    }
+
+    /// Links a chat that is being started to its messenger, and appends its first message.
+    pub(crate) fn link_channel(&mut self, received: &ReceivedMessage) {
+        let id = &received.new.chat;
+        let link = ChannelLink {
+            recipient: received.recipient.clone(),
+            ..ChannelLink::default()
+        };
+        self.edit_conversation(id, |c| c.channel = Some(Box::new(link)));
+
+        let Some(content) = &received.content else {
+            return;
+        };
+        let topic = &content.text[..content.text.floor_char_boundary(TEXT_BYTES_MAX)];
+        self.edit_chat(id, |c| c.topic = topic.to_owned());
+
+        let entry = ConversationEntry {
+            content: Some(content.clone()),
+            ..self.new_entry(EntryKind::Message, Some(&Person::Visitor))
+        };
+        self.append_message(id, EntryList::Public, entry);
+        self.extend_reply_window(id, content);
+    }
+
+    fn append_received(&mut self, id: &ChatId, content: &MessageContent) -> Result<(), Reject> {
+        let mut batch = MessageBatch {
+            chat: id.clone(),
+            by: Participant::VISITOR,
+            list: EntryList::Public,
+            sender: CHANNEL_SENDER.to_owned(),
+            first_sequence: 1,
+            messages: vec![content.clone()],
+            by_email: false,
+        };
+        batch.first_sequence += self.chats[id].conversation.receipt_for(&batch).last_sequence;
+
+        self.send_messages(&batch)?;
+        self.extend_reply_window(id, content);
+        Ok(())
+    }
+
+    /// Records the time of a visitor's message. A late message counts from the provider's time.
+    fn extend_reply_window(&mut self, id: &ChatId, content: &MessageContent) {
+        let now = self.meta.now;
+        let sent_at = content.channel_marks.as_ref().map(|marks| marks.sent_at);
+        let at = sent_at.filter(|at| *at > 0).map_or(now, |at| at.min(now));
+
+        self.edit_link(id, |link| {
+            link.visitor_wrote_at = link.visitor_wrote_at.max(at);
+        });
+    }
+
+    /// Returns the batch with its templates marked if the chat's reply window has closed. Rejects
+    /// any other message of the staff then.
+    pub(super) fn mark_templates(
+        &self,
+        chat: &Chat,
+        batch: &MessageBatch,
+    ) -> Result<Option<MessageBatch>, Reject> {
+        let link = chat.conversation.channel.as_deref();
+        let Some((link, channel)) = link.zip(self.workspace.find_channel(&chat.channel)) else {
+            return Ok(None);
+        };
+        let is_answer = batch.by.person != Person::Visitor && batch.list == EntryList::Public;
+        let end = channel.reply_window_end(link);
+        if !is_answer || end.is_none_or(|end| self.meta.now < end) {
+            return Ok(None);
+        }
+
+        let mut marked = batch.clone();
+        for message in &mut marked.messages {
+            let template = channel.templates.iter().find(|t| t.text == message.text);
+            let Some(template) = template.filter(|_| message.attachment.is_none()) else {
+                let problem = "the visitor last wrote over 24 hours ago; send a template's text";
+                let error = MessageError::ReplyWindowClosed;
+                return Err(Reject::Message(error, problem.into()));
+            };
+            message.channel_marks = Some(Box::new(ChannelMarks {
+                template: template.name.clone(),
+                ..ChannelMarks::default()
+            }));
+        }
+        Ok(Some(marked))
+    }
+
+    /// Queues a notice for a messenger's visitor, unless it was the last thing that they were told.
+    pub(crate) fn notify_channel(&mut self, id: &ChatId, notice: ChannelNotice) {
+        let link = self.chats[id].conversation.channel.as_deref();
+        if link.is_some_and(|link| link.last_notice != Some(notice)) {
+            self.send_to_channel(id, ChannelItem::Notice(notice));
+        }
+    }
+
+    /// Queues an item behind the chat's earlier ones. Ignores a chat without a messenger.
+    pub(super) fn send_to_channel(&mut self, id: &ChatId, item: ChannelItem) {
+        let is_first = self.edit_link(id, |link| {
+            link.last_notice = match item {
+                ChannelItem::Message(_) => None,
+                ChannelItem::Notice(notice) => Some(notice),
+            };
+            link.waiting.push(item);
+            link.waiting.len() == 1
+        });
+
+        if is_first {
+            self.queue_next_item(id);
+        }
+    }
+
+    /// Puts the chat's first waiting item into the outbox. Fails the items if that is full.
+    fn queue_next_item(&mut self, id: &ChatId) {
+        while let Some(item) = self.edit_link(id, |link| link.waiting.first().copied()) {
+            let number = match item {
+                ChannelItem::Message(number) => number,
+                ChannelItem::Notice(_) => 0,
+            };
+            let destination = Destination::Channel(item);
+            let delivery = Delivery::new(destination, number..=number, self.meta.now, 0);
+            if self.queue_delivery(id, delivery).is_ok() {
+                return;
+            }
+            self.record_first_item(id, AttemptResult::Failed, "the outbox is full");
+        }
+    }
+
+    /// Records the end of a chat's delivery, and queues the next.
+    pub(super) fn finish_channel_item(&mut self, id: &ChatId, result: AttemptResult, reason: &str) {
+        if !self.chats.contains_key(id) {
+            return;
+        }
+
+        self.record_first_item(id, result, reason);
+        self.queue_next_item(id);
+
+        let now = self.meta.now;
+        self.edit_mailed_answers(id, |mailed| mailed.finished_at = now);
+    }
+
+    fn record_first_item(&mut self, id: &ChatId, result: AttemptResult, reason: &str) {
+        self.edit_link(id, |link| {
+            let first = (!link.waiting.is_empty()).then(|| link.waiting.remove(0));
+            let Some(ChannelItem::Message(number)) = first else {
+                return;
+            };
+
+            match result {
+                AttemptResult::Failed => link.record_failure(number, reason),
+                _ => link.sent_number = link.sent_number.max(number),
+            }
+        });
+    }
+
+    /// Records a provider's report about a sent message.
+    pub(crate) fn record_channel_receipt(
+        &mut self,
+        receipt: &ChannelReceipt,
+    ) -> Result<Answer, Reject> {
+        let id = &receipt.chat;
+        if self.chat(id)?.channel == receipt.channel {
+            self.edit_conversation(id, |c| c.apply_receipt(receipt));
+            self.store_if_closed(id);
+        }
+        Ok(Answer::Done)
+    }
+
+    /// Changes a chat's link. Returns the default for a chat without one.
+    fn edit_link<T: Default>(
+        &mut self,
+        id: &ChatId,
+        change: impl FnOnce(&mut ChannelLink) -> T,
+    ) -> T {
+        if self.chats[id].conversation.channel.is_none() {
+            return T::default();
+        }
+        self.edit_conversation(id, |c| c.channel.as_deref_mut().map(change).unwrap_or_default())
+    }
+}
