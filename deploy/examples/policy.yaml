@@ -3,6 +3,9 @@ workspace:
   name: Acme
   fallbacks: [{language: ca, accept: [es]}]
   default_language: en
+  translators:
+    - {id: local, provider: apertium, url: "https://apertium.example", visitor_languages: [es], agent_languages: [en], queues: [support]}
+    - {id: model, provider: openai, url: "https://models.example/v1", api_key_secret: model-key, model: small, visitor_languages: [ja, pl], agent_languages: [en], timeout: 8s}
   order: deadline
   capacity_costs:
     - {channel: chat, weight: 1}

@@ -43,6 +43,10 @@ pub fn format_entry(line: &api::TranscriptLine, clock: &DisplayClock, paint: Pai
         }
         EntryKind::Message => format!("{}: {}", paint.bold(&author), format_content(entry)),
         EntryKind::Removal => format!("{author} removed {list}{}", entry.removed_number),
+        EntryKind::Translation => {
+            let number = entry.translated_number;
+            format!("translation of #{number}{}", format_translation(entry))
+        }
         EntryKind::Joined => format!("{author} joined"),
         EntryKind::Left => format!("{author} left"),
         EntryKind::HandedOver => format!("{author} handed the chat over"),
@@ -76,7 +80,21 @@ fn format_content(entry: &api::ConversationEntry) -> String {
             _ => format!("(file {name}, {} bytes)", file.size),
         });
     }
-    lines.join("\n    | ")
+    lines.join("\n    | ") + &format_translation(entry)
+}
+
+/// Formats a translation as further lines, each with its language.
+fn format_translation(entry: &api::ConversationEntry) -> String {
+    let Some(translation) = &entry.translation else {
+        return String::new();
+    };
+    if translation.failed {
+        return "\n    (the translation failed)".to_owned();
+    }
+
+    let start = format!("\n    {}> ", printable(&translation.target_language));
+    let lines = translation.text.lines().map(printable);
+    lines.flat_map(|line| [start.clone(), line]).collect()
 }
 
 fn name_author(author: &api::Author) -> String {

@@ -196,6 +196,7 @@ impl State {
             Command::Supervise { chat, mode } => self.supervise(chat, actor, *mode),
             Command::MoveChat { chat, to, note } => self.move_chat(chat, to, note, actor),
             Command::SendMessages(batch) => self.send_messages(batch),
+            Command::RecordTranslations(batch) => self.record_translations(batch),
             Command::RemoveMessage { by, row } => self.remove_message(by, row),
             Command::SendVerificationCode { chat } => self.send_verification_code(chat),
             Command::VerifyEmail {

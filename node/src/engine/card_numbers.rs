@@ -72,6 +72,11 @@ pub fn mask_command<S: Deref<Target = State>>(
             let texts = batch.messages.iter_mut().flat_map(list_message_texts);
             (TextOwner::Chat(&batch.chat), texts.collect())
         }
+        Command::RecordTranslations(batch) => {
+            let messages = batch.entries.iter_mut().flat_map(|e| &mut e.content);
+            let texts = messages.flat_map(list_message_texts);
+            (TextOwner::Chat(&batch.chat), texts.collect())
+        }
         Command::Escalate {
             chat, escalation, ..
         } => (
@@ -134,10 +139,12 @@ pub fn mask_command<S: Deref<Target = State>>(
 
 fn list_message_texts(message: &mut MessageContent) -> impl Iterator<Item = &mut String> {
     let file_name = message.attachment.as_mut().map(|file| &mut file.name);
+    let translation = message.translation.as_mut().and_then(|t| t.text.as_mut());
 
     [&mut message.text, &mut message.quoted_text]
         .into_iter()
         .chain(file_name)
+        .chain(translation)
 }
 
 /// Replaces all but the last four digits of each card number by `*`. Returns `None` if there is

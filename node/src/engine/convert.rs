@@ -28,6 +28,7 @@ mod roster;
 pub mod time_fields;
 mod timeline;
 mod tracking;
+pub mod translation;
 pub mod typing;
 pub mod view;
 pub mod working_days;

@@ -87,6 +87,7 @@ pub fn attach_resolved_tags(state: &State, mut command: Command) -> Command {
                     }
                     ConfigChange::PutWorkspace(w) => {
                         tags.extend(&w.default_language);
+                        tags.extend(w.translator_languages());
                         for fallback in &w.fallbacks {
                             tags.extend(fallback.accept.iter().chain([&fallback.language]));
                         }

@@ -263,6 +263,13 @@ pub fn gen_workspace(source: &mut FuzzInput<'_>) -> Workspace {
             LanguageFallback { language, accept }
         }),
         default_language: source.once_in(2).then(|| source.choose(&LANGUAGES).into()),
+        translators: source.vec_of(1, |s| Translator {
+            id: "translator".to_owned(),
+            url: "https://translate.example".to_owned(),
+            visitor_languages: vec![s.choose(&LANGUAGES).into()],
+            agent_languages: vec![s.choose(&LANGUAGES).into()],
+            ..Translator::default()
+        }),
         order: source.choose(&[ServingOrder::Arrival, ServingOrder::Deadline]),
         capacity_costs: source.vec_of(3, |s| CapacityCost {
             channel: s.choose(&["chat", "sms"]).to_owned(),

@@ -53,6 +53,12 @@ impl State {
         if is_expected {
             self.leave_unsuitable_agents(id, language);
         }
+        if self.chats[id].active_agent().is_some() {
+            // The agent keeps the chat, so their load does not change.
+            self.unindex_chat(id);
+            self.update_translation(id);
+            self.index_chat(id);
+        }
         Ok(self.chat_answer(id))
     }
 

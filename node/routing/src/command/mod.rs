@@ -19,6 +19,7 @@ use crate::model::nodes::JoinToken;
 use crate::model::outbox::{AttemptReport, DeliveryId};
 use crate::model::quality::ChatFeedback;
 use crate::model::roster::{RosterEntry, RosterKey};
+use crate::model::translation::TranslationBatch;
 use crate::model::*;
 
 /// A committed command with its log index, the leader's timestamp and request metadata.
@@ -295,6 +296,8 @@ pub enum Command {
     },
     /// Appends messages or notes. Sequences make retries safe, so it needs no request id.
     SendMessages(MessageBatch),
+    /// Stores the translations of a visitor's messages.
+    RecordTranslations(TranslationBatch),
     /// Removes the content of a message.
     RemoveMessage {
         /// The participant who removes it.
@@ -540,6 +543,7 @@ impl Command {
             Self::ReplayHook { .. } => "replay_hook",
             Self::PauseDeliveries { .. } => "pause_deliveries",
             Self::SetEmailNode { .. } => "set_email_node",
+            Self::RecordTranslations(_) => "record_translations",
             Self::MarkRead(_) => "mark_read",
             Self::ArchiveChats { .. } => "archive_chats",
             Self::EraseChats { .. } => "erase_chats",

@@ -198,6 +198,10 @@ impl Command {
             Self::SendVerificationCode { chat }
             | Self::VerifyEmail { chat, .. }
             | Self::BounceEmail { chat } => chat_id(chat),
+            Self::RecordTranslations(batch) => {
+                chat_id(&batch.chat)?;
+                batch.validate()
+            }
             Self::EmailTranscript { chat, address } => {
                 chat_id(chat)?;
                 check_length("address", address, 1, CONTACT_BYTES_MAX)

@@ -41,6 +41,7 @@ impl MessageContent {
         check_length("text", &self.text, needs_text.into(), MESSAGE_BYTES_MAX)?;
         let room = MESSAGE_BYTES_MAX - self.text.len();
         check_length("quoted_text", &self.quoted_text, 0, room)?;
+        self.validate_translation()?;
 
         let Some(file) = &self.attachment else {
             return Ok(());

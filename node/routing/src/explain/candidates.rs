@@ -340,9 +340,9 @@ impl State {
             return false;
         };
 
-        let spoken = &self.index.agent_groups[agent_group].key.languages;
-        let default = resolved.default_language.as_ref();
-        self.rank_spoken(key, step, default, spoken).is_none()
+        let group = &self.index.agent_groups[agent_group].key;
+        self.rank_at_tier(key, resolved, tier, step, group)
+            .is_none()
     }
 
     /// Returns the reason an agent is not taking any chats now.

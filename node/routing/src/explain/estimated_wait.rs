@@ -24,7 +24,7 @@ use crate::ids::*;
 use crate::limits::ESTIMATE_GROUPS_MAX;
 use crate::matching::MatchResult;
 use crate::model::effect::Reject;
-use crate::model::eligibility::{ChatGroup, DEFAULT_LANGUAGE};
+use crate::model::eligibility::{ChatGroup, TRANSLATED};
 use crate::state::index::{AgentGroupId, ChatGroupRows};
 use crate::state::{Chat, ReturnTime, State};
 
@@ -245,7 +245,7 @@ impl State {
         });
         let mut first = rows.fits.first().into_iter().flatten().filter(|row| {
             let fit = row.entry.fit;
-            rows.steps[0].tiers[usize::from(fit.tier)].step == 0 && fit.language < DEFAULT_LANGUAGE
+            rows.steps[0].tiers[usize::from(fit.tier)].step == 0 && fit.language < TRANSLATED
         });
         Ok(first.any(|row| !self.index.agent_groups[row.agent_group].members.is_empty()))
     }

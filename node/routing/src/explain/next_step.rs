@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::ids::*;
-use crate::model::eligibility::{HoldScope, ResolvedStep};
+use crate::model::eligibility::{DEFAULT_LANGUAGE, HoldScope, ResolvedStep, TRANSLATED};
 use crate::model::*;
 use crate::state::index::{AgentGroupId, ChatGroupRows};
 use crate::state::{Chat, State};
@@ -45,11 +45,25 @@ impl State {
                 .difference(&before)
                 .map(|b| &self.index.agent_groups[*b])
         };
+        let mut changes = self.describe_step_changes(&rows.key.queue, now, next);
+        if !self.allows_translation(rows, step) && self.allows_translation(rows, step + 1) {
+            changes.push("machine translation".to_owned());
+        }
         Some(NextStep {
             at: chat.since + next.after,
             agents: new().map(|agent_group| agent_group.members.len()).sum(),
             at_work: new().map(|agent_group| agent_group.at_work).sum(),
-            changes: self.describe_step_changes(&rows.key.queue, now, next),
+            changes,
+        })
+    }
+
+    /// Returns true if a step now admits an agent who needs a translator.
+    fn allows_translation(&self, rows: &ChatGroupRows, step: usize) -> bool {
+        let conditions = self.evaluate_conditions(rows, step);
+        rows.fits[step].iter().any(|row| {
+            (TRANSLATED..DEFAULT_LANGUAGE).contains(&row.entry.fit.language)
+                && conditions.allows(&row.entry)
+                && !self.index.agent_groups[row.agent_group].members.is_empty()
         })
     }
 

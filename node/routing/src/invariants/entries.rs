@@ -26,7 +26,7 @@ struct SeenEntries {
 
 impl EntryChecker {
     /// Checks the rows of one command against these invariants:
-    /// - 11: entries are numbered without gaps, and only a removal changes one.
+    /// - 11: entries are numbered without gaps, and only a removal or a translation changes one.
     /// - 12: a message that is sent twice is stored once.
     /// - 13: a note never enters the public list.
     /// - 14: a participant who has left cannot write.
@@ -41,6 +41,9 @@ impl EntryChecker {
     ) -> Result<(), String> {
         for row in rows {
             if matches!(command, Command::RemoveMessage { row: removed, .. } if **removed == *row) {
+                continue;
+            }
+            if matches!(command, Command::RecordTranslations(b) if b.entries.contains(&row.entry)) {
                 continue;
             }
             let seen = self.chats.entry(row.chat.clone()).or_default();

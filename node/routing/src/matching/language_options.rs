@@ -10,7 +10,7 @@ use crate::command::NewChat;
 use crate::ids::*;
 use crate::limits::{LANGUAGE_HORIZON_MS, LANGUAGE_OVERDUE_MS, LANGUAGE_WAIT_MS};
 use crate::model::effect::Reject;
-use crate::model::eligibility::{ChatGroup, POSITION_WEIGHT, RELATED};
+use crate::model::eligibility::{ChatGroup, POSITION_WEIGHT, RELATED, TRANSLATED};
 use crate::model::language::{AwaitedLanguage, LanguageOption, ResolvedLanguage, UNDETERMINED};
 use crate::model::*;
 use crate::state::{Chat, State};
@@ -20,6 +20,8 @@ use crate::state::{Chat, State};
 pub struct LanguageEstimate {
     /// The language that it would be served in; `None` if no suitable agent is at work.
     pub served: Option<Language>,
+    /// The visitor's language, if a translator would connect it to `served`.
+    pub translated: Option<Language>,
     /// All languages of the queue's agents, the visitor's own first.
     pub options: Vec<LanguageOption>,
 }
@@ -59,6 +61,10 @@ impl State {
         let spoken = &self.agents.get(agent)?.config.languages;
         if let [only] = spoken.as_slice() {
             return Some(only.language.clone());
+        }
+
+        if let Some(languages) = self.translation_with(chat, agent) {
+            return self.find_spoken_form(agent, &languages.target).cloned();
         }
 
         let key = self.visitor_key(chat, &[]);
@@ -106,13 +112,23 @@ impl State {
         };
         let step = self.queues[&chat.queue].last_step();
         let default = self.default_language_in_use(&key);
-        let served = all.iter().find(|speakers| {
-            let rank = self.rank_tag(&key, step, default.as_ref(), speakers.language);
-            speakers.at_work && rank.is_some()
+        let at_work = all.iter().filter(|s| s.at_work).map(|s| s.language);
+        let served = at_work.clone().find_map(|language| {
+            let rank = self.rank_tag(&key, step, default.as_ref(), language)?;
+            Some((rank, language.clone()))
         });
 
+        let mut translation = None;
+        if !key.language_fixed && served.as_ref().is_none_or(|(rank, _)| *rank >= TRANSLATED) {
+            let spoken: Vec<_> = at_work.map(|tag| (tag.clone(), Level::Native)).collect();
+            let route = self.find_translation_route(&key, Level::Working, &spoken);
+            translation = route.map(|route| (route.languages.source, route.languages.target));
+        }
+        let (translated, target) = translation.unzip();
+
         Ok(LanguageEstimate {
-            served: served.map(|speakers| speakers.language.clone()),
+            served: target.or(served.map(|(_, language)| language)),
+            translated,
             options: all.iter().map(|s| self.to_option(&chat, s)).collect(),
         })
     }
@@ -218,7 +234,7 @@ impl State {
     }
 
     /// Returns the chat's group key with all of the visitor's languages, even if it waits for one.
-    fn visitor_key(&self, chat: &Chat, extra: &[ResolvedLanguage]) -> ChatGroup {
+    pub(super) fn visitor_key(&self, chat: &Chat, extra: &[ResolvedLanguage]) -> ChatGroup {
         ChatGroup {
             languages: chat.weighted_languages(),
             language_fixed: false,

@@ -108,12 +108,13 @@ impl State {
         known.is_some_and(|k| k.data.as_str() >= data)
     }
 
-    /// Returns the tags used by agents, fallback rules and the default language.
+    /// Returns the tags used by agents, fallback rules, translators and the default language.
     pub fn languages_spoken(&self) -> BTreeSet<&Language> {
         let agents = self.agents.values().flat_map(|a| &a.config.languages);
         let fallbacks = self.workspace.fallbacks.iter();
         let fallbacks = fallbacks.flat_map(|f| std::iter::once(&f.language).chain(&f.accept));
         let workspace = fallbacks.chain(&self.workspace.default_language);
+        let workspace = workspace.chain(self.workspace.translator_languages());
         agents.map(|l| &l.language).chain(workspace).collect()
     }
 
@@ -137,6 +138,7 @@ impl State {
         };
         self.index.chat_group_ids.keys().any(wanted)
             || self.workspace.default_language.as_ref() == Some(tag)
+            || self.workspace.translator_languages().any(|l| l == tag)
             || self
                 .index
                 .agent_groups

@@ -18,6 +18,7 @@ pub(crate) mod relaxation;
 mod rules;
 pub(crate) mod staffing;
 pub(crate) mod sun;
+mod translation;
 
 use std::collections::BTreeSet;
 

@@ -82,6 +82,7 @@ impl State {
             }
         };
         let default_language = self.default_language_in_use(chat_group);
+        let translatable = self.is_translatable(chat_group);
         let mut times: Vec<Millis> = queue
             .effective_steps()
             .iter()
@@ -98,6 +99,7 @@ impl State {
                 &holds,
                 after,
                 chat_group.min_hold_ms > 0,
+                translatable,
             ),
             default_language: default_language.clone(),
             reach: reach.iter().filter(|r| r.after <= after).cloned().collect(),
@@ -279,12 +281,13 @@ impl OverflowCondition {
 /// Returns the tiers that apply after a waiting time, in fallback order.
 ///
 /// The last agent of a `returning` chat has served it already, so they need to meet only the last
-/// step.
+/// step. A `translatable` chat gets a tier for translation behind the last step.
 fn tiers_at(
     steps: &[RelaxationStep],
     holds: &[(HoldScope, Millis)],
     after: Millis,
     returning: bool,
+    translatable: bool,
 ) -> Vec<Tier> {
     let step = steps
         .iter()
@@ -298,11 +301,13 @@ fn tiers_at(
                 _ => step,
             },
             only: only.clone(),
+            translated: translatable && returning && matches!(only, HoldScope::Agent(_)),
         })
         .collect();
     tiers.push(Tier {
         step,
         only: HoldScope::Anyone,
+        translated: false,
     });
     let skips = |step: &usize| steps[*step].skip_if_unstaffed && step + 1 < steps.len();
     let mut at = step;
@@ -311,6 +316,16 @@ fn tiers_at(
         tiers.push(Tier {
             step: at,
             only: HoldScope::Anyone,
+            translated: false,
+        });
+    }
+
+    // A step with the default language allows translation by itself.
+    if translatable && at + 1 == steps.len() && !steps[at].default_language {
+        tiers.push(Tier {
+            step: at,
+            only: HoldScope::Anyone,
+            translated: true,
         });
     }
     tiers

@@ -9,7 +9,7 @@ use crate::ids::*;
 use crate::limits::{LANGUAGE_FORM_MAX, SKILL_LEVEL_MAX};
 use crate::model::eligibility::{
     AgentGroup, ChatGroup, DEFAULT_LANGUAGE, Eligibility, FALLBACK, Fit, HoldScope, HoldTarget,
-    Ineligibility, POSITION_WEIGHT, RELATED, ReachableQueue, ResolvedStep,
+    Ineligibility, POSITION_WEIGHT, RELATED, ReachableQueue, ResolvedStep, TRANSLATED, Tier,
 };
 use crate::model::language::ResolvedLanguage;
 use crate::model::*;
@@ -83,8 +83,7 @@ impl State {
                 .get(&chat_group.queue)
                 .and_then(|q| q.effective_steps().get(rule.step));
             let Some(step) = step else { continue };
-            let default = resolved.default_language.as_ref();
-            let language = self.rank_spoken(chat_group, step, default, &agent_group.languages);
+            let language = self.rank_at_tier(chat_group, resolved, rule, step, agent_group);
             for (reach, queue) in resolved.reach.iter().enumerate() {
                 let has_route = entries.iter().any(|e| {
                     let earlier = &resolved.tiers[usize::from(e.fit.tier)];
@@ -115,7 +114,7 @@ impl State {
     }
 
     /// Scores an agent group for one step and reachable queue. Checks run in the order of
-    /// [`Ineligibility`]. `language` is the group's [`Self::rank_spoken`].
+    /// [`Ineligibility`]. `language` is the group's [`Self::rank_at_tier`].
     pub(crate) fn score_fit(
         &self,
         chat_group: &ChatGroup,
@@ -197,6 +196,27 @@ impl State {
 }
 
 impl State {
+    /// Ranks an agent group's languages at a tier, whose step is `step`. Translation comes before
+    /// the default language, and only people use it.
+    pub(crate) fn rank_at_tier(
+        &self,
+        chat_group: &ChatGroup,
+        resolved: &ResolvedStep,
+        tier: &Tier,
+        step: &RelaxationStep,
+        agent_group: &AgentGroup,
+    ) -> Option<u32> {
+        let spoken = &agent_group.languages;
+        let default = resolved.default_language.as_ref();
+        let rank = self.rank_spoken(chat_group, step, default, spoken);
+        if agent_group.bot || rank.is_some_and(|rank| rank < TRANSLATED) {
+            return rank;
+        }
+
+        self.rank_translated(chat_group, tier, step, spoken)
+            .or(rank)
+    }
+
     /// Ranks the spoken languages for a chat group at a step; `None` if none is accepted. The
     /// default language comes after all of [`Self::language_rank`].
     pub(crate) fn rank_spoken(

@@ -107,7 +107,7 @@ impl State {
         }
     }
 
-    /// Changes a conversation. It is cheaper than `edit_chat`: only the idle deadline is indexed.
+    /// Changes a conversation. It is cheaper than `edit_chat`, because few indexes depend on it.
     pub(crate) fn edit_conversation<T: Default>(
         &mut self,
         id: &ChatId,
@@ -120,6 +120,11 @@ impl State {
         let result = change(&mut chat.conversation);
         let after = chat.conversation.idle_deadline();
         chat.index = self.meta.index;
+        if chat.awaits_translation() {
+            self.index.untranslated.insert(id.clone());
+        } else {
+            self.index.untranslated.remove(id);
+        }
         move_deadline(&mut self.index.deadlines, before, after, || {
             Deadline::Idle(id.clone())
         });
@@ -129,11 +134,18 @@ impl State {
 }
 
 /// Adds an entry's kind and text to a 32-bit FNV-1a hash.
-fn extend_checksum(checksum: u32, entry: &ConversationEntry) -> u32 {
+pub(super) fn extend_checksum(checksum: u32, entry: &ConversationEntry) -> u32 {
     let text = entry
         .content
         .iter()
-        .flat_map(|content| content.text.bytes().chain(content.quoted_text.bytes()));
+        .flat_map(|c| {
+            [
+                c.text.as_str(),
+                c.quoted_text.as_str(),
+                c.translated_text().unwrap_or_default(),
+            ]
+        })
+        .flat_map(str::bytes);
     text.chain([entry.kind as u8]).fold(checksum, |sum, byte| {
         (sum ^ u32::from(byte)).wrapping_mul(0x0100_0193)
     })

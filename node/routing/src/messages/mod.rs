@@ -7,6 +7,7 @@ mod hooks;
 mod idle;
 mod outbox;
 mod permission;
+mod translation;
 mod verification;
 
 use meridian_mutants::{self as mutants, Mutant};
@@ -67,8 +68,10 @@ impl State {
                 continue;
             }
 
+            let mut content = content.clone();
+            self.mark_untranslated(batch, &mut content);
             let entry = ConversationEntry {
-                content: Some(content.clone()),
+                content: Some(content),
                 sender: batch.sender.clone(),
                 sequence,
                 by_email: batch.by_email,
@@ -180,7 +183,10 @@ impl State {
             removed_number: number,
             ..self.new_entry(EntryKind::Removal, Some(&by.person))
         };
-        self.append_entry(id, row.list, removal);
+        let removal_number = self.append_entry(id, row.list, removal);
+        if row.list == EntryList::Public {
+            self.edit_conversation(id, |c| c.last_removal = removal_number);
+        }
         Ok(Answer::Done)
     }
 

@@ -7,6 +7,7 @@ use crate::ids::*;
 use crate::model::access::Digest;
 use crate::model::channel::{ChannelLink, ChannelMarks};
 use crate::model::outbox::MailedAnswers;
+use crate::model::translation::Translation;
 
 /// One of the two lists of a chat. Each is numbered from 1 without gaps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -43,6 +44,8 @@ pub struct ConversationEntry {
     pub content: Option<MessageContent>,
     /// For [`EntryKind::Removal`]: the number of the removed message.
     pub removed_number: u32,
+    /// For [`EntryKind::Translation`]: the number of the translated message.
+    pub translated_number: u32,
     /// For an internal entry: the number of the public entry that it follows.
     pub after_number: u32,
     /// The sender id of a message; empty for the first message.
@@ -68,6 +71,8 @@ pub enum EntryKind {
     Message = 1,
     /// The author removed a message.
     Removal = 2,
+    /// A visitor's message got its translation. The text is in that message.
+    Translation = 210,
     /// The author joined.
     Joined = 3,
     /// The author, who did not own the chat, left.
@@ -88,9 +93,10 @@ pub enum EntryKind {
 
 impl EntryKind {
     /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Message,
         Self::Removal,
+        Self::Translation,
         Self::Joined,
         Self::Left,
         Self::HandedOver,
@@ -146,6 +152,8 @@ impl Participant {
 pub struct MessageContent {
     /// Plain text, at most [`crate::limits::MESSAGE_BYTES_MAX`].
     pub text: String,
+    /// The machine translation of the text, if one was attempted.
+    pub translation: Option<Box<Translation>>,
     /// The attached file.
     pub attachment: Option<Attachment>,
     /// The earlier email that a reply quotes. It counts towards the limit of the text.
@@ -273,6 +281,10 @@ pub struct Conversation {
     pub last_staff_number: u32,
     /// The number of the visitor's last message; 0 = none.
     pub last_visitor_number: u32,
+    /// The visitor's messages up to this number have been through translation.
+    pub translated_number: u32,
+    /// The number of the last public removal entry; 0 = none.
+    pub last_removal: u32,
     /// True if the staff wrote the last message, and the chat's agent has not changed since.
     pub awaits_visitor: bool,
     /// True if the visitor has undone the staff's end. The staff's next end is final.

@@ -76,6 +76,8 @@ pub(crate) struct Tier {
     pub step: usize,
     /// The agents that the tier is restricted to.
     pub only: HoldScope,
+    /// True if a translator may be used, although the step lacks the default language.
+    pub translated: bool,
 }
 
 /// The agents that a chat is restricted to.
@@ -258,5 +260,8 @@ pub(crate) const RELATED: u32 = CHAT_LANGUAGES_MAX as u32 * POSITION_WEIGHT;
 /// The first rank of the workspace's fallbacks.
 pub(crate) const FALLBACK: u32 = 2 * RELATED;
 
-/// The first rank of the default language. Each wanted language has at most 8 fallbacks.
-pub(crate) const DEFAULT_LANGUAGE: u32 = FALLBACK + 8 * RELATED;
+/// The first rank of agents who need a translator. Each wanted language has at most 8 fallbacks.
+pub(crate) const TRANSLATED: u32 = FALLBACK + 8 * RELATED;
+
+/// The first rank of the default language.
+pub(crate) const DEFAULT_LANGUAGE: u32 = TRANSLATED + RELATED;

@@ -4,6 +4,7 @@
 //! replicas agree even if their locale data differs.
 
 use crate::ids::*;
+use crate::model::translation::LanguagePair;
 
 /// A language tag with the locale data needed to compute distances.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,6 +55,8 @@ pub struct ChatLanguage {
     pub awaited: Option<AwaitedLanguage>,
     /// True if the owner's shift ended and no agent could take the chat over.
     pub shift_ended: bool,
+    /// From the visitor's language to the served one, if that agent needs a translator.
+    pub translation: Option<Box<LanguagePair>>,
 }
 
 /// A language that a chat waits for.

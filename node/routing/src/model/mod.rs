@@ -24,6 +24,7 @@ pub mod roster;
 pub mod service_level;
 pub mod timeline;
 pub mod tracking;
+pub mod translation;
 pub(crate) mod validate;
 
 use crate::ids::*;

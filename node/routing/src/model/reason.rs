@@ -7,7 +7,7 @@ use std::fmt;
 
 use crate::ids::*;
 use crate::model::eligibility::{
-    DEFAULT_LANGUAGE, FALLBACK, HoldScope, Ineligibility, POSITION_WEIGHT, RELATED,
+    DEFAULT_LANGUAGE, FALLBACK, HoldScope, Ineligibility, POSITION_WEIGHT, RELATED, TRANSLATED,
 };
 use crate::model::*;
 
@@ -421,6 +421,7 @@ fn describe_language_rank(rank: u32) -> String {
     match (rank, apart) {
         (0, _) => "speaks the first language exactly".to_owned(),
         (DEFAULT_LANGUAGE.., _) => "speaks the default language".to_owned(),
+        (TRANSLATED.., _) => format!("reaches {wanted} through machine translation"),
         (FALLBACK.., _) => "speaks a fallback language".to_owned(),
         (RELATED.., _) => format!("speaks a language related to {wanted}, {apart} apart"),
         (_, 0) => format!("speaks {wanted}"),

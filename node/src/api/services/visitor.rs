@@ -341,6 +341,7 @@ impl VisitorService for VisitorHandler {
             opens_at: estimate.opens.and_then(to_timestamp),
             opens_local: local.unwrap_or_default(),
             language: languages.served.unwrap_or_default().into(),
+            translated_language: languages.translated.unwrap_or_default().into(),
             language_options: view::language_options_to_api(languages.options),
             ignored: unreadable.into_iter().map(view::ignored_to_api).collect(),
             blocked,

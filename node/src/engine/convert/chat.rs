@@ -18,6 +18,7 @@ use super::model::{
 use super::quality::{read_quality, write_quality};
 use super::timeline::{read_event, write_event};
 use super::tracking::{read_tracking, write_tracking};
+use super::translation::{read_languages, write_languages};
 
 pub(super) fn write_phase(p: &Phase) -> log::Phase {
     use log::phase::{Deferred, Escalated, Held, Pending, Phase as Out, Waiting};
@@ -144,6 +145,7 @@ pub(super) fn write_chat(c: &Chat) -> log::Chat {
         awaited_language: awaited.map(|a| a.language.to_string()),
         awaited_until: awaited.map_or(0, |a| a.until),
         shift_ended: c.language.shift_ended,
+        translation: c.language.translation.as_deref().map(write_languages),
         region: c.region.as_ref().map(|r| r.to_string()),
         visitor: c.visitor.clone(),
         details: write_details(&c.details),
@@ -216,6 +218,7 @@ pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
         languages: read_wanted_languages(c.languages, &c.language_weights),
         language: ChatLanguage {
             served: c.served_language.map(Language::from),
+            translation: c.translation.map(read_languages).map(Box::new),
             awaited: c.awaited_language.map(|language| AwaitedLanguage {
                 language: language.into(),
                 until: c.awaited_until,

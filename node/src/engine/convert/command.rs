@@ -442,6 +442,9 @@ fn write_command(command: &Command) -> Wire {
             node: *node,
             sends: *sends,
         }),
+        Command::RecordTranslations(batch) => {
+            Wire::RecordTranslations(conversation::write_translations(batch))
+        }
         Command::MarkRead(marks) => Wire::MarkRead(conversation::write_marks(marks)),
         Command::ArchiveChats { before } => {
             Wire::ArchiveChats(log::ArchiveChats { before: *before })

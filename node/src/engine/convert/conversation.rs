@@ -5,12 +5,14 @@ use meridian_routing::command::Command;
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::conversation::*;
 use meridian_routing::model::outbox::MailedAnswers;
+use meridian_routing::model::translation::TranslationBatch;
 use prost::Message as _;
 
 use super::CodecError;
 use super::access::read_exact_digest;
 use super::channel::{read_channel_marks, read_link, write_channel_marks, write_link};
 use super::model::{CodecResult, require_field};
+use super::translation::{read_translation, write_translation};
 
 /// Returns the history key of an entry. Each list is a key range of its own, in number order.
 pub fn entry_key(chat: &ChatId, list: EntryList, number: u32) -> Vec<u8> {
@@ -57,6 +59,7 @@ fn write_entry(e: &ConversationEntry) -> log::ConversationEntry {
         author_is_bot: author.is_some_and(|a| a.bot),
         content: e.content.as_ref().map(write_content),
         removed_number: e.removed_number,
+        translated_number: e.translated_number,
         after_number: e.after_number,
         sender: e.sender.clone(),
         sequence: e.sequence,
@@ -77,6 +80,7 @@ fn read_entry(e: log::ConversationEntry) -> CodecResult<ConversationEntry> {
         }),
         content: e.content.map(read_content).transpose()?,
         removed_number: e.removed_number,
+        translated_number: e.translated_number,
         after_number: e.after_number,
         sender: e.sender,
         sequence: e.sequence,
@@ -87,6 +91,7 @@ fn read_entry(e: log::ConversationEntry) -> CodecResult<ConversationEntry> {
 pub(super) fn write_content(content: &MessageContent) -> log::MessageContent {
     log::MessageContent {
         text: content.text.clone(),
+        translation: content.translation.as_deref().map(write_translation),
         quoted_text: content.quoted_text.clone(),
         channel_marks: content.channel_marks.as_deref().map(write_channel_marks),
         attachment: content.attachment.as_ref().map(write_attachment),
@@ -96,6 +101,7 @@ pub(super) fn write_content(content: &MessageContent) -> log::MessageContent {
 pub(super) fn read_content(content: log::MessageContent) -> CodecResult<MessageContent> {
     Ok(MessageContent {
         text: content.text,
+        translation: content.translation.map(read_translation),
         quoted_text: content.quoted_text,
         channel_marks: content.channel_marks.map(read_channel_marks),
         attachment: content.attachment.map(read_attachment).transpose()?,
@@ -204,6 +210,25 @@ pub(super) fn read_removal(removal: log::RemoveMessage) -> CodecResult<Command> 
     })
 }
 
+pub(super) fn write_translations(batch: &TranslationBatch) -> log::RecordTranslations {
+    log::RecordTranslations {
+        chat: batch.chat.to_string(),
+        last_number: batch.last_number,
+        last_removal: batch.last_removal,
+        entries: batch.entries.iter().map(write_entry).collect(),
+    }
+}
+
+pub(super) fn read_translations(batch: log::RecordTranslations) -> CodecResult<TranslationBatch> {
+    let entries = batch.entries.into_iter().map(read_entry);
+    Ok(TranslationBatch {
+        chat: batch.chat.into(),
+        last_number: batch.last_number,
+        last_removal: batch.last_removal,
+        entries: entries.collect::<CodecResult<_>>()?,
+    })
+}
+
 pub(super) fn write_marks(marks: &[ReadMark]) -> log::MarkRead {
     let marks = marks.iter().map(|mark| log::mark_read::Mark {
         chat: mark.chat.to_string(),
@@ -261,6 +286,8 @@ pub(super) fn write_conversation(c: &Conversation) -> log::Conversation {
         agent_read: c.agent_read,
         last_staff_number: c.last_staff_number,
         last_visitor_number: c.last_visitor_number,
+        translated_number: c.translated_number,
+        last_removal: c.last_removal,
         awaits_visitor: c.awaits_visitor,
         reopened: c.reopened,
         unanswered_since: c.unanswered_since,
@@ -297,6 +324,8 @@ pub(super) fn read_conversation(c: log::Conversation) -> Conversation {
         agent_read: c.agent_read,
         last_staff_number: c.last_staff_number,
         last_visitor_number: c.last_visitor_number,
+        translated_number: c.translated_number,
+        last_removal: c.last_removal,
         awaits_visitor: c.awaits_visitor,
         reopened: c.reopened,
         unanswered_since: c.unanswered_since,

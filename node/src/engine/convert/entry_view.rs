@@ -7,6 +7,7 @@ use meridian_routing::model::conversation::{Attachment, Author, ConversationEntr
 use meridian_routing::state::State;
 
 use super::channel::marks_to_api;
+use super::translation::translation_to_api;
 use crate::engine::images::format_image_url;
 
 /// Converts an entry. A visitor gets no ids of the staff or of their senders.
@@ -33,6 +34,8 @@ pub fn entry_to_api(entry: ConversationEntry, reader: &Person) -> api::Conversat
         attachment: content.attachment.map(attachment_to_api),
         removed,
         removed_number: entry.removed_number,
+        translation: content.translation.map(|t| translation_to_api(*t)),
+        translated_number: entry.translated_number,
         after_number: entry.after_number,
         sender_id,
         sequence,

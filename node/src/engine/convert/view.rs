@@ -86,6 +86,7 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         phase: phase_to_api(&c.phase).into(),
         languages: c.languages.iter().map(|l| l.language.to_string()).collect(),
         served_language: state.served_language(c).unwrap_or_default().into(),
+        translated_language: state.translated_language(c).unwrap_or_default().into(),
         priority: c.priority,
         arrived_at: to_timestamp(c.arrived),
         agent_id: c
@@ -207,6 +208,7 @@ pub fn visitor_chat_to_api(state: &State, c: &Chat) -> api::VisitorChat {
         language: state.served_language(c).unwrap_or_default().into(),
         language_options: language_options_to_api(choice.options),
         language_choice_needed: choice.is_needed,
+        translated_language: state.translated_language(c).unwrap_or_default().into(),
         answered_at: to_timestamp(c.answered),
         joined_names: joined.map(|a| a.config.name.clone()).collect(),
         close_reason: close_reason(c).into(),
@@ -661,6 +663,7 @@ mod tests {
         "EstimateWaitResponse.opens_at",
         "EstimateWaitResponse.opens_local",
         "EstimateWaitResponse.position",
+        "EstimateWaitResponse.translated_language",
         "ExpectedWait.high",
         "ExpectedWait.low",
         "ExpectedWait.mean",
@@ -708,6 +711,7 @@ mod tests {
         "VisitorChat.survey",
         "VisitorChat.survey_answered",
         "VisitorChat.topic",
+        "VisitorChat.translated_language",
         "VisitorChat.unread",
     ];
 

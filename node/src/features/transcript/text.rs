@@ -62,6 +62,7 @@ fn describe_entry(line: &MergedEntry, for_staff: bool) -> String {
         (EntryKind::Message, Some(content)) => format!("{name}: {}", describe_content(content)),
         (EntryKind::Message, None) => format!("{name}: [removed]"),
         (EntryKind::Removal, _) => format!("{name} removed a message"),
+        (EntryKind::Translation, _) => "A message was translated".to_owned(),
         (EntryKind::Joined, _) => format!("{name} joined"),
         (EntryKind::Left, _) => format!("{name} left"),
         (EntryKind::HandedOver, _) => format!("{name} handed the chat over"),

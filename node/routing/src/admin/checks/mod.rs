@@ -7,6 +7,7 @@ mod hooks;
 mod queue;
 mod responders;
 mod roster;
+mod translators;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -229,6 +230,7 @@ impl<'a> PendingConfig<'a> {
                 channels::check_channels(workspace)?;
                 email::check_support_addresses(workspace)?;
                 responders::check_responders(workspace)?;
+                translators::check_translators(workspace)?;
                 hooks::check_hooks(workspace)
             }
             ConfigChange::PutRegion(region) => {
@@ -335,6 +337,16 @@ impl<'a> PendingConfig<'a> {
         for hook in &self.workspace.hooks {
             if let Some(queue) = hook.queues.iter().find(|queue| queues.contains(queue)) {
                 return Err(gone("queue", queue, format!("hook '{}'", hook.id)));
+            }
+        }
+        for translator in &self.workspace.translators {
+            if let Some(queue) = translator
+                .queues
+                .iter()
+                .find(|queue| queues.contains(queue))
+            {
+                let by = format!("translator '{}'", translator.id);
+                return Err(gone("queue", queue, by));
             }
         }
         for lookup in &self.workspace.lookups {

@@ -117,6 +117,7 @@ impl Index {
         differ("contacts", self.contacts == other.contacts)?;
         differ("sources", self.sources == other.sources)?;
         differ("transferred chats", self.transferred == other.transferred)?;
+        differ("translations", self.untranslated == other.untranslated)?;
         differ("agents at work", self.at_work == other.at_work)?;
         differ("service", self.slides == other.slides)
     }

@@ -106,6 +106,8 @@ pub(crate) struct Index {
     /// Transferred chats in line. Their previous agent is excluded only while another eligible
     /// agent is at work.
     pub transferred: BTreeSet<ChatId>,
+    /// Chats whose agents wait for translations.
+    pub untranslated: BTreeSet<ChatId>,
     /// Assists by parent chat, in request order.
     pub assists: BTreeMap<ChatId, BTreeSet<(u32, ChatId)>>,
     /// Chats by contact id. Changes only when a chat starts, is adopted or is evicted.

@@ -63,6 +63,7 @@ impl State {
             let agent_changed = chat.assist.is_none() && chat.active_agent() != agent.as_ref();
             if agent_changed {
                 self.update_served_language(id);
+                self.update_translation(id);
             }
             after = self.index_chat(id);
             if agent_changed {
@@ -133,6 +134,7 @@ impl State {
             }
         }
         index.transferred.remove(id);
+        index.untranslated.remove(id);
         let holders = chat.holders().to_vec();
         for agent in &holders {
             if let Some(holding) = index.holdings.get_mut(agent) {
@@ -212,6 +214,9 @@ impl State {
         }
         if waits && chat.transferred_by.is_some() {
             index.transferred.insert(id.clone());
+        }
+        if chat.awaits_translation() {
+            index.untranslated.insert(id.clone());
         }
         let sizes = index.overflow_thresholds.get(&chat.queue);
         let length = index.line_length(&chat.queue);

@@ -149,6 +149,7 @@ fn build_content(
     };
     Ok(MessageContent {
         text: message.text,
+        translation: None,
         quoted_text: String::new(),
         channel_marks: None,
         attachment,

@@ -236,6 +236,9 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             let reports = c.reports.into_iter().map(outbox::read_report);
             Command::ReportAttempts(reports.collect::<Result<_, _>>()?)
         }
+        Wire::RecordTranslations(batch) => {
+            Command::RecordTranslations(conversation::read_translations(batch)?)
+        }
         Wire::MarkRead(marks) => Command::MarkRead(conversation::read_marks(marks)?),
         Wire::ArchiveChats(a) => Command::ArchiveChats { before: a.before },
         Wire::EraseChats(e) => Command::EraseChats {
