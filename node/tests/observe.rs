@@ -330,6 +330,7 @@ async fn reflection_lists_only_the_public_api() {
                 "livechat.v1.FileService",
                 "livechat.v1.HistoryService",
                 "livechat.v1.HookService",
+                "livechat.v1.InvitationService",
                 "livechat.v1.PageService",
                 "livechat.v1.PrivacyService",
                 "livechat.v1.QualityService",

@@ -447,12 +447,12 @@ describe("the week", () => {
       await maria.dialog.getByLabel("Name", { exact: true }).fill("Noa Reis");
       await maria.dialog.getByLabel("Team").selectOption("lisbon");
       await maria.click("Save");
-      const invitation = await maria.dialog
+      const signInLink = await maria.dialog
         .getByLabel("Sign-in link", { exact: true })
         .inputValue();
       await maria.press("Escape");
       const noa = await office.createDesk(test, { expectedErrors });
-      await noa.page.goto(invitation);
+      await noa.page.goto(signInLink);
       await noa.click("Sign in as noa.reis");
       await noa.waitForText("Hello, Noa Reis");
 

@@ -117,7 +117,7 @@ pub fn render_demand_csv(demand: &api::GetDemandResponse) -> String {
     text
 }
 
-fn describe_range(range: Option<&api::ReportRange>) -> String {
+pub(super) fn describe_range(range: Option<&api::ReportRange>) -> String {
     range.map_or_else(String::new, |range| {
         let zone = &range.time_zone;
         format!("{} to {} in {zone}", range.from_date, range.to_date)

@@ -16,7 +16,7 @@ import { LazyPage, currentPage } from "./pages.js";
 import { pollQuality } from "./quality.js";
 import {
   EmptyDesk,
-  InvitationScreen,
+  SignInLinkScreen,
   SignInScreen,
   StartScreen,
   SwitchScreen,
@@ -37,7 +37,7 @@ const pendingLink = signal(
 );
 
 /** A one-time link that waits for the user's consent. */
-const invitation = signal({ token: "", isSignedIn: false });
+const signInLink = signal({ token: "", isSignedIn: false });
 
 /** The supervisor's overview. Agents do not load it. */
 const overview = signal(/** @type {typeof import("./team.js") | undefined} */ (undefined));
@@ -77,8 +77,8 @@ function Desk() {
 }
 
 function Page() {
-  if (invitation.value.token)
-    return h(InvitationScreen, { ...invitation.value, onDone: settleInvitation });
+  if (signInLink.value.token)
+    return h(SignInLinkScreen, { ...signInLink.value, onDone: settleSignInLink });
   if (pendingLink.value) return h(SwitchScreen, { link: pendingLink.value, onDone: settleLink });
   if (signedOut.value) return h(SignInScreen, { onSignIn: loadDesk });
   if (!isLoaded.value) return renderScreen(t("connecting"));
@@ -87,9 +87,9 @@ function Page() {
 }
 
 /** A person who opens their used link again stays signed in. @param {string} [error] */
-function settleInvitation(error) {
-  const { isSignedIn } = invitation.value;
-  invitation.value = { token: "", isSignedIn };
+function settleSignInLink(error) {
+  const { isSignedIn } = signInLink.value;
+  signInLink.value = { token: "", isSignedIn };
   if (!error || isSignedIn) loadDesk().then(() => error && (problem.value = t("signIn_link")));
   else signedOut.value = { error };
 }
@@ -144,7 +144,7 @@ effect(() => {
 addEventListener("hashchange", () => location.hash.startsWith("#link=") && location.reload());
 
 const { signedIn, error, link, token } = await resumeSession();
-if (token) invitation.value = { token, isSignedIn: signedIn };
+if (token) signInLink.value = { token, isSignedIn: signedIn };
 else if (link) pendingLink.value = link;
 else if (signedIn && !error) loadDesk();
 else signedOut.value = { error };

@@ -59,7 +59,7 @@ function LinkRequestForm() {
  * Asks before it uses a one-time link up.
  * @param {{ token: string, isSignedIn: boolean, onDone: (error?: string) => void }} props
  */
-export function InvitationScreen({ token, isSignedIn, onDone }) {
+export function SignInLinkScreen({ token, isSignedIn, onDone }) {
   const name = token.slice(token.indexOf(".") + 1, token.lastIndexOf("."));
 
   async function accept() {

@@ -27,6 +27,7 @@ impl Store {
             for (queue, before) in &cutoffs.chats {
                 search::delete_expired_chats(transaction, queue, *before)?;
             }
+            report::invitations::delete_facts(transaction, cutoffs.facts)?;
             quality::delete_facts(transaction, cutoffs.facts)?;
             report::delete_facts(transaction, cutoffs.facts)
         })?;

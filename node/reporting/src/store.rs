@@ -104,7 +104,14 @@ impl Store {
         *is_open = false;
         *writer = None;
 
-        let schema = [SCHEMA, search::SCHEMA, report::SCHEMA, quality::SCHEMA].concat();
+        let schema = [
+            SCHEMA,
+            search::SCHEMA,
+            report::SCHEMA,
+            report::invitations::SCHEMA,
+            quality::SCHEMA,
+        ]
+        .concat();
         let identity = format!("{source}\n{schema}");
         let existing = may_keep.then(|| self.open_existing(&identity));
         let connection = match existing.flatten() {
@@ -195,6 +202,7 @@ impl Store {
         self.write(|transaction| {
             for event in events {
                 report::record_event(transaction, event)?;
+                report::invitations::record_event(transaction, event)?;
                 quality::record_event(transaction, event)?;
             }
 

@@ -49,6 +49,7 @@ use crate::features::attachments::AttachmentStore;
 use crate::features::email::Mailer;
 use crate::features::email::smtp::{SmtpRelay, SmtpSettingsError};
 use crate::features::hooks::HookCaller;
+use crate::features::invitations::Inviter;
 use crate::features::reporting::Reporting;
 use crate::features::visitor_presence::VisitorPresence;
 use crate::ops::acme::{AcmeClient, AcmeSettingsError};
@@ -60,6 +61,8 @@ use crate::ops::background::{archive, isolation, orphans, outbox, placement, pro
 use crate::ops::backup::schedule::BackupSchedule;
 use crate::ops::backup::source::BackupSource;
 
+/// Time allowed to write the counts of invitations before a stop.
+const LAST_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Responses allowed in flight beyond the call limit, for rejections and pages.
 const EXTRA_RESPONSES: usize = 10_000;
 /// Time that shutdown waits for agent sessions and writes to finish.
@@ -140,6 +143,7 @@ pub struct Node {
     /// The bound metrics address, if any.
     pub metrics_listen: Option<SocketAddr>,
     tasks: Tasks,
+    inviter: Arc<Inviter>,
     /// Closes once the outbox has no call in flight after the stop.
     deliveries: mpsc::Receiver<()>,
     metrics_task: JoinHandle<()>,
@@ -322,11 +326,14 @@ impl Node {
         }
         let access = AccessControl::new(driver.clone(), &settings.access, oidc, require_auth);
         let access = Arc::new(access);
+        let inviter = Inviter::new(driver.clone());
+        tasks.spawn(inviter.clone().run_flushes());
         let pages = PageServer::new(
             driver.clone(),
             history.clone(),
             access.clone(),
             code_flow,
+            inviter.clone(),
             &settings.web,
         );
         let listener = (ListenerKind::Clients, tls.clone());
@@ -379,6 +386,7 @@ impl Node {
                     history.clone(),
                     presence,
                     email.clone(),
+                    inviter.clone(),
                     settings,
                 ),
                 conversations,
@@ -460,6 +468,7 @@ impl Node {
             peer_listen: peer_address,
             metrics_listen,
             tasks,
+            inviter,
             deliveries,
             metrics_task,
         })
@@ -497,6 +506,11 @@ impl Node {
     }
 
     async fn shutdown(mut self) {
+        let flushed = tokio::time::timeout(LAST_FLUSH_TIMEOUT, self.inviter.flush_counts()).await;
+        if !matches!(flushed, Ok(Ok(()))) {
+            tracing::warn!("shutdown dropped the newest counts of invitations");
+        }
+
         self.driver.lifecycle().set_not_ready();
         if self.group.status().role == RaftRole::Leader {
             let drains = self.driver.state().meta().drains.clone();

@@ -4,6 +4,7 @@ pub mod attachments;
 pub(crate) mod contacts;
 pub mod email;
 pub mod hooks;
+pub mod invitations;
 pub mod reporting;
 pub mod transcript;
 pub mod visitor_presence;

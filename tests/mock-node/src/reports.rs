@@ -1,11 +1,12 @@
 //! The mock node's fixed reports. The zone `Etc/GMT` gets the response of a rebuilding store.
 
+use meridian_proto::livechat::v1::invitation_service_server::InvitationService;
 use meridian_proto::livechat::v1::report_service_server::ReportService;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::to_duration;
 use tonic::{Request, Response, Status};
 
-/// Implements `ReportService`.
+/// Implements `ReportService` and `InvitationService`.
 pub struct MockReports;
 
 fn build_status(range: Option<&ReportRange>) -> Option<StoreStatus> {
@@ -31,6 +32,57 @@ fn build_metrics(answered: u32, abandoned: u32) -> Option<ReportMetrics> {
         }),
         ..ReportMetrics::default()
     })
+}
+
+fn build_group(visitors: u32, conversions: u32, range: [f64; 2]) -> Option<ConversionSummary> {
+    let rate = (visitors > 0).then(|| RateEstimate {
+        value: f64::from(100 * conversions) / f64::from(visitors),
+        low: range[0],
+        high: range[1],
+    });
+    Some(ConversionSummary {
+        visitors,
+        conversions,
+        rate,
+    })
+}
+
+#[tonic::async_trait]
+impl InvitationService for MockReports {
+    async fn get_invitation_report(
+        &self,
+        request: Request<GetInvitationReportRequest>,
+    ) -> Result<Response<GetInvitationReportResponse>, Status> {
+        let range = request.into_inner().range;
+        let cart = InvitationFigures {
+            widget_id: "shop".to_owned(),
+            rule_id: "cart".to_owned(),
+            invited: build_group(9_000, 720, [7.46, 8.58]),
+            uninvited: build_group(1_000, 50, [3.81, 6.53]),
+            chats: 810,
+            declined: 1_400,
+            difference: Some(RateEstimate {
+                value: 3.0,
+                low: 1.38,
+                high: 4.32,
+            }),
+            effect: InvitationEffect::Higher.into(),
+        };
+        let pricing = InvitationFigures {
+            widget_id: "shop".to_owned(),
+            rule_id: "pricing".to_owned(),
+            invited: build_group(4, 0, [0.0, 48.99]),
+            uninvited: build_group(0, 0, [0.0; 2]),
+            effect: InvitationEffect::TooFew.into(),
+            ..InvitationFigures::default()
+        };
+
+        Ok(Response::new(GetInvitationReportResponse {
+            status: build_status(range.as_ref()),
+            range,
+            rules: vec![cart, pricing],
+        }))
+    }
 }
 
 #[tonic::async_trait]

@@ -8,6 +8,7 @@ use meridian_proto::livechat::v1::admin_service_server::{AdminService, AdminServ
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_server::{AgentService, AgentServiceServer};
 use meridian_proto::livechat::v1::history_service_server::HistoryServiceServer;
+use meridian_proto::livechat::v1::invitation_service_server::InvitationServiceServer;
 use meridian_proto::livechat::v1::report_service_server::ReportServiceServer;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::supervisor_service_server::{
@@ -39,6 +40,7 @@ pub fn router(node: MockServices) -> Router {
         .add_service(VisitorServiceServer::new(node.clone()))
         .add_service(HistoryServiceServer::new(MockHistory))
         .add_service(ReportServiceServer::new(MockReports))
+        .add_service(InvitationServiceServer::new(MockReports))
         .add_service(AgentServiceServer::new(node))
 }
 

@@ -4,7 +4,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
 use tonic::Streaming;
 
-use super::{agent_work, invitations, what_if};
+use super::{accounts, agent_work, what_if};
 use crate::args::{ConsistencyArgs, WatchArgs};
 use crate::client::{NodeResponse, supervisor_client};
 use crate::commands::{Context, pagination, watch};
@@ -36,11 +36,11 @@ enum AgentsSubcommand {
     ///
     /// The link works once, within a day. The person then stays signed in for 30 days. A new link
     /// replaces the previous one.
-    Invite(invitations::InviteArgs),
+    Invite(accounts::InviteArgs),
     /// List the people who sign in by link
     Invited,
     /// End a person's link and the sessions from links, and forget their address
-    Uninvite(invitations::UninviteArgs),
+    Uninvite(accounts::UninviteArgs),
     /// Show the chats an agent would be offered after signing on now
     WhatIf(what_if::WhatIfArgs),
     /// Show how evenly chats were distributed among agents
@@ -119,11 +119,11 @@ pub async fn run(context: &Context, command: AgentsCommand) -> Result<(), CliErr
         Some(AgentsSubcommand::List(list)) => list,
         Some(AgentsSubcommand::Show(show)) => return show_agent(context, show).await,
         Some(AgentsSubcommand::Invite(args)) => {
-            return invitations::invite_person(context, args).await;
+            return accounts::invite_person(context, args).await;
         }
-        Some(AgentsSubcommand::Invited) => return invitations::list_invited(context).await,
+        Some(AgentsSubcommand::Invited) => return accounts::list_invited(context).await,
         Some(AgentsSubcommand::Uninvite(args)) => {
-            return invitations::uninvite_person(context, args).await;
+            return accounts::uninvite_person(context, args).await;
         }
         Some(AgentsSubcommand::WhatIf(args)) => return what_if::show_what_if(context, args).await,
         Some(AgentsSubcommand::Fairness(args)) => {

@@ -1,5 +1,6 @@
 //! Commands under "Chats and agents" in the help.
 
+mod accounts;
 mod agent_session;
 mod agent_work;
 pub mod agents;
@@ -8,7 +9,6 @@ mod chat_search;
 pub(super) mod chat_watch;
 pub mod chats;
 pub mod emergency_close;
-mod invitations;
 pub mod queues;
 pub mod report;
 mod talk;

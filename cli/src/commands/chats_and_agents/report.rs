@@ -3,13 +3,16 @@
 use clap::{Args, Subcommand, ValueEnum};
 use jiff::tz::TimeZone;
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::invitation_service_client::InvitationServiceClient;
 use meridian_proto::livechat::v1::report_service_client::ReportServiceClient;
 
 use crate::commands::Context;
 use crate::completers;
 use crate::error::CliError;
 use crate::output::Format;
-use crate::render::{render_demand, render_demand_csv, render_report};
+use crate::render::{
+    render_demand, render_demand_csv, render_invitations, render_invitations_csv, render_report,
+};
 
 const AFTER_HELP: &str = "\
 -o json and -o csv have every figure. docs/guides/reports.md defines them.";
@@ -46,6 +49,14 @@ enum ReportSubcommand {
         #[command(flatten)]
         range: ReportRangeArgs,
         /// Only this queue and its agents
+        #[arg(long, value_name = "ID", add = completers::queue_ids())]
+        queue: Option<String>,
+    },
+    /// Compare the conversions of invited and uninvited visitors
+    Invitations {
+        #[command(flatten)]
+        range: ReportRangeArgs,
+        /// Only invitations to this queue
         #[arg(long, value_name = "ID", add = completers::queue_ids())]
         queue: Option<String>,
     },
@@ -161,6 +172,13 @@ pub async fn run(context: &Context, command: ReportCommand) -> Result<(), CliErr
             };
             print_demand(context, request).await
         }
+        Some(ReportSubcommand::Invitations { range, queue }) => {
+            let request = api::GetInvitationReportRequest {
+                range: Some(range.into_api()),
+                queue_id: queue.unwrap_or_default(),
+            };
+            print_invitations(context, request).await
+        }
         None => {
             let request = api::GetReportRequest {
                 range: Some(command.range.into_api()),
@@ -202,6 +220,24 @@ async fn print_demand(context: &Context, request: api::GetDemandRequest) -> Resu
         return output.print_text(&render_demand_csv(&demand));
     }
     output.print_document(&demand, || render_demand(&demand, output))
+}
+
+async fn print_invitations(
+    context: &Context,
+    request: api::GetInvitationReportRequest,
+) -> Result<(), CliError> {
+    let call = context.cluster.call(request, async |channel, request| {
+        let mut client = InvitationServiceClient::new(channel);
+        client.get_invitation_report(request).await
+    });
+    let report = call.await?.value;
+    check_complete(report.status.as_ref())?;
+
+    let output = &context.output;
+    if output.csv {
+        return output.print_text(&render_invitations_csv(&report));
+    }
+    output.print_document(&report, || render_invitations(&report, output))
 }
 
 /// Prints each page of an export as it arrives.

@@ -102,22 +102,22 @@ pub async fn invite_node(context: &Context, command: InviteArgs) -> Result<(), C
     Ok(())
 }
 
-/// Sends an invitation with a new secret that is valid for `valid_ms`. Returns the join token.
+/// Invites a node with a new secret that is valid for `valid_ms`. Returns the join token.
 ///
 /// # Errors
 /// Fails if the cluster is unreachable or rejects the request.
 pub(super) async fn create_join_token(
     context: &Context,
-    invitation: api::InviteNodeRequest,
+    invite: api::InviteNodeRequest,
     valid_ms: u64,
 ) -> Result<String, CliError> {
     let (secret, secret_sha256) = keys::generate_secret();
-    let token = format!("mjoin.{}.{secret}", invitation.node_id);
+    let token = format!("mjoin.{}.{secret}", invite.node_id);
     let request = api::InviteNodeRequest {
         request_id: new_request_id(),
         expires_at: to_timestamp(now_ms().saturating_add_unsigned(valid_ms)),
         secret_sha256,
-        ..invitation
+        ..invite
     };
 
     let call = context.cluster.call(request, async |channel, request| {

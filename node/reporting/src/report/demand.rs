@@ -48,7 +48,7 @@ impl Store {
     }
 }
 
-fn narrow_scope(scope: &QueueScope, queue: &str) -> QueueScope {
+pub(super) fn narrow_scope(scope: &QueueScope, queue: &str) -> QueueScope {
     match scope {
         _ if queue.is_empty() => scope.clone(),
         QueueScope::All => QueueScope::Only(vec![queue.to_owned()]),

@@ -8,6 +8,7 @@ mod agent_time;
 mod demand;
 mod export;
 mod figures;
+pub(crate) mod invitations;
 mod period;
 mod record;
 mod scan;

@@ -308,7 +308,7 @@ fn combine_errors(a: f64, b: f64, coupling: f64) -> f64 {
 }
 
 /// Returns the 95 % Wilson range of a share, in percent. `whole` is not 0.
-fn compute_wilson_range(part: u32, whole: u32) -> (f64, f64) {
+pub(super) fn compute_wilson_range(part: u32, whole: u32) -> (f64, f64) {
     let n = f64::from(whole);
     let p = f64::from(part) / n;
     let centre = p + Z * Z / (2.0 * n);

@@ -30,7 +30,7 @@ impl State {
                 email,
                 by_operator,
             } => {
-                let account = self.admit_invitation(name, *role, actor, *by_operator)?;
+                let account = self.admit_invitee(name, *role, actor, *by_operator)?;
                 self.invite_person(name, account, *role, email)?
             }
             AccountChange::EmailLink => self.email_link(name)?,
@@ -55,7 +55,7 @@ impl State {
     }
 
     /// Checks that the actor may invite the person, and returns the account to change.
-    fn admit_invitation(
+    fn admit_invitee(
         &self,
         name: &str,
         role: Option<AccountRole>,

@@ -147,6 +147,12 @@ impl Play {
             "why" => return self.why(args.word(1)),
             "whatif" => return self.what_if(args.word(1), args.words.contains(&"overtime")),
             "outlook" => return self.outlook(&parse_chat(&args)),
+            "invitable" => {
+                let Command::StartChat(new) = parse_chat(&args) else {
+                    unreachable!("the line describes a chat");
+                };
+                return vec![format!("  {}", self.state.has_free_speaker(&new))];
+            }
             "languages" => return self.format_language_choice(args.word(1)),
             "options" => return self.format_language_estimate(&parse_chat(&args)),
             "staffed" => return self.format_staffed_spans(args.word(1), millis(args.word(2))),

@@ -435,6 +435,7 @@ pub fn parse_chat(args: &Args<'_>) -> Command {
         topic: named("topic").unwrap_or_default().into(),
         visit: Box::new(conversation::VisitContext {
             source: args.number("source", 0),
+            invitation: named("invitation").unwrap_or_default().into(),
             ..Default::default()
         }),
         source_waiting_max: args.number("source_max", 0) as u32,

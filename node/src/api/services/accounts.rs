@@ -38,8 +38,8 @@ impl AccountHandler {
         }
     }
 
-    /// Returns the change that an invitation makes, given the rights of the caller.
-    fn plan_invitation(
+    /// Returns the change that `InvitePerson` makes, given the rights of the caller.
+    fn plan_link(
         &self,
         principal: &Principal,
         actor: &str,
@@ -80,10 +80,10 @@ impl AccountHandler {
         Ok(AccountChange::EmailLink)
     }
 
-    /// Reads the result of an invitation.
+    /// Reads the result of `InvitePerson`.
     ///
     /// It checks the right to the link again, because a late retry would find a newer link.
-    fn describe_invitation(
+    fn describe_link(
         &self,
         principal: &Principal,
         actor: &str,
@@ -173,14 +173,14 @@ impl AccountService for AccountHandler {
         self.driver.wait_linearizable().await?;
         let command = Command::ChangeAccount {
             name: request.name.clone(),
-            change: self.plan_invitation(&principal, &actor, &request)?,
+            change: self.plan_link(&principal, &actor, &request)?,
         };
         let command = prepare_command(self.driver.replica(), command);
         self.driver
             .write(id, actor.clone(), origin, command)
             .await?;
 
-        let response = self.describe_invitation(&principal, &actor, &request.name);
+        let response = self.describe_link(&principal, &actor, &request.name);
         Ok(Response::new(response))
     }
 

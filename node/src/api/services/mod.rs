@@ -17,6 +17,7 @@ pub mod events;
 pub mod files;
 pub mod history;
 pub mod hooks;
+pub mod invitations;
 mod leadership;
 mod members;
 mod nodes;

@@ -30,7 +30,7 @@ impl ReportHandler {
     }
 
     /// Rejects a foreign or misspelt queue, whose report would look like a quiet period.
-    async fn check_queue(
+    pub(super) async fn check_queue(
         &self,
         principal: &Principal,
         field: &str,
@@ -88,7 +88,7 @@ impl ReportHandler {
     }
 
     /// Runs a query over the caller's queues.
-    async fn run_query<Q: Send + 'static, R: Send + 'static>(
+    pub(super) async fn run_query<Q: Send + 'static, R: Send + 'static>(
         &self,
         request: Request<Q>,
         query: ReportQuery<Q, R>,

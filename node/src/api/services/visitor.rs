@@ -40,6 +40,7 @@ use crate::engine::prepare::prepare_command;
 use crate::engine::rewrite::record_feedback;
 use crate::features::contacts::input::TypedDetails;
 use crate::features::contacts::is_in_thread;
+use crate::features::invitations::{InvitationOutcome, Inviter, find_shown_text};
 use crate::features::visitor_presence::VisitorPresence;
 
 /// Minimum length of an unguessable request id.
@@ -166,6 +167,7 @@ pub struct VisitorHandler {
     presence: Arc<VisitorPresence>,
     source_limits: SourceLimits,
     email: Arc<EmailHandler>,
+    inviter: Arc<Inviter>,
 }
 
 impl VisitorHandler {
@@ -175,6 +177,7 @@ impl VisitorHandler {
         history: HistoryReader,
         presence: Arc<VisitorPresence>,
         email: Arc<EmailHandler>,
+        inviter: Arc<Inviter>,
         settings: &NodeSettings,
     ) -> Self {
         Self {
@@ -183,6 +186,7 @@ impl VisitorHandler {
             presence,
             source_limits: SourceLimits::new(settings),
             email,
+            inviter,
         }
     }
 
@@ -405,9 +409,18 @@ impl VisitorService for VisitorHandler {
         if starter.is_unproven() {
             check_unguessable(&request.request_id)?;
         }
+        let invitation = visit.and_then(|visit| {
+            let token = self
+                .inviter
+                .verify_token(&visit.widget, &request.invitation_token)?;
+            Some((find_shown_text(&visit.widget, &token)?, token))
+        });
         let (mut new, unreadable) = self.new_chat(request)?;
         starter.complete_chat(&mut new, visit);
         new.visit.source = source;
+        if let Some((text, _)) = invitation {
+            text.clone_into(&mut new.visit.invitation);
+        }
 
         let is_retry = self
             .driver
@@ -432,6 +445,10 @@ impl VisitorService for VisitorHandler {
         };
         if !is_retry {
             self.source_limits.count_start(source, self.driver.now());
+            if let Some((_, token)) = &invitation {
+                self.inviter
+                    .count_outcome(token, InvitationOutcome::Chatted);
+            }
         }
 
         Ok(Response::new(StartChatResponse {

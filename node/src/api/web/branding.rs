@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use tonic::Status;
 
 use super::errors::error_json;
+use super::invitations::describe_rules;
 use super::origins::is_listed;
 use crate::admission::access::widget::find_widget;
 use crate::base::origins::normalize_website;
@@ -36,13 +37,14 @@ pub(super) fn serve_launcher(
     driver: &Driver,
     widget: &str,
     nodes: &BTreeSet<String>,
+    version: &str,
     request: &HeaderMap,
 ) -> Response {
     let origin = request.get(header::ORIGIN);
     let origin = origin.map(|origin| origin.to_str().unwrap_or("null"));
 
     let launcher =
-        find_widget(driver, widget).and_then(|widget| describe_launcher(&widget, origin));
+        find_widget(driver, widget).and_then(|widget| describe_launcher(&widget, origin, version));
     let (value, caching) = match launcher {
         Ok(mut launcher) => {
             if !nodes.is_empty() {
@@ -52,7 +54,11 @@ pub(super) fn serve_launcher(
         }
         Err(status) => (error_json(&status), "no-store"),
     };
+    serve_module(&value, caching)
+}
 
+/// Serves a JSON value as a module that any website may import.
+pub(super) fn serve_module(value: &str, caching: &'static str) -> Response {
     let headers = [
         ("access-control-allow-origin", "*"),
         ("cache-control", caching),
@@ -64,7 +70,11 @@ pub(super) fn serve_launcher(
     (headers, format!("export default {value}")).into_response()
 }
 
-fn describe_launcher(widget: &Widget, origin: Option<&str>) -> Result<Value, Status> {
+fn describe_launcher(
+    widget: &Widget,
+    origin: Option<&str>,
+    version: &str,
+) -> Result<Value, Status> {
     if let Some(origin) = origin.filter(|origin| !is_listed(&widget.origins, origin)) {
         let id = &widget.id;
         return Err(permission_denied(match normalize_website(origin) {
@@ -78,7 +88,12 @@ fn describe_launcher(widget: &Widget, origin: Option<&str>) -> Result<Value, Sta
     let texts = widget.texts.iter();
     let texts =
         texts.map(|text| json!({"language": text.language, "key": text.key, "text": text.text}));
-    Ok(json!({"color": widget.color, "texts": Vec::from_iter(texts)}))
+    let mut launcher = json!({"color": widget.color, "texts": Vec::from_iter(texts)});
+
+    if !widget.invitations.is_empty() {
+        launcher["invitations"] = describe_rules(widget, version);
+    }
+    Ok(launcher)
 }
 
 /// Serves a logo or a picture that the configuration holds as a `data:` URL.

@@ -9,6 +9,7 @@ mod branding;
 pub mod cookies;
 mod errors;
 mod failover;
+mod invitations;
 mod json_request;
 mod json_response;
 mod openapi;

@@ -20,6 +20,7 @@ use super::branding::{has_remote_pictures, serve_image, serve_launcher};
 use super::cookies::{WebPage, is_same_origin};
 use super::errors::error_response;
 use super::failover::{Failover, answer_preflight};
+use super::invitations::serve_invitation;
 use super::sign_in::{SIGN_OUT_TIMEOUT, SignIn};
 use super::sign_in_links::LinkRequestLimit;
 use crate::admission::access::oidc::code_flow::{CALLBACK_PATH, CodeFlow};
@@ -35,6 +36,7 @@ use crate::engine::driver::{Driver, WriteError, WriteOrigin};
 use crate::engine::history::HistoryReader;
 use crate::engine::images::{IMAGES_PATH, is_remote};
 use crate::features::contacts::{THREAD_KEPT_MS, revoke_browser};
+use crate::features::invitations::Inviter;
 
 /// Request header with the website's signed token for a known visitor.
 const VISITOR_HEADER: &str = "meridian-visitor";
@@ -49,6 +51,7 @@ pub struct PageServer {
     history: HistoryReader,
     sign_in: SignIn,
     failover: Failover,
+    inviter: Arc<Inviter>,
     assets: RwLock<Arc<Assets>>,
     /// Replaces the embedded files during development.
     directory: Option<PathBuf>,
@@ -61,6 +64,7 @@ impl PageServer {
         history: HistoryReader,
         access: Arc<AccessControl>,
         code_flow: Option<CodeFlow>,
+        inviter: Arc<Inviter>,
         settings: &WebSettings,
     ) -> Self {
         let files = match &settings.pages_dir {
@@ -77,6 +81,7 @@ impl PageServer {
                 link_lookups: LinkRequestLimit::new(),
             },
             failover: Failover::new(driver.clone(), settings),
+            inviter,
             driver,
             history,
             assets: RwLock::new(Arc::new(Assets::new(files.unwrap_or_default()))),
@@ -87,6 +92,11 @@ impl PageServer {
     /// Returns the address of the pages in links, if the node has one.
     pub fn public_url(&self) -> Option<&str> {
         self.failover.public_url.as_deref()
+    }
+
+    /// Returns the inviter of the widgets.
+    pub fn inviter(&self) -> Arc<Inviter> {
+        self.inviter.clone()
     }
 
     fn reload_assets(&self) -> Result<Arc<Assets>, Status> {
@@ -144,8 +154,21 @@ impl PageServer {
             (_, "/sign-out", false) => Ok(self.sign_in.sign_out(page, headers).await),
             (WebPage::Embed(widget), "/launcher", true) => {
                 let nodes = self.failover.list_origins().nodes;
-                Ok(serve_launcher(&self.driver, widget, &nodes, headers))
+                let assets = self.assets.read().clone();
+                Ok(serve_launcher(
+                    &self.driver,
+                    widget,
+                    &nodes,
+                    &assets.version,
+                    headers,
+                ))
             }
+            (WebPage::Embed(widget), "/invitation", true) => Ok(serve_invitation(
+                &self.driver,
+                &self.inviter,
+                widget,
+                &request,
+            )),
             (_, "/node", true) => Ok(self.failover.describe_node(page, headers)),
             (_, "/ticket", false) => Ok(self.failover.offer_ticket(page, headers)),
             (_, "/redeem", false) => self.failover.redeem_ticket(page, request).await,

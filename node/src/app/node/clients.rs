@@ -17,6 +17,7 @@ use meridian_proto::livechat::v1::event_service_server::{self, EventServiceServe
 use meridian_proto::livechat::v1::file_service_server::{self, FileServiceServer};
 use meridian_proto::livechat::v1::history_service_server::{self, HistoryServiceServer};
 use meridian_proto::livechat::v1::hook_service_server::{self, HookServiceServer};
+use meridian_proto::livechat::v1::invitation_service_server::{self, InvitationServiceServer};
 use meridian_proto::livechat::v1::page_service_server::{self, PageServiceServer};
 use meridian_proto::livechat::v1::privacy_service_server::{self, PrivacyServiceServer};
 use meridian_proto::livechat::v1::quality_service_server::{self, QualityServiceServer};
@@ -70,6 +71,7 @@ async fn report_health(driver: Arc<Driver>, health: HealthReporter) {
         account_service_server::SERVICE_NAME,
         delivery_service_server::SERVICE_NAME,
         hook_service_server::SERVICE_NAME,
+        invitation_service_server::SERVICE_NAME,
         privacy_service_server::SERVICE_NAME,
         // The node as a whole.
         "",
@@ -199,6 +201,14 @@ pub(super) async fn serve_clients(
             ReportServiceServer::new(services::reports::ReportHandler::new(
                 driver.clone(),
                 reporting.clone(),
+            ))
+            .max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
+        .add_service(
+            InvitationServiceServer::new(services::invitations::InvitationHandler::new(
+                driver.clone(),
+                reporting.clone(),
+                pages.inviter(),
             ))
             .max_decoding_message_size(MESSAGE_BYTES_MAX),
         )

@@ -1,5 +1,6 @@
 //! Roles and the formats of tokens.
 
+pub mod invitation_tokens;
 pub mod sessions;
 pub mod sign_in_links;
 pub mod tokens;

@@ -52,7 +52,7 @@ pub(crate) fn is_subscribed(hook: &Hook, event: &api::Event) -> bool {
 
     let kind = find_type(event);
     if hook.events.is_empty() {
-        return kind != MESSAGE_ADDED;
+        return kind != MESSAGE_ADDED && !matches!(event.fact, Some(Fact::InvitationsCounted(_)));
     }
     let selection = find_selection(event);
     let mut wanted = hook.events.iter();

@@ -32,7 +32,43 @@ pub(super) fn normalize_widget(at: &str, widget: &mut Widget) -> Result<(), Reje
         return Err(invalid(&field, "is unknown", "give name, email or phone"));
     }
 
+    check_invitations(at, widget)?;
     normalize_branding(at, widget)
+}
+
+fn check_invitations(at: &str, widget: &Widget) -> Result<(), Reject> {
+    check_page_patterns(&format!("{at}.quiet_pages"), &widget.quiet_pages)?;
+
+    for (i, rule) in widget.invitations.iter().enumerate() {
+        let at = format!("{at}.invitations[{i}]");
+        check_page_patterns(&format!("{at}.pages"), &rule.pages)?;
+
+        if let Some(queue) = rule.queue.as_ref().filter(|id| !widget.queues.contains(id)) {
+            return Err(invalid(
+                &format!("{at}.queue"),
+                format!("'{queue}' is not a queue of this widget"),
+                "add it to the widget's `queues`",
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Rejects a pattern that is neither a path nor a host, because it would never match.
+fn check_page_patterns(field: &str, patterns: &[String]) -> Result<(), Reject> {
+    let is_useless = |pattern: &String| {
+        let host = pattern.split('/').next().unwrap_or_default();
+        !pattern.starts_with(['/', '*']) && (!host.contains('.') || pattern.contains("://"))
+    };
+
+    match patterns.iter().position(is_useless) {
+        Some(i) => Err(invalid(
+            &format!("{field}[{i}]"),
+            format!("'{}' matches no page", patterns[i]),
+            "start with /, * or a host name, as in \"/pricing*\" or \"shop.example/cart\"",
+        )),
+        None => Ok(()),
+    }
 }
 
 fn normalize_branding(at: &str, widget: &mut Widget) -> Result<(), Reject> {

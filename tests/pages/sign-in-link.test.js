@@ -21,7 +21,7 @@ describe("signing in by link", () => {
     const other = await office.createDesk(test, { expectedErrors: /status of 401/ });
     await other.page.goto(link);
     await other.waitForText("for 30 days");
-    await inspect(other.page, "desk-invitation");
+    await inspect(other.page, "desk-sign-in-link");
 
     const desk = await office.createDesk(test);
     await desk.page.goto(link);

@@ -17,7 +17,7 @@ use crate::cluster::{Process, start_cluster_with_each, wait_until};
 use crate::files::smtp::SmtpServer;
 
 /// Three nodes that check access. Supervisor `mei` has the queue `support`, but not `legal`.
-struct InvitationFixture {
+struct SignInLinkFixture {
     nodes: Vec<Process>,
     smtp: SmtpServer,
     operator: Browser,
@@ -86,7 +86,7 @@ fn contains_bytes(path: &Path, needle: &[u8]) -> bool {
     entries.any(|entry| contains_bytes(&entry.path(), needle))
 }
 
-impl InvitationFixture {
+impl SignInLinkFixture {
     async fn start(dir: &Path) -> Self {
         let mut smtp = SmtpServer::new(dir);
         smtp.listen("starttls", "smtp").await;
@@ -327,7 +327,7 @@ async fn wait_ready(node: &Process) {
 #[tokio::test(flavor = "multi_thread")]
 async fn links_sign_people_in_and_resist_abuse() {
     let dir = tempfile::tempdir().unwrap();
-    let mut fixture = InvitationFixture::start(dir.path()).await;
+    let mut fixture = SignInLinkFixture::start(dir.path()).await;
 
     let anna = fixture.check_link_works_once(dir.path()).await;
     fixture.check_requests_reveal_nothing().await;

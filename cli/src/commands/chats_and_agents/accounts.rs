@@ -90,27 +90,27 @@ pub(super) async fn invite_person(context: &Context, args: InviteArgs) -> Result
     });
     let response = call.await?;
 
-    let mut invitation = response.value;
-    if invitation.link.starts_with('/') {
-        invitation
+    let mut invited = response.value;
+    if invited.link.starts_with('/') {
+        invited
             .link
             .insert_str(0, response.endpoint.trim_end_matches('/'));
     }
 
-    context.output.print_note(&describe_invitation(&invitation));
-    let format_link = || match invitation.link.as_str() {
+    context.output.print_note(&describe_link(&invited));
+    let format_link = || match invited.link.as_str() {
         "" => String::new(),
         link => format!("{link}\n"),
     };
-    context.output.print_document(&invitation, format_link)
+    context.output.print_document(&invited, format_link)
 }
 
-fn describe_invitation(invitation: &api::InvitePersonResponse) -> String {
+fn describe_link(invited: &api::InvitePersonResponse) -> String {
     let api::Account {
         name, role, email, ..
-    } = invitation.account.clone().unwrap_or_default();
+    } = invited.account.clone().unwrap_or_default();
 
-    let delivery = if invitation.emailed {
+    let delivery = if invited.emailed {
         format!("An email takes it to {email}.")
     } else if email.is_empty() {
         "Send it to them yourself. With --email, they can ask for new links.".to_owned()
