@@ -109,6 +109,7 @@ queues:
     decline_reasons: [busy, wrong language]
     reoffer_after: 0s
     max_missed_offers: 2
+    bot_turn_timeout: 20s
     wrap_up: 30s
     max_wait: 10m
     max_size: 500

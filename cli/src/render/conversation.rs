@@ -51,6 +51,7 @@ pub fn format_entry(line: &api::TranscriptLine, clock: &DisplayClock, paint: Pai
         EntryKind::Left => format!("{author} left"),
         EntryKind::HandedOver => format!("{author} handed the chat over"),
         EntryKind::ShiftEnded => format!("the shift of {author} ended; nobody can take over"),
+        EntryKind::BotFailed => format!("{author} could not answer; a person will help"),
         EntryKind::IdleWarning => "the chat is pending soon unless the visitor writes".to_owned(),
         EntryKind::Pending => format!("{author} left the chat pending"),
         EntryKind::Ended => "the conversation ended".to_owned(),

@@ -25,6 +25,10 @@ pub enum Mutant {
     ChatLost,
     /// An offer stays open for a day.
     OffersStand,
+    /// A bot's turn has no deadline.
+    TurnsNeverExpire,
+    /// A bot's answer is shown even if its turn is over.
+    OldTurnsAnswered,
     /// Agents who become free are not matched.
     FreeUnseen,
     /// Agents take one unit above their capacity.
@@ -90,7 +94,7 @@ pub enum Mutant {
 }
 
 /// All mutants.
-pub const ALL: [Mutant; 40] = [
+pub const ALL: [Mutant; 42] = [
     Mutant::AcceptsOldOffers,
     Mutant::AcceptsWithoutOffer,
     Mutant::SessionsUnfenced,
@@ -100,6 +104,8 @@ pub const ALL: [Mutant; 40] = [
     Mutant::ArrivalLost,
     Mutant::ChatLost,
     Mutant::OffersStand,
+    Mutant::TurnsNeverExpire,
+    Mutant::OldTurnsAnswered,
     Mutant::FreeUnseen,
     Mutant::OverCapacity,
     Mutant::NewestFirst,

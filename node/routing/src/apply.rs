@@ -198,6 +198,10 @@ impl State {
             Command::SendMessages(batch) => self.send_messages(batch),
             Command::RecordTranslations(batch) => self.record_translations(batch),
             Command::RemoveMessage { by, row } => self.remove_message(by, row),
+            Command::AnswerTurn(answer) => self.answer_turn(answer),
+            Command::FailTurn { chat, turn, reason } => self.fail_turn(chat, *turn, reason),
+            Command::RequestPerson { chat } => self.request_person(chat),
+            Command::RestoreBot { agent } => self.restore_bot(agent),
             Command::SendVerificationCode { chat } => self.send_verification_code(chat),
             Command::VerifyEmail {
                 chat,
@@ -336,6 +340,7 @@ impl State {
                 Deadline::Lease(chat) => self.mark_absent(chat),
                 Deadline::Idle(chat) if overdue => self.restart_idle_time(chat),
                 Deadline::Idle(chat) => self.on_idle_deadline(chat),
+                Deadline::Turn(chat) => self.expire_turn(chat, overdue),
                 Deadline::Escalated(chat) => self.requeue_overdue(chat),
                 Deadline::Reopen(target) => self.reopen(target),
                 Deadline::Block(chat) => self.set_block(chat, None),
@@ -365,10 +370,12 @@ impl State {
         }
 
         // A late copy of a start would bring the erased chat back.
-        if matches!(stamped.command, Command::StartChat(_) | Command::ReceiveMessage(_))
-            && self
-                .requests
-                .is_erased(&stamped.request_id, &stamped.request_digest)
+        if matches!(
+            stamped.command,
+            Command::StartChat(_) | Command::ReceiveMessage(_)
+        ) && self
+            .requests
+            .is_erased(&stamped.request_id, &stamped.request_digest)
         {
             let problem = "the chat of this request was erased; start with a new request id";
             return Some(Err(Reject::Conflict(problem.into())));

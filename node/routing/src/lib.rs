@@ -13,6 +13,7 @@
 //!    - `messages`: conversations and the outbox
 //!    - `events`: the stream of facts for reports and hooks
 //!    - `agents`: sessions, presence, breaks and load
+//!    - `bots`: turns, hand-overs to people, and bots that do not respond
 //!    - `chats`: a chat from its start to its close
 //!    - [`matching`]: eligibility, the choice of an agent, offers
 //! 3. [`state`]: the entities, their container and the indexes derived from them.
@@ -26,6 +27,7 @@
 pub mod admin;
 mod agents;
 pub mod apply;
+mod bots;
 mod chats;
 pub mod command;
 mod events;

@@ -83,6 +83,12 @@ pub fn mask_command<S: Deref<Target = State>>(
             TextOwner::Chat(chat),
             vec![&mut escalation.note, &mut escalation.reference],
         ),
+        Command::AnswerTurn(answer) => {
+            let answer = &mut **answer;
+            let mut texts = vec![&mut answer.say, &mut answer.note];
+            texts.extend(answer.choices.iter_mut().map(|choice| &mut choice.text));
+            (TextOwner::Chat(&answer.chat), texts)
+        }
         Command::RecordFeedback(new) => {
             let new = &mut **new;
             (TextOwner::Chat(&new.chat), new.feedback.texts_mut())
@@ -141,10 +147,14 @@ fn list_message_texts(message: &mut MessageContent) -> impl Iterator<Item = &mut
     let file_name = message.attachment.as_mut().map(|file| &mut file.name);
     let translation = message.translation.as_mut().and_then(|t| t.text.as_mut());
 
-    [&mut message.text, &mut message.quoted_text]
-        .into_iter()
-        .chain(file_name)
-        .chain(translation)
+    [
+        &mut message.text,
+        &mut message.quoted_text,
+        &mut message.choice_id,
+    ]
+    .into_iter()
+    .chain(file_name)
+    .chain(translation)
 }
 
 /// Replaces all but the last four digits of each card number by `*`. Returns `None` if there is

@@ -7,6 +7,7 @@ mod account;
 pub mod api;
 pub mod archive;
 pub mod block;
+pub mod bot;
 pub mod channel;
 mod chat;
 pub mod command;

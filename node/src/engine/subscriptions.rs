@@ -175,6 +175,7 @@ impl Subscriptions {
         for effect in effects {
             match effect {
                 Effect::ChatChanged { chat } => notify_key(&mut chats, chat),
+                Effect::TurnChanged { .. } => {}
                 Effect::OfferMade { agent, .. }
                 | Effect::OfferWithdrawn { agent, .. }
                 | Effect::AgentChanged { agent }

@@ -391,6 +391,7 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
         vip_priority: gen_number(source, &[0, 3]),
         ageing_ms: gen_number(source, &TIMES),
         service_level_threshold_ms: gen_number(source, &TIMES),
+        bot_turn_timeout_ms: gen_number(source, &TIMES),
         service_level: gen_number(source, &[0, 50, 100]),
         overflow: source.vec_of(2, |s| Overflow {
             after_ms: gen_number(s, &TIMES),

@@ -9,6 +9,13 @@ use super::period::ReportPeriod;
 use super::{REPEAT_WINDOW_MS, strip_subtags};
 use crate::{QueueScope, SqlFragment, StoreError};
 
+/// The results of a bot's handling that count as left. Only the visitor can call a chat solved.
+pub(super) const BOT_LEFT: [HandlingResult; 3] = [
+    HandlingResult::VisitorLeft,
+    HandlingResult::Completed,
+    HandlingResult::Pending,
+];
+
 /// The results of a bot's handling that count as handed over.
 pub(super) const BOT_HANDOVERS: [HandlingResult; 2] =
     [HandlingResult::Transferred, HandlingResult::Escalated];
@@ -108,8 +115,8 @@ fn locate_figure(figure: ReportFigure) -> Vec<(&'static str, String)> {
         Offers => ("offers", "TRUE".to_owned()),
         OffersDeclined => locate_offers(OfferResult::Declined),
         OffersMissed => locate_offers(OfferResult::Missed),
-        BotSolved => locate_bot_results(&[HandlingResult::Completed]),
-        BotLeft => locate_bot_results(&[HandlingResult::VisitorLeft]),
+        BotSolved => locate_bot_results(&[HandlingResult::Solved]),
+        BotLeft => locate_bot_results(&BOT_LEFT),
         BotHandedOver => locate_bot_results(&BOT_HANDOVERS),
         BotFailed => locate_bot_results(&[HandlingResult::Requeued]),
         Csat => ("arrivals", "fact.csat NOT NULL AND NOT bot".to_owned()),

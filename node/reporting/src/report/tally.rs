@@ -5,7 +5,7 @@ use meridian_proto::livechat::v1::{HandlingResult, OfferResult, SurveyKind, Wait
 use meridian_proto::time::to_duration;
 
 use super::REPEAT_WINDOW_MS;
-use super::selection::BOT_HANDOVERS;
+use super::selection::{BOT_HANDOVERS, BOT_LEFT};
 
 /// The quantile of the normal distribution for a 95 % range.
 const Z: f64 = 1.96;
@@ -110,8 +110,8 @@ impl ReportTally {
                 result, duration, ..
             } if bot => {
                 self.bot_time.add(Some(duration));
-                counts.bot_solved += u32::from(result == HandlingResult::Completed);
-                counts.bot_left += u32::from(result == HandlingResult::VisitorLeft);
+                counts.bot_solved += u32::from(result == HandlingResult::Solved);
+                counts.bot_left += u32::from(BOT_LEFT.contains(&result));
                 counts.bot_handed_over += u32::from(BOT_HANDOVERS.contains(&result));
                 counts.bot_failed += u32::from(result == HandlingResult::Requeued);
             }

@@ -26,6 +26,7 @@ impl State {
             recorded.extend(self.undo_entry(change));
             if let ConfigChange::PutAgent(agent) = change {
                 self.sponsor_new_agent(&agent.id, actor);
+                self.sign_off_if_kind_changes(agent);
             }
             match change {
                 ConfigChange::LearnLanguage(resolved) => {
@@ -49,6 +50,7 @@ impl State {
         self.work.configured |= count_requested_changes(changes) > 0;
         if !changes.is_empty() {
             self.update_indexes(changes, &rescheduled, languages_changed);
+            self.update_called_bots(changes);
         }
         Ok(Answer::Done)
     }

@@ -51,6 +51,10 @@ impl Chat {
     fn move_times(&mut self, by: Millis) {
         self.phase.move_times(by);
         self.tracking.move_times(by);
+        if let Some(turn) = &mut self.bot.turn {
+            turn.opened_at = shift_time(turn.opened_at, by);
+            turn.due = shift_time(turn.due, by);
+        }
         if let Some(awaited) = &mut self.language.awaited {
             awaited.until = shift_time(awaited.until, by);
         }

@@ -28,7 +28,8 @@ impl State {
     pub fn check_session(&self, id: &AgentId, epoch: Epoch) -> Result<(), Reject> {
         let agent = self.agent(id)?;
         let live = !matches!(agent.presence, Presence::Offline | Presence::Disconnected);
-        if (agent.epoch == epoch || mutants::is(Mutant::SessionsUnfenced)) && live {
+        if (agent.epoch == epoch || mutants::is(Mutant::SessionsUnfenced)) && live && !agent.called
+        {
             return Ok(());
         }
         Err(Reject::Fenced {
@@ -46,6 +47,12 @@ impl State {
         grace_ms: u32,
     ) -> Result<Answer, Reject> {
         let agent = self.agent(id)?;
+        if agent.called {
+            return Err(Reject::Conflict(format!(
+                "the cluster calls bot '{id}'; remove it from the workspace's bots to connect it"
+            )));
+        }
+
         let live = !matches!(agent.presence, Presence::Offline | Presence::Disconnected);
         // This client slept while the agent moved to another one. It must open a fresh session.
         if live && (1..agent.epoch_first).contains(&resume) {
@@ -212,6 +219,7 @@ impl State {
             a.presence = presence;
             a.overtime = overtime && presence == Presence::Available;
             a.missed = 0;
+            a.failed_turns = 0;
         });
         if presence != Presence::Available {
             self.withdraw_offers(id, "the agent stopped taking chats");

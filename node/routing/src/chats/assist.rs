@@ -9,6 +9,7 @@ use crate::chats::transfer::ResolvedTarget;
 use crate::command::TransferTo;
 use crate::ids::*;
 use crate::limits::*;
+use crate::model::bot::ChatBotState;
 use crate::model::conversation::{Conversation, EntryKind};
 use crate::model::effect::{Answer, Reject};
 use crate::model::event::HandlingResult;
@@ -90,6 +91,13 @@ impl State {
             ));
         }
         if let ResolvedTarget::Agent(other) = &to
+            && self.is_bot(other)
+        {
+            return Err(Reject::Conflict(format!(
+                "agent '{other}' is a bot, and cannot assist; choose a person"
+            )));
+        }
+        if let ResolvedTarget::Agent(other) = &to
             && self.takes_part(id, other, None)
         {
             return Err(Reject::Conflict(format!(
@@ -139,14 +147,15 @@ impl State {
         // Exclude agents who already take part.
         let there = self.assists_of(params.chat).flat_map(Chat::holders);
         let there = there.chain(chat.holders()).map(|a| (a.clone(), TIME_MAX));
-        let bot = self.agents.get(by).is_some_and(|a| a.config.bot);
         let mut assist = Chat {
             id: id.clone(),
             phase: Phase::Waiting,
             visitor: String::new(),
             preferred_agent: None,
             last_agent: None,
-            people_only: chat.people_only || bot,
+            // A bot has turns only in its own chats.
+            people_only: true,
+            bot: ChatBotState::default(),
             assist: Some((params.chat.clone(), params.purpose)),
             patience_ms: match params.patience_ms {
                 0 => PATIENCE_DEFAULT_MS,

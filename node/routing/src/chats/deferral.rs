@@ -12,6 +12,7 @@ use meridian_mutants::{self as mutants, Mutant};
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::channel::ChannelNotice;
+use crate::model::conversation::{EntryKind, Person};
 use crate::model::effect::{Answer, Reject};
 use crate::model::event::WaitCause;
 use crate::model::timeline::{EventKind, TimelineEvent};
@@ -73,15 +74,20 @@ impl State {
         change: impl FnOnce(&mut Chat),
     ) {
         let now = self.meta.now;
-        let is_from_bot = self.chats[id].agent().is_some_and(|a| self.is_bot(a));
+        let bot = self.chats[id].agent().filter(|a| self.is_bot(a)).cloned();
         let cause = match event.kind {
-            _ if is_from_bot => WaitCause::BotHandover,
+            _ if bot.is_some() => WaitCause::BotHandover,
             EventKind::Transferred | EventKind::Moved => WaitCause::Transfer,
             EventKind::AgentLost | EventKind::ShiftOver => WaitCause::Requeue,
             _ => WaitCause::Return,
         };
+        if bot.is_some() && event.kind == EventKind::AgentLost {
+            self.announce(id, EntryKind::BotFailed, bot.map(Person::Agent));
+        }
 
         self.edit_chat(id, |c| {
+            // Only the staff may pass a person's chat to a bot.
+            c.people_only |= c.tracking.handled_by_person && cause != WaitCause::Transfer;
             c.phase = Phase::Waiting;
             c.since = now;
             if mutants::is(Mutant::ArrivalLost) {
@@ -98,11 +104,11 @@ impl State {
     }
 
     /// Puts a chat in the queue found by [`Self::nearest_open_queue`], or defers it if there is
-    /// none. The backlog stays in line then.
+    /// none. The backlog stays in line then, and so does a chat that a bot will take.
     pub(crate) fn enqueue_or_defer(&mut self, id: &ChatId, place: Option<QueueId>) {
         let Some(queue) = place else {
             self.edit_chat(id, |_| {});
-            if self.chats[id].visitor_present() {
+            if self.chats[id].visitor_present() && !self.has_bot_out_of_hours(id) {
                 self.defer(id, DeferralReason::Closed);
             }
             return;

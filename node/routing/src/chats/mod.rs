@@ -25,6 +25,7 @@ use crate::chats::preference::Preferences;
 use crate::command::NewChat;
 use crate::ids::*;
 use crate::limits::*;
+use crate::model::bot::ChatBotState;
 use crate::model::channel::ReceivedMessage;
 use crate::model::conversation::Conversation;
 use crate::model::effect::{Answer, Reject, UnmetPreference};
@@ -103,8 +104,9 @@ impl State {
             last_agent: continued.or_else(|| self.last_agent(queue, &new.visitor)),
             returning: false,
             region_hold: None,
-            // An invitation promises a person.
-            people_only: !new.visit.invitation.is_empty(),
+            // An invitation promises a person, and an email has no button that asks for one.
+            people_only: !new.visit.invitation.is_empty() || new.by_email,
+            bot: ChatBotState::default(),
             assist: None,
             patience_ms: 0,
             assist_count: 0,
@@ -370,13 +372,18 @@ impl State {
             return Ok(self.chat_answer(&parent));
         }
 
+        self.end_for_owner(id, agent);
+        Ok(self.chat_answer(id))
+    }
+
+    /// Ends an active chat on behalf of its owner.
+    pub(crate) fn end_for_owner(&mut self, id: &ChatId, agent: &AgentId) {
         if self.chats[id].conversation.reopened {
             // A wrap-up would let the visitor take the slot back for ever.
             self.close_at_once(id, Party::Staff, "for the second time");
         } else {
             self.start_wrap_up(id, agent, Some(Party::Staff), "");
         }
-        Ok(self.chat_answer(id))
     }
 
     pub(crate) fn finish_wrap_up(

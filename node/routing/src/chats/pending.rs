@@ -27,6 +27,11 @@ impl State {
     ) -> Result<Answer, Reject> {
         self.check_active_owner(agent, epoch, id)?;
         self.check_visitor_chat(id)?;
+        if self.chats[id].bot.turn.is_some() {
+            return Err(Reject::Conflict(format!(
+                "chat '{id}' has an open turn; answer it first"
+            )));
+        }
         let now = self.meta.now;
         if snooze_until.is_some_and(|until| until <= now || until > now + SNOOZE_MS_MAX) {
             return Err(invalid(

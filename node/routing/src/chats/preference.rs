@@ -48,7 +48,7 @@ impl State {
         });
         let mut skills = Vec::new();
         for wanted in &new.skills {
-            let highest = self.highest_level(queue, &wanted.skill);
+            let highest = self.highest_level(queue, &wanted.skill, false);
             if highest.is_some_and(|highest| highest < wanted.level) {
                 let reason = match highest {
                     Some(level @ 1..) => format!("the highest level of an agent here is {level}"),
@@ -79,13 +79,19 @@ impl State {
 
     /// Returns the highest level of a skill among agents reachable from a queue. Returns 0 if none
     /// has the skill, and `None` if there are no agents.
-    fn highest_level(&self, queue: &Queue, skill: &SkillId) -> Option<u32> {
+    pub(crate) fn highest_level(
+        &self,
+        queue: &Queue,
+        skill: &SkillId,
+        people_only: bool,
+    ) -> Option<u32> {
         let reached = self.reachable_queue_ids(queue);
         let groups = reached
             .iter()
             .filter_map(|queue| self.index.queue_agent_groups.get(queue))
             .flatten();
         let groups = groups.filter(|(_, id)| !self.index.agent_groups[*id].members.is_empty());
+        let groups = groups.filter(|(group, _)| !(people_only && group.bot));
         let level = |skills: &[(SkillId, u32)]| {
             let found = skills.iter().find(|(known, _)| known == skill);
             found.map_or(0, |(_, level)| *level)

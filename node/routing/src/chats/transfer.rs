@@ -115,6 +115,12 @@ impl State {
                 "agent '{other}' cannot take a chat now; choose another agent or a queue"
             )));
         }
+        if state.config.bot && (chat.people_only || from.is_some_and(|from| self.is_bot(from))) {
+            return Err(Reject::Conflict(format!(
+                "chat '{}' needs a person, and '{other}' is a bot; choose a person or a queue",
+                chat.id
+            )));
+        }
         Ok(ResolvedTarget::Agent(other.clone()))
     }
 
@@ -159,12 +165,10 @@ impl State {
         self.end_all_assists(id, "the chat was transferred");
         let event = self.new_event(EventKind::Transferred, Some(agent), &format!("to {to}"));
         let until = self.meta.now + self.exclusion_period(&self.chats[id]);
-        let bot = self.agents.get(agent).is_some_and(|a| a.config.bot);
         self.emit_transfer(id, to.queue(), to.agent());
         self.reset_to_waiting(id, event, |c| {
             to.apply_to(c);
             c.note = note.to_owned();
-            c.people_only |= bot;
             if take_back {
                 c.last_agent = Some(agent.clone());
             } else {

@@ -9,6 +9,7 @@ use crate::ids::*;
 use crate::model::access::{ApiKey, Digest, Secret};
 use crate::model::account::AccountChange;
 use crate::model::block::NewBlock;
+use crate::model::bot::TurnAnswer;
 use crate::model::channel::{ChannelReceipt, ReceivedMessage};
 use crate::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
 use crate::model::conversation::{EntryRow, MessageBatch, Participant, ReadMark, VisitContext};
@@ -375,6 +376,27 @@ pub enum Command {
         /// The chat.
         chat: ChatId,
     },
+    /// Answers a bot's open turn.
+    AnswerTurn(Box<TurnAnswer>),
+    /// Ends a bot's open turn as failed, so that the chat goes to people before the deadline.
+    FailTurn {
+        /// The chat.
+        chat: ChatId,
+        /// The number of the turn.
+        turn: u32,
+        /// The cause, for the chat's timeline.
+        reason: String,
+    },
+    /// Takes a chat from its bot, and keeps it from all bots.
+    RequestPerson {
+        /// The chat.
+        chat: ChatId,
+    },
+    /// Makes a called bot available again after a successful probe.
+    RestoreBot {
+        /// The bot.
+        agent: AgentId,
+    },
     /// Changes some fields of a chat's contact.
     UpdateContact {
         /// The chat.
@@ -535,6 +557,10 @@ impl Command {
             Self::EmailTranscript { .. } => "email_transcript",
             Self::SendVerificationCode { .. } => "send_verification_code",
             Self::VerifyEmail { .. } => "verify_email",
+            Self::AnswerTurn(_) => "answer_turn",
+            Self::FailTurn { .. } => "fail_turn",
+            Self::RequestPerson { .. } => "request_person",
+            Self::RestoreBot { .. } => "restore_bot",
             Self::BounceEmail { .. } => "bounce_email",
             Self::ClaimDeliveries(_) => "claim_deliveries",
             Self::ReportAttempts(_) => "report_attempts",

@@ -195,6 +195,13 @@ impl Command {
                 by.validate()?;
                 row.validate_removed()
             }
+            Self::AnswerTurn(answer) => answer.validate(),
+            Self::FailTurn { chat, reason, .. } => {
+                chat_id(chat)?;
+                check_length("reason", reason, 0, REASON_BYTES_MAX)
+            }
+            Self::RequestPerson { chat } => chat_id(chat),
+            Self::RestoreBot { agent } => id("agent_id", agent.as_str()),
             Self::SendVerificationCode { chat }
             | Self::VerifyEmail { chat, .. }
             | Self::BounceEmail { chat } => chat_id(chat),

@@ -1,6 +1,7 @@
 //! Validates the parts of conversation commands without the state.
 
 use crate::limits::*;
+use crate::model::bot::check_choices;
 use crate::model::conversation::*;
 use crate::model::effect::Reject;
 use crate::model::invitation::INVITATION_BYTES_MAX;
@@ -42,6 +43,8 @@ impl MessageContent {
         let room = MESSAGE_BYTES_MAX - self.text.len();
         check_length("quoted_text", &self.quoted_text, 0, room)?;
         self.validate_translation()?;
+        check_length("choice_id", &self.choice_id, 0, ID_BYTES_MAX)?;
+        check_choices(&self.choices)?;
 
         let Some(file) = &self.attachment else {
             return Ok(());

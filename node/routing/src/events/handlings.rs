@@ -174,6 +174,7 @@ impl Chat {
         let last_event = self.events.last().map(|event| event.kind);
 
         match (&self.phase, last_event) {
+            (Phase::Closed(_), _) if self.bot.solved => HandlingResult::Solved,
             (Phase::Closed(_), _) if self.ended_by == Some(Party::Staff) => {
                 HandlingResult::Completed
             }

@@ -250,8 +250,34 @@ impl State {
         Ok(first.any(|row| !self.index.agent_groups[row.agent_group].members.is_empty()))
     }
 
-    /// Estimates availability and wait for a chat that would start now. Does not store its locale
-    /// data.
+    /// Returns true if a bot would take a chat that starts now.
+    pub fn has_bot_for(&self, new: &NewChat) -> bool {
+        let Ok(Admission {
+            mut chat, place, ..
+        }) = self.admit(new)
+        else {
+            return false;
+        };
+        chat.queue = place.unwrap_or(chat.queue);
+        let queue = self.queues.get(&chat.queue);
+        if queue.is_none_or(|queue| self.check_full(queue).is_err()) || !self.has_bots() {
+            return false;
+        }
+
+        let rows = self.build_chat_group_rows(ChatGroup {
+            extra_languages: new.resolved.clone(),
+            ..self.chat_group_key(&chat)
+        });
+        self.is_bot_next(&self.build_match_context(&chat, &rows, 0))
+    }
+
+    fn has_bots(&self) -> bool {
+        let mut groups = self.index.agent_groups.iter();
+        groups.any(|group| group.key.bot && !group.members.is_empty())
+    }
+
+    /// Estimates the availability of people, and the wait, for a chat that would start now. Does
+    /// not store its locale data.
     ///
     /// # Errors
     /// The queue is unknown, or the chat exceeds every agent's capacity.
@@ -272,6 +298,7 @@ impl State {
         };
         let chat = Chat {
             queue: place,
+            people_only: self.has_bots(),
             ..chat
         };
         if let Some(Err(_)) = self.queues.get(&chat.queue).map(|q| self.check_full(q)) {

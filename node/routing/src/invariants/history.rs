@@ -184,8 +184,9 @@ impl TransitionChecker {
 
     /// 1: a chat's owner previously held it, was offered it, assisted with it, or resumed it.
     ///
-    /// Auto-accepting queues are exempt. So are offers made by deadlines that the accepting command
-    /// fires; [`super::check_command_fencing`] checks their assignment number.
+    /// Auto-accepting queues and called bots are exempt. So are offers made by deadlines that the
+    /// accepting command fires;
+    /// [`super::check_command_fencing`] checks their assignment number.
     fn check_owners(&self, state: &State) -> Result<(), String> {
         for (id, chat) in &state.chats {
             let Phase::Active { agent } = &chat.phase else {
@@ -203,7 +204,13 @@ impl TransitionChecker {
                     .last()
                     .is_some_and(|event| event.kind == EventKind::Resumed);
             let queue = state.queues.get(&chat.queue);
-            if !came && !newly_offered && !resumed && !queue.is_some_and(|q| q.auto_accept) {
+            let is_called = state.agents.get(agent).is_some_and(|a| a.called);
+            if !came
+                && !newly_offered
+                && !resumed
+                && !is_called
+                && !queue.is_some_and(|q| q.auto_accept)
+            {
                 return Err(format!(
                     "1: agent '{agent}' has chat '{id}', which was never offered to them"
                 ));

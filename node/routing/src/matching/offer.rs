@@ -24,20 +24,23 @@ impl State {
         detail: &str,
         candidates: Vec<Candidate>,
     ) {
+        // A called bot is always the first to accept.
+        let called = to.iter().find(|rank| self.agents[&rank.agent].called);
+        let to = called.map_or(to, std::slice::from_ref);
         let Some(best) = to.first() else { return };
         let Some(c) = self.chats.get(chat) else {
             return;
         };
 
         let queue = self.queues.get(&c.queue);
-        let auto_accept = queue.is_some_and(|q| q.auto_accept);
+        let auto_accept = called.is_some() || queue.is_some_and(|q| q.auto_accept);
         let weighted_queue = queue
             .filter(|q| q.strategy == Strategy::Weighted)
             .map(|q| q.id.clone());
         let assignment = c.assignment + 1;
-        let until = self.meta.now + self.offer_timeout(c);
         let mut agents: Vec<AgentId> = to.iter().map(|rank| rank.agent.clone()).collect();
         agents.sort();
+        let until = self.meta.now + self.offer_timeout(c, &agents);
 
         let mut detail = detail.to_owned();
         if agents.len() > 1 {
@@ -103,13 +106,18 @@ impl State {
         }
     }
 
-    fn offer_timeout(&self, chat: &Chat) -> Millis {
+    /// Returns the time in which agents must accept a chat. Bots have at most that of a turn.
+    fn offer_timeout(&self, chat: &Chat, to: &[AgentId]) -> Millis {
         if mutants::is(Mutant::OffersStand) {
             return Millis::from(DAY_MS);
         }
 
         let queue = self.queues.get(&chat.queue);
-        Millis::from(queue.map_or(HOUR_MS, |q| q.offer_timeout_ms))
+        let timeout = Millis::from(queue.map_or(HOUR_MS, |q| q.offer_timeout_ms));
+        if to.iter().all(|agent| self.is_bot(agent)) {
+            return timeout.min(self.turn_timeout(chat));
+        }
+        timeout
     }
 
     /// Returns the time for which a chat is not offered again to an agent who declined it.
@@ -120,7 +128,8 @@ impl State {
 
     /// Restarts the timeout of an offer that expired while there was no leader.
     pub(crate) fn renew_offer(&mut self, chat: &ChatId) {
-        let fresh = self.meta.now + self.offer_timeout(&self.chats[chat]);
+        let offered = &self.chats[chat];
+        let fresh = self.meta.now + self.offer_timeout(offered, offered.holders());
         self.edit_chat(chat, |c| {
             if let Phase::Offered { until, .. } = &mut c.phase {
                 *until = fresh;
@@ -233,11 +242,14 @@ impl State {
             return;
         };
 
-        let made = until - self.offer_timeout(&self.chats[chat]);
+        let made = until - self.offer_timeout(&self.chats[chat], &to);
         let queue = self.queues.get(&self.chats[chat].queue);
         let max_missed_offers = queue.map_or(MAX_MISSED_OFFERS_DEFAULT, |q| q.max_missed_offers);
 
         self.withdraw_all(chat, EventKind::OfferTimedOut, "", true);
+        if to.iter().any(|agent| self.is_bot(agent)) {
+            self.give_up_on_bots(chat);
+        }
         for agent in to {
             self.count_missed_offer(&agent, made, max_missed_offers);
         }
@@ -350,6 +362,11 @@ impl State {
             a.tally.accepted += 1;
         });
 
+        // Only the idle timeout frees a called bot from a visitor who never writes.
+        if self.agents[agent].called && self.chats[chat].bot.turn.is_none() {
+            self.edit_conversation(chat, |c| c.awaits_visitor = true);
+            self.restart_idle_time(chat);
+        }
         self.on_assist_accepted(chat, agent);
     }
 
@@ -373,10 +390,9 @@ impl State {
         }
 
         let parent = self.chats[chat].assist.clone().map(|(parent, _)| parent);
-        let bot = self.agents.get(agent).is_some_and(|a| a.config.bot);
         self.withdraw(chat, agent, EventKind::Declined, reason, true);
-        if bot && self.chats.contains_key(chat) {
-            self.edit_chat(chat, |c| c.people_only = true);
+        if self.is_bot(agent) {
+            self.give_up_on_bots(chat);
         }
 
         let now = self.meta.now;

@@ -84,7 +84,10 @@ impl State {
             messages: vec![content.clone()],
             by_email: false,
         };
-        batch.first_sequence += self.chats[id].conversation.receipt_for(&batch).last_sequence;
+        batch.first_sequence += self.chats[id]
+            .conversation
+            .receipt_for(&batch)
+            .last_sequence;
 
         self.send_messages(&batch)?;
         self.extend_reply_window(id, content);
@@ -224,6 +227,8 @@ impl State {
         if self.chats[id].conversation.channel.is_none() {
             return T::default();
         }
-        self.edit_conversation(id, |c| c.channel.as_deref_mut().map(change).unwrap_or_default())
+        self.edit_conversation(id, |c| {
+            c.channel.as_deref_mut().map(change).unwrap_or_default()
+        })
     }
 }

@@ -280,7 +280,11 @@ impl State {
     }
 
     /// Changes a chat's record of mailed answers, and moves the eviction of a closed chat.
-    pub(super) fn edit_mailed_answers(&mut self, id: &ChatId, change: impl FnOnce(&mut MailedAnswers)) {
+    pub(super) fn edit_mailed_answers(
+        &mut self,
+        id: &ChatId,
+        change: impl FnOnce(&mut MailedAnswers),
+    ) {
         self.edit_conversation(id, |c| change(&mut c.mailed));
 
         if self.store_if_closed(id) {

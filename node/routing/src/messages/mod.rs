@@ -89,9 +89,15 @@ impl State {
         match (person, batch.list) {
             (Person::Visitor, _) => {
                 self.update_presence(id, batch.by_email);
-                self.resume_chat(id);
+                let repeated = (next - batch.first_sequence) as usize;
+                let new = batch.messages.get(repeated..).unwrap_or_default();
+                self.route_visitor_messages(id, new, batch.by_email);
             }
-            (Person::Supervisor(_), EntryList::Public) => self.on_supervisor_message(id, person),
+            (Person::Supervisor(_), EntryList::Public) => {
+                self.take_from_bot(id, "a supervisor answered");
+                self.on_supervisor_message(id, person);
+            }
+            (Person::Agent(_), EntryList::Public) => self.complete_turn(id),
             _ => self.update_history(id),
         }
         Ok(Answer::Sent(self.chats[id].conversation.receipt_for(batch)))
@@ -108,6 +114,26 @@ impl State {
             ..self.new_entry(EntryKind::Message, Some(&Person::Visitor))
         };
         self.append_message(id, EntryList::Public, entry);
+    }
+
+    /// Appends a bot's answer to the public list.
+    pub(crate) fn append_bot_message(
+        &mut self,
+        id: &ChatId,
+        bot: &AgentId,
+        content: MessageContent,
+    ) -> Result<(), Reject> {
+        let person = Person::Agent(bot.clone());
+        self.chats[id]
+            .conversation
+            .check_size(&person, EntryList::Public)?;
+
+        let entry = ConversationEntry {
+            content: Some(content),
+            ..self.new_entry(EntryKind::Message, Some(&person))
+        };
+        self.append_message(id, EntryList::Public, entry);
+        Ok(())
     }
 
     /// Appends a message and returns its number. A public one updates response times and idle time.
@@ -141,7 +167,7 @@ impl State {
     }
 
     /// Returns a chat in wrap-up to its agent, and a pending or escalated chat to the line.
-    fn resume_chat(&mut self, id: &ChatId) {
+    pub(crate) fn resume_chat(&mut self, id: &ChatId) {
         let detail = "the visitor wrote again";
         match self.chats[id].phase.clone() {
             Phase::WrapUp { agent, .. } => {

@@ -5,6 +5,7 @@
 
 use crate::ids::*;
 use crate::model::access::Digest;
+use crate::model::bot::Choice;
 use crate::model::channel::{ChannelLink, ChannelMarks};
 use crate::model::outbox::MailedAnswers;
 use crate::model::translation::Translation;
@@ -81,6 +82,8 @@ pub enum EntryKind {
     HandedOver = 5,
     /// The author's shift ended, and no agent could take the chat over in its language.
     ShiftEnded = 90,
+    /// The author, a bot, did not answer. The chat goes to people.
+    BotFailed = 15,
     /// The chat will soon be pending unless the visitor writes.
     IdleWarning = 6,
     /// The chat became pending. The author no longer owns it.
@@ -101,6 +104,7 @@ impl EntryKind {
         Self::Left,
         Self::HandedOver,
         Self::ShiftEnded,
+        Self::BotFailed,
         Self::IdleWarning,
         Self::Pending,
         Self::Ended,
@@ -156,6 +160,10 @@ pub struct MessageContent {
     pub translation: Option<Box<Translation>>,
     /// The attached file.
     pub attachment: Option<Attachment>,
+    /// Buttons that a bot offers.
+    pub choices: Vec<Choice>,
+    /// The id of the choice that the visitor picked; empty = none.
+    pub choice_id: String,
     /// The earlier email that a reply quotes. It counts towards the limit of the text.
     pub quoted_text: String,
     /// A messenger's information about the message.

@@ -32,6 +32,11 @@ pub enum Effect {
         /// The assignment number of the offer.
         assignment: u64,
     },
+    /// A bot's turn opened or ended.
+    TurnChanged {
+        /// The chat.
+        chat: ChatId,
+    },
     /// An agent's presence, session, load or shift changed.
     AgentChanged {
         /// The agent.

@@ -191,12 +191,14 @@ pub enum HandlingResult {
     VisitorLeft = 2,
     /// The chat was transferred, moved or handed over.
     Transferred = 3,
-    /// The agent's session or shift ended.
+    /// The agent's session or shift ended, or the bot failed a turn.
     Requeued = 4,
     /// The chat became pending.
     Pending = 5,
     /// The chat was escalated.
     Escalated = 6,
+    /// The visitor said that the bot had solved their problem.
+    Solved = 7,
 }
 
 /// The end of a handling.

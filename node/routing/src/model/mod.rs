@@ -6,6 +6,7 @@ pub mod access;
 pub mod account;
 pub mod audit;
 pub mod block;
+pub mod bot;
 pub mod channel;
 pub mod contact;
 pub mod conversation;

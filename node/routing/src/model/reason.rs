@@ -178,7 +178,7 @@ pub enum DecisionRule {
     PreferredAgent = 26,
     /// Eligible at an earlier step.
     Step = 27,
-    /// Bots rank before people, but are excluded once a bot has transferred or declined the chat.
+    /// Bots rank before people, but are excluded once the chat needs a person.
     Bot = 28,
 }
 
@@ -389,7 +389,7 @@ impl fmt::Display for Ineligibility {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Held => "the chat is held for other agents",
-            Self::Bot => "is a bot, and a bot already transferred or declined the chat",
+            Self::Bot => "is a bot, and the chat needs a person",
             Self::Queue => "serves no reachable queue yet",
             Self::Rank => "has a rank not allowed yet",
             Self::Region => "is in a region not allowed yet",

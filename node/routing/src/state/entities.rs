@@ -9,6 +9,7 @@ use crate::model::access::{ApiKey, PublicKey, RevokedSessions, Secret};
 use crate::model::account::Account;
 use crate::model::audit::AuditChain;
 use crate::model::block::VisitorBlock;
+use crate::model::bot::ChatBotState;
 use crate::model::contact::{ContactDetails, ContactProfile};
 use crate::model::conversation::{Conversation, VisitContext};
 use crate::model::event::AgentStatus;
@@ -150,6 +151,10 @@ pub struct AgentState {
     pub stopped_at: Millis,
     /// True if they were reminded that a break is due.
     pub break_due: bool,
+    /// True for a bot that the leader calls. It has no session, and accepts offers at once.
+    pub called: bool,
+    /// Turns that a bot failed in a row.
+    pub failed_turns: u32,
     /// The status in their last event; `None` = offline.
     pub reported: Option<AgentStatus>,
 }
@@ -177,6 +182,8 @@ impl AgentState {
             working_since: 0,
             stopped_at: 0,
             break_due: false,
+            called: false,
+            failed_turns: 0,
             reported: None,
         }
     }
@@ -243,8 +250,10 @@ pub struct Chat {
     pub returning: bool,
     /// The region to try first.
     pub region_hold: Option<RegionHold>,
-    /// True if bots are excluded because a bot transferred or declined the chat.
+    /// True if bots are excluded for good, as after a hand-over or a request for a person.
     pub people_only: bool,
+    /// The turns of the chat's bot.
+    pub bot: ChatBotState,
     /// For an assist: the parent chat and the purpose. An assist is routed like a chat, is visible
     /// only to agents, and ends with its parent.
     pub assist: Option<(ChatId, Purpose)>,

@@ -719,7 +719,10 @@ fn format_outcome(outcome: &Outcome) -> Vec<String> {
             Effect::SessionFenced { agent, epoch } => {
                 lines.push(format!("  session {epoch} of {agent} is fenced"))
             }
-            Effect::ChatChanged { .. } | Effect::AgentChanged { .. } | Effect::ConfigChanged => {}
+            Effect::ChatChanged { .. }
+            | Effect::TurnChanged { .. }
+            | Effect::AgentChanged { .. }
+            | Effect::ConfigChanged => {}
         }
     }
     lines

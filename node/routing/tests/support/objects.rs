@@ -309,6 +309,7 @@ pub fn parse_queue(args: &Args<'_>) -> Command {
         vip_priority: number("vip", 0),
         ageing_ms: args.ms("ageing", 360_000),
         service_level_threshold_ms: args.ms("service_level_threshold", 46_000),
+        bot_turn_timeout_ms: args.ms("bot_turn_timeout", 15_000),
         service_level: number("level", 0),
         overflow: args.list("overflow").iter().map(overflow).collect(),
         strategy,

@@ -59,6 +59,10 @@ const SERVICES: &[(&str, Methods)] = &[
         ],
     ),
     (
+        "livechat.v1.BotService",
+        &[("AnswerTurn", AGENTS), ("RequestPerson", VISITORS)],
+    ),
+    (
         "livechat.v1.FileService",
         &[
             ("GetFileOptions", PARTICIPANTS),

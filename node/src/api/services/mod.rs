@@ -6,6 +6,7 @@ mod actions;
 pub mod admin;
 pub mod agent;
 pub mod backup;
+pub mod bot_turns;
 mod chat_stream;
 pub mod contacts;
 pub mod conversation;

@@ -341,6 +341,7 @@ impl VisitorService for VisitorHandler {
         Ok(Response::new(EstimateWaitResponse {
             availability: availability_to_api(estimate.availability).into(),
             position: estimate.place,
+            bot_available: state.has_bot_for(&new),
             expected_wait: estimate.wait.map(view::wait_to_api),
             opens_at: estimate.opens.and_then(to_timestamp),
             opens_local: local.unwrap_or_default(),

@@ -9,6 +9,7 @@ use meridian_proto::livechat::v1::access_service_server::{self, AccessServiceSer
 use meridian_proto::livechat::v1::account_service_server::{self, AccountServiceServer};
 use meridian_proto::livechat::v1::admin_service_server::{self, AdminServiceServer};
 use meridian_proto::livechat::v1::agent_service_server::{self, AgentServiceServer};
+use meridian_proto::livechat::v1::bot_service_server::{self, BotServiceServer};
 use meridian_proto::livechat::v1::contact_service_server::{self, ContactServiceServer};
 use meridian_proto::livechat::v1::conversation_service_server::{self, ConversationServiceServer};
 use meridian_proto::livechat::v1::delivery_service_server::{self, DeliveryServiceServer};
@@ -76,6 +77,7 @@ async fn report_health(driver: Arc<Driver>, health: HealthReporter) {
         // The node as a whole.
         "",
         agent_service_server::SERVICE_NAME,
+        bot_service_server::SERVICE_NAME,
         contact_service_server::SERVICE_NAME,
         conversation_service_server::SERVICE_NAME,
         email_service_server::SERVICE_NAME,
@@ -237,6 +239,13 @@ pub(super) async fn serve_clients(
         )
         .add_service(
             ContactServiceServer::new(services::contacts::ContactHandler::new(
+                driver.clone(),
+                history.clone(),
+            ))
+            .max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
+        .add_service(
+            BotServiceServer::new(services::bot_turns::BotTurnHandler::new(
                 driver.clone(),
                 history.clone(),
             ))

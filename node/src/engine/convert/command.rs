@@ -16,7 +16,8 @@ use super::config::{ConfigValue as _, read_stored};
 use super::invitation::{read_counts, write_counts};
 pub use super::reply::{decode_reply, encode_reply};
 use super::{
-    CodecError, access, account, block, channel, chat, contact, conversation, model, nodes, outbox, quality,
+    CodecError, access, account, block, bot, channel, chat, contact, conversation, model, nodes,
+    outbox, quality,
 };
 
 /// Newest command format this program writes and reads.
@@ -164,36 +165,36 @@ fn decode_envelope(bytes: &[u8]) -> Result<log::StampedCommand, CodecError> {
 }
 
 fn write_new_chat(new: &NewChat) -> log::NewChat {
-            let (languages, language_weights) = model::write_wanted_languages(&new.languages);
-log::NewChat {
-                chat: new.chat.to_string(),
-                queue: new.queue.to_string(),
-                languages,
-                region: new.region.as_ref().map(|r| r.to_string()),
-                visitor: new.visitor.clone(),
-                details: contact::write_details(&new.details),
-                profile: contact::write_profile(&new.profile),
-                last_agent: new.last_agent.as_ref().map(|a| a.to_string()),
-                skills: model::write_skills(&new.skills),
-                priority: new.priority,
-                weight: new.weight,
-                topic: new.topic.clone(),
-                language_weights,
-                language_chosen: new.language_chosen,
-                vip: new.vip,
-                channel: new.channel.clone(),
-                kind: new.kind.clone(),
-                preferred_agent: new.preferred_agent.as_ref().map(|a| a.to_string()),
-                lease_ms: new.lease_ms,
-                by_email: new.by_email,
-                source_waiting_max: new.source_waiting_max,
-                visit: Some(conversation::write_visit(&new.visit)),
-                resolved: new
-                    .resolved
-                    .iter()
-                    .map(model::write_resolved_language)
-                    .collect(),
-            }
+    let (languages, language_weights) = model::write_wanted_languages(&new.languages);
+    log::NewChat {
+        chat: new.chat.to_string(),
+        queue: new.queue.to_string(),
+        languages,
+        region: new.region.as_ref().map(|r| r.to_string()),
+        visitor: new.visitor.clone(),
+        details: contact::write_details(&new.details),
+        profile: contact::write_profile(&new.profile),
+        last_agent: new.last_agent.as_ref().map(|a| a.to_string()),
+        skills: model::write_skills(&new.skills),
+        priority: new.priority,
+        weight: new.weight,
+        topic: new.topic.clone(),
+        language_weights,
+        language_chosen: new.language_chosen,
+        vip: new.vip,
+        channel: new.channel.clone(),
+        kind: new.kind.clone(),
+        preferred_agent: new.preferred_agent.as_ref().map(|a| a.to_string()),
+        lease_ms: new.lease_ms,
+        by_email: new.by_email,
+        source_waiting_max: new.source_waiting_max,
+        visit: Some(conversation::write_visit(&new.visit)),
+        resolved: new
+            .resolved
+            .iter()
+            .map(model::write_resolved_language)
+            .collect(),
+    }
 }
 
 fn write_command(command: &Command) -> Wire {
@@ -403,6 +404,18 @@ fn write_command(command: &Command) -> Wire {
         Command::RemoveMessage { by, row } => {
             Wire::RemoveMessage(conversation::write_removal(by, row))
         }
+        Command::AnswerTurn(answer) => Wire::AnswerTurn(bot::write_turn_answer(answer)),
+        Command::FailTurn { chat, turn, reason } => Wire::FailTurn(log::FailTurn {
+            chat: chat.to_string(),
+            turn: *turn,
+            reason: reason.clone(),
+        }),
+        Command::RequestPerson { chat } => Wire::RequestPerson(log::ChatRef {
+            chat: chat.to_string(),
+        }),
+        Command::RestoreBot { agent } => Wire::RestoreBot(log::RestoreBot {
+            agent: agent.to_string(),
+        }),
         Command::SendVerificationCode { chat } => {
             let chat = chat.to_string();
             Wire::SendVerificationCode(log::SendVerificationCode { chat })

@@ -92,6 +92,8 @@ pub(super) fn write_content(content: &MessageContent) -> log::MessageContent {
     log::MessageContent {
         text: content.text.clone(),
         translation: content.translation.as_deref().map(write_translation),
+        choices: super::bot::write_choices(&content.choices),
+        choice_id: content.choice_id.clone(),
         quoted_text: content.quoted_text.clone(),
         channel_marks: content.channel_marks.as_deref().map(write_channel_marks),
         attachment: content.attachment.as_ref().map(write_attachment),
@@ -102,6 +104,8 @@ pub(super) fn read_content(content: log::MessageContent) -> CodecResult<MessageC
     Ok(MessageContent {
         text: content.text,
         translation: content.translation.map(read_translation),
+        choices: super::bot::read_choices(content.choices),
+        choice_id: content.choice_id,
         quoted_text: content.quoted_text,
         channel_marks: content.channel_marks.map(read_channel_marks),
         attachment: content.attachment.map(read_attachment).transpose()?,

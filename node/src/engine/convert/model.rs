@@ -199,6 +199,8 @@ pub(super) fn write_agent_state(a: &AgentState) -> log::AgentState {
         working_since: a.working_since,
         stopped_at: a.stopped_at,
         break_due: a.break_due,
+        called: a.called,
+        failed_turns: a.failed_turns,
         epoch_first: a.epoch_first,
     }
 }
@@ -231,6 +233,8 @@ pub(super) fn read_agent_state(a: log::AgentState) -> CodecResult<AgentState> {
         working_since: a.working_since,
         stopped_at: a.stopped_at,
         break_due: a.break_due,
+        called: a.called,
+        failed_turns: a.failed_turns,
         epoch_first: a.epoch_first,
     })
 }

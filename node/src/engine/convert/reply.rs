@@ -74,7 +74,9 @@ pub(super) fn write_reply(result: &Result<Answer, Reject>) -> log::Reply {
                 Reject::Message(MessageError::OutOfOrder, text) => Reason::OutOfOrder(text),
                 Reject::Message(MessageError::NotParticipant, text) => Reason::NotParticipant(text),
                 Reject::Message(MessageError::ChatClosed, text) => Reason::ChatClosed(text),
-                Reject::Message(MessageError::ReplyWindowClosed, text) => Reason::ReplyWindowClosed(text),
+                Reject::Message(MessageError::ReplyWindowClosed, text) => {
+                    Reason::ReplyWindowClosed(text)
+                }
                 Reject::Full {
                     field,
                     limit,
@@ -165,7 +167,9 @@ pub(super) fn read_reply(reply: log::Reply) -> Result<Result<Answer, Reject>, Co
                 Reason::OutOfOrder(text) => Reject::Message(MessageError::OutOfOrder, text),
                 Reason::NotParticipant(text) => Reject::Message(MessageError::NotParticipant, text),
                 Reason::ChatClosed(text) => Reject::Message(MessageError::ChatClosed, text),
-                Reason::ReplyWindowClosed(text) => Reject::Message(MessageError::ReplyWindowClosed, text),
+                Reason::ReplyWindowClosed(text) => {
+                    Reject::Message(MessageError::ReplyWindowClosed, text)
+                }
                 Reason::Full(r) => Reject::Full {
                     field: r.field,
                     limit: r.limit,

@@ -135,6 +135,7 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         escalation_channel,
         escalation_reference,
         topic: c.topic.clone(),
+        turn: c.bot.turn.map(super::bot::turn_to_api),
         note: c.note.clone(),
         time_zone: c.visit.time_zone.clone(),
         page_url: c.visit.page_url.clone(),

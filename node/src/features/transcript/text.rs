@@ -67,6 +67,7 @@ fn describe_entry(line: &MergedEntry, for_staff: bool) -> String {
         (EntryKind::Left, _) => format!("{name} left"),
         (EntryKind::HandedOver, _) => format!("{name} handed the chat over"),
         (EntryKind::ShiftEnded, _) => format!("The shift of {name} ended"),
+        (EntryKind::BotFailed, _) => format!("{name} could not answer; a person will help"),
         (EntryKind::IdleWarning, _) => "The visitor was reminded to reply".to_owned(),
         (EntryKind::Pending, _) => format!("{name} left the chat open"),
         (EntryKind::Ended, _) => "The conversation ended".to_owned(),

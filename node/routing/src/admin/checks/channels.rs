@@ -19,7 +19,11 @@ pub(super) fn check_channels(workspace: &Workspace) -> CheckResult {
         if !channel.api_url.is_empty() && check_destination(&at, &channel.api_url, "").is_err() {
             let field = format!("{at}.api_url");
             let fix = "give one such as https://api.telegram.org, or none";
-            return Err(invalid(field, "is not an HTTP URL without credentials", fix));
+            return Err(invalid(
+                field,
+                "is not an HTTP URL without credentials",
+                fix,
+            ));
         }
         check_provider_fields(&at, channel)?;
     }

@@ -1,8 +1,8 @@
 //! Validates a set of configuration changes against the configuration that would result.
 
 mod agent;
-mod email;
 mod channels;
+mod email;
 mod hooks;
 mod queue;
 mod responders;

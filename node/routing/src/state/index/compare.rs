@@ -42,6 +42,7 @@ impl Index {
         differ("arrivals", same_sets(&self.arrivals, &other.arrivals))?;
         differ("the backlog", same_sets(&self.backlog, &other.backlog))?;
         differ("parked chats", same_sets(&self.parked, &other.parked))?;
+        differ("turns", self.turns == other.turns)?;
         differ("order", order(self) == order(other))?;
         differ("sessions by node", self.nodes == other.nodes)?;
         differ(

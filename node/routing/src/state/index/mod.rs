@@ -57,6 +57,8 @@ pub(crate) enum Deadline {
     Lease(ChatId),
     /// The visitor has not answered for too long.
     Idle(ChatId),
+    /// A bot has not answered its turn.
+    Turn(ChatId),
     /// An escalated chat was not resolved in time.
     Escalated(ChatId),
     /// An emergency close ends.
@@ -83,6 +85,8 @@ pub(crate) struct Index {
     pub backlog: BTreeMap<QueueId, BTreeSet<(Millis, ChatId)>>,
     /// Pending and escalated chats by their last agent.
     pub parked: BTreeMap<AgentId, BTreeSet<ChatId>>,
+    /// Open turns by bot, in the order of their deadlines.
+    pub turns: BTreeMap<AgentId, BTreeSet<(Millis, ChatId)>>,
     /// Chats in line, in serving order. Supports lookup of a chat's position.
     pub order: BTreeMap<QueueId, indexset::BTreeSet<(i64, ChatId)>>,
     pub nodes: BTreeMap<NodeId, BTreeSet<AgentId>>,
@@ -124,7 +128,7 @@ pub(crate) struct Index {
     pub slides: BTreeMap<QueueId, Millis>,
     /// The orderings of available agents that queues use.
     pub orders: AgentOrderings,
-    /// Agents at work by queue served.
+    /// People at work by queue served.
     pub at_work: BTreeMap<QueueId, usize>,
     pub agents: BTreeMap<AgentId, Box<AgentRow>>,
     pub chats: BTreeMap<ChatId, Box<ChatRow>>,
@@ -235,7 +239,7 @@ impl Index {
     pub(crate) fn at_work(&self, agent: &AgentId) -> bool {
         self.agents.get(agent).is_some_and(|row| row.at_work)
     }
-    /// Returns the number of the queue's agents who are at work.
+    /// Returns the number of the queue's people who are at work. Bots do not count.
     pub(crate) fn queue_at_work(&self, queue: &QueueId) -> usize {
         self.at_work.get(queue).copied().unwrap_or(0)
     }

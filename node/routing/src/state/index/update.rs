@@ -161,7 +161,8 @@ impl State {
             }
         }
         let mut left = Vec::new();
-        for served in &key.queues {
+        // A bot must not keep a queue without people from overflowing.
+        for served in key.queues.iter().filter(|_| !key.bot) {
             let count = index.at_work.entry(served.queue.clone()).or_default();
             if at_work {
                 *count += 1;

@@ -64,6 +64,7 @@ impl State {
             if agent_changed {
                 self.update_served_language(id);
                 self.update_translation(id);
+                self.reset_turn(id, agent.as_ref());
             }
             after = self.index_chat(id);
             if agent_changed {
@@ -133,6 +134,14 @@ impl State {
                 index.parked.remove(agent);
             }
         }
+        if let Some((bot, turn)) = chat.active_agent().zip(chat.bot.turn)
+            && let Some(turns) = index.turns.get_mut(bot)
+        {
+            turns.remove(&(turn.due, id.clone()));
+            if turns.is_empty() {
+                index.turns.remove(bot);
+            }
+        }
         index.transferred.remove(id);
         index.untranslated.remove(id);
         let holders = chat.holders().to_vec();
@@ -189,6 +198,13 @@ impl State {
         }
         if let Some(until) = chat.language_deadline() {
             deadlines.push((until, Deadline::Language(id.clone())));
+        }
+        if let Some((bot, turn)) = chat.active_agent().zip(chat.bot.turn) {
+            let turns = self.index.turns.entry(bot.clone()).or_default();
+            turns.insert((turn.due, id.clone()));
+            if !mutants::is(Mutant::TurnsNeverExpire) {
+                deadlines.push((turn.due, Deadline::Turn(id.clone())));
+            }
         }
         if chat.yields_to_live() {
             deadlines.push((chat.backlog_due, Deadline::Backlog(id.clone())));

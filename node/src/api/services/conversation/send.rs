@@ -150,6 +150,8 @@ fn build_content(
     Ok(MessageContent {
         text: message.text,
         translation: None,
+        choices: Vec::new(),
+        choice_id: message.choice_id,
         quoted_text: String::new(),
         channel_marks: None,
         attachment,

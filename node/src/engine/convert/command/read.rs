@@ -5,34 +5,34 @@ use meridian_routing::model::channel::ReceivedMessage;
 use super::*;
 
 fn read_new_chat(n: log::NewChat) -> NewChat {
-NewChat {
-            chat: n.chat.into(),
-            queue: QueueId::from(n.queue),
-            languages: model::read_wanted_languages(n.languages, &n.language_weights),
-            language_chosen: n.language_chosen,
-            resolved: n
-                .resolved
-                .into_iter()
-                .map(model::read_resolved_language)
-                .collect(),
-            region: n.region.map(RegionId::from),
-            visitor: n.visitor,
-            details: Box::new(contact::read_details(n.details)),
-            profile: Box::new(contact::read_profile(n.profile)),
-            last_agent: n.last_agent.map(AgentId::from),
-            skills: model::read_skills(n.skills),
-            priority: n.priority,
-            weight: n.weight,
-            topic: n.topic,
-            vip: n.vip,
-            channel: n.channel,
-            kind: n.kind,
-            preferred_agent: n.preferred_agent.map(AgentId::from),
-            lease_ms: n.lease_ms,
-            by_email: n.by_email,
-            source_waiting_max: n.source_waiting_max,
-            visit: conversation::read_visit(n.visit),
-        }
+    NewChat {
+        chat: n.chat.into(),
+        queue: QueueId::from(n.queue),
+        languages: model::read_wanted_languages(n.languages, &n.language_weights),
+        language_chosen: n.language_chosen,
+        resolved: n
+            .resolved
+            .into_iter()
+            .map(model::read_resolved_language)
+            .collect(),
+        region: n.region.map(RegionId::from),
+        visitor: n.visitor,
+        details: Box::new(contact::read_details(n.details)),
+        profile: Box::new(contact::read_profile(n.profile)),
+        last_agent: n.last_agent.map(AgentId::from),
+        skills: model::read_skills(n.skills),
+        priority: n.priority,
+        weight: n.weight,
+        topic: n.topic,
+        vip: n.vip,
+        channel: n.channel,
+        kind: n.kind,
+        preferred_agent: n.preferred_agent.map(AgentId::from),
+        lease_ms: n.lease_ms,
+        by_email: n.by_email,
+        source_waiting_max: n.source_waiting_max,
+        visit: conversation::read_visit(n.visit),
+    }
 }
 
 pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
@@ -48,8 +48,14 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
         Wire::ReceiveMessage(received) => Command::ReceiveMessage(Box::new(ReceivedMessage {
             new: read_new_chat(model::require_field(received.new, "receive_message.new")?),
             recipient: received.recipient,
-            digest: model::require_field(received.digest.try_into().ok(), "receive_message.digest")?,
-            content: received.content.map(conversation::read_content).transpose()?,
+            digest: model::require_field(
+                received.digest.try_into().ok(),
+                "receive_message.digest",
+            )?,
+            content: received
+                .content
+                .map(conversation::read_content)
+                .transpose()?,
         })),
         Wire::RecordChannelReceipt(receipt) => {
             Command::RecordChannelReceipt(channel::read_receipt(receipt)?)
@@ -159,6 +165,16 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             agent: agent(a.agent),
             epoch: a.epoch,
             chat: id(a.chat),
+        },
+        Wire::AnswerTurn(answer) => Command::AnswerTurn(bot::read_turn_answer(answer)?),
+        Wire::FailTurn(failure) => Command::FailTurn {
+            chat: id(failure.chat),
+            turn: failure.turn,
+            reason: failure.reason,
+        },
+        Wire::RequestPerson(c) => Command::RequestPerson { chat: id(c.chat) },
+        Wire::RestoreBot(restored) => Command::RestoreBot {
+            agent: agent(restored.agent),
         },
         Wire::SetTags(t) => Command::SetTags {
             agent: agent(t.agent),

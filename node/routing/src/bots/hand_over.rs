@@ -1,0 +1,137 @@
+//! Passes chats from bots to people. Such a chat keeps its place, and never reaches a bot again.
+
+use crate::command::TransferTo;
+use crate::ids::*;
+use crate::limits::CHAT_SKILLS_MAX;
+use crate::model::bot::TurnAnswer;
+use crate::model::effect::{Answer, Reject};
+use crate::model::timeline::EventKind;
+use crate::model::validate::unknown_object;
+use crate::model::{Phase, SkillLevel};
+use crate::state::{Chat, State};
+
+impl State {
+    /// Handles a visitor's request for a person.
+    pub(crate) fn request_person(&mut self, id: &ChatId) -> Result<Answer, Reject> {
+        self.check_visitor_chat(id)?;
+        if self.chats[id].is_closed() {
+            return Err(Reject::chat_closed(id));
+        }
+
+        self.require_person(id, "the visitor asked for a person");
+        Ok(self.chat_answer(id))
+    }
+
+    /// Excludes bots from an open chat. A chat that a bot holds or has parked returns to the line.
+    pub(super) fn require_person(&mut self, id: &ChatId, detail: &str) {
+        let chat = &self.chats[id];
+        if chat.people_only || chat.is_closed() {
+            return;
+        }
+
+        if chat.agent().is_some_and(|agent| self.is_bot(agent)) {
+            self.resume_chat(id);
+            self.take_from_bot(id, detail);
+        } else if chat.parked_by().is_some_and(|agent| self.is_bot(agent)) {
+            self.exclude_bots(id);
+            self.start_new_wait(id, EventKind::Returned, detail);
+        } else if chat.holders().iter().any(|agent| self.is_bot(agent)) {
+            self.give_up_on_bots(id);
+        } else {
+            self.exclude_bots(id);
+        }
+    }
+
+    /// Returns a chat to the line if a bot is talking to its visitor.
+    pub(crate) fn take_from_bot(&mut self, id: &ChatId, detail: &str) {
+        let Some(bot) = self.active_bot(id).cloned() else {
+            return;
+        };
+
+        self.emit_transfer(id, None, None);
+        self.release_bot(id, &bot, EventKind::Transferred, detail, |_| {});
+    }
+
+    /// Leaves a chat to people after an offer to a bot. Defers it if its queue is closed.
+    pub(crate) fn give_up_on_bots(&mut self, id: &ChatId) {
+        self.exclude_bots(id);
+
+        let chat = &self.chats[id];
+        if chat.phase == Phase::Waiting && self.nearest_open_queue_id(&chat.queue).is_none() {
+            self.enqueue_or_defer(id, None);
+        }
+    }
+
+    /// Keeps a chat from all bots, and withdraws its offers to them.
+    fn exclude_bots(&mut self, id: &ChatId) {
+        self.edit_chat(id, |chat| chat.people_only = true);
+
+        for agent in self.chats[id].holders().to_vec() {
+            if self.is_bot(&agent) {
+                let detail = "the chat needs a person";
+                self.withdraw(id, &agent, EventKind::OfferWithdrawn, detail, false);
+            }
+        }
+    }
+
+    /// Checks the queue that a bot names. A full line takes the chat, which has its place already.
+    pub(super) fn check_hand_over(&self, answer: &TurnAnswer) -> Result<(), Reject> {
+        let Some(id) = &answer.queue else {
+            return Ok(());
+        };
+
+        let chat = &self.chats[&answer.chat];
+        let queue = self.queues.get(id);
+        let queue = queue.ok_or_else(|| unknown_object("queue_id", "queue", id.as_str()))?;
+        self.check_weight(queue, chat.weight, chat.interrupting)
+    }
+
+    /// Passes a chat to people as its bot asks.
+    pub(super) fn hand_over(&mut self, answer: &TurnAnswer) {
+        let id = &answer.chat;
+        let queue = answer.queue.clone();
+        let queue = queue.unwrap_or_else(|| self.chats[id].queue.clone());
+        let skills = self.merge_skills(&self.chats[id], &queue, &answer.skills);
+        let detail = format!("to {}", TransferTo::Queue(queue.clone()));
+
+        self.emit_transfer(id, Some(&queue), None);
+        self.release_bot(id, &answer.agent, EventKind::Transferred, &detail, |chat| {
+            chat.queue = queue;
+            chat.skills = skills;
+            chat.note.clone_from(&answer.note);
+        });
+    }
+
+    /// Adds a bot's skills to a chat's own. Lowers or drops those that no person of the queue has.
+    fn merge_skills(&self, chat: &Chat, queue: &QueueId, more: &[SkillLevel]) -> Vec<SkillLevel> {
+        let own = chat.skills.iter();
+        let kept = own.filter(|own| more.iter().all(|new| new.skill != own.skill));
+        let mut skills: Vec<_> = kept.chain(more).take(CHAT_SKILLS_MAX).cloned().collect();
+
+        for wanted in &mut skills {
+            let queue = self.queues.get(queue);
+            let highest = queue.and_then(|queue| self.highest_level(queue, &wanted.skill, true));
+            wanted.level = wanted.level.min(highest.unwrap_or(0));
+        }
+        skills.retain(|wanted| wanted.level > 0);
+        skills.sort_by(|a, b| a.skill.cmp(&b.skill));
+        skills
+    }
+
+    /// Takes an active chat from its bot, and puts it in line or defers it.
+    pub(super) fn release_bot(
+        &mut self,
+        id: &ChatId,
+        bot: &AgentId,
+        kind: EventKind,
+        detail: &str,
+        change: impl FnOnce(&mut Chat),
+    ) {
+        self.end_all_assists(id, "the chat went back to the line");
+
+        let event = self.new_event(kind, Some(bot), detail);
+        self.reset_to_waiting(id, event, change);
+        self.reset_idle_time(Some(bot));
+        self.enqueue_or_defer(id, self.nearest_open_queue_id(&self.chats[id].queue));
+    }
+}
