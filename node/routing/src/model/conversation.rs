@@ -96,7 +96,7 @@ pub enum EntryKind {
 
 impl EntryKind {
     /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::Message,
         Self::Removal,
         Self::Translation,
