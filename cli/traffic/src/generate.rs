@@ -254,7 +254,7 @@ fn draw_languages(
         }
     }
 
-    // Every eighth agent covers all served languages through machine translation.
+    // Every eighth agent covers all served languages with a translation tool of their own.
     if nth % 8 == 7 {
         for (language, _) in served {
             add_language(&mut languages, language, LanguageLevel::Translated);

@@ -230,7 +230,9 @@ pub fn split_text(mut text: &str, units_max: usize) -> Vec<&str> {
         });
 
         let end = overflow.map_or(text.len(), |(limit, _)| {
-            let mut breaks = ['\n', ' '].into_iter().filter_map(|c| text[..limit].rfind(c));
+            let mut breaks = ['\n', ' ']
+                .into_iter()
+                .filter_map(|c| text[..limit].rfind(c));
             breaks.find(|at| *at > limit / 2).map_or(limit, |at| at + 1)
         });
         let (part, rest) = text.split_at(end);
@@ -255,7 +257,14 @@ pub fn encode_form(
         head.extend([open.as_str(), "\"", name, "\"\r\n\r\n", value, "\r\n"]);
     }
     let name = file.name.replace(['"', '\\', '\r', '\n'], "_");
-    head.extend([open.as_str(), "\"", file_field, "\"; filename=\"", &name, "\"\r\n"]);
+    head.extend([
+        open.as_str(),
+        "\"",
+        file_field,
+        "\"; filename=\"",
+        &name,
+        "\"\r\n",
+    ]);
     head.extend(["Content-Type: ", file.media_type.as_str(), "\r\n\r\n"]);
 
     let tail = format!("\r\n--{boundary}--\r\n");

@@ -8,3 +8,4 @@ pub mod channel;
 pub mod http;
 pub mod openai;
 pub mod signature;
+pub mod translator;

@@ -51,12 +51,15 @@ use crate::features::email::smtp::{SmtpRelay, SmtpSettingsError};
 use crate::features::hooks::HookCaller;
 use crate::features::invitations::Inviter;
 use crate::features::reporting::Reporting;
+use crate::features::translation::TranslationCaller;
 use crate::features::visitor_presence::VisitorPresence;
 use crate::ops::acme::{AcmeClient, AcmeSettingsError};
 use crate::ops::background::join_request::JoinClient;
+use crate::ops::background::leader_jobs::run_leader_jobs;
 use crate::ops::background::node_urls::announce_node_url;
 use crate::ops::background::outbox::email::{EmailSender, announce_email_node};
 use crate::ops::background::outbox::hooks::HookSender;
+use crate::ops::background::translations::TranslationJobs;
 use crate::ops::background::{archive, isolation, orphans, outbox, placement, promotion, timers};
 use crate::ops::backup::schedule::BackupSchedule;
 use crate::ops::backup::source::BackupSource;
@@ -256,6 +259,7 @@ impl Node {
             .map_err(NodeError::Attachments)?;
         let backups = BackupSource::new(&driver, history.clone(), attachments.clone(), settings);
         let schedule = BackupSchedule::open(&backups, settings).map_err(NodeError::Backups)?;
+        let translations = Arc::new(TranslationCaller::new(http_client.clone(), settings));
         let hook_caller = HookCaller::new(driver.clone(), history.clone(), http_client, settings);
         let hook_caller = Arc::new(hook_caller);
         let hook_sender = HookSender {
@@ -350,12 +354,18 @@ impl Node {
         if derives_store {
             tasks.spawn(reporting.clone().run_indexer());
         }
+        let translation_jobs = TranslationJobs {
+            history: history.clone(),
+            caller: translations.clone(),
+        };
+        tasks.spawn(run_leader_jobs(driver.clone(), translation_jobs));
         let presence = Arc::<VisitorPresence>::default();
         let conversations = conversation::ConversationHandler::start(
             driver.clone(),
             history.clone(),
             presence.clone(),
             attachments.clone(),
+            translations.clone(),
             settings.access.messages_per_second,
             &mut tasks,
         );
@@ -374,6 +384,7 @@ impl Node {
                         driver.clone(),
                         relay,
                         hook_caller,
+                        translations,
                         settings,
                     )),
                     (

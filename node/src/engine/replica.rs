@@ -286,6 +286,9 @@ impl StateMachine for RoutingStateMachine {
             );
             std::process::abort();
         }
+        if state.untranslated_chats().next().is_some() {
+            self.subscriptions.notify_translations();
+        }
         drop(state);
 
         if let Command::PutApiKey(_)

@@ -25,6 +25,7 @@ pub struct Subscriptions {
     drained: watch::Sender<Option<Millis>>,
     credentials: watch::Sender<()>,
     outbox: watch::Sender<()>,
+    translations: watch::Sender<()>,
     traces: ChatTraces,
     typing: TypingTable,
 }
@@ -118,6 +119,16 @@ impl Subscriptions {
         self.outbox.send_replace(());
     }
 
+    /// Watches for visitors' messages that wait for a translation.
+    pub fn subscribe_translations(&self) -> watch::Receiver<()> {
+        self.translations.subscribe()
+    }
+
+    /// Wakes the leader's translation jobs.
+    pub fn notify_translations(&self) {
+        self.translations.send_replace(());
+    }
+
     /// Watches the drain deadline, in cluster time. `None` if the node is not drained.
     pub fn drain_deadline(&self) -> watch::Receiver<Option<Millis>> {
         self.drained.subscribe()
@@ -192,6 +203,7 @@ impl Subscriptions {
     pub fn notify_all(&self) {
         self.notify_credentials();
         self.notify_outbox();
+        self.notify_translations();
         notify_every_key(&self.chats.lock());
         notify_every_key(&self.agents.lock());
         self.changes.send_modify(|n| *n += 1);

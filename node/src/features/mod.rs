@@ -7,4 +7,5 @@ pub mod hooks;
 pub mod invitations;
 pub mod reporting;
 pub mod transcript;
+pub mod translation;
 pub mod visitor_presence;

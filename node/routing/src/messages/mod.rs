@@ -69,7 +69,7 @@ impl State {
             }
 
             let mut content = content.clone();
-            self.mark_untranslated(batch, &mut content);
+            self.settle_translation(batch, &mut content);
             let entry = ConversationEntry {
                 content: Some(content),
                 sender: batch.sender.clone(),

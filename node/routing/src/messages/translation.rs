@@ -41,7 +41,7 @@ impl Conversation {
 
 impl State {
     /// Returns the chats whose agents wait for translations.
-    pub fn untranslated_chats(&self) -> impl ExactSizeIterator<Item = &ChatId> {
+    pub fn untranslated_chats(&self) -> impl Iterator<Item = &ChatId> {
         self.index.untranslated.iter()
     }
 
@@ -65,8 +65,14 @@ impl State {
     }
 
     /// Marks a reply as untranslated if it needs a translation and has none. Its node may have
-    /// lagged behind the start of the translation.
-    pub(super) fn mark_untranslated(&self, batch: &MessageBatch, content: &mut MessageContent) {
+    /// lagged behind the start of the translation. A messenger's template has no translation.
+    pub(super) fn settle_translation(&self, batch: &MessageBatch, content: &mut MessageContent) {
+        let marks = content.channel_marks.as_ref();
+        if marks.is_some_and(|marks| !marks.template.is_empty()) {
+            content.translation = None;
+            return;
+        }
+
         let chat = &self.chats[&batch.chat];
         if let Some((_, languages)) = self.find_reply_translator(chat, &batch.by.person, batch.list)
             && content.translation.is_none()

@@ -14,6 +14,7 @@ impl Play {
         let choice = self.state.language_choice(chat);
 
         let mut lines = vec![format_served(self.state.served_language(chat))];
+        lines.extend(self.state.translated_language(chat).map(format_translated));
         if let Some(awaited) = &chat.language.awaited {
             let until = format_time(awaited.until);
             lines.push(format!("  waits for {} until {until}", awaited.language));
@@ -33,6 +34,7 @@ impl Play {
         let estimate = self.state.estimate_languages(new).expect("a valid chat");
 
         let mut lines = vec![format_served(estimate.served)];
+        lines.extend(estimate.translated.map(format_translated));
         lines.extend(estimate.options.iter().map(format_option));
         lines
     }
@@ -55,6 +57,10 @@ fn format_served(language: Option<Language>) -> String {
         Some(language) => format!("  served in {language}"),
         None => "  not served now".to_owned(),
     }
+}
+
+fn format_translated(language: Language) -> String {
+    format!("  translated for {language}")
 }
 
 fn format_option(option: &LanguageOption) -> String {

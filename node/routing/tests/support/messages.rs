@@ -7,6 +7,7 @@ use meridian_routing::model::conversation::*;
 
 use super::Play;
 use super::objects::Args;
+use super::translation::format_translation;
 
 impl Play {
     /// Checks and stores the rows of a command.
@@ -111,7 +112,13 @@ fn format_entry(list: EntryList, entry: &ConversationEntry) -> String {
         (Some(content), _) => format!("'{}'", content.text),
         (None, EntryKind::Message) => "(removed)".into(),
         (None, EntryKind::Removal) => format!("removed {}", entry.removed_number),
+        (None, EntryKind::Translation) => format!("translated {}", entry.translated_number),
         (None, kind) => format!("{kind:?}"),
     };
-    format!("  [{place}] {}ms{author} {body}", entry.at)
+    let translation = entry
+        .content
+        .as_ref()
+        .map(format_translation)
+        .unwrap_or_default();
+    format!("  [{place}] {}ms{author} {body}{translation}", entry.at)
 }

@@ -8,6 +8,7 @@ mod messages;
 mod objects;
 mod outbox;
 mod quality;
+mod translation;
 mod waiting;
 
 use std::collections::BTreeMap;
@@ -237,7 +238,7 @@ impl Play {
                 }
             }
             "chat" => parse_chat(&args),
-            "say" | "note" => self.parse_messages(&args),
+            "say" | "note" => self.translate_reply(&args, self.parse_messages(&args)),
             "code" | "guess" | "bounce" => self.parse_address_command(&args),
             "email" => Command::EmailTranscript {
                 chat: args.word(1).into(),
@@ -248,6 +249,9 @@ impl Play {
             "hook" => self.parse_hook_command(&args),
             "hooks" => return self.format_hooks(),
             "outbox" => return self.format_outbox(),
+            "translator" => self.parse_translator(&args),
+            "translate" => self.parse_translations(&args),
+            "untranslated" => return self.format_untranslated(),
             "unsay" => self.parse_removal(&args),
             "read" => self.parse_read_mark(&args),
             "transcript" => return self.format_transcript(&args.word(1).into()),

@@ -22,6 +22,8 @@ pub struct DeliveryFacts {
     pub(crate) smtp_failure: Option<SmtpFailure>,
     /// The hooks and lookups that the node cannot call, each with the reason.
     pub(crate) unreachable_hooks: Vec<String>,
+    /// The translators that fail a test call, each with its problem.
+    pub(crate) failing_translators: Vec<String>,
     /// The reasons that secrets cannot be read.
     pub(crate) secret_problems: Vec<String>,
     /// A keyed digest of each secret, by name.
@@ -51,6 +53,12 @@ pub(super) fn check_deliveries(state: &State, facts: &NodeFacts, found: &mut Vec
         let what = format!("it cannot call {problem}");
         let fix =
             "every node must reach the receiver and have its secrets; see docs/guides/webhooks.md";
+        add_findings(found, (Severity::Warning, "node"), node.clone(), &what, fix);
+    }
+    for problem in &facts.deliveries.failing_translators {
+        let what = format!("it cannot use {problem}");
+        let fix =
+            "every node must reach the translator and have its key; see docs/guides/translation.md";
         add_findings(found, (Severity::Warning, "node"), node.clone(), &what, fix);
     }
     for problem in &facts.deliveries.secret_problems {

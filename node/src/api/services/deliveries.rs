@@ -21,6 +21,7 @@ use crate::engine::grants::digest_secret;
 use crate::engine::prepare::prepare_command;
 use crate::features::email::smtp::{SmtpRelay, SmtpSession, to_ascii_domain};
 use crate::features::hooks::HookCaller;
+use crate::features::translation::TranslationCaller;
 
 /// Maximum time of a session that an operator waits for.
 const TEST_TIMEOUT: Duration = Duration::from_secs(15);
@@ -31,6 +32,7 @@ pub struct DeliveryHandler {
     relay: Option<Arc<SmtpRelay>>,
     secrets: SecretStore,
     hooks: Arc<HookCaller>,
+    translations: Arc<TranslationCaller>,
 }
 
 impl DeliveryHandler {
@@ -38,6 +40,7 @@ impl DeliveryHandler {
         driver: Arc<Driver>,
         relay: Option<Arc<SmtpRelay>>,
         hooks: Arc<HookCaller>,
+        translations: Arc<TranslationCaller>,
         settings: &NodeSettings,
     ) -> Self {
         Self {
@@ -45,6 +48,7 @@ impl DeliveryHandler {
             relay,
             secrets: SecretStore::new(settings.secrets.clone()),
             hooks,
+            translations,
         }
     }
 
@@ -55,8 +59,10 @@ impl DeliveryHandler {
 
     /// Collects the facts for `doctor`. It connects to each destination, but delivers nothing.
     pub(super) async fn collect_facts(&self) -> DeliveryFacts {
+        let translators = self.driver.state().workspace().translators.clone();
         let mut facts = DeliveryFacts {
             unreachable_hooks: self.hooks.list_unreachable().await,
+            failing_translators: self.translations.list_failing(&translators).await,
             ..DeliveryFacts::default()
         };
         if let Some(relay) = &self.relay {

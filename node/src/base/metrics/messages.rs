@@ -35,6 +35,15 @@ impl MessageInstruments {
     }
 
     pub(super) fn record_outcome(&self, state: &State, outcome: &Outcome) {
+        // A translation rewrites a message that is counted already.
+        if outcome
+            .entries
+            .iter()
+            .any(|row| row.entry.translated_number != 0)
+        {
+            return;
+        }
+
         // All messages of a command have the same chat, list and author.
         let mut rows = outcome
             .entries

@@ -12,7 +12,7 @@ use lettre::message::header::{HeaderName, HeaderValue};
 use lettre::message::{Mailbox, MessageBuilder, MultiPart, SinglePart};
 use lettre::{Address, Message};
 use meridian_routing::ids::Millis;
-use meridian_routing::model::conversation::{ConversationEntry, ScanVerdict};
+use meridian_routing::model::conversation::{ConversationEntry, MessageContent, ScanVerdict};
 use meridian_routing::model::outbox::{Delivery, DeliveryId, Email, EmailKind};
 use meridian_routing::state::{Chat, State};
 
@@ -34,8 +34,8 @@ use crate::engine::grants::{disguise_email_id, issue_chat_link};
 use crate::engine::history::{HistoryError, HistoryReader};
 use crate::features::attachments::AttachmentStore;
 use crate::features::contacts::THREAD_KEPT_MS;
+use crate::features::transcript::TranscriptReader;
 use crate::features::transcript::direction::{remove_direction_controls, replace_controls};
-use crate::features::transcript::{TranscriptReader, is_by_visitor};
 
 /// An email ends with the page that reaches this much text.
 const BODY_BYTES: usize = 64 << 10;
@@ -378,7 +378,7 @@ impl EmailDraft {
 
         while !reader.is_finished() && bytes < BODY_BYTES {
             let page = reader.read_page(history).await?.into_iter();
-            let shown = page.filter(|line| shows_visitor || !is_by_visitor(&line.entry));
+            let shown = page.filter(|line| shows_visitor || !line.entry.is_by_visitor());
             for message in shown.filter_map(|line| self.present_entry(line.entry)) {
                 bytes += message.text.len() + message.date.len();
                 messages.push(message);
@@ -387,9 +387,23 @@ impl EmailDraft {
         Ok(messages)
     }
 
+    /// Returns an answer's translation above its original, or says that it has none.
+    fn format_answer(&self, content: &MessageContent) -> String {
+        let original = &content.text;
+        match content.translated_text() {
+            Some(text) if text != original => {
+                format!("{text}\n\n{}\n{original}", self.format_text("translated"))
+            }
+            _ if content.is_untranslated() => {
+                format!("{original}\n\n{}", self.format_text("untranslated"))
+            }
+            _ => original.clone(),
+        }
+    }
+
     /// Returns `None` for an entry without text or file.
     fn present_entry(&self, entry: ConversationEntry) -> Option<LetterMessage> {
-        let by_visitor = is_by_visitor(&entry);
+        let by_visitor = entry.is_by_visitor();
         let content = entry.content?;
         let file = content.attachment.as_ref().map(|file| {
             let is_blocked = file.verdict == ScanVerdict::Blocked;
@@ -409,7 +423,11 @@ impl EmailDraft {
             author,
             by_visitor,
             date: self.words.format_date(entry.at, &self.zone),
-            text: content.text,
+            text: if by_visitor {
+                content.text
+            } else {
+                self.format_answer(&content)
+            },
             file,
             attachment: content.attachment,
         })

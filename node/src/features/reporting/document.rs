@@ -37,7 +37,10 @@ fn push_entries(texts: &mut Vec<ChatText>, source: TextSource, entries: Vec<Conv
             continue;
         };
 
+        let translation = content.translation.and_then(|t| t.text);
+        let translation = translation.filter(|text| *text != content.text);
         push_text(texts, source, entry.number, content.text);
+        push_text(texts, source, entry.number, translation.unwrap_or_default());
         if let Some(file) = content.attachment {
             push_text(texts, source, entry.number, file.name);
         }

@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use meridian_routing::ids::Millis;
-use meridian_routing::model::conversation::{ConversationEntry, EntryKind, EntryList, Person};
+use meridian_routing::model::conversation::{ConversationEntry, EntryKind, EntryList};
 use meridian_routing::state::Chat;
 
 use crate::engine::history::{HistoryError, HistoryReader};
@@ -55,7 +55,7 @@ impl TranscriptCursor {
 
     /// Returns the response time of a public entry, as the routing core counts it.
     fn measure_response(&mut self, entry: &ConversationEntry, arrived: Millis) -> Option<u64> {
-        let by_visitor = is_by_visitor(entry);
+        let by_visitor = entry.is_by_visitor();
         let (since, visitor_was_last) = self.turn.unwrap_or((arrived, true));
         if entry.kind != EntryKind::Message || by_visitor == visitor_was_last {
             return None;
@@ -147,7 +147,9 @@ impl TranscriptReader {
                     response_ms: response_ms.filter(|_| self.is_for_staff()),
                 }
             };
-            bytes += line.entry.content.as_ref().map_or(0, |c| c.text_bytes());
+            bytes += line.entry.content.as_ref().map_or(0, |c| {
+                c.text_bytes() + c.translated_text().map_or(0, str::len)
+            });
             page.push(line);
         }
         Ok(page)
@@ -168,12 +170,4 @@ impl TranscriptReader {
         let numbers = after + 1..=last.min(after + PAGE_ENTRIES_MAX);
         history.read_entries(&self.chat.id, list, numbers).await
     }
-}
-
-/// Returns true if the visitor is the entry's author.
-pub(crate) fn is_by_visitor(entry: &ConversationEntry) -> bool {
-    entry
-        .author
-        .as_ref()
-        .is_some_and(|author| author.person == Person::Visitor)
 }

@@ -16,7 +16,11 @@ impl TranscriptReader {
 
     pub(crate) fn format_page(&self, page: &[MergedEntry]) -> String {
         let zone = self.find_zone();
-        let lines = page.iter().map(|line| {
+        // A translation is shown with its message.
+        let shown = page
+            .iter()
+            .filter(|line| line.entry.kind != EntryKind::Translation);
+        let lines = shown.map(|line| {
             let at = Timestamp::from_millisecond(line.entry.at).unwrap_or(Timestamp::MAX);
             let at = at.to_zoned_datetime(zone.clone());
             let text = describe_entry(line, self.is_for_staff());
@@ -91,6 +95,13 @@ fn name_author(author: &Author, for_staff: bool) -> String {
 
 fn describe_content(content: &MessageContent) -> String {
     let mut text = escape_text(&content.text);
+    if let Some(translation) = &content.translation {
+        let language = escape_line(translation.languages.target.as_str());
+        let translated = translation.text.as_deref().map(escape_text);
+        text += &translated.map_or("\n    [not translated]".to_owned(), |translated| {
+            format!("\n    [machine translation, {language}] {translated}")
+        });
+    }
     for line in content.quoted_text.lines() {
         text.extend(["\n    | ", &escape_line(line)]);
     }

@@ -11,3 +11,4 @@ pub mod outbox;
 pub mod placement;
 pub mod promotion;
 pub mod timers;
+pub mod translations;

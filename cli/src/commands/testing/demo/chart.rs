@@ -72,10 +72,9 @@ fn write_summary(out: &mut String, r: &DemoReport) {
     );
     let _ = writeln!(
         out,
-        "  language    {:.1} % answered in a language the visitor listed, {:.1} % in the first;\n              {:.1} % through machine translation",
+        "  language    {:.1} % answered in a language the visitor listed, {:.1} % in the first",
         r.language_match_share * 100.0,
         r.first_language_share * 100.0,
-        r.machine_translated_share * 100.0
     );
 }
 

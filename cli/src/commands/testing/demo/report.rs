@@ -105,8 +105,6 @@ pub struct DemoReport {
     /// Share of answered chats whose agent speaks the visitor's first language at working level or
     /// better.
     pub first_language_share: f64,
-    /// Share of answered chats served through machine translation.
-    pub machine_translated_share: f64,
     /// Chats answered in each hour of the day by the region of the agent.
     pub by_hour: BTreeMap<String, Vec<u64>>,
     /// Chats answered once the day was over.

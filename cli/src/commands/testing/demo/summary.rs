@@ -30,7 +30,7 @@ pub fn summarize_run(
         ..Default::default()
     };
     let (mut waits, mut client_waits, mut abandoned_waits) = (Vec::new(), Vec::new(), Vec::new());
-    let (mut matched, mut first, mut translated) = (0, 0, 0);
+    let (mut matched, mut first) = (0, 0);
     for (id, visit) in &history.visits {
         let Some(record) = state.get(id) else {
             continue;
@@ -53,11 +53,9 @@ pub fn summarize_run(
         client_waits.extend(visit.client_wait_ms);
         let agent = agents.get(&chat.answered_by);
         let level = |language: &String| find_level(agent?, language);
-        let levels = || visit.languages.iter().filter_map(level);
-        let speaks = levels().any(|level| level >= LanguageLevel::Working);
+        let mut levels = visit.languages.iter().filter_map(level);
+        let speaks = levels.any(|level| level >= LanguageLevel::Working);
         matched += u64::from(speaks);
-        translated +=
-            u64::from(!speaks && levels().any(|level| level == LanguageLevel::Translated));
         first += u64::from(visit.languages.first().and_then(level) >= Some(LanguageLevel::Working));
         match simulated_hour(scale, chat.answered_at.to_millis()) {
             Some(hour) => {
@@ -72,7 +70,6 @@ pub fn summarize_run(
     DemoReport {
         language_match_share: share(matched),
         first_language_share: share(first),
-        machine_translated_share: share(translated),
         wait_ms: Percentiles::from_samples(waits),
         client_wait_ms: Percentiles::from_samples(client_waits),
         abandoned_wait_ms: Percentiles::from_samples(abandoned_waits),
@@ -158,13 +155,9 @@ mod tests {
         assert_eq!((r.wait_ms.max, r.client_wait_ms.max), (500, 420));
         assert_eq!(r.abandoned_wait_ms.max, 800);
         assert_eq!((r.language_match_share, r.first_language_share), (1.0, 0.0));
-        assert_eq!(r.machine_translated_share, 0.0);
         agents[0].languages.truncate(1);
         let r = summarize_run(&history, &state, &agents, &plan.time_scale(0));
-        assert_eq!(
-            (r.language_match_share, r.machine_translated_share),
-            (0.0, 1.0)
-        );
+        assert_eq!(r.language_match_share, 0.0);
     }
 
     #[test]

@@ -9,6 +9,7 @@ use meridian_routing::model::conversation::{EntryList, Person};
 use meridian_routing::state::Chat;
 use tonic::Status;
 
+use super::translate::fill_translations;
 use crate::admission::access::chats::ChatCaller;
 use crate::base::status::{invalid, not_found};
 use crate::engine::driver::Driver;
@@ -126,16 +127,16 @@ pub(super) async fn read_page(
         if start == PageStart::Newest {
             entries.reverse();
         }
-        page.extend(
-            history
-                .show_entries(entries, reader)
-                .into_iter()
-                .take_while(|entry| {
-                    let fits = bytes < PAGE_BYTES_MAX;
-                    bytes += entry.text.len() + entry.quoted_text.len();
-                    fits
-                }),
-        );
+        let mut entries = history.show_entries(entries, reader);
+        if entries.iter().any(|entry| entry.translated_number != 0) {
+            Box::pin(fill_translations(history, chat, &mut entries)).await?;
+        }
+        page.extend(entries.into_iter().take_while(|entry| {
+            let fits = bytes < PAGE_BYTES_MAX;
+            bytes += entry.text.len() + entry.quoted_text.len();
+            bytes += entry.translation.as_ref().map_or(0, |t| t.text.len());
+            fits
+        }));
         if bytes >= PAGE_BYTES_MAX {
             break;
         }

@@ -6,6 +6,7 @@ mod follow;
 mod list;
 mod rate_limit;
 mod send;
+mod translate;
 mod watch;
 
 use std::sync::Arc;
@@ -25,6 +26,7 @@ use crate::engine::driver::{Driver, WriteOrigin};
 use crate::engine::history::HistoryReader;
 use crate::engine::rewrite::rewrite_closed_chat;
 use crate::features::attachments::AttachmentStore;
+use crate::features::translation::TranslationCaller;
 use crate::features::visitor_presence::VisitorPresence;
 
 /// Implements `ConversationService`.
@@ -33,6 +35,7 @@ pub struct ConversationHandler {
     history: HistoryReader,
     presence: Arc<VisitorPresence>,
     attachments: Option<Arc<AttachmentStore>>,
+    translations: Arc<TranslationCaller>,
     rate_limit: MessageRateLimit,
     activity: ActivityBatcher,
 }
@@ -44,6 +47,7 @@ impl ConversationHandler {
         history: HistoryReader,
         presence: Arc<VisitorPresence>,
         attachments: Option<Arc<AttachmentStore>>,
+        translations: Arc<TranslationCaller>,
         messages_per_second: u32,
         tasks: &mut Tasks,
     ) -> Self {
@@ -54,6 +58,7 @@ impl ConversationHandler {
             history,
             presence,
             attachments,
+            translations,
         }
     }
 }

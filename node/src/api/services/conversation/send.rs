@@ -59,6 +59,7 @@ impl ConversationHandler {
         // The core would have to copy a chat that is still shared.
         drop(chat);
         let count = batch.messages.len() as u32;
+        let translator = self.choose_translator(&batch);
         let command = Command::SendMessages(batch);
         command.validate().map_err(|r| reject_status(&r))?;
         // Both facts are final, so even a lagging replica can answer without the log.
@@ -77,11 +78,14 @@ impl ConversationHandler {
                 delay,
             ));
         }
-        let command = prepare_command(self.driver.replica(), command);
-        let written = self
-            .driver
-            .write(RequestKey::default(), String::new(), origin, command)
-            .await?;
+        let written = if let Some(translator) = translator {
+            Box::pin(self.write_translated(translator, origin, command)).await?
+        } else {
+            let command = prepare_command(self.driver.replica(), command);
+            self.driver
+                .write(RequestKey::default(), String::new(), origin, command)
+                .await?
+        };
         match written.answer {
             Answer::Sent(receipt) => Ok(receipt),
             _ => Err(Status::internal("messages were stored without a receipt")),

@@ -19,7 +19,6 @@ use crate::engine::driver::{Driver, WriteError, WriteOrigin};
 use crate::engine::history::{HistoryError, HistoryReader};
 use crate::features::contacts::input::{merge_change, read_claims};
 use crate::features::contacts::{THREAD_CHATS_MAX, THREAD_KEPT_MS, is_in_thread, list_chats};
-use crate::features::transcript::is_by_visitor;
 
 /// Maximum entries that are read to count a chat's unread messages.
 const UNREAD_MAX: u32 = 99;
@@ -129,7 +128,7 @@ impl VisitorThread<'_> {
                 .history
                 .read_entries(&chat.id, EntryList::Public, first..=last);
             for entry in entries.await? {
-                unread += u32::from(entry.content.is_some() && !is_by_visitor(&entry));
+                unread += u32::from(entry.content.is_some() && !entry.is_by_visitor());
             }
         }
 
