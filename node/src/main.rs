@@ -144,18 +144,19 @@ fn start_runtime(settings: &NodeSettings) -> anyhow::Result<()> {
         .context("the runtime did not start")?;
     // Run on a worker thread. The main thread would be woken and parked on every change.
     let settings = settings.clone();
-    let ran = runtime.block_on(runtime.spawn(async move { run_node(&settings).await }));
+    let ran = runtime.block_on(runtime.spawn(async move { run_node(settings).await }));
     let ran = ran.context("the node failed").and_then(|ran| ran);
     // An abandoned backup or diagnostic must not delay the exit.
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     ran
 }
 
-async fn run_node(settings: &NodeSettings) -> anyhow::Result<()> {
+async fn run_node(mut settings: NodeSettings) -> anyhow::Result<()> {
     let mut environment = Environment::real();
     if settings.example_week {
-        example::rewind_clock(&mut environment, &settings.data_dir)?;
+        example::prepare_node(&mut environment, &mut settings)?;
     }
+    let settings = &settings;
 
     let collector = otlp::open_channel(settings, &*environment.network);
     let telemetry = Telemetry {

@@ -140,14 +140,14 @@ pub async fn run(
 }
 
 /// The nodes by region.
-struct TargetCluster {
+pub(crate) struct TargetCluster {
     nodes: Vec<TargetNode>,
     version: String,
 }
 
 impl TargetCluster {
     /// Queries the region of every node. Skips nodes that do not respond.
-    async fn discover(pools: Vec<ChannelPool>) -> Result<Self, LoadError> {
+    pub(crate) async fn discover(pools: Vec<ChannelPool>) -> Result<Self, LoadError> {
         let queries = pools.into_iter().map(|way| async move {
             let channel = way.channels.first().cloned();
             let Some(channel) = channel else {
@@ -191,7 +191,7 @@ impl TargetCluster {
 
     /// Returns a rotation over all nodes, those in `region` first. `number` spreads clients across
     /// nodes and connections.
-    fn rotation_from(&self, region: &str, number: u64) -> NodeRotation {
+    pub(crate) fn rotation_from(&self, region: &str, number: u64) -> NodeRotation {
         let turn = |nodes: Vec<&TargetNode>| -> Vec<Channel> {
             let first = (number as usize).checked_rem(nodes.len()).unwrap_or(0);
             let nodes = nodes[first..].iter().chain(&nodes[..first]);
@@ -207,7 +207,7 @@ impl TargetCluster {
         build_rotation(channels)
     }
 
-    async fn check_test_cluster(&self, allow_configured: bool) -> Result<(), LoadError> {
+    pub(crate) async fn check_test_cluster(&self, allow_configured: bool) -> Result<(), LoadError> {
         let request = api::GetConfigurationRequest::default();
         let answer = self.admin().get_configuration(request).await;
         let answer =
@@ -221,7 +221,7 @@ impl TargetCluster {
         Err(LoadError::Configured(name))
     }
 
-    async fn apply_configuration(
+    pub(crate) async fn apply_configuration(
         &self,
         what: &str,
         put: api::Configuration,
@@ -279,7 +279,7 @@ impl TargetCluster {
     }
 }
 
-fn rejection_error(what: &str, status: &tonic::Status) -> LoadError {
+pub(crate) fn rejection_error(what: &str, status: &tonic::Status) -> LoadError {
     LoadError::Rejected {
         what: what.to_owned(),
         answer: status.message().to_owned(),

@@ -286,3 +286,14 @@ async fn sends_messages_on_request() {
     let sent = report["operations"]["send"]["all"]["count"].as_u64();
     assert!(sent > report["counts"]["arrived"].as_u64(), "{report}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn checks_the_reports_against_its_books() {
+    let cluster = LoadTestCluster::start().await;
+
+    let checked = cluster.run_load(&["--books", "--chats=22"]).await;
+    assert_eq!(checked.status.code(), Some(0), "{}", err(&checked));
+    let text = out(&checked);
+    assert_eq!(text.matches("every count equals the books").count(), 3);
+    assert!(text.contains("bot_handed_over"), "{text}");
+}

@@ -439,13 +439,10 @@ impl Node {
             tasks.spawn(schedule.run_backups());
         }
         tasks.spawn(orphans::reap_orphans(driver.clone()));
-        // The example week would start a run for each of its days. The next start makes one.
-        if !settings.example_week {
-            tasks.spawn(archive::propose_runs(
-                driver.clone(),
-                settings.archive_interval_ms,
-            ));
-        }
+        tasks.spawn(archive::propose_runs(
+            driver.clone(),
+            settings.archive_interval_ms,
+        ));
         tasks.spawn(archive::execute_runs(driver.clone()));
         tasks.spawn(archive::scrub_files(driver.clone()));
         tasks.spawn(archive::repair_files(driver.clone()));

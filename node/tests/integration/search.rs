@@ -7,7 +7,7 @@ use meridian_proto::livechat::v1::privacy_service_client::PrivacyServiceClient;
 use meridian_proto::livechat::v1::*;
 
 use crate::archive::{call_node, find_word, jump_ahead, serve_chat, write_chat};
-use crate::backup::leave_chat;
+use crate::backup::{download_backup, leave_chat, restore_and_start};
 use crate::cluster::desktop::Desktop;
 use crate::cluster::world::{always_open, apply_config, support_agent};
 use crate::cluster::{Process, start_cluster, wait_until};
@@ -153,4 +153,65 @@ async fn all_nodes_find_the_same_chats_and_forget_erased_and_expired_words() {
         assert!(!is_in_store(dir, node, ERASED) && !is_in_store(dir, node, EXPIRED));
         assert!(!node.log().contains(ERASED));
     }
+}
+
+#[tokio::test]
+async fn a_store_catches_up_after_a_snapshot_a_full_disk_and_a_restore() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let dir = dir.path();
+    let mut nodes = start_cluster(dir).await;
+    let anna = support_agent("anna", "r1", "en", 2);
+    apply_config(&nodes, always_open(Queue::default(), vec![anna])).await;
+    let before = write_chat(&nodes[0], "support", ERASED).await;
+    leave_chat(&nodes, &before).await;
+    assert_eq!(find_ids(&nodes[2], ERASED).await, [&*before]);
+
+    // The others purge the log that node 3 lacks.
+    nodes[2].kill();
+    let missed = write_chat(&nodes[0], "support", KEPT).await;
+    leave_chat(&nodes, &missed).await;
+    for n in 0..160 {
+        write_chat(&nodes[0], "support", &format!("filler{n}")).await;
+    }
+    wait_until("the others have a snapshot", async || {
+        let first = nodes[0].status().await.unwrap_or_default();
+        let second = nodes[1].status().await.unwrap_or_default();
+        first.snapshot_index.min(second.snapshot_index) > 0
+    })
+    .await;
+    nodes[2].restart();
+    assert_eq!(find_ids(&nodes[2], KEPT).await, [&*missed]);
+    assert_eq!(find_ids(&nodes[2], ERASED).await, [&*before]);
+
+    let mut snapshots = Vec::new();
+    for node in &nodes {
+        snapshots.push(node.status().await.expect("a status").snapshot_index);
+    }
+    assert!(snapshots[..2].contains(&snapshots[2]), "{snapshots:?}");
+
+    // No disk has this much room, so node 3 must not index the next chat.
+    nodes[2].kill();
+    nodes[2]
+        .arguments
+        .push("--disk-reserve-mib=1000000000".to_owned());
+    nodes[2].restart();
+    let late = write_chat(&nodes[0], "support", EXPIRED).await;
+    leave_chat(&nodes, &late).await;
+    wait_until("the store stops", async || {
+        nodes[2].log().contains("too full to update the store")
+    })
+    .await;
+    assert!(!is_in_store(dir, &nodes[2], EXPIRED));
+    nodes[2].kill();
+    nodes[2].arguments.pop();
+    nodes[2].restart();
+    assert_eq!(find_ids(&nodes[2], EXPIRED).await, [&*late]);
+
+    let file = dir.join("backup");
+    download_backup(&nodes[2], None, &file).await;
+    drop(nodes);
+    let how = ["restore", "--from", file.to_str().expect("a path")];
+    let (restored, _) = restore_and_start(dir, 11, &how);
+    assert_eq!(find_ids(&restored, "").await, [&*late, &*missed, &*before]);
+    assert_eq!(find_ids(&restored, KEPT).await, [&*missed]);
 }

@@ -42,6 +42,11 @@ pub async fn connect(uri: &str) -> anyhow::Result<Channel> {
     endpoint.connect().await.with_context(|| uri.to_owned())
 }
 
+fn place_locally(nodes: usize) -> Vec<NodePlacement> {
+    let names = (1..=nodes).map(|n| format!("node{n}"));
+    names.map(|name| NodePlacement::new(name, "here")).collect()
+}
+
 impl BenchCluster {
     /// Starts nodes on loopback, all in one region.
     ///
@@ -52,10 +57,7 @@ impl BenchCluster {
         nodes: usize,
         arguments: &[String],
     ) -> anyhow::Result<Self> {
-        let placements: Vec<NodePlacement> = (1..=nodes)
-            .map(|n| NodePlacement::new(format!("node{n}"), "here"))
-            .collect();
-        Self::start(bench, &placements, Distance::None, arguments).await
+        Self::start(bench, &place_locally(nodes), Distance::None, arguments).await
     }
 
     /// Starts nodes and configures the queue.
@@ -70,8 +72,36 @@ impl BenchCluster {
     ) -> anyhow::Result<Self> {
         let dir = bench.temp_dir()?;
         let node = bench.node.clone();
-        let mut nodes =
+        let nodes =
             LocalCluster::prepare(node, dir.path(), placements, distance, arguments).await?;
+        Self::launch(nodes, dir).await
+    }
+
+    /// Starts nodes like [`Self::start_local`]. A file takes the place of each one's store for
+    /// search and reports, so they index nothing.
+    ///
+    /// # Errors
+    /// A node does not start, or the cluster does not form.
+    pub async fn start_without_store(
+        bench: &BenchContext,
+        nodes: usize,
+        arguments: &[String],
+    ) -> anyhow::Result<Self> {
+        let dir = bench.temp_dir()?;
+        let program = bench.node.clone();
+        let placements = place_locally(nodes);
+        let nodes =
+            LocalCluster::prepare(program, dir.path(), &placements, Distance::None, arguments)
+                .await?;
+
+        for node in &nodes.nodes {
+            std::fs::create_dir_all(&node.data)?;
+            std::fs::write(node.data.join("reporting"), "")?;
+        }
+        Self::launch(nodes, dir).await
+    }
+
+    async fn launch(mut nodes: LocalCluster, dir: TempDir) -> anyhow::Result<Self> {
         nodes.start().await?;
         let cluster = Self { nodes, _dir: dir };
         let queue = api::Queue {
@@ -81,7 +111,12 @@ impl BenchCluster {
             max_size: 1_000_000,
             ..Default::default()
         };
-        let mut regions: Vec<&str> = placements.iter().map(|s| s.region.as_str()).collect();
+        let mut regions: Vec<&str> = cluster
+            .nodes
+            .nodes
+            .iter()
+            .map(|n| n.region.as_str())
+            .collect();
         regions.sort_unstable();
         regions.dedup();
         let region = |id: &&str| api::Region {

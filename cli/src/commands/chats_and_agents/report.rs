@@ -204,6 +204,12 @@ async fn print_report(context: &Context, request: api::GetReportRequest) -> Resu
     });
     let report = call.await?.value;
     check_complete(report.status.as_ref())?;
+    if !report.kept_from_date.is_empty() {
+        output.print_note(&output.paint_err.warn(&format!(
+            "note: events before {} are past their retention, so earlier days count no chats",
+            report.kept_from_date
+        )));
+    }
 
     output.print_document(&report, || render_report(&report, &groups, output))
 }

@@ -15,19 +15,26 @@ use meridian_loadgen::threshold::Percentile;
 use meridian_loadgen::time_scale::TimeScale;
 use meridian_loadgen::{LoadError, scenario};
 
+use super::books::check_books;
 use crate::commands::{Context, stop_signal};
 use crate::error::CliError;
 use crate::output::{Output, Painter, TableCell, Tone, render_table};
+
+/// The default number of chats of `--books`.
+const BOOKS_CHATS: u64 = 1_000;
 
 /// Arguments of `meridian load`.
 #[derive(Clone, Debug, Args)]
 pub struct LoadCommand {
     /// Scenario file, or a built-in scenario: day, outage, quick, sale, steady
-    #[arg(long, value_name = "FILE|NAME", required_unless_present = "add")]
+    #[arg(long, value_name = "FILE|NAME", required_unless_present_any = ["add", "books"])]
     scenario: Option<String>,
     /// Merge the JSON reports of a distributed run, instead of running a scenario
     #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with = "scenario")]
     add: Vec<PathBuf>,
+    /// Play 1,000 scripted chats with transfers and bots, and check each node's report against them
+    #[arg(long, conflicts_with_all = ["scenario", "add", "print", "seed", "messages", "share", "start_at", "html", "json"])]
+    books: bool,
     /// Print the scenario as a template, instead of running it
     #[arg(long)]
     print: bool,
@@ -66,6 +73,15 @@ pub struct LoadCommand {
 /// Fails on invalid input, an unreachable cluster, a missed threshold or a stop signal.
 pub async fn run(context: &Context, command: LoadCommand) -> Result<(), CliError> {
     let output = &context.output;
+    if command.books {
+        let nodes = command.connect_nodes(context)?;
+        let chats = command.chats.unwrap_or(BOOKS_CHATS);
+        return tokio::select! {
+            checked = check_books(output, nodes, chats, command.allow_existing_config) => checked,
+            stopped = stop_signal() => Err(stopped),
+        };
+    }
+
     let report = match &command.scenario {
         None => merge_reports(&command.add)?,
         Some(name) => {
@@ -93,6 +109,14 @@ pub async fn run(context: &Context, command: LoadCommand) -> Result<(), CliError
 }
 
 impl LoadCommand {
+    fn connect_nodes(&self, context: &Context) -> Result<Vec<ChannelPool>, CliError> {
+        let cluster = context.cluster.ensure_no_token()?;
+        let pools = cluster.channel_pools(self.connections.into()).into_iter();
+        Ok(pools
+            .map(|(endpoint, channels)| ChannelPool { endpoint, channels })
+            .collect())
+    }
+
     fn load_scenario(&self, name: &str) -> Result<Scenario, LoadError> {
         let path = Path::new(name);
         let mut scenario = match scenario::built_in_scenario(name) {
@@ -129,12 +153,7 @@ impl LoadCommand {
             start_at_ms: self.start_at.map(Timestamp::as_millisecond),
             on_configured: self.allow_existing_config,
         };
-        let pools = context
-            .cluster
-            .ensure_no_token()?
-            .channel_pools(self.connections.into());
-        let to_target = |(endpoint, channels)| ChannelPool { endpoint, channels };
-        let targets = pools.into_iter().map(to_target).collect();
+        let targets = self.connect_nodes(context)?;
         let live = LoadProgressBar::new(&context.output, plan.scenario.time.duration.ms);
         let played = play(&plan, targets, &options, |stage, standing| {
             live.update_progress(stage, standing)
@@ -177,7 +196,9 @@ impl From<LoadError> for CliError {
         let text = error.to_string();
         match error {
             LoadError::Unreachable { tried } => CliError::Unreachable { tried },
-            LoadError::Rejected { .. } | LoadError::Page(_) => CliError::Failed(text),
+            LoadError::Rejected { .. } | LoadError::Stalled(_) | LoadError::Page(_) => {
+                CliError::Failed(text)
+            }
             _ => CliError::Usage(text),
         }
     }

@@ -64,9 +64,10 @@ function defineDuration(field, figure, better = -1) {
 function defineSurvey(field, figure, format = formatPercent) {
   /** @param {Api.ReportMetrics} metrics */
   function note(metrics) {
-    const { answers: count, responseRate } = metrics[field] ?? {};
+    const { answers: count, responseRate, low = 0, high = 0 } = metrics[field] ?? {};
     const rate = responseRate && t("responseRate", { percent: formatPercent(responseRate, 0) });
-    return count && joinParts(t("answers", { count }), rate);
+    const range = t("confidence", { low: format(low), high: format(high) });
+    return count && joinParts(t("answers", { count }), rate, range);
   }
   return { read: (metrics) => metrics[field]?.score, format, figure, better: 1, note };
 }

@@ -165,6 +165,7 @@ function renderHeadlines({ totals = {}, previousTotals = {} }, selection, statis
     const metric = METRICS[name];
     const value = metric.read(totals, statistic);
     const before = metric.read(previousTotals, statistic);
+    const note = metric.note?.(totals);
     const link = a(
       { class: "card", href: locateChats(selection, metric.figure) },
       span({ class: "soft" }, t(name)),
@@ -174,6 +175,7 @@ function renderHeadlines({ totals = {}, previousTotals = {} }, selection, statis
         renderChange(metric, value, before),
         span({ class: "soft" }, t("before", { value: formatValue(metric, before) })),
       ),
+      note ? small({ class: "soft" }, `${note}`) : undefined,
     );
     return li({}, link);
   });
@@ -209,7 +211,10 @@ function renderReport({ selection, by, timeline, groups, demand }, view, { apply
   });
   const table = { report: groups, selection, dimension: by, columns: TOPICS[topic], statistic };
   const { queueId, ...others } = selection.filter ?? {};
+  const kept = timeline.keptFromDate;
+  const date = kept && formatRange({ fromDate: kept, toDate: kept });
   return [
+    date && p({ class: "banner soon" }, t("expired", { date })),
     renderHeadlines(timeline, selection, statistic),
     div(
       { class: "charts" },

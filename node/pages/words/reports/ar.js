@@ -27,6 +27,7 @@ export default {
   // Comparison
   compared: "{period}، مقارنةً بـ {before}",
   ongoing: "لم ينتهِ اليوم بعد",
+  expired: "لم تعد الأحداث السابقة لتاريخ {date} محفوظة. لا تُحتسب محادثات في الأيام الأسبق، ولا في الفترة السابقة.",
   periodBefore: "الفترة السابقة",
   before: "سابقًا {value}",
   points: "{points} نقطة",
@@ -92,6 +93,7 @@ export default {
   ces: "CES",
   answers: "الإجابات: {count}",
   responseRate: "أجاب {percent}",
+  confidence: "نطاق الثقة 95%: من {low} إلى {high}",
   sampledReviews: "مراجعات العينة",
   pickedReviews: "المراجعات المختارة",
   reviews: "المراجعات: {count}",

@@ -27,6 +27,7 @@ export default {
   // Comparison
   compared: "{period}, verglichen mit {before}",
   ongoing: "der heutige Tag läuft noch",
+  expired: "Ereignisse vor dem {date} werden nicht mehr aufbewahrt. Frühere Tage zählen keine Chats, auch im Zeitraum davor.",
   periodBefore: "Vorperiode",
   before: "zuvor {value}",
   points: "{points} Pp.",
@@ -93,6 +94,7 @@ export default {
   ces: "CES",
   answers: "Antworten: {count}",
   responseRate: "{percent} Rücklauf",
+  confidence: "95-%-Bereich: {low} bis {high}",
   sampledReviews: "Prüfungen der Stichprobe",
   pickedReviews: "Gezielte Prüfungen",
   reviews: "Prüfungen: {count}",

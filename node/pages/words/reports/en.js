@@ -27,6 +27,7 @@ export default {
   // Comparison
   compared: "{period}, compared with {before}",
   ongoing: "today is not over yet",
+  expired: "Events before {date} are no longer kept. Earlier days count no chats, also in the period before.",
   periodBefore: "Period before",
   before: "was {value}",
   points: "{points} pts",
@@ -92,6 +93,7 @@ export default {
   ces: "CES",
   answers: "Answers: {count}",
   responseRate: "{percent} responded",
+  confidence: "95% range: {low} to {high}",
   sampledReviews: "Sampled reviews",
   pickedReviews: "Hand-picked reviews",
   reviews: "Reviews: {count}",

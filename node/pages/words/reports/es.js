@@ -27,6 +27,7 @@ export default {
   // Comparison
   compared: "{period}, frente a {before}",
   ongoing: "hoy aún no ha terminado",
+  expired: "Los eventos anteriores al {date} ya no se conservan. Los días previos no cuentan chats, tampoco en el periodo anterior.",
   periodBefore: "Periodo anterior",
   before: "antes {value}",
   points: "{points} pp",
@@ -92,6 +93,7 @@ export default {
   ces: "CES",
   answers: "Respuestas: {count}",
   responseRate: "respondió el {percent}",
+  confidence: "Intervalo del 95 %: de {low} a {high}",
   sampledReviews: "Revisiones de muestra",
   pickedReviews: "Revisiones elegidas",
   reviews: "Revisiones: {count}",

@@ -27,6 +27,7 @@ export default {
   // Comparison
   compared: "{period}（比較：{before}）",
   ongoing: "本日分は途中経過",
+  expired: "{date} より前のイベントは保存期間を過ぎています。前の期間も含め、それ以前の日のチャットは集計されません。",
   periodBefore: "前の期間",
   before: "前期 {value}",
   points: "{points}pt",
@@ -92,6 +93,7 @@ export default {
   ces: "CES",
   answers: "回答：{count}件",
   responseRate: "回答率 {percent}",
+  confidence: "95% 信頼区間: {low}～{high}",
   sampledReviews: "抽出レビュー",
   pickedReviews: "指定レビュー",
   reviews: "レビュー：{count}件",

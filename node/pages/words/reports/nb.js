@@ -27,6 +27,7 @@ export default {
   // Comparison
   compared: "{period}, sammenlignet med {before}",
   ongoing: "dagen i dag er ikke over",
+  expired: "Hendelser før {date} er ikke lenger lagret. Tidligere dager teller ingen chatter, heller ikke i perioden før.",
   periodBefore: "Forrige periode",
   before: "før {value}",
   points: "{points} pp.",
@@ -92,6 +93,7 @@ export default {
   ces: "CES",
   answers: "Svar: {count}",
   responseRate: "{percent} svarte",
+  confidence: "95 %-intervall: {low} til {high}",
   sampledReviews: "Stikkprøver",
   pickedReviews: "Håndplukkede gjennomganger",
   reviews: "Gjennomganger: {count}",

@@ -27,6 +27,7 @@ export default {
   // Comparison
   compared: "{period}, w porównaniu z {before}",
   ongoing: "dzisiejszy dzień jeszcze trwa",
+  expired: "Zdarzenia sprzed {date} nie są już przechowywane. Wcześniejsze dni nie zawierają czatów, także w poprzednim okresie.",
   periodBefore: "Poprzedni okres",
   before: "było {value}",
   points: "{points} p.p.",
@@ -92,6 +93,7 @@ export default {
   ces: "CES",
   answers: "Odpowiedzi: {count}",
   responseRate: "odpowiedziało {percent}",
+  confidence: "Przedział 95%: od {low} do {high}",
   sampledReviews: "Oceny z próby",
   pickedReviews: "Oceny wybrane ręcznie",
   reviews: "Oceny: {count}",

@@ -8,6 +8,7 @@ use crate::command::version::ConfigVersion;
 use crate::command::{ConfigChange, count_requested_changes};
 use crate::ids::*;
 use crate::model::effect::{Answer, Effect, Reject};
+use crate::model::roster::RosterEntry;
 use crate::model::timeline::EventKind;
 use crate::model::*;
 use crate::state::{AgentState, EntityKey, State};
@@ -51,6 +52,11 @@ impl State {
         if !changes.is_empty() {
             self.update_indexes(changes, &rescheduled, languages_changed);
             self.update_called_bots(changes);
+        }
+        for change in changes {
+            if let ConfigChange::PutRoster(RosterEntry::Absence(absence)) = change {
+                self.start_absence_handovers(absence);
+            }
         }
         Ok(Answer::Done)
     }

@@ -22,11 +22,32 @@ impl State {
         let Some(hours) = self.find_schedule(schedule) else {
             return;
         };
-        if hours.handover_ms == 0 || !hours.day_ended(since, self.meta.now) {
+        if hours.day_ended(since, self.meta.now) {
+            self.hand_over_chats(schedule, hours.handover_ms);
+        }
+    }
+
+    /// Hands over an agent's active chats if a new absence has already ended their working day.
+    pub(crate) fn start_absence_handovers(&mut self, absence: &Absence) {
+        let now = self.meta.now;
+        let Some(hours) = self.index.personal_schedules.get(&absence.agent) else {
+            return;
+        };
+
+        // An absence can remove all earlier hours, and leave no day that could have ended.
+        let has_worked = hours.spans.first().is_some_and(|span| span.start <= now);
+        let has_begun = (absence.starts_at..absence.ends_at).contains(&now);
+        if has_begun && (!has_worked || hours.day_ended(Millis::MIN, now)) {
+            self.hand_over_chats(&hours.id.clone(), hours.handover_ms);
+        }
+    }
+
+    /// Hands over the active chats of a schedule's agents, unless `patience_ms` is 0.
+    fn hand_over_chats(&mut self, schedule: &ScheduleId, patience_ms: u32) {
+        if patience_ms == 0 {
             return;
         }
 
-        let patience_ms = hours.handover_ms;
         let agents = self.index.by_schedule.get(schedule).cloned();
         for agent in agents.into_iter().flatten() {
             if self.agents.get(&agent).is_some_and(|a| a.overtime) {

@@ -43,18 +43,23 @@ impl Principal {
 
     /// Returns the queues whose past the principal may see.
     pub fn queue_scope(&self, state: &State) -> QueueScope {
-        let is_supervisor = self.role == AccessRole::Supervisor;
-        if self.role == AccessRole::Operator || !is_supervisor && self.queues.is_empty() {
-            return QueueScope::All;
+        match self.role {
+            AccessRole::Operator => QueueScope::All,
+            AccessRole::Supervisor => QueueScope::Only(self.list_supervised_queues(state)),
+            _ if self.queues.is_empty() => QueueScope::All,
+            _ => {
+                let all = state.queues().keys().map(ToString::to_string);
+                QueueScope::Only(all.filter(|queue| self.covers_queue(queue)).collect())
+            }
         }
+    }
 
+    /// Returns the queues that the principal supervises. A name in a request cannot add any.
+    pub fn list_supervised_queues(&self, state: &State) -> Vec<String> {
         let name = self.audit_name(String::new());
-        let mut queues: Vec<_> = state.queues().keys().map(ToString::to_string).collect();
-        queues.retain(|queue| {
-            self.covers_queue(queue)
-                && (!is_supervisor || self.supervises_queue(state, &name, queue))
-        });
-        QueueScope::Only(queues)
+        let all = state.queues().keys().map(ToString::to_string);
+        all.filter(|queue| self.supervises_queue(state, &name, queue))
+            .collect()
     }
 
     /// Audits that the principal reads excerpts of chats.

@@ -6,11 +6,12 @@ use meridian_proto::livechat::v1::account_service_server::AccountService;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::to_timestamp;
 use meridian_routing::command::Command;
-use meridian_routing::ids::{AgentId, Millis};
+use meridian_routing::ids::Millis;
 use meridian_routing::model::account::{self, AccountChange, AccountRole};
 use meridian_routing::state::State;
 use tonic::{Request, Response, Status};
 
+use super::roster::manages_agent;
 use super::{audit_actor, origin_of, principal_of, request_key};
 use crate::admission::access::{AccessControl, Principal};
 use crate::base::address::{normalize_address, parse_recipient};
@@ -120,18 +121,6 @@ fn parse_email(text: &str) -> Result<String, Status> {
         return Err(invalid("email", "is not valid; give one email address"));
     }
     Ok(address)
-}
-
-/// Returns true if the agent exists, and the principal supervises all of their queues.
-fn manages_agent(principal: &Principal, state: &State, name: &str) -> bool {
-    let supervisor = principal.audit_name(String::new());
-    state
-        .agents()
-        .get(&AgentId::from(name))
-        .is_some_and(|agent| {
-            let mut queues = agent.config.queues.iter();
-            queues.all(|own| principal.supervises_queue(state, &supervisor, own.queue.as_str()))
-        })
 }
 
 /// Returns true if `actor` has just added the person, and nobody else goes by their name.

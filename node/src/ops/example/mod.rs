@@ -10,7 +10,6 @@ mod texts;
 mod visits;
 mod week;
 
-use std::path::Path;
 use std::sync::Arc;
 
 use meridian_raft::ProposeError;
@@ -21,6 +20,7 @@ use meridian_runtime::clock::Clock;
 
 use self::week::{ExampleWeek, plan_week};
 use crate::base::env::Environment;
+use crate::base::settings::NodeSettings;
 use crate::engine::convert::command::{self, RequestKey};
 use crate::engine::driver::{Driver, WriteError};
 
@@ -56,16 +56,21 @@ impl Clock for PastClock {
     }
 }
 
-/// Sets the environment's clock a week back.
+/// Sets the environment's clock a week back, and switches archive runs off.
 ///
 /// # Errors
 /// The data directory has content.
-pub fn rewind_clock(env: &mut Environment, data_dir: &Path) -> Result<(), ExampleError> {
-    if std::fs::read_dir(data_dir).is_ok_and(|mut entries| entries.next().is_some()) {
+pub fn prepare_node(
+    env: &mut Environment,
+    settings: &mut NodeSettings,
+) -> Result<(), ExampleError> {
+    if std::fs::read_dir(&settings.data_dir).is_ok_and(|mut entries| entries.next().is_some()) {
         return Err(ExampleError::UsedDirectory);
     }
 
     env.clock = Arc::new(PastClock(env.clock.clone()));
+    // The week would start an archive run for each of its days. The next start makes one.
+    settings.archive_interval_ms = i64::MAX;
     Ok(())
 }
 

@@ -7,6 +7,7 @@ pub mod durable;
 pub mod floor;
 pub mod footprint;
 pub mod growth;
+pub mod indexing;
 pub mod messages;
 pub mod overload;
 pub mod planet;
@@ -82,6 +83,8 @@ pub enum Benchmark {
     Chats,
     /// Message throughput and cost, beside routing.
     Messages,
+    /// Processor time that search and reports add to a chat.
+    Indexing,
     /// Single-client latency, compared with the floor for a replicated log.
     Floor,
     /// Behaviour under overload.
@@ -112,6 +115,7 @@ impl Benchmark {
             Self::Durable => "durable write throughput, compared with etcd",
             Self::Chats => "chat throughput, compared with RabbitMQ and PostgreSQL",
             Self::Messages => "message throughput and cost, beside routing",
+            Self::Indexing => "processor time that search and reports add to a chat",
             Self::Floor => "single-client latency, compared with the floor",
             Self::Overload => "behaviour under overload",
             Self::Scale => "scaling with clients, nodes, agents and message size",
@@ -132,6 +136,7 @@ impl Benchmark {
             Self::Durable => durable::measure_throughput(bench).await,
             Self::Chats => chats::measure_chats(bench).await,
             Self::Messages => messages::measure_messages(bench).await,
+            Self::Indexing => indexing::measure_indexing(bench).await,
             Self::Floor => floor::measure_floor(bench).await,
             Self::Overload => overload::measure_overload(bench).await,
             Self::Scale => scale::measure_scaling(bench).await,

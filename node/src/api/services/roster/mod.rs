@@ -20,6 +20,7 @@ use meridian_routing::state::State;
 use meridian_runtime::blocking::spawn_blocking;
 use tonic::{Request, Response, Status};
 
+pub(super) use self::scope::manages_agent;
 use self::scope::{ReachMap, RosterScope, protect_supervisors};
 use super::desk_edits::name_object;
 use super::plan::ApplyPlan;

@@ -11,6 +11,7 @@ use tonic::Status;
 use crate::admission::access::Principal;
 use crate::base::credentials::AccessRole;
 use crate::base::status::permission_denied;
+use crate::engine::convert::api::configuration_to_api;
 
 /// The queues that a caller supervises.
 pub(super) struct RosterScope {
@@ -21,12 +22,7 @@ pub(super) struct RosterScope {
 
 impl RosterScope {
     pub(super) fn of(state: &State, principal: &Principal) -> Self {
-        // A name in the request must not widen the scope.
-        let name = principal.audit_name(String::new());
-        let all = state.queues().keys().map(ToString::to_string);
-        let queues: BTreeSet<_> = all
-            .filter(|queue| principal.supervises_queue(state, &name, queue))
-            .collect();
+        let queues = BTreeSet::from_iter(principal.list_supervised_queues(state));
 
         Self {
             is_total: principal.queues.is_empty() && queues.len() == state.queues().len(),
@@ -96,6 +92,17 @@ impl RosterScope {
             "{kind} '{id}' {affected}; ask an operator"
         )))
     }
+}
+
+/// Returns true if the agent exists, and the principal may change them.
+pub(in crate::api::services) fn manages_agent(
+    principal: &Principal,
+    state: &State,
+    name: &str,
+) -> bool {
+    let reach = ReachMap::of(&configuration_to_api(state));
+    let reach = reach.get("agent", name);
+    reach.is_some() && RosterScope::of(state, principal).covers(reach)
 }
 
 /// Rejects a supervisor's addition or removal of another supervisor. Removing an agent also removes

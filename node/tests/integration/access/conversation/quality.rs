@@ -139,6 +139,15 @@ async fn ratings_and_reviews_reach_only_their_readers() {
     assert_eq!(quality["reviews"].as_array().unwrap().len(), 1);
     assert!(list_ids(&sam, LOW, json!({}), "ratings").await.is_empty());
 
+    let audit = auditor.call_ok("AccessService/ListAuditRecords", json!({}));
+    let records = audit.await["records"].take();
+    for action in ["reviewed 'anna' in", "followed up the rating of"] {
+        let action = format!("{action} chat '{}'", first.chat_id());
+        let mut records = records.as_array().unwrap().iter();
+        let record = records.find(|record| record["action"] == action);
+        assert_eq!(record.expect(&action)["actor"], "supervisor:sam");
+    }
+
     let of_anna = json!({"agentId": "anna"});
     for reader in [&anna, &sam] {
         let listed = list_ids(reader, REVIEWS, of_anna.clone(), "reviews").await;

@@ -1,0 +1,127 @@
+//! An agent or bot that acts when the player tells it to, across broken sessions.
+
+use meridian_client::{NodeRotation, SessionClient, SessionConnection};
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::agent_action::Action;
+use meridian_proto::livechat::v1::server_message::Event;
+
+/// The longest grace period. A broken session is only noticed at the desk's next step.
+const GRACE_MS: u32 = 600_000;
+
+/// One agent's session.
+pub(super) struct ScriptedDesk {
+    client: SessionClient,
+    nodes: NodeRotation,
+    connection: Option<SessionConnection>,
+    /// The chat and the assignment number of the last offer that has no response yet.
+    offer: Option<(String, u64)>,
+}
+
+impl ScriptedDesk {
+    /// Creates a desk that signs on at its first step. The agent must be new.
+    pub fn new(agent_id: String, nodes: NodeRotation) -> Self {
+        Self {
+            client: SessionClient::new(agent_id, GRACE_MS, "books".to_owned()),
+            nodes,
+            connection: None,
+            offer: None,
+        }
+    }
+
+    /// Responds to a chat's offer with the action for its assignment number, which it returns.
+    ///
+    /// A new session withdraws the offer. The desk then responds to the next one.
+    pub async fn answer_offer(
+        &mut self,
+        chat_id: &str,
+        build_action: impl Fn(u64) -> Action,
+    ) -> Result<u64, api::ActionReply> {
+        loop {
+            let Some((_, assignment)) = self.offer.take_if(|(chat, _)| chat == chat_id) else {
+                if self.connection.is_some() {
+                    self.read_event().await;
+                } else {
+                    self.connect().await;
+                }
+                continue;
+            };
+
+            let epoch = self.client.staff_member().epoch;
+            match self.act(build_action(assignment)).await {
+                Err(_) if self.client.staff_member().epoch != epoch => {}
+                result => return result.map(|()| assignment),
+            }
+        }
+    }
+
+    /// Sends an action until it has a final reply. Its request id makes it count once.
+    pub async fn act(&mut self, action: Action) -> Result<(), api::ActionReply> {
+        let message = self.client.build_message(action);
+        loop {
+            self.connect().await;
+            match self.send_once(message.clone()).await {
+                Some(reply) if reply.code == 0 => return Ok(()),
+                Some(reply) => return Err(reply),
+                None => {}
+            }
+        }
+    }
+
+    /// Opens or resumes the session if it is broken, and becomes available.
+    async fn connect(&mut self) {
+        while self.connection.is_none() {
+            self.offer = None;
+            self.connection = self.client.connect(&mut self.nodes).await.ok();
+
+            let available = Action::SetPresence(api::SetPresence {
+                presence: api::Presence::Available.into(),
+                ..Default::default()
+            });
+            let message = self.client.build_message(available);
+            self.send_once(message).await;
+        }
+    }
+
+    /// Returns the final reply to a message, or `None` if the session broke first.
+    async fn send_once(&mut self, message: api::AgentAction) -> Option<api::ActionReply> {
+        let id = message.request_id.clone();
+        if let Some(connection) = &mut self.connection {
+            // The events show a stream that has ended.
+            connection.send_action(message).await;
+        }
+
+        loop {
+            match self.read_event().await? {
+                Event::Reply(reply) if reply.retry_delay.is_some() => {
+                    self.fail_over().await;
+                    return None;
+                }
+                Event::Reply(reply) if reply.request_id == id => return Some(reply),
+                _ => {}
+            }
+        }
+    }
+
+    /// Returns the next event, or `None` if the session is broken.
+    async fn read_event(&mut self) -> Option<Event> {
+        let event = match &mut self.connection {
+            Some(connection) => self.client.next_event(connection).await.ok().flatten(),
+            None => None,
+        };
+
+        match &event {
+            Some(Event::Offer(offer)) => {
+                let chat = offer.chat.as_ref();
+                self.offer = chat.map(|chat| (chat.chat_id.clone(), offer.assignment));
+            }
+            Some(_) => {}
+            None => self.fail_over().await,
+        }
+        event
+    }
+
+    async fn fail_over(&mut self) {
+        self.connection = None;
+        self.nodes.fail_over().await;
+    }
+}
