@@ -72,7 +72,7 @@ async fn play_chat(number: u64, own: &Channel, other: &Channel) -> anyhow::Resul
         let send = api::SendMessagesRequest {
             chat_id: chat_id.clone(),
             sender_id: "page".to_owned(),
-            first_sequence: sequence.into(),
+            first_sequence: sequence,
             messages: vec![write_message(&mut seed)],
             ..Default::default()
         };
