@@ -8,6 +8,9 @@ use sha2::{Digest as _, Sha256};
 
 use crate::http::HttpError;
 
+/// The [`ChannelButton::id`] that asks for a person in place of a bot.
+pub const PERSON_BUTTON: &str = "person";
+
 /// Speaks one provider's protocol for one account. No error contains a secret or a URL.
 ///
 /// An adapter holds its account's secrets, so the node creates one for each use.
@@ -155,6 +158,8 @@ pub enum InboundContent {
     },
     /// A click on the button with this [`ChannelButton::id`].
     Button(String),
+    /// The visitor has opened the conversation, and written nothing yet.
+    Start,
     /// Content that is not stored, such as `sticker`, `location`, `contact` or `unsupported`.
     Placeholder(&'static str),
 }
@@ -242,7 +247,7 @@ pub fn split_text(mut text: &str, units_max: usize) -> Vec<&str> {
     parts
 }
 
-/// Encodes text fields and one file as `multipart/form-data`. Returns the content type and the body.
+/// Encodes text fields and one file as `multipart/form-data`. Returns content type and body.
 pub fn encode_form(
     fields: &[(&str, &str)],
     file_field: &str,

@@ -8,4 +8,5 @@ pub mod channel;
 pub mod http;
 pub mod openai;
 pub mod signature;
+pub mod telegram;
 pub mod translator;

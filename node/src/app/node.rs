@@ -46,6 +46,7 @@ use crate::engine::prepare::prepare_command;
 use crate::engine::replica::RoutingStateMachine;
 use crate::engine::subscriptions::Subscriptions;
 use crate::features::attachments::AttachmentStore;
+use crate::features::channels::ChannelGateway;
 use crate::features::email::Mailer;
 use crate::features::email::smtp::{SmtpRelay, SmtpSettingsError};
 use crate::features::hooks::HookCaller;
@@ -260,6 +261,13 @@ impl Node {
         let backups = BackupSource::new(&driver, history.clone(), attachments.clone(), settings);
         let schedule = BackupSchedule::open(&backups, settings).map_err(NodeError::Backups)?;
         let translations = Arc::new(TranslationCaller::new(http_client.clone(), settings));
+        let channels = Arc::new(ChannelGateway::new(
+            driver.clone(),
+            history.clone(),
+            attachments.clone(),
+            http_client.clone(),
+            settings,
+        ));
         let hook_caller = HookCaller::new(driver.clone(), history.clone(), http_client, settings);
         let hook_caller = Arc::new(hook_caller);
         let hook_sender = HookSender {
@@ -384,6 +392,7 @@ impl Node {
                         driver.clone(),
                         relay,
                         hook_caller,
+                        channels.clone(),
                         translations,
                         settings,
                     )),
@@ -429,6 +438,11 @@ impl Node {
         let (delivering, deliveries) = mpsc::channel(1);
         tasks.spawn(announce_email_node(driver.clone(), mailer.is_some()));
         tasks.spawn(hook_sender.run(delivering.clone()));
+        tasks.spawn(outbox::run_outbox(
+            driver.clone(),
+            channels,
+            delivering.clone(),
+        ));
         let email_sender = EmailSender::new(mailer, mail_server);
         tasks.spawn(outbox::run_outbox(driver.clone(), email_sender, delivering));
         if let Some(store) = attachments {

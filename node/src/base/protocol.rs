@@ -26,6 +26,11 @@ pub(crate) const EMAIL_PATH: &str = "/email";
 /// Maximum size of a received email. It fits the largest attachment in base64.
 pub(crate) const EMAIL_BYTES_MAX: usize = 30_000_000;
 
+/// Start of the paths at which messengers post. The channel's id follows.
+pub(crate) const CHANNELS_PATH: &str = "/channels/";
+/// Maximum size of a messenger's webhook. It is WhatsApp's limit.
+pub(crate) const WEBHOOK_BYTES_MAX: usize = 3 << 20;
+
 /// Returns the maximum size of a request to the service with this full name.
 pub(crate) fn request_bytes_max(service: &str) -> usize {
     match service {
@@ -41,7 +46,7 @@ pub(crate) fn is_file_path(path: &str) -> bool {
     matches!(
         path,
         ATTACHMENTS_PATH | TRANSCRIPT_PATH | SURVEY_PATH | EMAIL_PATH
-    )
+    ) || path.starts_with(CHANNELS_PATH)
 }
 
 /// Response header of an isolated node: the milliseconds since its last contact with a leader. The

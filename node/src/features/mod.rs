@@ -1,6 +1,7 @@
 //! Chat features that need more than the replicated state.
 
 pub mod attachments;
+pub mod channels;
 pub(crate) mod contacts;
 pub mod email;
 pub mod hooks;

@@ -4,7 +4,9 @@ use std::collections::HashMap;
 
 use crate::base::credentials::AccessRole;
 use crate::base::credentials::AccessRole::*;
-use crate::base::protocol::{ATTACHMENTS_PATH, EMAIL_PATH, SURVEY_PATH, TRANSCRIPT_PATH};
+use crate::base::protocol::{
+    ATTACHMENTS_PATH, CHANNELS_PATH, EMAIL_PATH, SURVEY_PATH, TRANSCRIPT_PATH,
+};
 
 /// The methods of a service, each with its allowed roles. Operators may call every method.
 type Methods = &'static [(&'static str, &'static [AccessRole])];
@@ -184,6 +186,13 @@ const SERVICES: &[(&str, Methods)] = &[
         ],
     ),
     (
+        "livechat.v1.ChannelService",
+        &[
+            ("ListChannels", OPERATORS_ONLY),
+            ("ConnectChannel", OPERATORS_ONLY),
+        ],
+    ),
+    (
         "livechat.v1.DeliveryService",
         &[
             ("SetDeliveriesPaused", OPERATORS_ONLY),
@@ -273,6 +282,10 @@ impl AccessRules {
         }
         // Transcript and survey links carry their own signature.
         if service == HEALTH || matches!(path, TRANSCRIPT_PATH | SURVEY_PATH) {
+            return Some(AccessRule::Open);
+        }
+        // A messenger's webhook carries its provider's secret or signature.
+        if path.starts_with(CHANNELS_PATH) {
             return Some(AccessRule::Open);
         }
         if REFLECTION.contains(&service) {

@@ -1,8 +1,8 @@
 //! Checks the outbox, the mail server, the hooks and the secrets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_proto::livechat::v1::{Finding, Severity};
+use meridian_proto::livechat::v1::{ChannelStatus, Finding, Severity};
 use meridian_routing::ids::Millis;
 use meridian_routing::model::outbox::{Delivery, DestinationKind};
 use meridian_routing::state::State;
@@ -24,6 +24,8 @@ pub struct DeliveryFacts {
     pub(crate) unreachable_hooks: Vec<String>,
     /// The translators that fail a test call, each with its problem.
     pub(crate) failing_translators: Vec<String>,
+    /// The channels, as their providers describe them to the node.
+    pub(crate) channels: Vec<ChannelStatus>,
     /// The reasons that secrets cannot be read.
     pub(crate) secret_problems: Vec<String>,
     /// A keyed digest of each secret, by name.
@@ -33,6 +35,7 @@ pub struct DeliveryFacts {
 pub(super) fn check_deliveries(state: &State, facts: &NodeFacts, found: &mut Vec<Finding>) {
     check_outbox(state, found);
     check_hooks(state, found);
+    check_channels(state, facts, found);
 
     let node = vec![facts.node_id.to_string()];
     if let Some(failure) = &facts.deliveries.smtp_failure {
@@ -67,7 +70,12 @@ pub(super) fn check_deliveries(state: &State, facts: &NodeFacts, found: &mut Vec
         add_findings(found, (Severity::Warning, "node"), node.clone(), &what, fix);
     }
 
-    if state.sends_email() || !state.outbox().deliveries().is_empty() {
+    let has_email = state
+        .outbox()
+        .schedule(DestinationKind::Email)
+        .next()
+        .is_some();
+    if state.sends_email() || has_email {
         let senders = &state.meta().outbox.email_nodes;
         let voters = facts.members.keys().filter(|id| facts.is_voter(id));
         let lacking = voters.filter(|id| !senders.contains(id));
@@ -87,7 +95,8 @@ fn check_outbox(state: &State, found: &mut Vec<Finding>) {
         add_findings(found, (severity, "outbox"), vec![String::new()], what, fix);
     };
     let now = state.meta().now;
-    let mut deliveries = state.outbox().deliveries().values();
+    let deliveries = state.outbox().deliveries().values();
+    let mut emails = deliveries.filter(|delivery| delivery.email().is_some());
 
     if state.meta().outbox.paused {
         report(
@@ -95,7 +104,7 @@ fn check_outbox(state: &State, found: &mut Vec<Finding>) {
             "deliveries are paused, by an operator or a restore: no email or event is sent",
             "run `meridian deliveries resume`, unless this cluster is a copy of one that still runs",
         );
-    } else if deliveries.any(|delivery| is_failing(delivery, now)) {
+    } else if emails.any(|delivery| is_failing(delivery, now)) {
         report(
             Severity::Warning,
             "email fails or is late; it is given up after three days",
@@ -128,6 +137,27 @@ fn check_hooks(state: &State, found: &mut Vec<Finding>) {
             add_findings(found, kind, vec![id.clone()], what, &fix);
         }
     }
+}
+
+/// Reports channels that this node cannot use, and those whose messages fail.
+fn check_channels(state: &State, facts: &NodeFacts, found: &mut Vec<Finding>) {
+    let kind = (Severity::Warning, "channel");
+    let fix = "run `meridian channels list`; see docs/guides/messengers.md";
+    for channel in &facts.deliveries.channels {
+        if !channel.problem.is_empty() {
+            add_findings(found, kind, vec![channel.id.clone()], &channel.problem, fix);
+        }
+    }
+
+    let deliveries = state.outbox().deliveries().iter();
+    let failing = deliveries.filter(|(_, delivery)| {
+        delivery.destination.kind() == DestinationKind::Channel
+            && delivery.attempts >= FAILING_ATTEMPTS
+    });
+    let chats = failing.filter_map(|(id, _)| state.chats().get(&id.chat));
+    let channels: BTreeSet<_> = chats.map(|chat| chat.channel.clone()).collect();
+    let what = "its messages fail; each is given up after an hour";
+    add_findings(found, kind, channels.into_iter().collect(), what, fix);
 }
 
 fn is_failing(delivery: &Delivery, now: Millis) -> bool {

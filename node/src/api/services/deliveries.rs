@@ -19,6 +19,7 @@ use crate::base::status::{conflict, invalid};
 use crate::engine::driver::Driver;
 use crate::engine::grants::digest_secret;
 use crate::engine::prepare::prepare_command;
+use crate::features::channels::ChannelGateway;
 use crate::features::email::smtp::{SmtpRelay, SmtpSession, to_ascii_domain};
 use crate::features::hooks::HookCaller;
 use crate::features::translation::TranslationCaller;
@@ -32,6 +33,7 @@ pub struct DeliveryHandler {
     relay: Option<Arc<SmtpRelay>>,
     secrets: SecretStore,
     hooks: Arc<HookCaller>,
+    channels: Arc<ChannelGateway>,
     translations: Arc<TranslationCaller>,
 }
 
@@ -40,6 +42,7 @@ impl DeliveryHandler {
         driver: Arc<Driver>,
         relay: Option<Arc<SmtpRelay>>,
         hooks: Arc<HookCaller>,
+        channels: Arc<ChannelGateway>,
         translations: Arc<TranslationCaller>,
         settings: &NodeSettings,
     ) -> Self {
@@ -48,6 +51,7 @@ impl DeliveryHandler {
             relay,
             secrets: SecretStore::new(settings.secrets.clone()),
             hooks,
+            channels,
             translations,
         }
     }
@@ -57,12 +61,18 @@ impl DeliveryHandler {
         self.hooks.clone()
     }
 
+    /// Returns the gateway to messengers, which the channel service shares.
+    pub(crate) fn channel_gateway(&self) -> Arc<ChannelGateway> {
+        self.channels.clone()
+    }
+
     /// Collects the facts for `doctor`. It connects to each destination, but delivers nothing.
     pub(super) async fn collect_facts(&self) -> DeliveryFacts {
         let translators = self.driver.state().workspace().translators.clone();
         let mut facts = DeliveryFacts {
             unreachable_hooks: self.hooks.list_unreachable().await,
             failing_translators: self.translations.list_failing(&translators).await,
+            channels: self.channels.check_channels().await,
             ..DeliveryFacts::default()
         };
         if let Some(relay) = &self.relay {

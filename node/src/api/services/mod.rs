@@ -7,6 +7,7 @@ pub mod admin;
 pub mod agent;
 pub mod backup;
 pub mod bot_turns;
+pub mod channels;
 mod chat_stream;
 pub mod contacts;
 pub mod conversation;

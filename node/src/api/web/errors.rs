@@ -12,7 +12,9 @@ use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
 use super::api;
-use crate::base::protocol::{ATTACHMENTS_PATH, EMAIL_PATH, SURVEY_PATH, TRANSCRIPT_PATH};
+use crate::base::protocol::{
+    ATTACHMENTS_PATH, CHANNELS_PATH, EMAIL_PATH, SURVEY_PATH, TRANSCRIPT_PATH,
+};
 
 /// The content type of all responses except streams.
 pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json");
@@ -64,6 +66,7 @@ pub(super) fn reject_http_method(request: &Request<Body>) -> Option<Response<Bod
     } else if path == EMAIL_PATH {
         "POST"
     } else if matches!(path, ATTACHMENTS_PATH | SURVEY_PATH)
+        || path.starts_with(CHANNELS_PATH)
         || api::is_watch(&api::find_method(path)?)
     {
         "GET, POST"

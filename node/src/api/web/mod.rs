@@ -41,7 +41,7 @@ use self::json_response::{AliveInterval, EventStream, sse_response, transcode_re
 use self::origins::OriginPolicy;
 use self::polling::{ParkedStreams, StreamPoll};
 use crate::base::env::Network;
-use crate::base::protocol::{SURVEY_PATH, TRANSCRIPT_PATH, is_file_path, is_json};
+use crate::base::protocol::{CHANNELS_PATH, SURVEY_PATH, TRANSCRIPT_PATH, is_file_path, is_json};
 use crate::base::settings::web::WebSettings;
 
 pub use self::json_request::transcode_request;
@@ -142,7 +142,9 @@ where
     S: Service<Request<Body>, Response = Response<Body>>,
 {
     // Signed links are opened from other sites, such as webmail. They use no browser credential.
+    // Neither do webhooks, which may come through a tunnel with a public name.
     if !matches!(request.uri().path(), TRANSCRIPT_PATH | SURVEY_PATH)
+        && !request.uri().path().starts_with(CHANNELS_PATH)
         && let Err(status) = web.0.origins.check_origin(&request)
     {
         return Ok(errors::error_response(&status));

@@ -10,6 +10,7 @@ use meridian_proto::livechat::v1::account_service_server::{self, AccountServiceS
 use meridian_proto::livechat::v1::admin_service_server::{self, AdminServiceServer};
 use meridian_proto::livechat::v1::agent_service_server::{self, AgentServiceServer};
 use meridian_proto::livechat::v1::bot_service_server::{self, BotServiceServer};
+use meridian_proto::livechat::v1::channel_service_server::{self, ChannelServiceServer};
 use meridian_proto::livechat::v1::contact_service_server::{self, ContactServiceServer};
 use meridian_proto::livechat::v1::conversation_service_server::{self, ConversationServiceServer};
 use meridian_proto::livechat::v1::delivery_service_server::{self, DeliveryServiceServer};
@@ -70,6 +71,7 @@ async fn report_health(driver: Arc<Driver>, health: HealthReporter) {
     let late = [
         access_service_server::SERVICE_NAME,
         account_service_server::SERVICE_NAME,
+        channel_service_server::SERVICE_NAME,
         delivery_service_server::SERVICE_NAME,
         hook_service_server::SERVICE_NAME,
         invitation_service_server::SERVICE_NAME,
@@ -156,8 +158,17 @@ pub(super) async fn serve_clients(
     let healthy = report_health(driver.clone(), health);
     let accounts =
         services::accounts::AccountHandler::new(driver.clone(), access.clone(), pages.public_url());
+    let channels = Arc::new(services::channels::ChannelHandler::new(
+        driver.clone(),
+        admins.delivery_handler().channel_gateway(),
+        pages.public_url().map(str::to_owned),
+    ));
     let services = reflection
         .add_service(health_service)
+        .add_service(
+            ChannelServiceServer::from_arc(channels.clone())
+                .max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
         .add_service(
             EmailServiceServer::from_arc(email.clone()).max_decoding_message_size(EMAIL_BYTES_MAX),
         )
@@ -282,6 +293,7 @@ pub(super) async fn serve_clients(
         );
     let surveys = services::survey::SurveyHandler::new(driver.clone(), history.clone());
     let routes = surveys.add_route(services.prepare().into_axum_router());
+    let routes = channels.add_route(routes);
     let visitor_calls = access.visitor_calls.clone();
     // Requests pass through the layers from top to bottom.
     let stack = ServiceBuilder::new()

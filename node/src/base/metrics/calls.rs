@@ -10,7 +10,7 @@ use tonic::codegen::http::HeaderMap;
 use tracing::{Instrument as _, Span, field};
 
 use super::observe_call;
-use crate::base::protocol::is_file_path;
+use crate::base::protocol::{CHANNELS_PATH, is_file_path};
 use crate::base::telemetry;
 
 /// Middleware that records a span and a duration for each call.
@@ -56,6 +56,9 @@ const OTHER: &str = "_OTHER";
 
 /// Returns the method label, such as `livechat.v1.AdminService/Apply`.
 fn method_label(path: &str) -> &str {
+    if path.starts_with(CHANNELS_PATH) {
+        return CHANNELS_PATH;
+    }
     if is_file_path(path) {
         return path;
     }

@@ -25,36 +25,46 @@ pub(super) struct FileInstruments {
 
 impl FileInstruments {
     pub(super) fn new(meter: &Meter) -> Self {
-        let build = |name: &'static str, about: &str, results: &[&'static str]| {
-            let about = format!("{about}, by result: {}.", results.join(", "));
-            let counter = meter
-                .u64_counter(name)
-                .with_unit("{operation}")
-                .with_description(about)
-                .build();
-            for result in results {
-                counter.add(0, &[KeyValue::new("result", *result)]);
-            }
-            counter
-        };
         Self {
-            attachments: build(
+            attachments: build_result_counter(
+                meter,
                 "meridian.attachments",
                 "Operations on attachments by this node",
                 &ATTACHMENT_RESULTS,
             ),
-            emails: build(
+            emails: build_result_counter(
+                meter,
                 "meridian.emails",
                 "Emails handled by this node",
                 &EMAIL_RESULTS,
             ),
-            hook_calls: build(
+            hook_calls: build_result_counter(
+                meter,
                 "meridian.hook.calls",
                 "Calls of hooks by this node",
                 &["sent", "failed"],
             ),
         }
     }
+}
+
+/// Builds a counter that has a zero for each of its results.
+pub(super) fn build_result_counter(
+    meter: &Meter,
+    name: &'static str,
+    about: &str,
+    results: &[&'static str],
+) -> Counter<u64> {
+    let about = format!("{about}, by result: {}.", results.join(", "));
+    let counter = meter
+        .u64_counter(name)
+        .with_unit("{operation}")
+        .with_description(about)
+        .build();
+    for result in results {
+        counter.add(0, &[KeyValue::new("result", *result)]);
+    }
+    counter
 }
 
 /// Counts an operation on an attachment. The label must be listed in `ATTACHMENT_RESULTS`.

@@ -4,6 +4,7 @@
 //! Nothing is recorded before that.
 
 mod calls;
+pub mod channels;
 pub mod files;
 mod messages;
 
@@ -39,6 +40,7 @@ const WAIT_BUCKETS: [f64; 14] = [
 ];
 
 struct Instruments {
+    channels: channels::ChannelInstruments,
     files: files::FileInstruments,
     calls: Histogram<f64>,
     writes: Histogram<f64>,
@@ -61,6 +63,7 @@ pub(crate) fn install_instruments(meter: &Meter) {
             .build()
     };
     let instruments = Instruments {
+        channels: channels::ChannelInstruments::new(meter),
         files: files::FileInstruments::new(meter),
         messages: MessageInstruments::new(meter, &WAIT_BUCKETS),
         calls: seconds(

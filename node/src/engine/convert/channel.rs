@@ -5,6 +5,7 @@ use meridian_proto::log::v1 as log;
 use meridian_proto::time::to_timestamp;
 use meridian_routing::ids::Millis;
 use meridian_routing::model::channel::*;
+use meridian_routing::model::retention::{ArchivePlan, day_of};
 use meridian_routing::state::{Chat, State};
 
 use super::model::{CodecResult, require_field};
@@ -20,6 +21,12 @@ pub fn digest_key(digest: &MessageDigest) -> Vec<u8> {
 /// Encodes a digest as a key and a value. The value is the time of receipt, big-endian.
 pub fn encode_digest((digest, at): &(MessageDigest, Millis)) -> (Vec<u8>, Vec<u8>) {
     (digest_key(digest), at.to_be_bytes().to_vec())
+}
+
+/// Returns true if an archive run deletes the digest that has this value.
+pub fn is_digest_expired(value: &[u8], plan: &ArchivePlan) -> bool {
+    let at = value.try_into().map_or(0, Millis::from_be_bytes);
+    day_of(at) < plan.expiry_day - DIGEST_DAYS
 }
 
 /// Describes the deliveries of a chat by messenger. Returns `None` for other chats.
@@ -141,4 +148,26 @@ pub(super) fn read_receipt(receipt: log::RecordChannelReceipt) -> CodecResult<Ch
         progress: require_field(progress, "receipt.progress")?,
         reason: receipt.reason,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use meridian_routing::model::retention::days_to_ms;
+
+    use super::*;
+
+    #[test]
+    fn a_digest_lasts_eight_whole_days() {
+        let (_, value) = encode_digest(&([0; 16], days_to_ms(101) - 1));
+        let is_expired_on = |expiry_day| {
+            let plan = ArchivePlan {
+                expiry_day,
+                ..ArchivePlan::default()
+            };
+            is_digest_expired(&value, &plan)
+        };
+
+        assert!(!is_expired_on(108));
+        assert!(is_expired_on(109));
+    }
 }

@@ -113,7 +113,19 @@ impl Driver {
         origin: &WriteOrigin,
         command: &Command,
     ) -> Result<StorageCharge, WriteError> {
+        let open;
         let (chat, contact, overhead) = match command {
+            Command::ReceiveMessage(received) => {
+                let new = &received.new;
+                open = self
+                    .state()
+                    .find_channel_chat(&new.visitor)
+                    .map(|c| c.id.clone());
+                match &open {
+                    Some(chat) => (chat, "", ENTRY_OVERHEAD_BYTES),
+                    None => (&new.chat, new.visitor.as_str(), CHAT_OVERHEAD_BYTES),
+                }
+            }
             Command::SendMessages(batch) if batch.by.person == Person::Visitor => {
                 (&batch.chat, "", batch.messages.len() * ENTRY_OVERHEAD_BYTES)
             }

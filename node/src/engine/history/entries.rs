@@ -3,12 +3,24 @@
 use std::ops::RangeInclusive;
 
 use meridian_routing::ids::ChatId;
+use meridian_routing::model::channel::MessageDigest;
 use meridian_routing::model::conversation::{ConversationEntry, EntryList};
 
 use super::{HistoryError, HistoryReader};
+use crate::engine::convert::channel::digest_key;
 use crate::engine::convert::conversation::{decode_entry, entry_key};
 
 impl HistoryReader {
+    /// Returns true if a messenger's message with this digest was stored in the last days.
+    ///
+    /// # Errors
+    /// [`HistoryError`].
+    pub async fn has_digest(&self, digest: &MessageDigest) -> Result<bool, HistoryError> {
+        let key = digest_key(digest);
+        let read = self.read_blocking(move |reader| Ok(reader.read_history(&key)?));
+        Ok(read.await?.is_some())
+    }
+
     /// Reads entries without leaving this thread. Returns `None` unless all are in the write
     /// buffer.
     pub fn read_buffered_entries(

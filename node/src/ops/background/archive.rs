@@ -96,6 +96,11 @@ async fn execute_run(driver: &Driver) -> anyhow::Result<()> {
         cursor = edit_archive(group, move |editor| pack::pack_rows(editor, &plan, after)).await?;
     }
     edit_archive(group, pack::delete_stale_listings).await?;
+    let shared = plan.clone();
+    edit_archive(group, move |editor| {
+        pack::delete_old_digests(editor, &shared)
+    })
+    .await?;
     archive_events(group, &plan).await?;
     delete_replaced_data(driver, plan.log_expired_through()).await?;
 

@@ -3,6 +3,7 @@
 //! A replicated claim precedes each call and outlasts its timeout, so the next leader does not
 //! repeat a call in flight. Only a failure between the call and its report causes a duplicate.
 
+mod channels;
 pub(crate) mod email;
 pub(crate) mod hooks;
 

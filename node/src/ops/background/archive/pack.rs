@@ -14,6 +14,7 @@ use crate::engine::convert::archive::{
     OWNER_PREFIX, TOMBSTONE_PREFIX, bundle_key, chat_of_key, entries_prefix, owner_keys,
     tombstone_key,
 };
+use crate::engine::convert::channel::{DIGEST_PREFIX, is_digest_expired};
 use crate::engine::convert::history;
 
 /// Records of closed chats that are read at a time.
@@ -113,6 +114,30 @@ pub(super) fn delete_stale_listings(editor: &ArchiveEditor) -> Result<(), Storag
             if view.read_row(&history::chat_key(&chat))?.is_none() {
                 editor.delete_rows(&[log::KeyValue { key, value }])?;
             }
+        }
+    }
+    Ok(())
+}
+
+/// Deletes the digests of received messages that no provider repeats any more.
+pub(super) fn delete_old_digests(
+    editor: &ArchiveEditor,
+    plan: &ArchivePlan,
+) -> Result<(), StorageError> {
+    let view = editor.view_flushed()?;
+    let mut cursor = Some(Vec::new());
+    while let Some(after) = cursor.take() {
+        let rows = view.read_rows(&[DIGEST_PREFIX], &after, PAGE_CHATS)?;
+        cursor = rows.keys().next_back().cloned();
+
+        let old = rows
+            .into_iter()
+            .filter(|(_, at)| is_digest_expired(at, plan));
+        let old: Vec<_> = old
+            .map(|(key, value)| log::KeyValue { key, value })
+            .collect();
+        if !old.is_empty() {
+            editor.delete_rows(&old)?;
         }
     }
     Ok(())
