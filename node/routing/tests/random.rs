@@ -28,6 +28,8 @@ agent a1 eu langs=en,es:working queues=a:2,c cap=2 schedule=day team=red
 agent a2 eu langs=pt-BR,es queues=a,b:1:2 cap=3 skills=billing:4 team=red interrupt_capacity=1
 agent a3 us langs=en:fluent queues=b,c cap=1 schedule=night share=300
 agent b1 us langs=en,es queues=a,c cap=9 bot
+agent b2 eu langs=es,pt queues=a,b cap=3 bot
+workspace acme fallbacks=ca:es+en capacity_costs=chat:1,chat/sales:2,sms:1! break_after=2h min_break=5m bots=b2
 agent a4 us langs=en,ca queues=a:1:1,b cap=4 skills=billing:9 ramp=1h:1,3h:2 interrupt_capacity=2";
 
 /// The steps of the outbox. `addresses` gives every answered chat an address.
@@ -42,6 +44,24 @@ const OUTBOX_LINES: [&str; 10] = [
     "report sent",
     "report retry",
     "report failed",
+];
+
+/// The steps of a chat that a bot holds or has parked.
+const BOT_LINES: [&str; 14] = [
+    "say visitor CHAT hi",
+    "say visitor CHAT hi",
+    "say visitor CHAT hi",
+    "say visitor CHAT thanks pick=solved",
+    "say visitor CHAT help pick=person",
+    "person CHAT",
+    "answer BOT CHAT hello",
+    "answer BOT CHAT hello choices=solved,person",
+    "answer BOT CHAT late turn=1",
+    "answer BOT CHAT bye then=close",
+    "answer BOT CHAT then=hand_over skills=billing:10",
+    "answer BOT CHAT wait then=hand_over queue=b",
+    "fail BOT CHAT",
+    "wait 6s",
 ];
 
 /// Defines enough agent groups that recorded candidates are a sample. Their creation order differs
@@ -136,6 +156,8 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
             let (verb, rest) = [("block", "for=1m"), ("block", "a4 for=5m"), ("unblock", ""), ("adopt", "browser/w:2 v0")][n];
             ScriptStep::Line(format!("{verb} {c} {rest}"))
         }),
+        8 => (0..40u64, 0..BOT_LINES.len()).prop_map(|(c, n)| ScriptStep::Line(format!("bot {c} {n}"))),
+        1 => prop_oneof![Just("workspace acme bots=b2"), Just("workspace acme bots=b1,b2"), Just("restore b2"), Just("ready b1 1")].prop_map(|l| ScriptStep::Line(l.into())),
         3 => (0..40u64, 0..4u64).prop_map(|(c, n)| ScriptStep::Line(format!("parked {c} {n}"))),
         1 => (1..12u32, 0..7usize).prop_map(|(h, n)| {
             let what = ["emergency-close queue a", "emergency-close queue b", "emergency-close region eu", "reopen queue a", "reopen queue b", "reopen region eu", "emergency-close region us"][n];
@@ -169,7 +191,7 @@ fn request_id_arg(n: u32) -> String {
     }
 }
 
-/// Expands the `held`, `parked`, `addresses` and `ready` shorthands into script lines.
+/// Expands the `held`, `parked`, `bot`, `addresses` and `ready` shorthands into script lines.
 fn expand_line(state: &State, line: &str) -> Vec<String> {
     if let Some(rest) = line.strip_prefix("held ") {
         let (agent, n) = rest.split_once(' ').expect("two words");
@@ -180,6 +202,11 @@ fn expand_line(state: &State, line: &str) -> Vec<String> {
     if let Some(rest) = line.strip_prefix("parked ") {
         let (chat, n) = rest.split_once(' ').expect("two words");
         return Vec::from_iter(next_parked_action(state, chat.parse().expect("number"), n));
+    }
+    if let Some(rest) = line.strip_prefix("bot ") {
+        let (chat, n) = rest.split_once(' ').expect("two words");
+        let line = BOT_LINES[n.parse::<usize>().expect("number")];
+        return Vec::from_iter(fill_bot_line(state, chat.parse().expect("number"), line));
     }
     if let Some(address) = line.strip_prefix("addresses ") {
         let chats = state.chats().values();
@@ -251,6 +278,21 @@ fn next_parked_action(state: &State, chat: usize, n: &str) -> Option<String> {
         "2" => format!("say visitor {id} hi via=email"),
         _ => format!("say visitor {id} hi"),
     })
+}
+
+/// Puts a chat of a bot, selected by `chat`, and that bot into a line.
+fn fill_bot_line(state: &State, chat: usize, line: &str) -> Option<String> {
+    let chats = state.chats().values();
+    let held = chats.filter_map(|c| Some((&c.id, c.holders().first().or(c.parked_by())?)));
+    let of_bots: Vec<_> = held
+        .filter(|(_, agent)| agent.as_str().starts_with('b'))
+        .collect();
+
+    let (id, bot) = of_bots.get(chat % of_bots.len().max(1))?;
+    Some(
+        line.replace("BOT", bot.as_str())
+            .replace("CHAT", id.as_str()),
+    )
 }
 
 /// Invariant 6: a command from a session that is not live is rejected.

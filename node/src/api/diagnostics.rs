@@ -24,6 +24,7 @@ use crate::ops::replay::ReplayCheck;
 mod acme;
 mod archive;
 mod backups;
+mod bot_turns;
 mod deliveries;
 mod files;
 mod nodes;
@@ -147,6 +148,8 @@ pub fn diagnose(state: &State, facts: &NodeFacts) -> Vec<Finding> {
     check_replay(facts, &mut found);
     time::check_clocks(&facts.times, &mut found);
     check_unserved_queues(state, &mut found);
+    bot_turns::check_bots_respond(state, &mut found);
+    bot_turns::check_people_behind_bots(state, &mut found);
     check_queue_languages(state, &mut found);
     check_ended_schedules(state, &mut found);
     check_horizons(state, &mut found);

@@ -51,6 +51,7 @@ struct BatchTotals {
     chats: u64,
     messages: u64,
     emails: u64,
+    bots: BTreeMap<String, u64>,
     faults: BTreeMap<String, u64>,
     lost: u64,
     duplicated: BTreeMap<String, u64>,
@@ -187,6 +188,7 @@ impl BatchTotals {
         self.simulated += report["seconds"].as_u64().unwrap_or(0);
         self.lost += report["lost"].as_u64().unwrap_or(0);
         for (into, from) in [
+            (&mut self.bots, &report["bots"]),
             (&mut self.faults, &report["faults"]),
             (&mut self.duplicated, &report["duplicated"]),
             (&mut self.commands, &report["commands"]),
@@ -261,6 +263,7 @@ pub fn run_batch(first: u64, count: u64, config: &BatchConfig) -> ExitCode {
             "chats": sum.chats,
             "messages": sum.messages,
             "emails": sum.emails,
+            "bots": sum.bots,
             "faults": sum.faults,
             "lost": sum.lost,
             "duplicated": sum.duplicated,

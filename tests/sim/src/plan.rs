@@ -109,6 +109,13 @@ impl SimPlan {
         mix
     }
 
+    /// Returns the random stream of the bots, if this run has any.
+    pub fn bot_rng(&self) -> Option<ChaCha8Rng> {
+        let mut random = ChaCha8Rng::seed_from_u64(self.seed);
+        random.set_stream(u64::MAX);
+        random.random_bool(0.3).then_some(random)
+    }
+
     /// Returns the random stream of an independent fault, if this run includes it.
     pub fn fault_rng(&self, fault: SimFault) -> Option<ChaCha8Rng> {
         let mut random = ChaCha8Rng::seed_from_u64(self.seed);
@@ -139,6 +146,8 @@ pub struct SimReport {
     pub emails: usize,
     /// Erased chats.
     pub erased: usize,
+    /// Answers and failures of bots, by kind.
+    pub bots: BTreeMap<&'static str, u64>,
     /// Injected faults, by kind.
     pub faults: BTreeMap<String, u32>,
     /// Peer requests and responses dropped on open connections.

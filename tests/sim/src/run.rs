@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use meridian_node::base::settings::NodeSettings;
+use meridian_workload::bots::BotWorkload;
 use meridian_workload::fixture::{AGENTS, RunCalendar};
 use meridian_workload::harness::{ClientResults, RunPhase, WorkloadHarness};
 use meridian_workload::history_checker::HistoryChecker;
@@ -123,6 +124,10 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
         phase: phases,
     };
     operator::apply_configuration(&harness, "world", &calendar, random.random_bool(0.5)).await?;
+    let mut bots = match plan.bot_rng() {
+        Some(random) => Some(BotWorkload::start(&harness, random).await?),
+        None => None,
+    };
     let mut clients = Vec::new();
     for number in 0..AGENTS {
         clients.push(tokio::spawn(agents::run_agent(
@@ -154,6 +159,9 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
     phase.send_replace(RunPhase::Cooldown);
     promises::check_open_chats_listed(&harness, &mut auditor).await?;
     arrivals.await.context("a visitor panicked")?;
+    if let Some(bots) = &mut bots {
+        bots.wait_stopped().await?;
+    }
     audit::wait_chats_finished(&harness).await?;
     phase.send_replace(RunPhase::Done);
     for client in clients {
@@ -186,6 +194,10 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
     let erased = erasure::check_erased_chats(&harness).await?;
     let emails = mail_server.emails();
     promises::check_promises(&harness, &emails).await?;
+    let bots = match bots {
+        Some(bots) => bots.check_conversations().await?,
+        None => Default::default(),
+    };
     let unknown = harness.results.lock().unknown;
     Ok(SimReport {
         seed: plan.seed,
@@ -197,6 +209,7 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
         messages,
         emails: emails.len(),
         erased,
+        bots,
         faults: nemesis.fault_counts,
         lost: message_faults.as_ref().map_or(0, MessageFaults::lost),
         duplicated: message_faults

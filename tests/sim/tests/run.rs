@@ -79,4 +79,7 @@ fn random_seeds_pass() {
             && report["lost"].as_u64() > Some(100),
         "{report}"
     );
+    for incident in ["answered", "late", "silent", "double", "dead"] {
+        assert!(report["bots"][incident].as_u64() > Some(5), "{report}");
+    }
 }

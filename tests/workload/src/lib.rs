@@ -8,6 +8,7 @@ mod acknowledged;
 mod agent_actions;
 pub mod agents;
 pub mod audit;
+pub mod bots;
 pub mod chat_model;
 pub mod conversation_checker;
 pub mod damage;

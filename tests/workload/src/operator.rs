@@ -55,9 +55,19 @@ pub async fn apply_configuration(
     calendar: &RunCalendar,
     handover: bool,
 ) -> anyhow::Result<()> {
+    let configuration = test_configuration(calendar, harness.agents, handover);
+    put_objects(harness, name, configuration).await
+}
+
+/// Adds or replaces objects of the configuration, with retries.
+pub(crate) async fn put_objects(
+    harness: &WorkloadHarness,
+    name: &str,
+    objects: meridian_proto::livechat::v1::Configuration,
+) -> anyhow::Result<()> {
     let ask = ApplyRequest {
         request_id: name.to_owned(),
-        put: Some(test_configuration(calendar, harness.agents, handover)),
+        put: Some(objects),
         ..Default::default()
     };
     let mut last = String::new();

@@ -232,7 +232,7 @@ async fn read_answers(
 }
 
 /// Retries a start until it is admitted or invalid. Some attempts go to two nodes at once.
-async fn retry_start(
+pub(crate) async fn retry_start(
     harness: &WorkloadHarness,
     random: &mut ChaCha8Rng,
     host: ClientHost,
@@ -266,7 +266,7 @@ async fn retry_start(
 }
 
 /// Waits until a visitor gives up. After the last fault, the time limit restarts and is binding.
-async fn run_out_of_patience(harness: &WorkloadHarness, request: &str) {
+pub(crate) async fn run_out_of_patience(harness: &WorkloadHarness, request: &str) {
     if harness.sleep_or_phase(PATIENCE, RunPhase::Cooldown).await {
         sleep(PATIENCE).await;
         harness.checker.record_violation(format!(

@@ -117,6 +117,11 @@ impl State {
                 "chat '{id}' is not pending with agent '{agent}'; look at the chat again"
             )));
         }
+        if chat.people_only && self.is_bot(agent) {
+            return Err(Reject::Conflict(format!(
+                "chat '{id}' needs a person; leave it"
+            )));
+        }
         let now = self.meta.now;
         let room = self.agents[agent]
             .config

@@ -1,4 +1,4 @@
-//! Invariants 11 to 14, checked on the entries that commands append.
+//! Invariants 11 to 15, checked on the entries that commands append.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,6 +20,8 @@ struct SeenEntries {
     sent: BTreeSet<(Person, String, u32)>,
     /// The staff that the public list shows as present.
     present: BTreeSet<Person>,
+    /// The newest turn that a bot answered.
+    answered_turn: u32,
     /// True once the chat has closed. Only notes may follow.
     closed: bool,
 }
@@ -30,6 +32,7 @@ impl EntryChecker {
     /// - 12: a message that is sent twice is stored once.
     /// - 13: a note never enters the public list.
     /// - 14: a participant who has left cannot write.
+    /// - 15: a turn has at most one answer, from a bot that still has the chat.
     ///
     /// # Errors
     /// The number and description of the first violated invariant.
@@ -87,6 +90,14 @@ impl SeenEntries {
             }
             (EntryKind::Ended | EntryKind::Pending, ..) => {
                 self.present.retain(|p| !matches!(p, Person::Agent(_)))
+            }
+            (EntryKind::Message, Some(person), Command::AnswerTurn(answer)) => {
+                if std::mem::replace(&mut self.answered_turn, answer.turn) >= answer.turn {
+                    return Err("15: a turn is answered twice, or after a later one");
+                }
+                if !self.present.contains(person) {
+                    return Err("15: a bot answers a chat that it has lost");
+                }
             }
             (EntryKind::Message, Some(person), Command::SendMessages(batch)) => {
                 if !self

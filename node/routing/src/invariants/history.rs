@@ -1,10 +1,11 @@
 //! Checks the invariants that compare consecutive states.
 //!
-//! The checks for 1, 5 and 9 are here. Those for 3, 4, 6 and 8 have their own modules.
+//! The checks for 1, 5 and 9 are here. Those for 3, 4, 6, 8 and 15 have their own modules.
 
 use std::collections::BTreeMap;
 
 use super::arrival::ArrivalSnapshot;
+use super::bots::BotSnapshot;
 use super::fencing::SessionSnapshot;
 use super::offer_order::{self, WaitPosition};
 use super::{fencing, monotonic};
@@ -31,6 +32,7 @@ pub struct TransitionChecker {
 #[derive(Clone, Debug)]
 struct ChatSnapshot {
     arrival: ArrivalSnapshot,
+    bot: BotSnapshot,
     assignment: u64,
     /// The final phase, once closed.
     closed: Option<Phase>,
@@ -59,6 +61,7 @@ impl TransitionChecker {
     /// - 6: epochs and assignment numbers never decrease.
     /// - 8: chats are offered in serving order.
     /// - 9: closed chats stay closed, and open chats are not lost.
+    /// - 15: a chat never returns to bots, and a turn keeps its deadline.
     ///
     /// # Errors
     /// The number and description of the first violated invariant.
@@ -81,6 +84,8 @@ impl TransitionChecker {
                 return Err(format!("9: chat '{id}' is gone and was not closed"));
             };
             old.arrival.check_next(new)?;
+            old.bot
+                .check_next(id, &BotSnapshot::from_chat(state, new))?;
             fencing::check_assignment(id, old.assignment, new)?;
             if let Phase::Offered { until, .. } = &new.phase
                 && new.assignment > old.assignment
@@ -123,6 +128,7 @@ impl TransitionChecker {
                 .entry(id.clone())
                 .or_insert_with(|| ChatSnapshot {
                     arrival: ArrivalSnapshot::from_chat(chat),
+                    bot: BotSnapshot::from_chat(state, chat),
                     assignment: 0,
                     closed: None,
                     assist: chat.assist.as_ref().map(|(of, _)| of.clone()),
@@ -131,6 +137,7 @@ impl TransitionChecker {
                     turn: None,
                 });
             known.arrival = ArrivalSnapshot::from_chat(chat);
+            known.bot = BotSnapshot::from_chat(state, chat);
             known.turn = WaitPosition::from_chat(state, chat);
             known.holders = chat.holders().to_vec();
             known.parked_by = chat.parked_by().cloned();
@@ -185,8 +192,7 @@ impl TransitionChecker {
     /// 1: a chat's owner previously held it, was offered it, assisted with it, or resumed it.
     ///
     /// Auto-accepting queues and called bots are exempt. So are offers made by deadlines that the
-    /// accepting command fires;
-    /// [`super::check_command_fencing`] checks their assignment number.
+    /// accepting command fires; [`super::check_command_fencing`] checks their assignment number.
     fn check_owners(&self, state: &State) -> Result<(), String> {
         for (id, chat) in &state.chats {
             let Phase::Active { agent } = &chat.phase else {

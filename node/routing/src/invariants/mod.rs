@@ -6,6 +6,7 @@
 mod answers;
 mod arrival;
 mod blocks;
+mod bots;
 mod counters;
 mod deadlines;
 mod entries;
@@ -67,6 +68,7 @@ fn check_entities(state: &State, pairs_max: usize) -> Result<(usize, usize), Str
     fencing::check_offline_agents(state)?;
     deadlines::check_deadlines(state)?;
     questions::check_questions(state)?;
+    bots::check_bots(state)?;
     blocks::check_blocks(state)?;
     let examined = matched::check_no_missed_match(state, pairs_max)?;
     order::check_serving_order(state)?;

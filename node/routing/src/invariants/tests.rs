@@ -2,6 +2,7 @@
 //! never produces them.
 
 mod answers;
+mod bots;
 
 use std::sync::Arc;
 

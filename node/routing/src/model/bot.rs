@@ -20,7 +20,7 @@ pub const FAILED_TURNS_MAX: u32 = 3;
 pub const PERSON_OFFERED_FROM: u32 = 8;
 
 /// The labels of [`CHOICE_PERSON`] and [`CHOICE_SOLVED`] by language. The first row is the default.
-const LABELS: [(&str, &str, &str); 14] = [
+const LABELS: [(&str, &str, &str); 16] = [
     ("en", "A person, please", "That helped"),
     ("ar", "أريد التحدث إلى شخص", "هذا ساعدني"),
     ("de", "Einen Menschen, bitte", "Das hat geholfen"),
@@ -29,10 +29,12 @@ const LABELS: [(&str, &str, &str); 14] = [
     ("he", "נציג אנושי, בבקשה", "זה עזר"),
     ("it", "Una persona, grazie", "Mi è stato utile"),
     ("ja", "担当者と話す", "解決しました"),
+    ("nb", "Et menneske, takk", "Det hjalp"),
     ("nl", "Een mens, graag", "Dat hielp"),
     ("pl", "Poproszę człowieka", "To pomogło"),
     ("pt", "Uma pessoa, por favor", "Isso ajudou"),
     ("ru", "Позовите человека", "Это помогло"),
+    ("sv", "En människa, tack", "Det hjälpte"),
     ("tr", "Bir temsilci, lütfen", "İşime yaradı"),
     ("zh", "转人工客服", "已解决"),
 ];

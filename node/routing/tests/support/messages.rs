@@ -31,8 +31,8 @@ impl Play {
         Participant { person, epoch }
     }
 
-    /// Parses `say|note PERSON CHAT TEXT… [sender=ID] [seq=N] [via=email]`. Each word is one
-    /// message.
+    /// Parses `say|note PERSON CHAT TEXT… [sender=ID] [seq=N] [via=email] [pick=CHOICE]`. Each
+    /// word is one message.
     pub(super) fn parse_messages(&self, args: &Args<'_>) -> Command {
         let (by, chat) = (self.parse_participant(args), args.word(2).into());
         let sender = args.named.get("sender").copied().unwrap_or("page");
@@ -40,6 +40,10 @@ impl Play {
         let mut known = known.flat_map(|chat| &chat.conversation.senders);
         let known = known.find(|s| s.person == by.person && s.id == sender);
         let next = known.map_or(1, |s| s.sequence + 1);
+        let messages = args.words[3..].iter().map(|&text| MessageContent {
+            choice_id: args.named.get("pick").copied().unwrap_or_default().into(),
+            ..text.into()
+        });
         Command::SendMessages(MessageBatch {
             chat,
             by,
@@ -47,7 +51,7 @@ impl Play {
             sender: sender.into(),
             by_email: args.named.get("via") == Some(&"email"),
             first_sequence: args.number("seq", next.into()) as u32,
-            messages: args.words[3..].iter().map(|&text| text.into()).collect(),
+            messages: messages.collect(),
         })
     }
 
@@ -120,5 +124,12 @@ fn format_entry(list: EntryList, entry: &ConversationEntry) -> String {
         .as_ref()
         .map(format_translation)
         .unwrap_or_default();
-    format!("  [{place}] {}ms{author} {body}{translation}", entry.at)
+    let choices = entry.content.iter().flat_map(|content| &content.choices);
+    let choices: String = choices
+        .flat_map(|c| [" [", c.id.as_str(), ": ", &c.text, "]"])
+        .collect();
+    format!(
+        "  [{place}] {}ms{author} {body}{translation}{choices}",
+        entry.at
+    )
 }

@@ -1,5 +1,6 @@
 //! A small command language that drives the routing core. See `testdata/*.txt`.
 
+mod bots;
 mod contacts;
 mod events;
 mod hooks;
@@ -247,6 +248,8 @@ impl Play {
             "smtp" | "deliveries" | "claim" | "report" => self.parse_outbox_command(&args),
             "delivery" => return self.format_answer_delivery(&args.word(1).into()),
             "hook" => self.parse_hook_command(&args),
+            "answer" | "fail" | "restore" | "person" => self.parse_bot_command(&args),
+            "turns" => return self.format_turns(),
             "hooks" => return self.format_hooks(),
             "outbox" => return self.format_outbox(),
             "translator" => self.parse_translator(&args),
@@ -547,7 +550,15 @@ impl Play {
         let opens = outlook
             .opens
             .map_or(String::new(), |at| format!(", from {at}ms"));
-        vec![format!("  {:?}{place}{wait}{opens}", outlook.availability)]
+        let bot = if self.state.has_bot_for(new) {
+            ", a bot answers"
+        } else {
+            ""
+        };
+        vec![format!(
+            "  {:?}{place}{wait}{opens}{bot}",
+            outlook.availability
+        )]
     }
 
     fn why(&self, chat: &str) -> Vec<String> {

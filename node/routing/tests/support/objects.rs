@@ -92,7 +92,7 @@ fn skill(text: &str) -> SkillLevel {
     }
 }
 
-fn skills(args: &Args<'_>) -> Vec<SkillLevel> {
+pub fn skills(args: &Args<'_>) -> Vec<SkillLevel> {
     args.list("skills").into_iter().map(skill).collect()
 }
 
@@ -227,7 +227,7 @@ pub fn parse_workspace(args: &Args<'_>) -> Command {
         channels: Vec::new(),
         hooks: Vec::new(),
         lookups: Vec::new(),
-        bots: Vec::new(),
+        bots: super::bots::parse_called_bots(args),
         widgets: Vec::new(),
         tags: Vec::new(),
     }));

@@ -184,6 +184,62 @@ fn reports_an_unserved_queue() {
 }
 
 #[test]
+fn reports_a_lonely_or_silent_bot() {
+    let bot = |queue: &str| {
+        ConfigChange::PutAgent(Agent {
+            id: "robo".into(),
+            bot: true,
+            ..agent(&[queue])
+        })
+    };
+    let mut world = DiagnosticsFixture::new();
+    world.configure([ConfigChange::PutQueue(queue("front")), bot("front")]);
+    world.assert_one_finding(Severity::Warning, "queue front", "only bots serve it");
+
+    let mut workspace = meridian_routing::model::Workspace {
+        name: "acme".into(),
+        ..Default::default()
+    };
+    workspace.bots.push(meridian_routing::model::BotResponder {
+        agent: "robo".into(),
+        kind: meridian_routing::model::BotKind::Answers,
+        ..Default::default()
+    });
+    let removal = ConfigChange::RemoveQueue("front".into());
+    world.configure([
+        bot("support"),
+        removal,
+        ConfigChange::PutWorkspace(workspace),
+    ]);
+    assert_eq!(world.findings(), []);
+
+    for chat in ["c1", "c2", "c3"] {
+        let new = NewChat {
+            chat: chat.into(),
+            queue: "support".into(),
+            topic: "hello".into(),
+            ..NewChat::default()
+        };
+        let failure = Command::FailTurn {
+            chat: chat.into(),
+            turn: 1,
+            reason: String::new(),
+        };
+        world.apply_at(NOW, Command::StartChat(new));
+        world.apply_at(NOW, failure);
+    }
+    world.assert_one_finding(Severity::Warning, "agent robo", "is not responding");
+
+    world.apply_at(
+        NOW,
+        Command::RestoreBot {
+            agent: "robo".into(),
+        },
+    );
+    assert_eq!(world.findings(), []);
+}
+
+#[test]
 fn reports_an_unspoken_language() {
     let mut world = DiagnosticsFixture::new();
     let promises = |tags: &[&str]| {

@@ -26,6 +26,7 @@ pub(super) fn register_metrics(meter: &Meter, driver: &Arc<Driver>) {
     register_languages(meter, driver);
     register_service_levels(meter, driver);
     register_agents(meter, driver);
+    register_bots(meter, driver);
     register_regions(meter, driver);
     register_totals(meter, driver);
     register_local(meter, driver);
@@ -314,6 +315,20 @@ fn register_agents(meter: &Meter, driver: &Arc<Driver>) {
                 emit(count as f64, &[region, KeyValue::new("units", kind)]);
             }
         }
+    });
+}
+
+fn register_bots(meter: &Meter, driver: &Arc<Driver>) {
+    let about = (
+        "meridian.bots.not_responding",
+        "{bot}",
+        "Bots that get no new chats, because they failed several turns or offers in a row.",
+    );
+    register_gauge(meter, driver, about, |d, emit| {
+        let state = d.state();
+        let bots = state.agents().values().filter(|agent| agent.config.bot);
+        let silent = bots.filter(|bot| bot.presence == Presence::NotResponding);
+        emit(silent.count() as f64, &[]);
     });
 }
 

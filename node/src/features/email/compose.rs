@@ -414,8 +414,10 @@ impl EmailDraft {
             return None;
         }
 
-        let author = match entry.author?.name {
+        let author = entry.author?;
+        let author = match author.name {
             _ if by_visitor => self.format_text("you"),
+            name if author.bot => self.words.format("bot_name", &[("name", &name)]),
             name if name.is_empty() => self.brand.team.clone(),
             name => name,
         };

@@ -78,7 +78,7 @@ fn script_mixed_day() -> EventScript {
     chat.follow("late").wait(0, WaitResult::Unspecified, "");
 
     let results = [
-        ("solved", HandlingResult::Completed),
+        ("solved", HandlingResult::Solved),
         ("left", HandlingResult::VisitorLeft),
         ("passed", HandlingResult::Transferred),
         ("failed", HandlingResult::Requeued),
