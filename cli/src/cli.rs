@@ -4,7 +4,7 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::commands::Context;
 use crate::commands::chats_and_agents::{agents, chats, emergency_close, queues, report, top};
-use crate::commands::cluster::{self, backup, deliveries, deploy, email, hooks, wait};
+use crate::commands::cluster::{self, backup, channels, deliveries, deploy, email, hooks, wait};
 use crate::commands::command_line::{completion, context, man};
 use crate::commands::configuration::{apply, config, coverage, schedules};
 use crate::commands::security::{audit, certs, keys, visitors};
@@ -62,9 +62,12 @@ pub enum CliCommand {
     /// Test the mail server, and take replies from it
     #[command(subcommand)]
     Email(email::EmailCommand),
-    /// Pause or resume outgoing email and webhooks
+    /// Pause or resume email, webhooks and messenger replies
     #[command(subcommand)]
     Deliveries(deliveries::DeliveriesCommand),
+    /// Connect and check messenger accounts
+    #[command(subcommand)]
+    Channels(channels::ChannelsCommand),
     /// List, test and replay webhooks
     #[command(subcommand)]
     Hooks(hooks::HooksCommand),
@@ -201,6 +204,7 @@ pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
         CliCommand::Backup(command) => backup::run(&context, command).await,
         CliCommand::Email(command) => email::run(&context, command).await,
         CliCommand::Deliveries(command) => deliveries::run(&context, command).await,
+        CliCommand::Channels(command) => channels::run(&context, command).await,
         CliCommand::Hooks(command) => hooks::run(&context, command).await,
         CliCommand::Agents(command) => agents::run(&context, command).await,
         CliCommand::Queues(command) => queues::run(&context, command).await,

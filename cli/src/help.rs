@@ -34,6 +34,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "cluster",
             "backup",
             "email",
+            "channels",
             "hooks",
             "deliveries",
             "wait",

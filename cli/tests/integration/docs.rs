@@ -72,6 +72,7 @@ const COMMANDS_TESTED_ELSEWHERE: &[(&str, &str)] = &[
         "meridian email test",
         "node/tests/integration/files/delivery.rs",
     ),
+    ("meridian channels ", "cli/tests/integration/channels.rs"),
     ("meridian hooks ", "cli/tests/integration/hooks.rs"),
     ("meridian load", "cli/tests/integration/load.rs"),
     ("wait; meridian load", "cli/tests/integration/load.rs"),

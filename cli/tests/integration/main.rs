@@ -7,6 +7,7 @@
 mod support;
 
 mod backup_store;
+mod channels;
 mod commands;
 mod coverage;
 mod docs;

@@ -1,6 +1,7 @@
 //! A small command language that drives the routing core. See `testdata/*.txt`.
 
 mod bots;
+mod channels;
 mod contacts;
 mod events;
 mod hooks;
@@ -247,6 +248,10 @@ impl Play {
             },
             "smtp" | "deliveries" | "claim" | "report" => self.parse_outbox_command(&args),
             "delivery" => return self.format_answer_delivery(&args.word(1).into()),
+            "channel" => self.parse_channel(&args),
+            "receive" => self.parse_received(&args),
+            "receipt" => self.parse_receipt(&args),
+            "link" => return self.format_link(&args.word(1).into()),
             "hook" => self.parse_hook_command(&args),
             "answer" | "fail" | "restore" | "person" => self.parse_bot_command(&args),
             "turns" => return self.format_turns(),

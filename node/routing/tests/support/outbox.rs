@@ -52,17 +52,17 @@ impl Play {
 
     pub(super) fn format_outbox(&self) -> Vec<String> {
         let lines = self.state.outbox().deliveries().iter().map(|(id, d)| {
-            let Destination::Email(email) = &d.destination;
+            let what = match &d.destination {
+                Destination::Email(email) => {
+                    let (first, last) = (d.first_number, d.last_number);
+                    format!("{:?} {first}..={last} to {}", email.kind, email.address)
+                }
+                Destination::Channel(item) => format!("{item:?}"),
+            };
             let claimed = if d.claim > 0 { ", claimed" } else { "" };
             format!(
-                "  {} {:?} {}..={} to {}: ready at {}ms, {} attempts{claimed}",
-                id.chat,
-                email.kind,
-                d.first_number,
-                d.last_number,
-                email.address,
-                d.ready_at,
-                d.attempts
+                "  {} {what}: ready at {}ms, {} attempts{claimed}",
+                id.chat, d.ready_at, d.attempts
             )
         });
         lines.collect()
