@@ -15,6 +15,7 @@ use meridian_proto::livechat::v1::EntryKind::{
     Closed, HandedOver, IdleWarning, Joined, Message, Pending,
 };
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::livechat::v1::bot_service_client::BotServiceClient;
 use meridian_proto::livechat::v1::file_service_client::FileServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
@@ -241,6 +242,68 @@ async fn late_bot_is_rejected_after_a_person_took_over() {
         visitor.screen.list_kinds(),
         [Joined, Message, HandedOver, Joined, Message]
     );
+}
+
+#[tokio::test]
+async fn stream_bot_answers_one_turn_and_misses_the_next() {
+    let mut chat = ChatScenario::start().await;
+    let mut robo = Desktop::open_as("robo", &chat.nodes[1].channel, 0, 0)
+        .await
+        .unwrap();
+    robo.set_available().await;
+    start_chat(&chat.nodes[0], "second").await;
+    chat.chat_id = robo.accept_next().await;
+    let mut visitor = chat.open_visitor_page(chat.connect_directly(2)).await;
+
+    let asked = visitor.say("my parcel?").await;
+    let turn = robo.next_event(|event| match event {
+        server_message::Event::Chat(chat) => chat.turn,
+        _ => None,
+    });
+    let turn = turn.await.unwrap();
+    assert_eq!(turn.message_number, asked);
+
+    let answer = |request_id: &str| AnswerTurnRequest {
+        request_id: request_id.into(),
+        chat_id: chat.chat_id.clone(),
+        agent_id: "robo".into(),
+        epoch: robo.epoch,
+        turn: turn.number,
+        say: "It left.".into(),
+        choices: vec![Choice {
+            id: "solved".into(),
+            text: String::new(),
+        }],
+        ..Default::default()
+    };
+    let mut client = BotServiceClient::new(chat.nodes[1].channel.clone());
+    client.answer_turn(answer("first")).await.unwrap();
+    let doubled = client.answer_turn(answer("again")).await;
+    assert_eq!(error_reason(&doubled.unwrap_err()), "CONFLICT");
+
+    visitor.say("when?").await;
+    chat.skip_seconds(15).await;
+    assert_eq!(chat.anna.accept_next().await, chat.chat_id);
+    chat.open_agent_page(chat.connect_directly(0))
+        .await
+        .say("Today.")
+        .await;
+
+    visitor.screen.read_texts(4).await;
+    assert_eq!(
+        visitor.screen.list_kinds(),
+        [
+            Joined,
+            Message,
+            Message,
+            Message,
+            EntryKind::BotFailed,
+            HandedOver,
+            Joined,
+            Message
+        ]
+    );
+    assert_eq!(visitor.screen.entries[2].choices[0].text, "That helped");
 }
 
 #[tokio::test]

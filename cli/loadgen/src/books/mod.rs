@@ -31,7 +31,7 @@ const TEAMS: u64 = 4;
 const PLACE: &str = "books";
 /// No timer may end a wait, an offer or a bot's turn, however slow the cluster is.
 const HOUR_MS: u64 = 3_600_000;
-const BOT_TURN_MS: u64 = 600_000;
+const BOT_TURN_MS: u64 = 300_000;
 /// Time limit for one chat, and for a node's report to become complete.
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 
