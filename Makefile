@@ -80,6 +80,13 @@ test-telegram-schema: setup ## check the Telegram stub's traffic with tests/tele
 test-call-records: setup ## compare reports of real calls with tests/call_records.py, which names the file; CALLS=FILE
 	CALLS=$(abspath $(CALLS)) cargo test --workspace --locked --lib report::tests::call_records -- --ignored --nocapture
 
+test-whatsapp: ## check the WhatsApp stub against Meta's schema, which tests/whatsapp_schema.py names; SCHEMA=FILE
+	@test -f "$(SCHEMA)" || { echo "give SCHEMA=FILE; tests/whatsapp_schema.py says which"; exit 2; }
+	@$(INSTALL) system clients
+	rm -f $(TARGET)/whatsapp.jsonl
+	WHATSAPP_RECORD=$(TARGET)/whatsapp.jsonl CHANNEL_SENDERS=50 $(MAKE) test-pages PAGES=channels.test.js
+	$(TARGET)/tools/clients/python/bin/python tests/whatsapp_schema.py "$(SCHEMA)" $(TARGET)/whatsapp.jsonl
+
 # To use prebuilt binaries: make test-deploy MERIDIAN_BIN=DIRECTORY
 SHIPPED = $(if $(MERIDIAN_BIN),,release)
 

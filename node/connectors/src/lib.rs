@@ -10,3 +10,4 @@ pub mod openai;
 pub mod signature;
 pub mod telegram;
 pub mod translator;
+pub mod whatsapp;

@@ -1,0 +1,151 @@
+//! Tests the cases that the stub in tests/pages/harness/whatsapp.js does not produce.
+
+use std::sync::Mutex;
+
+use super::outgoing::build_requests;
+use super::*;
+use crate::channel::{ChannelButton, InboundContent};
+use crate::http::HttpError;
+
+const TOKEN: &str = "EAAsecret";
+
+/// Gives one response to each request, and records the URLs.
+struct FixedResponse {
+    status: u16,
+    body: Value,
+    urls: Mutex<Vec<String>>,
+}
+
+#[tonic::async_trait]
+impl HttpClient for FixedResponse {
+    async fn send(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        self.urls.lock().unwrap().push(request.url);
+        Ok(HttpResponse {
+            status: self.status,
+            body: Some(self.body.to_string().into_bytes()),
+        })
+    }
+
+    async fn probe(&self, _url: &str) -> Result<(), HttpError> {
+        Ok(())
+    }
+}
+
+fn open_adapter(status: u16, body: Value) -> (WhatsAppAdapter, Arc<FixedResponse>) {
+    let urls = Mutex::default();
+    let http = Arc::new(FixedResponse { status, body, urls });
+    let account = WhatsAppAccount {
+        api_url: String::new(),
+        phone_number_id: "7".into(),
+        access_token: TOKEN.into(),
+        app_secret: "app".into(),
+        verify_token: "verify".into(),
+    };
+    (WhatsAppAdapter::new(http.clone(), account), http)
+}
+
+fn build_message(text: &str, labels: &[&str]) -> OutboundMessage {
+    let buttons = labels.iter().zip(1..).map(|(label, id)| ChannelButton {
+        id: format!("b{id}"),
+        label: (*label).to_owned(),
+    });
+    OutboundMessage {
+        recipient: "49151".into(),
+        text: text.to_owned(),
+        buttons: buttons.collect(),
+        ..OutboundMessage::default()
+    }
+}
+
+#[tokio::test]
+async fn the_token_goes_only_to_the_providers_hosts() {
+    for (url, is_fetched) in [
+        ("https://lookaside.fbsbx.com/a?mid=1", true),
+        ("http://lookaside.fbsbx.com/a", false),
+        ("https://notfbsbx.com/a", false),
+        ("https://lookaside.fbsbx.com.evil.example/a", false),
+        ("https://lookaside.fbsbx.com@evil.example/a", false),
+    ] {
+        let (adapter, http) = open_adapter(200, json!({"url": url}));
+        let result = adapter.download_file("1", 1000).await;
+
+        assert_eq!(result.is_ok(), is_fetched, "{url}");
+        assert_eq!(http.urls.lock().unwrap().contains(&url.into()), is_fetched);
+    }
+}
+
+#[tokio::test]
+async fn errors_are_classified_and_hide_the_token() {
+    let message = format!("Malformed {TOKEN}");
+    let unavailable = ChannelError::Unavailable("WhatsApp error 190: Malformed …".into());
+    let rejected = ChannelError::Rejected("WhatsApp error 100: Malformed …".into());
+
+    for (code, expected) in [
+        (190, unavailable),
+        (100, rejected),
+        (131_056, ChannelError::Throttled(THROTTLED_PAUSE)),
+    ] {
+        let (adapter, _) = open_adapter(400, json!({"error": {"code": code, "message": message}}));
+        let result = adapter.send_message(&build_message("Hi", &[])).await;
+        assert_eq!(result, Err(expected));
+    }
+}
+
+#[test]
+fn an_odd_message_does_not_fail_its_batch() {
+    let messages = json!([
+        7,
+        {"from": "1", "id": "a", "type": "text", "text": 5},
+        {"from": "1", "id": "b", "type": "poll", "timestamp": "99999999999999999999"},
+        {"from": "1", "id": "c", "type": "reaction", "reaction": {"message_id": "a"}},
+        {"from": "1", "id": "d", "type": "text", "text": {"body": "Hi"}, "group_id": "g"},
+        {"from": "1", "id": "e", "type": "text", "text": {"body": "Hi"}},
+    ]);
+    let changes = ["7", "8"].map(|number| {
+        let value = json!({"metadata": {"phone_number_id": number}, "messages": messages});
+        json!({"field": "messages", "value": value})
+    });
+    let body = json!({"entry": [{"changes": changes}]}).to_string();
+
+    let updates = webhook::parse_updates(body.as_bytes(), "7").unwrap();
+    let contents = updates.into_iter().map(|update| match update {
+        ChannelUpdate::Message(message) => message.content,
+        ChannelUpdate::Status { .. } => panic!("a status"),
+    });
+    let unsupported = InboundContent::Placeholder("unsupported");
+    let expected = [unsupported.clone(), unsupported, InboundContent::Text];
+    assert_eq!(contents.collect::<Vec<_>>(), expected);
+}
+
+#[test]
+fn choices_become_a_list_unless_they_fit_buttons() {
+    for (labels, kind) in [
+        (&["Yes", "No", "Twenty characters ok"][..], "button"),
+        (&["Yes", "Yes"], "list"),
+        (&["a", "b", "c", "d"], "list"),
+        (&["Twenty-one characters"], "list"),
+    ] {
+        let requests = build_requests(&build_message("Pick", labels), "");
+        assert_eq!(requests[0]["interactive"]["type"], kind, "{labels:?}");
+    }
+}
+
+#[test]
+fn a_long_text_with_long_choices_loses_nothing() {
+    let text = "word ".repeat(1000);
+    let label = "😀".repeat(40);
+    let requests = build_requests(&build_message(&text, &[&label]), "");
+
+    let texts = requests.iter().map(|request| {
+        let below = request["interactive"]["body"]["text"].as_str();
+        assert!(below.is_none_or(|text| text.encode_utf16().count() <= 1024));
+        below.or(request["text"]["body"].as_str()).unwrap()
+    });
+    let expected = format!("{}\n\n1. {label}", text.trim());
+    assert_eq!(texts.collect::<String>(), expected);
+
+    let list = &requests.last().unwrap()["interactive"]["action"];
+    let row = &list["sections"][0]["rows"][0];
+    assert_eq!(row["title"], format!("1. {}…", "😀".repeat(10)));
+    assert_eq!(row["description"], format!("{}…", "😀".repeat(35)));
+}

@@ -1,0 +1,176 @@
+//! Reads the messages and statuses in a webhook.
+//!
+//! One unexpected message must not fail its batch, which the provider would repeat for a week.
+//! Each field is therefore read by itself.
+
+use serde_json::Value;
+
+use super::{describe_error, read_number};
+use crate::channel::{ChannelUpdate, InboundContent, InboundMessage, MessageStatus, WebhookError};
+
+/// The extensions of the media types that arrive without a file name.
+const EXTENSIONS: [(&str, &str); 11] = [
+    ("image/jpeg", "jpg"),
+    ("image/png", "png"),
+    ("image/webp", "webp"),
+    ("audio/ogg", "ogg"),
+    ("audio/mpeg", "mp3"),
+    ("audio/mp4", "m4a"),
+    ("audio/aac", "aac"),
+    ("audio/amr", "amr"),
+    ("video/mp4", "mp4"),
+    ("video/3gpp", "3gp"),
+    ("application/pdf", "pdf"),
+];
+
+/// Returns the updates of one phone number. An app's webhook also carries its other numbers.
+pub(super) fn parse_updates(
+    body: &[u8],
+    phone_number_id: &str,
+) -> Result<Vec<ChannelUpdate>, WebhookError> {
+    let payload: Value = serde_json::from_slice(body).map_err(|_| WebhookError::Malformed)?;
+    let entries = payload["entry"].as_array().ok_or(WebhookError::Malformed)?;
+
+    let mut updates = Vec::new();
+    for change in entries
+        .iter()
+        .flat_map(|entry| list_items(&entry["changes"]))
+    {
+        let value = &change["value"];
+        let number = &value["metadata"]["phone_number_id"];
+        if change["field"] != "messages" || number != phone_number_id {
+            continue;
+        }
+
+        let messages = list_items(&value["messages"]);
+        let messages = messages.filter_map(|message| read_message(message, &value["contacts"]));
+        updates.extend(messages.map(ChannelUpdate::Message));
+        updates.extend(list_items(&value["statuses"]).filter_map(read_status));
+    }
+    Ok(updates)
+}
+
+fn list_items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// Returns `None` for an empty text, and for any other type.
+fn read_text(value: &Value) -> Option<&str> {
+    value.as_str().filter(|text| !text.is_empty())
+}
+
+fn read_message(message: &Value, contacts: &Value) -> Option<InboundMessage> {
+    if read_text(&message["group_id"]).is_some() {
+        return None;
+    }
+
+    // A visitor with a user name may hide their phone number.
+    let sender = read_text(&message["from"]).or(read_text(&message["from_user_id"]))?;
+    let contact = list_items(contacts).find(|c| c["wa_id"] == sender || c["user_id"] == sender);
+    let profile = contact.map_or(&Value::Null, |contact| &contact["profile"]);
+    let name = read_text(&profile["name"]).or(read_text(&profile["username"]));
+    let phone = is_phone_number(sender).then(|| format!("+{sender}"));
+
+    let seconds = read_number(&message["timestamp"]).and_then(|s| u32::try_from(s).ok());
+    let (content, text) = read_content(message)?;
+    Some(InboundMessage {
+        id: read_text(&message["id"])?.to_owned(),
+        sender: sender.to_owned(),
+        sender_name: name.unwrap_or_default().to_owned(),
+        phone: phone.unwrap_or_default(),
+        sent_at: i64::from(seconds.unwrap_or_default()) * 1000,
+        text,
+        content,
+        ..InboundMessage::default()
+    })
+}
+
+/// Distinguishes a phone number from a user id, such as `US.1349`.
+pub(super) fn is_phone_number(id: &str) -> bool {
+    id.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+/// Returns a message's content and text, or `None` if the visitor has not written anything.
+fn read_content(message: &Value) -> Option<(InboundContent, String)> {
+    let kind = message["type"].as_str().unwrap_or_default();
+    let body = &message[kind];
+
+    let known = match kind {
+        "system" | "request_welcome" => return None,
+        "text" => read_text(&body["body"]).map(|text| (InboundContent::Text, text.to_owned())),
+        "button" => read_text(&body["text"]).map(|text| (InboundContent::Text, text.to_owned())),
+        "interactive" => read_click(body),
+        "image" | "audio" | "video" | "document" => read_file(kind, body),
+        // A reaction without an emoji withdraws an earlier one.
+        "reaction" => Some(describe("reaction", read_text(&body["emoji"])?.to_owned())),
+        "sticker" => Some(describe("sticker", String::new())),
+        "location" => Some(describe("location", format_location(body))),
+        "contacts" => Some(describe("contact", format_contacts(body))),
+        _ => None,
+    };
+    Some(known.unwrap_or_else(|| describe("unsupported", String::new())))
+}
+
+fn describe(placeholder: &'static str, details: String) -> (InboundContent, String) {
+    (InboundContent::Placeholder(placeholder), details)
+}
+
+fn read_click(interactive: &Value) -> Option<(InboundContent, String)> {
+    let reply = &interactive[interactive["type"].as_str()?];
+    let id = read_text(&reply["id"])?.to_owned();
+    let label = read_text(&reply["description"]).or(read_text(&reply["title"]))?;
+    Some((InboundContent::Button(id), label.to_owned()))
+}
+
+fn read_file(kind: &str, media: &Value) -> Option<(InboundContent, String)> {
+    let media_type = media["mime_type"].as_str().unwrap_or_default();
+    let known = EXTENSIONS.iter().find(|(t, _)| media_type.starts_with(t));
+    let extension = known.map_or("bin", |(_, extension)| extension);
+    let stem = if media["voice"] == true {
+        "voice"
+    } else {
+        kind
+    };
+
+    let name = read_text(&media["filename"]).map(str::to_owned);
+    let file = InboundContent::File {
+        id: read_text(&media["id"])?.to_owned(),
+        name: name.unwrap_or_else(|| format!("{stem}.{extension}")),
+    };
+    Some((file, media["caption"].as_str().unwrap_or_default().into()))
+}
+
+fn format_location(location: &Value) -> String {
+    let position = format!("{}, {}", location["latitude"], location["longitude"]);
+    let names = [&location["name"], &location["address"]];
+
+    let mut lines: Vec<_> = names.into_iter().filter_map(read_text).collect();
+    lines.push(&position);
+    lines.join("\n")
+}
+
+fn format_contacts(contacts: &Value) -> String {
+    let mut lines = Vec::new();
+    for contact in list_items(contacts) {
+        lines.extend(read_text(&contact["name"]["formatted_name"]));
+        lines.extend(list_items(&contact["phones"]).filter_map(|p| read_text(&p["phone"])));
+        lines.extend(list_items(&contact["emails"]).filter_map(|e| read_text(&e["email"])));
+    }
+    lines.join("\n")
+}
+
+/// Returns `None` for a message that another system has sent without a reference.
+fn read_status(report: &Value) -> Option<ChannelUpdate> {
+    let reference = read_text(&report["biz_opaque_callback_data"])?.to_owned();
+    let status = match report["status"].as_str()? {
+        "sent" => MessageStatus::Sent,
+        "delivered" => MessageStatus::Delivered,
+        "read" | "played" => MessageStatus::Read,
+        "failed" => {
+            let reason = describe_error(&report["errors"][0]);
+            MessageStatus::Failed(reason.unwrap_or_else(|| "WhatsApp gave no reason".into()))
+        }
+        _ => return None,
+    };
+    Some(ChannelUpdate::Status { reference, status })
+}

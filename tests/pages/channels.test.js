@@ -1,0 +1,252 @@
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import { readFileSync, readdirSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { describe, it } from "node:test";
+import { ScriptedAgent } from "./harness/agent.js";
+import { inspect } from "./harness/browser.js";
+import { MessengerOffice } from "./harness/messengers.js";
+import { eventually } from "./harness/wait.js";
+import { WhatsAppStub } from "./harness/whatsapp.js";
+
+/** The size of the run with a killed leader, for each messenger. */
+const SENDERS = Number(process.env.CHANNEL_SENDERS ?? 5);
+const MESSAGES = 6;
+const COPIES = 3;
+const IN_FLIGHT = 12;
+
+const whatsapp = await WhatsAppStub.start();
+const MESSENGERS = [whatsapp];
+
+const range = (length) => Array.from({ length }, (_, index) => index);
+
+/** Returns the items in an order that looks random, and is the same in each run. */
+function shuffle(items) {
+  const keyed = items.map((item, at) => [createHash("sha1").update(`${at}`).digest("hex"), item]);
+  return keyed.sort(([a], [b]) => a.localeCompare(b)).map(([, item]) => item);
+}
+
+/** Runs `task` for each item, with `IN_FLIGHT` at once. */
+function runAll(items, task) {
+  const remaining = items.values();
+  const work = async () => {
+    for (const item of remaining) await task(item);
+  };
+  return Promise.all(range(IN_FLIGHT).map(work));
+}
+
+describe("messengers", () => {
+  const office = new MessengerOffice(MESSENGERS);
+  const deliver = (webhook) => office.deliver(whatsapp, webhook);
+  const waitForSent = (sender, index) =>
+    eventually(() => whatsapp.listSent(sender)[index] ?? assert.fail(`no message ${index}`));
+  const killed = [];
+
+  it("connects WhatsApp, and answers only its challenge", async () => {
+    await office.hire("connect", []);
+    const request = { channelId: "whatsapp", publicUrl: "https://chat.example" };
+    const { channel } = await office.cluster.call("ChannelService/ConnectChannel", request);
+    assert.equal(channel.webhookUrl, "https://chat.example/channels/whatsapp");
+
+    const challenge = (token) => ({
+      method: "GET",
+      query: `?hub.mode=subscribe&hub.challenge=1158201444&hub.verify_token=${token}`,
+    });
+    const answer = await office.post(whatsapp, challenge(whatsapp.webhook.verify_token));
+    assert.deepEqual(answer, { status: 200, body: "1158201444" });
+    assert.match(`${(await office.post(whatsapp, challenge("guess"))).status}`, /^40[13]$/);
+  });
+
+  it("refuses forged webhooks", async () => {
+    await office.hire("forgery", []);
+    for (const messenger of MESSENGERS) {
+      const genuine = messenger.buildWebhook({ sender: 1, id: 1, text: "Forged" });
+      const unsigned = { headers: { "content-type": "application/json" }, body: genuine.body };
+      for (const webhook of [messenger.forge(genuine), unsigned]) {
+        assert.match(`${(await office.post(messenger, webhook)).status}`, /^40[13]$/);
+      }
+    }
+    assert.deepEqual(await office.listChats(), []);
+  });
+
+  it("stores each kind of WhatsApp message in a batch", async () => {
+    await office.hire("kinds", []);
+    const voice = { ...whatsapp.addMedia("audio/ogg; codecs=opus", "OggS voice"), voice: true };
+    const bill = { ...whatsapp.addMedia("application/pdf", "%PDF-bill"), filename: "bill.pdf" };
+    const program = { ...whatsapp.addMedia("application/zip", "MZ"), filename: "setup.exe" };
+    // This address also leads to the stub, but is not that of the API.
+    const foreign = whatsapp.addMedia("image/png", "PNG", whatsapp.origin.replace("127.0.0.1", "localhost"));
+    const location = { name: "Shop", address: "Main Street 1", latitude: 52.5, longitude: 13.4 };
+    const unknown = { code: 131051, title: "Unknown", message: "Unknown", error_data: { details: "Unknown" } };
+    const contents = [
+      { type: "audio", audio: voice },
+      { type: "document", document: { ...bill, caption: "Card 4111 1111 1111 1111" } },
+      { type: "document", document: program },
+      { type: "image", image: foreign },
+      { type: "location", location },
+      { type: "unsupported", errors: [unknown] },
+    ];
+    const messages = contents.map((content) => ({ sender: 2, ...content }));
+    await deliver(whatsapp.buildBatch([...messages, { sender: 3, type: "text", text: { body: "Hi" } }]));
+
+    const chats = await office.listChats();
+    const details = { name: "Kim 2", phone: "+4915100000002" };
+    assert.equal(chats.length, 2);
+    const chat = chats.find(({ contactDetails }) => contactDetails.name === details.name);
+    assert.deepEqual(chat.contactDetails, details);
+    const entries = await office.listVisitorMessages(chat.chatId);
+    assert.deepEqual(
+      entries.map(({ attachment, channelMarks }) => attachment?.name ?? channelMarks.placeholder),
+      ["voice.ogg", "bill.pdf", "file", "file", "location", "unsupported"],
+    );
+    assert.equal(entries[0].attachment.sha256, voice.sha256);
+    assert.equal(entries[1].text, "Card **** **** **** 1111");
+    assert.match(entries[4].text, /Shop\nMain Street 1\n52.5, 13.4$/);
+  });
+
+  it("offers a bot's choices to a WhatsApp visitor without a phone number", async () => {
+    const [agentId] = await office.hire("choices", ["Robo"], { agent: { bot: true } });
+    const bot = await ScriptedAgent.signOn(office.cluster, agentId);
+    const sender = "US.13491208655302741918";
+    await deliver(whatsapp.buildWebhook({ sender, text: "Hello" }));
+    const { chatId } = await bot.accept();
+
+    const rounds = [
+      { type: "button", labels: ["Returns", "Shipping"] },
+      { type: "list", labels: ["Today", "A parcel that was sent more than a week ago"] },
+    ];
+    for (const [round, { type, labels }] of rounds.entries()) {
+      const choices = labels.map((text, index) => ({ id: `${type}-${index}`, text }));
+      const answer = { requestId: type, chatId, turn: round + 1, say: "Which?", choices };
+      await office.cluster.call("BotService/AnswerTurn", { ...bot.staff, ...answer });
+      const sent = await waitForSent(sender, round);
+      assert.equal(sent.interactive.type, type);
+
+      await deliver(whatsapp.buildClick(sender, sent, 1));
+      const picked = (await office.listVisitorMessages(chatId)).at(-1);
+      assert.deepEqual({ id: picked.choiceId, text: picked.text }, choices[1]);
+    }
+  });
+
+  it("shows WhatsApp's deliveries, placeholders and templates at the desk", async (test) => {
+    const [agent] = await office.hire("desk", ["Bruno Costa"]);
+    const expectedErrors = /status of 400.*SendMessages/;
+    const desk = await office.startWork(test, agent, { expectedErrors });
+    const findMessage = (text) => desk.page.locator(".message").filter({ hasText: text });
+    const sender = 4;
+
+    // A provider retries for days, so a message can arrive with its reply window closed.
+    const sentAt = Date.now() - 25 * 3_600_000;
+    await deliver(whatsapp.buildWebhook({ sender, text: "Where is my parcel?", sentAt }));
+    await desk.waitForText("whatsapp", desk.offer);
+    await desk.accept("Where is my parcel?");
+    await desk.waitForText("WhatsApp", desk.page.locator(".chat-head"));
+    await desk.say("Too late");
+    await desk.waitForText("Only a template can be sent now.");
+    await inspect(desk.page, "desk-whatsapp-window");
+    await desk.click("Remove", findMessage("Too late"));
+    await desk.click("Send a template");
+    await desk.pick("We have news");
+    const template = await waitForSent(sender, 0);
+    assert.equal(template.template.name, "follow_up");
+    await desk.waitForText("template · sent", findMessage("We have news"));
+
+    await deliver(whatsapp.buildStatuses(template, "read", "delivered", "sent"));
+    const sticker = { ...whatsapp.addMedia("image/webp", "RIFF"), animated: false };
+    await deliver(whatsapp.buildBatch([{ sender, type: "sticker", sticker }]));
+    await desk.waitForText("The visitor sent a sticker.", desk.page.getByRole("log"));
+    await desk.waitForText("template · read", findMessage("We have news"));
+    await desk.page.getByText("Send a template").waitFor({ state: "detached" });
+
+    await desk.attach("label.txt", Buffer.from("LABEL"));
+    await desk.say("Your label");
+    const label = await waitForSent(sender, 1);
+    const { file, fileType } = whatsapp.uploads.get(label.document.id);
+    assert.deepEqual([file, fileType, label.document.caption], ["LABEL", "text/plain", "Your label"]);
+    await deliver(whatsapp.buildStatuses(label, "delivered"));
+    await desk.waitForText("· delivered", findMessage("Your label"));
+
+    whatsapp.failures.push([400, 131009, "Parameter value is not valid"]);
+    await desk.say("Refused at once");
+    await desk.waitForText(/Not delivered: .*131009/, findMessage("Refused at once"));
+    await desk.say("Fails later");
+    await deliver(whatsapp.buildStatuses(await waitForSent(sender, 2), "failed", "sent"));
+    await desk.waitForText(/Not delivered: .*undeliverable/, findMessage("Fails later"));
+    await inspect(desk.page, "desk-whatsapp");
+  });
+
+  it("stores every message once despite duplicates, reordering and a killed leader", async (test) => {
+    const { cluster } = office;
+    const [agentId] = await office.hire("faults", ["Ida Berg"]);
+    const conversations = MESSENGERS.flatMap((messenger) =>
+      range(SENDERS).map((index) => {
+        const sender = 1000 + index;
+        const texts = range(MESSAGES).map((at) => `${messenger.channel.id} ${sender} ${at}`);
+        return { messenger, sender, texts };
+      }),
+    );
+    const originals = conversations.flatMap(({ messenger, sender, texts }) =>
+      texts.map((text, at) => [messenger, messenger.buildWebhook({ sender, id: sender * 100 + at, text })]),
+    );
+    const posts = shuffle(range(COPIES).flatMap(() => originals));
+
+    const leader = await cluster.findLeader();
+    let finished = 0;
+    let retries = 0;
+    await runAll(posts, async (post) => {
+      const attempts = await office.deliver(...post);
+      retries += attempts - 1;
+      if (++finished === Math.floor(posts.length / 4)) await cluster.kill(leader);
+    });
+    killed.push(leader);
+
+    const agent = await ScriptedAgent.signOn(cluster, agentId);
+    const { chatId, topic } = await agent.accept();
+    const answered = conversations.find(({ texts }) => texts.includes(topic));
+    await agent.say("From the new leader");
+    await eventually(() => {
+      assert.deepEqual(answered.messenger.listTexts(answered.sender).at(-1), "From the new leader");
+    });
+
+    // A late retry must not start another chat.
+    await cluster.call("VisitorService/LeaveChat", { requestId: "leave", chatId });
+    await runAll(originals, (post) => office.deliver(...post));
+
+    const stored = [];
+    for (const chat of await office.listChats()) {
+      const entries = await office.listVisitorMessages(chat.chatId);
+      stored.push(entries.map(({ text }) => text).sort());
+    }
+    assert.deepEqual(stored.sort(), conversations.map(({ texts }) => texts).sort());
+    test.diagnostic(
+      `${posts.length + originals.length} webhooks and ${retries} retries: ` +
+        `${stored.flat().length} of ${originals.length} messages in ${stored.length} chats`,
+    );
+  });
+
+  it("keeps secrets out of errors, logs and the nodes' data", async () => {
+    const { cluster } = office;
+    const wrongToken = "EAAwrongButStillSecret";
+    office.writeSecrets({ "whatsapp-token": wrongToken });
+    const { channels } = await cluster.call("ChannelService/ListChannels");
+    assert.match(channels.find(({ id }) => id === "whatsapp").problem, /Malformed access token …/);
+
+    // The failed download is logged, and the provider is asked to retry.
+    const image = whatsapp.addMedia("image/png", "PNG");
+    const webhook = whatsapp.buildBatch([{ sender: 5, type: "image", image }]);
+    await office.post(whatsapp, webhook);
+
+    const nodes = [...cluster.nodes, ...killed];
+    const contents = new Map(nodes.map(({ id, log }) => [`log ${id}`, log]));
+    for (const node of cluster.nodes) await cluster.kill(node);
+    for (const name of readdirSync(cluster.directory, { recursive: true })) {
+      const path = join(cluster.directory, name);
+      if (statSync(path).isFile()) contents.set(name, readFileSync(path));
+    }
+    const find = (text) => [...contents].filter(([, all]) => all.includes(text)).map(([name]) => name);
+    assert.ok(find("whatsapp-token").some((name) => name.startsWith("data-")));
+    for (const secret of [wrongToken, ...MESSENGERS.flatMap((m) => Object.values(m.secrets))]) {
+      assert.deepEqual(find(secret), [], secret);
+    }
+  });
+});
