@@ -10,6 +10,7 @@ use std::time::Duration;
 use meridian_connectors::channel::{ChannelAdapter, ChannelError, ProviderAccount};
 use meridian_connectors::http::{HttpClient, HttpError};
 use meridian_connectors::telegram::TelegramAdapter;
+use meridian_connectors::whatsapp::{WhatsAppAccount, WhatsAppAdapter};
 use meridian_proto::livechat::v1::ChannelStatus;
 use meridian_routing::model::outbox::DestinationKind;
 use meridian_routing::model::{ChannelProvider, MessengerChannel};
@@ -71,8 +72,18 @@ impl ChannelGateway {
         let token = self.secrets.read(&channel.token_secret).await?;
 
         Ok(match channel.provider {
-            ChannelProvider::Telegram | ChannelProvider::Whatsapp => {
+            ChannelProvider::Telegram => {
                 Box::new(TelegramAdapter::new(http, &channel.api_url, &token))
+            }
+            ChannelProvider::Whatsapp => {
+                let account = WhatsAppAccount {
+                    api_url: channel.api_url.clone(),
+                    phone_number_id: channel.phone_number_id.clone(),
+                    access_token: token,
+                    app_secret: self.secrets.read(&channel.app_secret).await?,
+                    verify_token: self.secrets.read(&channel.verify_token_secret).await?,
+                };
+                Box::new(WhatsAppAdapter::new(http, account))
             }
         })
     }
