@@ -87,6 +87,9 @@ test-whatsapp: ## check the WhatsApp stub against Meta's schema, which tests/wha
 	WHATSAPP_RECORD=$(TARGET)/whatsapp.jsonl CHANNEL_SENDERS=50 $(MAKE) test-pages PAGES=channels.test.js
 	$(TARGET)/tools/clients/python/bin/python tests/whatsapp_schema.py "$(SCHEMA)" $(TARGET)/whatsapp.jsonl
 
+test-answers: setup ## measure the answer bot on banking77's train.csv and test.csv; BANKING77=DIRECTORY
+	BANKING77=$(abspath $(BANKING77)) cargo test --workspace --locked --lib answers::banking77 -- --ignored --nocapture
+
 # To use prebuilt binaries: make test-deploy MERIDIAN_BIN=DIRECTORY
 SHIPPED = $(if $(MERIDIAN_BIN),,release)
 

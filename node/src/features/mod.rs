@@ -1,5 +1,6 @@
 //! Chat features that need more than the replicated state.
 
+pub mod answers;
 pub mod attachments;
 pub mod channels;
 pub(crate) mod contacts;

@@ -20,6 +20,7 @@ use rusqlite::{Connection, params_from_iter};
 pub(crate) use self::index::delete_expired_chats;
 use self::label::Label;
 use self::query::WordQuery;
+pub use self::tokens::visit_tokens;
 use crate::{QueueScope, SqlFragment, Store, StoreError, report};
 
 /// The tables of the search. Raise the version whenever tokens or labels change.

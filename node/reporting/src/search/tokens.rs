@@ -11,7 +11,7 @@ use unicode_normalization::char::{decompose_compatible, is_combining_mark};
 const ARABIC_ARTICLES: [&str; 6] = ["وال", "بال", "كال", "فال", "ال", "لل"];
 
 /// Passes each token to `visit`, with the bytes of `text` that it came from.
-pub(super) fn visit_tokens(text: &str, visit: impl FnMut(&str, Range<usize>)) {
+pub fn visit_tokens(text: &str, visit: impl FnMut(&str, Range<usize>)) {
     let mut tokenizer = Tokenizer {
         token: String::new(),
         span: 0..0,

@@ -20,6 +20,7 @@ pub mod nodes;
 pub mod outbox;
 pub mod quality;
 pub mod reason;
+pub mod reply_variable;
 pub mod retention;
 pub mod roster;
 pub mod service_level;

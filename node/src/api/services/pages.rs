@@ -28,6 +28,7 @@ use crate::engine::convert::working_days::list_working_days;
 use crate::engine::driver::{Driver, WriteOrigin};
 use crate::engine::history::HistoryReader;
 use crate::engine::images::format_image_url;
+use crate::features::answers::{ReplyAudience, ReplyContext, ReplyIndex};
 use crate::features::contacts::find_record;
 
 const COLLEAGUES_MAX: usize = 100;
@@ -40,6 +41,7 @@ pub struct PageHandler {
     driver: Arc<Driver>,
     history: HistoryReader,
     board: Arc<WallboardFeed>,
+    replies: ReplyIndex,
 }
 
 impl PageHandler {
@@ -47,6 +49,7 @@ impl PageHandler {
     pub fn new(driver: Arc<Driver>, history: HistoryReader) -> Self {
         Self {
             board: WallboardFeed::new(driver.clone()),
+            replies: ReplyIndex::default(),
             driver,
             history,
         }
@@ -87,22 +90,47 @@ fn list_colleagues(state: &State, request: &GetDeskRequest, now: i64) -> Vec<Col
     colleagues.collect()
 }
 
-/// Returns the saved replies for the queues that the caller serves or supervises.
-fn list_saved_replies(state: &State, principal: &Principal, agent_id: &str) -> Vec<SavedReply> {
+/// Returns true if a saved reply is for a queue that the caller serves or supervises.
+fn may_use_reply(
+    state: &State,
+    principal: &Principal,
+    agent_id: &str,
+    reply: &meridian_routing::model::SavedReply,
+) -> bool {
     let name = principal.audit_name(String::new());
     let agent = state.agents().get(&AgentId::from(agent_id));
     let served = agent.map_or(&[][..], |agent| &agent.config.queues);
 
-    let replies = state.roster().saved_replies().values().filter(|reply| {
-        reply.queues.is_empty()
-            || reply.queues.iter().any(|queue| {
-                served.iter().any(|own| own.queue == *queue)
-                    || principal.supervises_queue(state, &name, queue.as_str())
-            })
-    });
+    reply.queues.is_empty()
+        || reply.queues.iter().any(|queue| {
+            served.iter().any(|own| own.queue == *queue)
+                || principal.supervises_queue(state, &name, queue.as_str())
+        })
+}
+
+fn list_saved_replies(state: &State, principal: &Principal, agent_id: &str) -> Vec<SavedReply> {
+    let replies = state.roster().saved_replies().values();
     replies
+        .filter(|reply| may_use_reply(state, principal, agent_id, reply))
         .map(crate::engine::convert::api::saved_reply_to_api)
         .collect()
+}
+
+/// Describes a chat for replies that the caller sends. A supervisor may be an agent too.
+fn build_reply_context(
+    state: &State,
+    principal: &Principal,
+    chat: &Chat,
+    request: &SuggestRepliesRequest,
+) -> ReplyContext {
+    let id = match request.agent_id.as_str() {
+        "" => principal.audit_name(String::new()),
+        id => id.to_owned(),
+    };
+    let agent = state.agents().get(&AgentId::from(id.as_str()));
+    let name = agent.map_or("", |agent| agent.config.name.as_str());
+
+    ReplyContext::new(state, chat, name).prefer_language(chat.language.served.as_ref())
 }
 
 /// Lists the pending and escalated chats that an agent owned last, the most urgent first.
@@ -320,9 +348,44 @@ impl PageService for PageHandler {
 
     async fn suggest_replies(
         &self,
-        _: Request<SuggestRepliesRequest>,
+        request: Request<SuggestRepliesRequest>,
     ) -> Result<Response<SuggestRepliesResponse>, Status> {
-        Ok(Response::new(SuggestRepliesResponse::default()))
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let staff = StaffMember {
+            agent_id: request.agent_id.clone(),
+            ..Default::default()
+        };
+        let caller = ChatCaller::identify(principal.clone(), Some(staff))?;
+        let id = ChatId::from(request.chat_id.as_str());
+        let chat = caller
+            .authorize_read(&self.driver, &self.history, &id, EntryList::Public)
+            .await?;
+
+        let context = build_reply_context(&self.driver.state(), &principal, &chat, &request);
+        let replies = if request.reply_id.is_empty() {
+            let library = self
+                .replies
+                .load_library(&self.driver, &chat.queue, ReplyAudience::Staff)
+                .await;
+            library.find_replies(&request.question, &context)
+        } else {
+            let state = self.driver.state();
+            let reply = state.roster().saved_replies().get(&request.reply_id);
+            let reply = reply
+                .filter(|reply| may_use_reply(&state, &principal, &request.agent_id, reply))
+                .ok_or_else(|| not_found("reply_id", "saved reply", &request.reply_id))?;
+            vec![context.fill_reply(reply, 0)]
+        };
+
+        let replies = replies.into_iter().map(|reply| SuggestedReply {
+            reply_id: reply.id,
+            title: reply.title,
+            text: reply.text,
+        });
+        Ok(Response::new(SuggestRepliesResponse {
+            replies: replies.collect(),
+        }))
     }
 
     type WatchWallboardStream = UnboxingStream<Result<Wallboard, Status>>;

@@ -10,7 +10,7 @@ pub(crate) mod reply_address;
 mod sign_in;
 pub(crate) mod smtp;
 pub(crate) mod survey;
-mod words;
+pub(crate) mod words;
 
 pub(crate) use self::brand::choose_words;
 pub(crate) use self::compose::Mailer;

@@ -104,7 +104,7 @@ fn has_texts(tag: &str, custom: &[CustomText<'_>]) -> bool {
         || !tag.is_empty() && for_email.any(|text| [tag, language].contains(&text.language))
 }
 
-pub(super) fn primary_language(tag: &str) -> &str {
+pub(crate) fn primary_language(tag: &str) -> &str {
     match tag.split('-').next().unwrap_or_default() {
         "no" | "nn" => "nb",
         language => language,

@@ -3,6 +3,7 @@
 use super::{PendingConfig, check_timestamp};
 use crate::ids::*;
 use crate::limits::*;
+use crate::model::reply_variable::{UnknownVariable, fill_variables};
 use crate::model::roster::{RosterEntry, RosterKey, RosterKind};
 use crate::model::validate::*;
 
@@ -45,7 +46,15 @@ impl<'a> PendingConfig<'a> {
         let at = format!("{}[{place}]", entry.key().kind.plural());
         match entry {
             RosterEntry::Team(team) => team.check_fields(&at, self),
-            RosterEntry::SavedReply(reply) => reply.check_fields(&at, self),
+            RosterEntry::SavedReply(reply) => {
+                reply.check_fields(&at, self)?;
+                check_reply_text(&at, reply.public, &reply.title, &reply.text)?;
+                for (place, other) in reply.translations.iter().enumerate() {
+                    let at = format!("{at}.translations[{place}]");
+                    check_reply_text(&at, reply.public, &other.title, &other.text)?;
+                }
+                Ok(())
+            }
             RosterEntry::Absence(absence) => {
                 absence.check_fields(&at, self)?;
                 if absence.starts_at < absence.ends_at {
@@ -138,5 +147,25 @@ impl<'a> PendingConfig<'a> {
             problem,
             "change or remove that first",
         ))
+    }
+}
+
+/// Checks a saved reply in one language.
+fn check_reply_text(at: &str, is_public: bool, title: &str, text: &str) -> CheckResult {
+    if is_public && title.trim().is_empty() {
+        return Err(invalid(
+            format!("{at}.title"),
+            "is empty, but the reply is public",
+            "give the label of its button",
+        ));
+    }
+
+    match fill_variables(text, |_| "") {
+        Ok(_) => Ok(()),
+        Err(UnknownVariable(name)) => Err(invalid(
+            format!("{at}.text"),
+            format!("has the unknown variable '{name}'"),
+            "use visitor_name, agent_name or workspace_name",
+        )),
     }
 }
