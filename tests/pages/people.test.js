@@ -102,7 +102,7 @@ describe("the team editor", () => {
     await desk.click("Cancel");
     await page.getByRole("row", { name: "hello Hi" }).waitFor();
     await desk.click("hello");
-    await dialog.getByRole("textbox").fill("Welcome");
+    await dialog.getByRole("textbox", { name: "Text" }).fill("Welcome");
     await cluster.apply({ saved_replies: [{ id: "bye", text: "See you" }] });
     await desk.submit();
     const texts = (await read()).savedReplies.map(({ text }) => text);

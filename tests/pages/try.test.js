@@ -104,6 +104,16 @@ describe("meridian try", () => {
     assert.equal(receive(`${token}0`, unknown), 75);
   });
 
+  it("shows the answer bot on a page of its own", async (test) => {
+    const page = await openPage(test, browser);
+    await page.goto(findAddress("bot"));
+    const visitor = await Visitor.openWidget(page);
+    await visitor.say("My parcel has not arrived");
+    await visitor.click("Delivery times");
+    await visitor.waitForText("Orders arrive within three working days.");
+    await inspect(page, "example-bot");
+  });
+
   it("checks access, and leaves nothing behind", async () => {
     const board = new URL("/livechat.v1.PageService/WatchWallboard", findAddress("supervisor"));
     assert.equal((await fetch(board)).status, 401);

@@ -1,4 +1,6 @@
 // The field for messages and notes.
+import { effect, signal } from "@preact/signals";
+import { h } from "preact";
 import { useLayoutEffect } from "preact/hooks";
 import { renderDraftStatus, renderMessageField } from "../shared/composer.js";
 import { tags } from "../shared/elements.js";
@@ -12,23 +14,30 @@ import { resumeChat } from "./work.js";
 
 const { div } = tags;
 
+/** The module for suggestions, once a saved reply has a title or phrasings. */
+const suggester = signal(/** @type {typeof import("./replies.js") | undefined} */ (undefined));
+effect(() => {
+  if (directory.value.savedReplies?.some((reply) => reply.title ?? reply.phrasings ?? reply.translations))
+    import("./replies.js").then((module) => (suggester.value = module));
+});
+
 export const focusComposer = () => document.getElementById("composer")?.focus();
 
 /** A note must stay a note, even if the visitor resumes the chat meanwhile. @param {DeskChat} chat */
 const keepDraftKind = (chat) => (chat.draftIsNote.value = chat.writesNote);
 
 /** @param {DeskChat} chat @param {string} text */
-function insertText(chat, text) {
+export function insertText(chat, text) {
   chat.draft.text.value += text;
   focusComposer();
 }
 
 /** @param {DeskChat} chat */
 function pickSavedReply(chat) {
-  const replies = (directory.value.savedReplies ?? []).map(({ id: name = "", text = "" }) => ({
+  const replies = (directory.value.savedReplies ?? []).map(({ id: name = "", text = "", translations }) => ({
     label: name,
     detail: text,
-    run: () => insertText(chat, text),
+    run: () => translations || text.includes("{{") ? import("./replies.js").then((module) => module.insertReply(chat, name)) : insertText(chat, text),
   }));
   openPicker(t("savedReplies"), { list: () => replies });
 }
@@ -111,6 +120,7 @@ export function Composer({ chat }) {
   );
   return div(
     { class: isNote ? "composer internal" : "composer" },
+    suggester.value && h(suggester.value.Suggestions, { chat }),
     field,
     renderDraftStatus(draft),
     mayWrite &&

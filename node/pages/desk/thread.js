@@ -34,9 +34,18 @@ function mergeLists({ messages, notes }) {
 /** Removes the role from an audit name. */
 export const nameActor = (actor = "") => actor.replace(/^\w+:/, "");
 
-/** @param {DeskChat} chat @param {Api.Author} [author] */
-function nameAuthor(chat, { role, name, id } = {}) {
-  return role === "AUTHOR_ROLE_VISITOR" ? chat.name : stripDirection(name ?? nameActor(id));
+/** @param {{ name: string }} visitor @param {Api.Author} [author] */
+export function nameAuthor(visitor, { role, name, id } = {}) {
+  if (role === "AUTHOR_ROLE_VISITOR") return visitor.name;
+
+  const shown = stripDirection(name ?? nameActor(id));
+  return role === "AUTHOR_ROLE_BOT" ? t("botName", { name: shown }) : shown;
+}
+
+/** Lists the buttons that a bot offered. @param {Api.ConversationEntry} entry */
+export function renderChoices({ choices }) {
+  const texts = choices?.map(({ text }) => text).join(" | ");
+  return texts && p({ class: "byline" }, t("botChoices", { choices: texts }));
 }
 
 /** Says whether the last answer reached the visitor. @param {Api.AnswerDelivery} [delivery] */
@@ -95,6 +104,7 @@ function renderLine(chat, chatId, line) {
   return div(
     { key, class: `message ${side} ${entry.removed ? "hollow" : ""}` },
     renderBubble(chat, chatId, line),
+    renderChoices(entry),
     div(
       { class: "byline" },
       span({}, bdi({}, name), " · ", joinParts(...marks, ...(messenger.value?.listMarks(entry) ?? [])), progress && [" · ", progress]),

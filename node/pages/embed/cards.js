@@ -1,4 +1,5 @@
 // The cards below the thread that explain each state, and the menu.
+import { effect, signal } from "@preact/signals";
 import { call } from "../shared/api.js";
 import { icon, tags } from "../shared/elements.js";
 import { parseDuration, parseTimestamp } from "../shared/time.js";
@@ -56,6 +57,11 @@ const SURVEY_MS = 7 * 86_400_000;
 /** The chat whose survey this page has shown. @type {string | undefined} */
 let askedChat;
 
+const bot = signal(/** @type {typeof import("./bot.js") | undefined} */ (undefined));
+effect(() => {
+  if (chat.value.agentIsBot) import("./bot.js").then((module) => (bot.value = module));
+});
+
 /** @param {ComponentChildren[]} children */
 const drawCard = (...children) => div({ key: "state", class: "card" }, ...children);
 
@@ -99,7 +105,7 @@ function drawHours() {
 
 /** Says what a new chat can expect. Below a thread, it leaves out the welcome. */
 function drawOutlook() {
-  const { availability, expectedWait, opensAt } = outlook.value;
+  const { availability, botAvailable, expectedWait, opensAt } = outlook.value;
   if (!availability) return;
 
   const isFirst = !current.value;
@@ -107,12 +113,12 @@ function drawOutlook() {
   const welcome = greeting && p({ class: "greeting", dir: "auto" }, greeting);
   const form = drawPreChatForm();
   const hasSun = isFirst && !form;
-  if (availability === "AVAILABILITY_FULL")
+  if (availability === "AVAILABILITY_FULL" && !botAvailable)
     return drawCard(h2({}, t("full")), p({}, t("fullHelp")));
   if (isTeamAway.value) {
     const away = [
       drawReturn(opensAt),
-      p({}, t("writeNow")),
+      p({}, t(botAvailable ? "botFree" : "writeNow")),
       drawCallLink(),
       isFirst && drawHours(),
     ];
@@ -121,7 +127,7 @@ function drawOutlook() {
 
   const wait = availability === "AVAILABILITY_OPEN" ? t("free") : describeWait(expectedWait);
   return [
-    isFirst && drawCard(hasSun && drawSun(true), welcome || h2({}, t("welcome")), p({}, wait)),
+    isFirst && drawCard(hasSun && drawSun(true), welcome || h2({}, t("welcome")), p({}, botAvailable ? t("botFree") : wait)),
     drawOutlookLanguage(),
     form,
   ];
@@ -250,7 +256,7 @@ export function drawState() {
   if (!phase) return drawOutlook();
   if (ended.value) return drawEnded();
   if (isInLine.value) return drawWaiting();
-  if (phase === "CHAT_PHASE_ACTIVE") return drawChatLanguage();
+  if (phase === "CHAT_PHASE_ACTIVE") return [drawChatLanguage(), chat.value.agentIsBot && bot.value?.drawBotButtons()];
 
   const time = dates.format(parseTimestamp(dueAt));
   const isEscalated = phase === "CHAT_PHASE_ESCALATED";

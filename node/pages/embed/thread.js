@@ -35,6 +35,7 @@ const EVENTS = {
   ENTRY_KIND_JOINED: "joined",
   ENTRY_KIND_LEFT: "left",
   ENTRY_KIND_HANDED_OVER: "handedOver",
+  ENTRY_KIND_BOT_FAILED: "botFailed",
   ENTRY_KIND_SHIFT_ENDED: "shiftEnded",
   ENTRY_KIND_IDLE_WARNING: "idle",
   ENTRY_KIND_CLOSED: "ended",
@@ -70,7 +71,7 @@ function isShown({ entry: { kind, number }, item }) {
 function isTransfer({ store, info }, number) {
   const previous = store.messages.entries.value.find((entry) => entry.number === number - 1);
   const isEscalation = number === store.messages.last && info.value.escalationChannel;
-  return previous?.kind !== "ENTRY_KIND_SHIFT_ENDED" && !isEscalation;
+  return !/SHIFT_ENDED|BOT_FAILED/.test(previous?.kind ?? "") && !isEscalation;
 }
 
 /** @param {Line} line @param {Line | undefined} next */
@@ -81,7 +82,8 @@ function drawLine({ entry, item, ms }, next) {
   const mine = isMine(entry);
   const name = mine ? t("you") : nameAuthor(author);
   const time = formatTime(ms);
-  const event = EVENTS[String(kind)];
+  const isBotLeaving = kind === "ENTRY_KIND_HANDED_OVER" && author?.role === "AUTHOR_ROLE_BOT";
+  const event = isBotLeaving ? "botLeft" : EVENTS[String(kind)];
   if (event) return small({ key, class: "event" }, t(event, { name, time }));
 
   const continued =

@@ -29,6 +29,8 @@ use crate::error::CliError;
 use crate::node_binary::NodeBinary;
 use crate::output::Output;
 
+const BOT_PAGE: &str = include_str!("trial/bot.html");
+const BOT_PATH: &str = "/bot";
 const WEBSITE: &str = include_str!("trial/website.html");
 const WEBSITE_WITHOUT_WIDGET: &str = "<!doctype html><title>No widget</title>\
     <p>No widget allows this website. The terminal of <code>meridian try</code> says what to add.";
@@ -68,6 +70,8 @@ struct TrialAddresses {
     /// `None` if the configuration has no person to sign in.
     desk: Option<String>,
     website: String,
+    /// `None` if no second widget has a bot.
+    bot: Option<String>,
     mailbox: String,
     supervisor: String,
     wallboard: String,
@@ -83,6 +87,8 @@ impl TrialAddresses {
             let _ = writeln!(text, "desk        {desk}");
         }
 
+        let bot = self.bot.as_ref();
+        let bot = bot.map_or(String::new(), |bot| format!("bot         {bot}\n"));
         let fate = match &command.data_dir {
             Some(path) => format!(". Its data stays in {}", path.display()),
             None => " and deletes its data".to_owned(),
@@ -99,6 +105,7 @@ impl TrialAddresses {
         format!(
             "{text}\
              website     {website}\n\
+             {bot}\
              mailbox     {mailbox}\n\
              supervisor  {supervisor}\n\
              wallboard   {wallboard}\n\n\
@@ -202,9 +209,10 @@ async fn serve_trial(
         keys::ensure_key(&context, directory, &known, "supervisor", &team.supervisor).await?;
     let wallboard = keys::ensure_key(&context, directory, &known, "wallboard", "").await?;
     let channel = context.cluster.channels().remove(0);
-    let routes = mailbox.build_routes(&website, channel, token.parse().map_err(node_failure)?);
+    let mut routes = mailbox.build_routes(&website, channel, token.parse().map_err(node_failure)?);
     let addresses = TrialAddresses {
         desk,
+        bot: team.bot_widget.is_some().then(|| format!("{website}{BOT_PATH}")),
         mailbox: format!("{website}{MAILBOX_PATH}"),
         website,
         // Another host name has other cookies, so both desks work in one browser.
@@ -217,10 +225,12 @@ async fn serve_trial(
         directory.keep();
     }
 
+    if let Some(widget) = &team.bot_widget {
+        let page = Html(fill_page(BOT_PAGE, &node, widget));
+        routes = routes.route(BOT_PATH, routing::get(page));
+    }
     let page = Html(match &team.widget {
-        Some(widget) => WEBSITE
-            .replace("{{node}}", &node)
-            .replace("{{widget}}", widget),
+        Some(widget) => fill_page(WEBSITE, &node, widget),
         None => WEBSITE_WITHOUT_WIDGET.to_owned(),
     });
     tokio::spawn(axum::serve(listener, routes.route("/", routing::get(page))).into_future());
@@ -230,6 +240,10 @@ async fn serve_trial(
         tokio::time::sleep(CHECK_INTERVAL).await;
         cluster.check_running().map_err(node_failure)?;
     }
+}
+
+fn fill_page(page: &str, node: &str, widget: &str) -> String {
+    page.replace("{{node}}", node).replace("{{widget}}", widget)
 }
 
 /// Starts the node with authentication, and returns the operator's key.

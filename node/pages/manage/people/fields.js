@@ -104,11 +104,16 @@ export function renderLanguages(draft) {
       renderInput(t("languageCode"), entry, "language", { required: true, list: "language-tags" }),
       renderSelect(t("level"), entry.level, levels, (level) => (entry.level = level)),
     ]),
-    datalist(
-      { id: "language-tags" },
-      COMMON_LANGUAGES.split(" ").map((value) => option({ value }, formatLanguage(value))),
-    ),
+    renderLanguageTags(),
   ];
+}
+
+/** Renders the suggestions for fields with `list: "language-tags"`. */
+export function renderLanguageTags() {
+  return datalist(
+    { id: "language-tags" },
+    COMMON_LANGUAGES.split(" ").map((value) => option({ value }, formatLanguage(value))),
+  );
 }
 
 /** @param {Draft} draft */

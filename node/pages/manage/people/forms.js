@@ -11,6 +11,7 @@ import {
   WORKDAYS,
   renderChecks,
   renderInput,
+  renderLanguageTags,
   renderLanguages,
   renderRows,
   renderSelect,
@@ -22,9 +23,10 @@ import { fromLocalTime, t, toLocalTime } from "./text.js";
 /** @import { RosterView } from "./editor.js" */
 /** @import { Draft } from "./fields.js" */
 
-const { datalist, div, label, option, p, textarea } = tags;
+const { datalist, div, input, label, option, p, textarea } = tags;
 
 const DAY_MS = 86_400_000;
+const REPLY_VARIABLES = "{{visitor_name}}, {{agent_name}}, {{workspace_name}}";
 
 /** False if people sign in at an identity provider. */
 export const HAS_LINKS = document.documentElement.dataset.oidc !== "true";
@@ -293,27 +295,58 @@ export function editSchedule(view, schedule) {
   });
 }
 
+/** @param {string} text @param {Draft} draft @param {string} key @param {Draft} props */
+function renderTextArea(text, draft, key, props) {
+  /** @param {Event & { currentTarget: HTMLTextAreaElement }} event */
+  const onInput = ({ currentTarget }) => (draft[key] = currentTarget.value);
+  return label(
+    { class: "field wide" },
+    text,
+    textarea({ value: draft[key], onInput, rows: 3, dir: "auto", ...props }),
+  );
+}
+
+/** Renders a saved reply in one language. @param {Draft} version @param {Draft} reply */
+function renderReplyVersion(version, reply) {
+  version.lines ??= version.phrasings?.join("\n") ?? "";
+  return [
+    renderInput(t("replyTitle"), version, "title", { required: !!reply.public, maxLength: 80, dir: "auto" }),
+    renderInput(t("languageCode"), version, "language", { required: version !== reply, list: "language-tags" }),
+    renderTextArea(t("text"), version, "text", { required: true }),
+    renderTextArea(t("phrasings"), version, "lines", {}),
+  ];
+}
+
+/** Turns the lines of the form into phrasings. @param {Draft} version */
+function buildReplyVersion({ lines = "", ...version }) {
+  const phrasings = String(lines).split("\n").map((line) => line.trim());
+  return { ...version, phrasings: [...new Set(phrasings)].filter(Boolean) };
+}
+
 /** @param {RosterView} view @param {Api.SavedReply} [reply] */
 export function editReply(view, reply) {
   const { queueIds = [], supervisesAll } = view.roster;
   /** @type {Draft} */
   const draft = structuredClone(reply) ?? { queues: supervisesAll ? [] : queueIds };
-  /** @param {Event & { currentTarget: HTMLTextAreaElement }} event */
-  const onInput = ({ currentTarget }) => (draft.text = currentTarget.value);
+  /** @type {Draft[]} */
+  const translations = draft.translations ?? [];
+  const onClick = () => (draft.public = !draft.public);
 
   openEditor(reply?.id ?? t("addReply"), view, {
     isNew: !reply,
     renderFields: () => [
       !reply && renderInput(t("id"), draft, "id", ID_RULES),
-      label(
-        { class: "field" },
-        t("text"),
-        textarea({ value: draft.text, onInput, required: true, rows: 4, dir: "auto" }),
-      ),
+      div({ class: "pair" }, renderReplyVersion(draft, draft)),
+      p({ class: "soft" }, t("variables", { names: REPLY_VARIABLES })),
+      label({ class: "choice" }, input({ type: "checkbox", checked: !!draft.public, onClick }), t("replyPublic")),
+      renderRows([t("translations"), t("addTranslation")], translations, {}, (version) => renderReplyVersion(version, draft)),
+      renderLanguageTags(),
       renderChecks(t("queues"), draft, "queues", listChoices(queueIds), !supervisesAll),
       supervisesAll && p({ class: "soft" }, t("replyHint")),
     ],
-    buildEdit: () => ({ savedReplies: [draft] }),
+    buildEdit: () => ({
+      savedReplies: [{ ...buildReplyVersion(draft), translations: translations.map(buildReplyVersion) }],
+    }),
     remove:
       reply &&
       (() =>

@@ -237,9 +237,10 @@ function renderReplies(view) {
     renderId(view, "saved_reply", reply.id, () => editReply(view, reply)),
     span({ dir: "auto" }, reply.text),
     reply.queues?.join(", ") ?? t("allQueues"),
+    t(reply.public ? "bots" : "staff"),
   ]);
   return [
     renderAdd(t("addReply"), () => editReply(view)),
-    renderTable([t("id"), t("text"), t("queues")], rows),
+    renderTable([t("id"), t("text"), t("queues"), t("shownBy")], rows),
   ];
 }

@@ -2,7 +2,7 @@
 import { h } from "preact";
 import { useEffect } from "preact/hooks";
 import { call } from "../../shared/api.js";
-import { renderContent, renderDate, stripDirection } from "../../shared/content.js";
+import { renderContent, renderDate } from "../../shared/content.js";
 import { Conversation } from "../../shared/conversation.js";
 import { tags } from "../../shared/elements.js";
 import { parseTimestamp } from "../../shared/time.js";
@@ -15,7 +15,7 @@ import { saveText } from "../../desk/dialogs.js";
 import { locatePage } from "../../desk/pages.js";
 import { attempt, isSupervisor, me } from "../../desk/state.js";
 import { formatDate, formatLanguage, joinParts, t } from "../../desk/text.js";
-import { nameActor, readTranscript } from "../../desk/thread.js";
+import { nameAuthor, readTranscript, renderChoices } from "../../desk/thread.js";
 import { nameAgent, useDirectory } from "../filters.js";
 import { renderFailure, useLoad } from "../load.js";
 import { MessageComments, ReviewPanel } from "../quality/review.js";
@@ -41,9 +41,7 @@ async function readChat(chatId) {
 function renderLine(chatId, visitor, line, /** @type {number} */ found) {
   const { entry = {}, internal } = line;
   const { kind, number, author } = entry;
-  const name = isFromVisitor(entry)
-    ? visitor
-    : stripDirection(author?.name ?? nameActor(author?.id));
+  const name = nameAuthor({ name: visitor }, author);
   const time = formatTime(parseTimestamp(entry.createdAt));
   if (!kind || kind === "ENTRY_KIND_UNSPECIFIED" || kind === "ENTRY_KIND_REMOVAL") return;
   if (kind !== "ENTRY_KIND_MESSAGE")
@@ -60,6 +58,7 @@ function renderLine(chatId, visitor, line, /** @type {number} */ found) {
   return div(
     { class: `message ${side} ${entry.removed ? "hollow" : ""} ${isFound ? "found" : ""}` },
     div({ class: "bubble" }, renderContent(entry, { t, fileUrl, onError })),
+    renderChoices(entry),
     div({ class: "byline" }, span({}, bdi({}, name), " · ", marks)),
     h(MessageComments, { chatId, line }),
   );

@@ -93,7 +93,7 @@ impl WeekPlayer {
     /// Plans each agent's working days, with a lunch break, in the hours of their region.
     fn plan_shifts(&mut self, end: Millis) {
         let mut shifts = Vec::new();
-        for (id, agent) in self.state.agents() {
+        for (id, agent) in self.state.agents().iter().filter(|(_, a)| !a.config.bot) {
             let region = self.state.regions().get(&agent.config.region);
             let hours = region.and_then(|region| self.state.schedules().get(&region.schedule));
             let spans = hours.into_iter().flat_map(|hours| &hours.spans);

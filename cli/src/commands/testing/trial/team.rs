@@ -68,6 +68,8 @@ pub struct TrialTeam {
     pub supervisor: String,
     /// The widget on the website, if one allows it.
     pub widget: Option<String>,
+    /// Another widget for the website, in which a bot answers first.
+    pub bot_widget: Option<String>,
 }
 
 impl TrialTeam {
@@ -91,8 +93,13 @@ impl TrialTeam {
             (current, _) = fetch_latest_config(context).await?;
         }
 
-        let mut widgets = current.workspace.iter().flat_map(|w| &w.widgets);
-        let widget = widgets.find(|w| !w.require_token && w.origins.iter().any(|o| o == website));
+        let widgets = current.workspace.iter().flat_map(|w| &w.widgets);
+        let mut widgets = widgets.filter(|w| !w.require_token && w.origins.iter().any(|o| o == website));
+        let widget = widgets.next();
+        let bot_widget = widgets.find(|&widget| {
+            let mut bots = current.agents.iter().filter(|agent| agent.bot);
+            bots.any(|bot| serves_widget(bot, Some(widget)))
+        });
         let on_shift = fetch_agents_on_shift(context).await?;
         // A file is merged into the stored configuration, so prefer the file's own agents.
         let candidates = if applied.agents.is_empty() {
@@ -120,6 +127,7 @@ impl TrialTeam {
             agent: agent.map(|agent| agent.id.clone()),
             supervisor: choose_supervisor(&current).to_owned(),
             widget: widget.map(|widget| widget.id.clone()),
+            bot_widget: bot_widget.map(|widget| widget.id.clone()),
         })
     }
 }

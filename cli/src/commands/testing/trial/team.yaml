@@ -4,6 +4,9 @@ workspace:
   name: Acme Support
   widgets:
     - {id: shop, origins: ["{{website}}"], queues: [support]}
+    - {id: help, origins: ["{{website}}"], queues: [help]}
+  bots:
+    - {agent: robin, kind: answers}
 
 regions:
   - {id: dublin, time_zone: Europe/Dublin, schedule: dublin}
@@ -29,12 +32,17 @@ queues:
     service_level: 80%
     decline_reasons: [Too busy, Not my subject]
   - id: billing
+  # The bot answers first here. Ana gets the chats that it hands over.
+  - id: help
+    offer_timeout: 1m
+    reoffer_after: 5s
+    wrap_up: 30s
 
 agents:
   - id: ana
     name: Ana Costa
     region: dublin
-    queues: [support]
+    queues: [support, help]
     capacity: 3
     languages: [{language: pt-PT, level: native}, {language: en, level: fluent}]
   - id: mei
@@ -43,7 +51,56 @@ agents:
     queues: [support, billing]
     capacity: 2
     languages: [{language: en, level: fluent}, {language: zh, level: native}]
+  - id: robin
+    name: Robin
+    bot: true
+    region: dublin
+    queues: [help]
+    capacity: 50
+    languages: [{language: en, level: fluent}, {language: es, level: fluent}]
 
 saved_replies:
   - {id: hello, text: "Hello! How can I help?"}
   - {id: moment, text: "One moment, please. I am looking into it."}
+  - id: delivery
+    public: true
+    title: Delivery times
+    text: Orders arrive within three working days. Your confirmation email has a tracking link.
+    phrasings:
+      - Where is my order?
+      - When will my parcel arrive?
+      - How long does shipping take?
+      - My package is late
+      - Can I track the delivery?
+    translations:
+      - language: es
+        title: Plazos de entrega
+        text: Los pedidos llegan en tres días laborables.
+        phrasings: ["¿Dónde está mi pedido?", "¿Cuándo llega mi paquete?"]
+  - id: refund
+    public: true
+    title: Returns and refunds
+    text: "{{workspace_name}} takes returns for 30 days, and refunds you within a week."
+    phrasings:
+      - I want my money back
+      - How do I return my order?
+      - Can I get a refund?
+      - The item arrived broken
+    translations:
+      - language: es
+        title: Devoluciones
+        text: "{{workspace_name}} acepta devoluciones durante 30 días."
+        phrasings: [Quiero devolver mi pedido, Quiero un reembolso]
+  - id: password
+    public: true
+    title: A new password
+    text: Choose "Forgot password" on the sign-in page, and we will email you a link.
+    phrasings:
+      - I forgot my password
+      - I cannot log in
+      - My account is locked
+    translations:
+      - language: es
+        title: Nueva contraseña
+        text: Elija «Olvidé mi contraseña» al iniciar sesión, y le enviaremos un enlace.
+        phrasings: [Olvidé mi contraseña, No puedo entrar en mi cuenta]

@@ -1,0 +1,123 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { inspect } from "./harness/browser.js";
+import { Office } from "./harness/office.js";
+import { eventually } from "./harness/wait.js";
+
+const REPLIES = [
+  {
+    id: "delivery",
+    public: true,
+    title: "Delivery times",
+    text: "{{workspace_name}} delivers in three days.",
+    phrasings: ["Where is my order?"],
+  },
+  {
+    id: "voucher",
+    title: "Voucher",
+    text: "Sorry {{visitor_name|about that}}! {{agent_name}} sends you a voucher.",
+    phrasings: ["My order is late"],
+  },
+  { id: "elsewhere", public: true, title: "My order", text: "No.", queues: ["sales"] },
+];
+
+describe("the answer bot", () => {
+  const office = new Office();
+
+  /** Hires a person and a bot, and returns the person's id. */
+  async function hireWithBot(queueId, responder) {
+    const [person] = await office.hire(queueId, ["Bruno Costa", "Robin"], {
+      each: [{}, { bot: true }],
+      workspace: { bots: [{ agent: `${queueId}-1`, ...responder }] },
+    });
+    return person;
+  }
+
+  const waitForChoices = (visitor, texts) =>
+    eventually(async () => {
+      const buttons = visitor.frame.locator(".choices").getByRole("button");
+      assert.deepEqual(await buttons.allTextContents(), texts);
+    });
+
+  it("offers public replies, and hands over to a desk that suggests all", async (test) => {
+    const person = await hireWithBot("help", { kind: "answers" });
+    await office.cluster.apply({ queues: [{ id: "sales" }], saved_replies: REPLIES });
+    const desk = await office.startWork(test, person);
+    const visitor = await office.visit(test);
+    await visitor.waitForText("A bot answers first");
+
+    await visitor.say("Hello");
+    await visitor.waitForText("What is your question?");
+    await visitor.frame.getByRole("heading", { name: "Robin (bot)" }).waitFor();
+    await visitor.frame.getByRole("button", { name: "A person, please" }).waitFor();
+    await visitor.say("my order is late");
+    await waitForChoices(visitor, ["Delivery times", "A person, please"]);
+    await visitor.click("Delivery times");
+    await visitor.waitForText("Acme Support delivers in three days.");
+    await waitForChoices(visitor, ["That helped", "A person, please"]);
+    await inspect(visitor.page, "answers-widget");
+
+    await visitor.click("A person, please");
+    await visitor.waitForText("The bot is passing you to a person");
+    await desk.accept("Hello");
+    await desk.waitForText("Robin (bot)");
+    await desk.waitForText("Buttons: Delivery times");
+    await desk.click("Voucher", desk.page.getByRole("group", { name: "Suggested replies" }));
+    const voucher = "Sorry about that! Bruno Costa sends you a voucher.";
+    assert.equal(await desk.field.inputValue(), voucher);
+    await inspect(desk.page, "answers-desk");
+
+    await desk.field.fill("");
+    await desk.field.press("/");
+    await desk.pick("voucher");
+    await eventually(async () => assert.equal(await desk.field.inputValue(), voucher));
+
+    const stranger = await office.addChat("Do you sell hats?");
+    await desk.accept("Do you sell hats?");
+    await desk.waitForText("No saved reply fits");
+    const other = { agentId: person, replyId: "elsewhere" };
+    await assert.rejects(stranger.call("PageService/SuggestReplies", other), /elsewhere/);
+  });
+
+  it("uses a supervisor's translation at once, and ends a solved chat", async (test) => {
+    const editor = await office.signIn(test, "lead", { role: "supervisor" });
+    await editor.page.goto(`${office.cluster.origin}/desk#/people?tab=replies`);
+    await editor.click("delivery");
+    await editor.click("Add a translation");
+    const fields = editor.dialog.locator(".entry");
+    await fields.getByLabel("Title").fill("Lieferzeiten");
+    await fields.getByLabel("Language").fill("de");
+    await fields.getByRole("textbox", { name: "Text" }).fill("In drei Tagen.");
+    await fields.getByLabel("Questions").fill("Wo bleibt mein Paket?\n\nWann liefern Sie?\n");
+    await inspect(editor.page, "answers-editor");
+    await editor.submit();
+
+    const visitor = await office.visit(test, { locale: "de-AT" });
+    await visitor.say("Das Paket fehlt");
+    await visitor.click("Lieferzeiten");
+    await visitor.waitForText("In drei Tagen.");
+    await visitor.click("Das hat geholfen");
+    await visitor.frame.getByPlaceholder("Noch etwas?").waitFor();
+    await waitForChoices(visitor, []);
+  });
+
+  it("rejects a reply that visitors could not read", async () => {
+    const apply = (reply) => office.cluster.apply({ saved_replies: [{ id: "bad", ...reply }] });
+    await assert.rejects(apply({ text: "Hi {{name}}" }), /unknown variable 'name'/);
+    await assert.rejects(apply({ text: "Hi", public: true }), /title/);
+  });
+
+  it("fetches a person on request, and tells of a bot's failure", async (test) => {
+    const asking = await office.visit(test);
+    await asking.say("Hi");
+    await asking.waitForText("What is your question?");
+    await asking.click("A person, please");
+    await asking.waitForText("The bot is passing you to a person");
+
+    await hireWithBot("broken", { kind: "openai", url: "https://127.0.0.1:9/v1", model: "none" });
+    const stranded = await office.visit(test);
+    await stranded.say("Hello");
+    await stranded.waitForText("The bot could not answer. A person will help you.");
+    await inspect(stranded.page, "answers-failed");
+  });
+});
