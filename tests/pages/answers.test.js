@@ -97,7 +97,7 @@ describe("the answer bot", () => {
     await visitor.click("Lieferzeiten");
     await visitor.waitForText("In drei Tagen.");
     await visitor.click("Das hat geholfen");
-    await visitor.frame.getByPlaceholder("Noch etwas?").waitFor();
+    await visitor.frame.getByPlaceholder("Noch eine Frage?").waitFor();
     await waitForChoices(visitor, []);
   });
 

@@ -17,7 +17,11 @@ const { div } = tags;
 /** The module for suggestions, once a saved reply has a title or phrasings. */
 const suggester = signal(/** @type {typeof import("./replies.js") | undefined} */ (undefined));
 effect(() => {
-  if (directory.value.savedReplies?.some((reply) => reply.title ?? reply.phrasings ?? reply.translations))
+  if (
+    directory.value.savedReplies?.some(
+      (reply) => reply.title ?? reply.phrasings ?? reply.translations,
+    )
+  )
     import("./replies.js").then((module) => (suggester.value = module));
 });
 
@@ -34,11 +38,16 @@ export function insertText(chat, text) {
 
 /** @param {DeskChat} chat */
 function pickSavedReply(chat) {
-  const replies = (directory.value.savedReplies ?? []).map(({ id: name = "", text = "", translations }) => ({
-    label: name,
-    detail: text,
-    run: () => translations || text.includes("{{") ? import("./replies.js").then((module) => module.insertReply(chat, name)) : insertText(chat, text),
-  }));
+  const replies = (directory.value.savedReplies ?? []).map(
+    ({ id: name = "", text = "", translations }) => ({
+      label: name,
+      detail: text,
+      run: () =>
+        translations || text.includes("{{")
+          ? import("./replies.js").then((module) => module.insertReply(chat, name))
+          : insertText(chat, text),
+    }),
+  );
   openPicker(t("savedReplies"), { list: () => replies });
 }
 

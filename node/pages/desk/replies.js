@@ -32,7 +32,7 @@ function findQuestion({ conversation }) {
   const last = conversation.messages.entries.value.findLast(
     ({ text, choiceId, author }) => text && !choiceId && author?.role !== "AUTHOR_ROLE_BOT",
   );
-  const text = last && isFromVisitor(last) ? (last.text ?? "") : "";
+  const text = last && isFromVisitor(last) ? (last.translation?.text ?? last.text ?? "") : "";
   return [...text].slice(0, QUESTION_CHARS_MAX).join("");
 }
 

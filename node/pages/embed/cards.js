@@ -127,7 +127,12 @@ function drawOutlook() {
 
   const wait = availability === "AVAILABILITY_OPEN" ? t("free") : describeWait(expectedWait);
   return [
-    isFirst && drawCard(hasSun && drawSun(true), welcome || h2({}, t("welcome")), p({}, botAvailable ? t("botFree") : wait)),
+    isFirst &&
+      drawCard(
+        hasSun && drawSun(true),
+        welcome || h2({}, t("welcome")),
+        p({}, botAvailable ? t("botFree") : wait),
+      ),
     drawOutlookLanguage(),
     form,
   ];
@@ -256,7 +261,8 @@ export function drawState() {
   if (!phase) return drawOutlook();
   if (ended.value) return drawEnded();
   if (isInLine.value) return drawWaiting();
-  if (phase === "CHAT_PHASE_ACTIVE") return [drawChatLanguage(), chat.value.agentIsBot && bot.value?.drawBotButtons()];
+  if (phase === "CHAT_PHASE_ACTIVE")
+    return [drawChatLanguage(), chat.value.agentIsBot && bot.value?.drawBotButtons()];
 
   const time = dates.format(parseTimestamp(dueAt));
   const isEscalated = phase === "CHAT_PHASE_ESCALATED";

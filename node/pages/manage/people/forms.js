@@ -310,8 +310,15 @@ function renderTextArea(text, draft, key, props) {
 function renderReplyVersion(version, reply) {
   version.lines ??= version.phrasings?.join("\n") ?? "";
   return [
-    renderInput(t("replyTitle"), version, "title", { required: !!reply.public, maxLength: 80, dir: "auto" }),
-    renderInput(t("languageCode"), version, "language", { required: version !== reply, list: "language-tags" }),
+    renderInput(t("replyTitle"), version, "title", {
+      required: !!reply.public,
+      maxLength: 80,
+      dir: "auto",
+    }),
+    renderInput(t("languageCode"), version, "language", {
+      required: version !== reply,
+      list: "language-tags",
+    }),
     renderTextArea(t("text"), version, "text", { required: true }),
     renderTextArea(t("phrasings"), version, "lines", {}),
   ];
@@ -319,7 +326,9 @@ function renderReplyVersion(version, reply) {
 
 /** Turns the lines of the form into phrasings. @param {Draft} version */
 function buildReplyVersion({ lines = "", ...version }) {
-  const phrasings = String(lines).split("\n").map((line) => line.trim());
+  const phrasings = String(lines)
+    .split("\n")
+    .map((line) => line.trim());
   return { ...version, phrasings: [...new Set(phrasings)].filter(Boolean) };
 }
 
@@ -338,14 +347,22 @@ export function editReply(view, reply) {
       !reply && renderInput(t("id"), draft, "id", ID_RULES),
       div({ class: "pair" }, renderReplyVersion(draft, draft)),
       p({ class: "soft" }, t("variables", { names: REPLY_VARIABLES })),
-      label({ class: "choice" }, input({ type: "checkbox", checked: !!draft.public, onClick }), t("replyPublic")),
-      renderRows([t("translations"), t("addTranslation")], translations, {}, (version) => renderReplyVersion(version, draft)),
+      label(
+        { class: "choice" },
+        input({ type: "checkbox", checked: !!draft.public, onClick }),
+        t("replyPublic"),
+      ),
+      renderRows([t("translations"), t("addTranslation")], translations, {}, (version) =>
+        renderReplyVersion(version, draft),
+      ),
       renderLanguageTags(),
       renderChecks(t("queues"), draft, "queues", listChoices(queueIds), !supervisesAll),
       supervisesAll && p({ class: "soft" }, t("replyHint")),
     ],
     buildEdit: () => ({
-      savedReplies: [{ ...buildReplyVersion(draft), translations: translations.map(buildReplyVersion) }],
+      savedReplies: [
+        { ...buildReplyVersion(draft), translations: translations.map(buildReplyVersion) },
+      ],
     }),
     remove:
       reply &&
