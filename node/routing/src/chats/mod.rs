@@ -22,11 +22,10 @@ mod visitor_lease;
 use std::sync::Arc;
 
 use crate::chats::preference::Preferences;
-use crate::command::NewChat;
+use crate::command::{NewChat, ReceivedMessage};
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::bot::ChatBotState;
-use crate::model::channel::ReceivedMessage;
 use crate::model::conversation::Conversation;
 use crate::model::effect::{Answer, Reject, UnmetPreference};
 use crate::model::event::WaitCause;

@@ -1,16 +1,18 @@
 //! The commands that change the state, and their stateless validation.
 
 pub(crate) mod describe;
+mod received;
 mod validate;
 mod validate_messages;
 pub mod version;
 
+pub use self::received::ReceivedMessage;
 use crate::ids::*;
 use crate::model::access::{ApiKey, Digest, Secret};
 use crate::model::account::AccountChange;
 use crate::model::block::NewBlock;
 use crate::model::bot::TurnAnswer;
-use crate::model::channel::{ChannelReceipt, ReceivedMessage};
+use crate::model::channel::ChannelReceipt;
 use crate::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
 use crate::model::conversation::{EntryRow, MessageBatch, Participant, ReadMark, VisitContext};
 use crate::model::hooks::HookRound;

@@ -3,6 +3,7 @@
 //! A messenger has no page. Its visitor counts as present for the channel's idle timeout after each
 //! message, like the visitor of a page that has just disconnected.
 
+use crate::command::ReceivedMessage;
 use crate::ids::ChatId;
 use crate::limits::TEXT_BYTES_MAX;
 use crate::model::channel::*;

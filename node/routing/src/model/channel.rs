@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::command::NewChat;
 use crate::ids::{ChatId, Millis};
-use crate::limits::{CHAT_ID_BYTES_MAX, DAY_MS, ID_BYTES_MAX, NAME_BYTES_MAX};
-use crate::model::conversation::{Conversation, MessageContent};
+use crate::limits::{CHAT_ID_BYTES_MAX, DAY_MS, ID_BYTES_MAX};
+use crate::model::conversation::Conversation;
 use crate::model::validate::{CheckResult, check_length};
 use crate::model::{ChannelProvider, MessengerChannel, Workspace};
 
@@ -55,29 +54,6 @@ impl ChannelMarks {
     pub(crate) fn validate(&self) -> CheckResult {
         check_length("placeholder", &self.placeholder, 0, ID_BYTES_MAX)?;
         check_length("template", &self.template, 0, ID_BYTES_MAX)
-    }
-}
-
-/// A message from a messenger, with the chat that it starts if its sender has no open one.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ReceivedMessage {
-    /// The chat to start. Its `visitor` and `channel` also identify the sender's open chat.
-    pub new: NewChat,
-    /// The provider's address of the sender.
-    pub recipient: String,
-    /// The digest of the provider's message id.
-    pub digest: MessageDigest,
-    /// The message; `None` = only open the chat, so that a file can be stored under its id.
-    /// With an attachment, `new.chat` must name that chat.
-    pub content: Option<MessageContent>,
-}
-
-impl ReceivedMessage {
-    pub(crate) fn validate(&self) -> CheckResult {
-        self.new.validate()?;
-        check_length("visitor_id", &self.new.visitor, 1, usize::MAX)?;
-        check_length("recipient", &self.recipient, 1, 2 * NAME_BYTES_MAX)?;
-        self.content.iter().try_for_each(MessageContent::validate)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Script commands for messengers.
 
-use meridian_routing::command::{Command, ConfigChange, NewChat};
+use meridian_routing::command::{Command, ConfigChange, NewChat, ReceivedMessage};
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::channel::*;
 use meridian_routing::model::conversation::{Attachment, MessageContent};

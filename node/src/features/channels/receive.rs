@@ -8,7 +8,7 @@ use std::time::Duration;
 use axum::body::Body;
 use data_encoding::HEXLOWER;
 use meridian_connectors::channel::*;
-use meridian_routing::command::{Command, NewChat};
+use meridian_routing::command::{Command, NewChat, ReceivedMessage};
 use meridian_routing::ids::ChatId;
 use meridian_routing::limits::{MESSAGE_BYTES_MAX, NAME_BYTES_MAX};
 use meridian_routing::model::MessengerChannel;

@@ -1,7 +1,5 @@
 //! Converts the commands of the log to those of the routing core.
 
-use meridian_routing::model::channel::ReceivedMessage;
-
 use super::*;
 
 fn read_new_chat(n: log::NewChat) -> NewChat {
