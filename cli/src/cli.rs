@@ -4,7 +4,7 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::commands::Context;
 use crate::commands::chats_and_agents::{agents, chats, emergency_close, queues, report, top};
-use crate::commands::cluster::{self, backup, channels, deliveries, deploy, email, hooks, wait};
+use crate::commands::cluster::{self, backup, bots, channels, deliveries, deploy, email, hooks, wait};
 use crate::commands::command_line::{completion, context, man};
 use crate::commands::configuration::{apply, config, coverage, schedules};
 use crate::commands::security::{audit, certs, keys, visitors};
@@ -71,6 +71,9 @@ pub enum CliCommand {
     /// List, test and replay webhooks
     #[command(subcommand)]
     Hooks(hooks::HooksCommand),
+    /// Check a bot with a sample turn
+    #[command(subcommand)]
+    Bots(bots::BotsCommand),
     /// Check the cluster for problems and risks, and suggest fixes
     ///
     /// Pass every node with --endpoint. Exits with 1 if there is a warning or a critical finding.
@@ -156,6 +159,7 @@ impl CliCommand {
             Self::Deploy(_) => true,
             // With `--file`, the configuration does not come from a cluster.
             Self::Coverage(command) => command.config_path().is_some(),
+            Self::Bots(command) => command.is_local(),
             _ => false,
         }
     }
@@ -187,6 +191,7 @@ pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
             CliCommand::Schedules(command) => schedules::run(&output, command),
             CliCommand::Certs(command) => certs::run(&output, command),
             CliCommand::Coverage(command) => coverage::run_file(&output, &command),
+            CliCommand::Bots(command) => bots::run_local(&output, command).await,
             _ => Ok(()),
         };
     }
@@ -206,6 +211,7 @@ pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
         CliCommand::Deliveries(command) => deliveries::run(&context, command).await,
         CliCommand::Channels(command) => channels::run(&context, command).await,
         CliCommand::Hooks(command) => hooks::run(&context, command).await,
+        CliCommand::Bots(command) => bots::run(&context, command).await,
         CliCommand::Agents(command) => agents::run(&context, command).await,
         CliCommand::Queues(command) => queues::run(&context, command).await,
         CliCommand::Chats(command) => chats::run(&context, command).await,

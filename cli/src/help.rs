@@ -36,6 +36,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "email",
             "channels",
             "hooks",
+            "bots",
             "deliveries",
             "wait",
         ],

@@ -47,6 +47,7 @@ use crate::engine::replica::RoutingStateMachine;
 use crate::engine::subscriptions::Subscriptions;
 use crate::features::attachments::AttachmentStore;
 use crate::features::channels::ChannelGateway;
+use crate::features::bots::BotCaller;
 use crate::features::email::Mailer;
 use crate::features::email::smtp::{SmtpRelay, SmtpSettingsError};
 use crate::features::hooks::HookCaller;
@@ -58,6 +59,7 @@ use crate::ops::acme::{AcmeClient, AcmeSettingsError};
 use crate::ops::background::join_request::JoinClient;
 use crate::ops::background::leader_jobs::run_leader_jobs;
 use crate::ops::background::node_urls::announce_node_url;
+use crate::ops::background::bot_turns::BotJobs;
 use crate::ops::background::outbox::email::{EmailSender, announce_email_node};
 use crate::ops::background::outbox::hooks::HookSender;
 use crate::ops::background::translations::TranslationJobs;
@@ -258,6 +260,8 @@ impl Node {
         }
         let attachments = AttachmentStore::open(&driver, history.clone(), settings)
             .map_err(NodeError::Attachments)?;
+        let bots = BotCaller::new(driver.clone(), history.clone(), http_client.clone(), settings);
+        let bots = Arc::new(bots);
         let backups = BackupSource::new(&driver, history.clone(), attachments.clone(), settings);
         let schedule = BackupSchedule::open(&backups, settings).map_err(NodeError::Backups)?;
         let translations = Arc::new(TranslationCaller::new(http_client.clone(), settings));
@@ -390,6 +394,7 @@ impl Node {
                     files.clone(),
                     Arc::new(DeliveryHandler::new(
                         driver.clone(),
+                        bots.clone(),
                         relay,
                         hook_caller,
                         channels.clone(),
@@ -435,6 +440,7 @@ impl Node {
         tasks.spawn(timers::run_schedule_refresh(driver.clone()));
         tasks.spawn(timers::raise_feature_level(driver.clone()));
         tasks.spawn(placement::run_placement(driver.clone()));
+        tasks.spawn(run_leader_jobs(driver.clone(), BotJobs::new(bots)));
         let (delivering, deliveries) = mpsc::channel(1);
         tasks.spawn(announce_email_node(driver.clone(), mailer.is_some()));
         tasks.spawn(hook_sender.run(delivering.clone()));

@@ -23,6 +23,7 @@ pub struct Subscriptions {
     changes: watch::Sender<u64>,
     /// The deadline for streams to end, while this node is drained.
     drained: watch::Sender<Option<Millis>>,
+    turns: watch::Sender<()>,
     credentials: watch::Sender<()>,
     outbox: watch::Sender<()>,
     translations: watch::Sender<()>,
@@ -98,6 +99,11 @@ impl Subscriptions {
     pub fn subscribe_all(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }
+
+    /// Watches the start and the end of bots' turns.
+    pub fn subscribe_turns(&self) -> watch::Receiver<()> {
+ self.turns.subscribe()
+ }
 
     /// Watches for changes that may revoke a key or a token.
     pub fn subscribe_credentials(&self) -> watch::Receiver<()> {
@@ -186,7 +192,10 @@ impl Subscriptions {
         for effect in effects {
             match effect {
                 Effect::ChatChanged { chat } => notify_key(&mut chats, chat),
-                Effect::TurnChanged { .. } => {}
+                Effect::TurnChanged { chat } => {
+ notify_key(&mut chats, chat);
+ self.turns.send_replace(());
+ }
                 Effect::OfferMade { agent, .. }
                 | Effect::OfferWithdrawn { agent, .. }
                 | Effect::AgentChanged { agent }
@@ -201,6 +210,7 @@ impl Subscriptions {
 
     /// Wakes all subscribers after the whole state was replaced.
     pub fn notify_all(&self) {
+        self.turns.send_replace(());
         self.notify_credentials();
         self.notify_outbox();
         self.notify_translations();

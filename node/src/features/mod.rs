@@ -3,6 +3,7 @@
 pub mod answers;
 pub mod attachments;
 pub mod channels;
+pub mod bots;
 pub(crate) mod contacts;
 pub mod email;
 pub mod hooks;

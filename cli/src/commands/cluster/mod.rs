@@ -2,6 +2,7 @@
 
 pub mod backup;
 pub mod channels;
+pub mod bots;
 pub mod deliveries;
 pub mod deploy;
 pub mod email;

@@ -2,10 +2,17 @@
 
 use serde_json::Value;
 
-/// A valid answer to a turn.
+const SAY_BYTES_MAX: usize = 16 << 10;
+const NOTE_BYTES_MAX: usize = 4 << 10;
+const CHOICES_MAX: usize = 10;
+const CHOICE_ID_BYTES_MAX: usize = 64;
+const CHOICE_TEXT_BYTES_MAX: usize = 256;
+const SKILL_LEVEL_MAX: u32 = 10;
+
+/// A bot's answer to a turn.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BotAnswer {
-    /// The message to the visitor; may be empty unless the bot waits.
+    /// The message to the visitor; only a hand-over may omit it.
     pub say: String,
     /// The buttons under the message.
     pub choices: Vec<BotChoice>,
@@ -81,7 +88,7 @@ impl BotAnswer {
     /// Parses the JSON of an answer. A field with `null` counts as absent.
     ///
     /// # Errors
-    /// [`AnswerError`]. The routing core checks the sizes.
+    /// A field is unknown, or has another type.
     pub fn parse(body: &[u8]) -> Result<Self, AnswerError> {
         let Ok(Value::Object(fields)) = serde_json::from_slice(body) else {
             return Err(AnswerError::NotAnObject);
@@ -99,11 +106,37 @@ impl BotAnswer {
                 _ => return Err(AnswerError::UnknownField),
             }
         }
-
-        if answer.say.is_empty() && answer.then == NextStep::Wait {
-            return Err(reject_field("say", "a message, unless the bot leaves"));
-        }
         Ok(answer)
+    }
+
+    /// Checks the sizes.
+    ///
+    /// # Errors
+    /// A field is missing or too large.
+    pub fn check(&self) -> Result<(), AnswerError> {
+        if self.say.is_empty() && self.then != NextStep::HandOver {
+            return Err(reject_field("say", "a message, unless the bot hands over"));
+        }
+        if self.say.len() > SAY_BYTES_MAX {
+            return Err(reject_field("say", "at most 16 KiB"));
+        }
+        if self.note.len() > NOTE_BYTES_MAX {
+            return Err(reject_field("note", "at most 4 KiB"));
+        }
+
+        let has_long_choice = self.choices.iter().any(|choice| {
+            choice.id.len() > CHOICE_ID_BYTES_MAX || choice.text.len() > CHOICE_TEXT_BYTES_MAX
+        });
+        if has_long_choice || self.choices.len() > CHOICES_MAX {
+            let expected = "at most 10, with ids of up to 64 bytes and labels of up to 256";
+            return Err(reject_field("choices", expected));
+        }
+
+        let mut levels = self.skills.iter().map(|(_, level)| level);
+        if levels.any(|level| !(1..=SKILL_LEVEL_MAX).contains(level)) {
+            return Err(reject_field("skills", "levels from 1 to 10"));
+        }
+        Ok(())
     }
 }
 
@@ -180,7 +213,8 @@ mod tests {
             (r#"{"say": "Hi", "skills": {"4711": -1}}"#, "`skills`"),
         ];
         for (body, wanted) in cases {
-            let error = BotAnswer::parse(body.as_bytes()).unwrap_err().to_string();
+            let checked = BotAnswer::parse(body.as_bytes()).and_then(|answer| answer.check());
+ let error = checked.unwrap_err().to_string();
             assert!(error.contains(wanted) && !error.contains("4711"), "{error}");
         }
     }

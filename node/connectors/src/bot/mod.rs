@@ -122,6 +122,18 @@ pub async fn ask_bot(
     bot: &BotEndpoint,
     turn: &TurnRequest,
 ) -> Result<Option<BotAnswer>, BotError> {
+    match ask_once(http, bot, turn).await {
+        // A server may close an idle connection just as a call begins.
+        Err(BotError::Http(HttpError::NoResponse) | BotError::Model(OpenAiError::Http(HttpError::NoResponse))) => ask_once(http, bot, turn).await,
+        result => result,
+    }
+}
+
+async fn ask_once(
+    http: &dyn HttpClient,
+    bot: &BotEndpoint,
+    turn: &TurnRequest,
+) -> Result<Option<BotAnswer>, BotError> {
     match bot {
         BotEndpoint::Webhook { url, keys } => post_turn(http, url, keys, turn).await,
         BotEndpoint::Model {
@@ -150,7 +162,9 @@ async fn post_turn(
     match response.status {
         200 => {
             let body = response.body.ok_or(AnswerError::Incomplete)?;
-            Ok(Some(BotAnswer::parse(&body)?))
+            let answer = BotAnswer::parse(&body)?;
+            answer.check()?;
+            Ok(Some(answer))
         }
         202 => Ok(None),
         status => Err(BotError::Status(status)),

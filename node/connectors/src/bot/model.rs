@@ -120,9 +120,7 @@ fn parse_output(text: &str) -> Result<BotAnswer, AnswerError> {
         _ => return Err(reject_field("then", "wait, answered or hand_over")),
     }
 
-    if answer.say.is_empty() && answer.then == NextStep::Wait {
-        return Err(reject_field("say", "a message, unless the bot leaves"));
-    }
+    answer.check()?;
     Ok(answer)
 }
 

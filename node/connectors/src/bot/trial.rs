@@ -57,29 +57,27 @@ pub async fn ask_in_time(
     asked.map_err(|_| HttpError::Timeout)?
 }
 
-/// Sends a turn, and then a forged copy. `check` returns the defect of a well-formed answer.
+/// Sends a turn, and then a forged copy.
 pub async fn run_trial(
     http: &dyn HttpClient,
     bot: &BotEndpoint,
     turn: &TurnRequest,
-    check: impl FnOnce(&BotAnswer) -> Option<String>,
 ) -> TryBotResponse {
     let began = Instant::now();
     let asked = ask_in_time(http, bot, turn).await;
     let took_ms = began.elapsed().as_millis() as u64;
 
-    let mut report = TryBotResponse::default();
-    match asked {
-        Ok(Some(answer)) => {
-            report.error = check(&answer).unwrap_or_default();
-            report.choices = answer.choices.into_iter().map(label_choice).collect();
-            report.then = answer.then.as_str().to_owned();
-            report.say = answer.say;
-            report.note = answer.note;
-        }
-        Ok(None) => report.deferred = true,
-        Err(error) => report.error = error.to_string(),
-    }
+    let mut report = match asked {
+        Ok(Some(answer)) => describe_answer(answer),
+        Ok(None) => TryBotResponse {
+            deferred: true,
+            ..TryBotResponse::default()
+        },
+        Err(error) => TryBotResponse {
+            error: error.to_string(),
+            ..TryBotResponse::default()
+        },
+    };
     report.duration = to_duration(took_ms);
     if !report.error.is_empty() {
         return report;
@@ -94,6 +92,16 @@ pub async fn run_trial(
         report.warnings.push(warning.to_owned());
     }
     report
+}
+
+fn describe_answer(answer: BotAnswer) -> TryBotResponse {
+    TryBotResponse {
+        say: answer.say,
+        choices: answer.choices.into_iter().map(label_choice).collect(),
+        then: answer.then.as_str().to_owned(),
+        note: answer.note,
+        ..TryBotResponse::default()
+    }
 }
 
 fn label_choice(choice: BotChoice) -> String {

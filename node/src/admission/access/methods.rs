@@ -175,6 +175,7 @@ const SERVICES: &[(&str, Methods)] = &[
             ("SetLogFilter", OPERATORS_ONLY),
         ],
     ),
+    ("livechat.v1.BotTrialService", &[("TryBot", OPERATORS_ONLY)]),
     (
         "livechat.v1.HookService",
         &[

@@ -20,6 +20,8 @@ const FAILING_ATTEMPTS: u32 = 3;
 pub struct DeliveryFacts {
     /// The failure of a session with the SMTP server, if any.
     pub(crate) smtp_failure: Option<SmtpFailure>,
+    /// The bots that the node cannot call, each with the reason.
+    pub(crate) unreachable_bots: Vec<String>,
     /// The hooks and lookups that the node cannot call, each with the reason.
     pub(crate) unreachable_hooks: Vec<String>,
     /// The translators that fail a test call, each with its problem.
@@ -51,6 +53,11 @@ pub(super) fn check_deliveries(state: &State, facts: &NodeFacts, found: &mut Vec
             &what,
             failure.fix(),
         );
+    }
+    for problem in &facts.deliveries.unreachable_bots {
+        let what = format!("it cannot call {problem}");
+        let fix = "every node must reach the bot and have its secrets; see docs/guides/bots.md";
+        add_findings(found, (Severity::Warning, "node"), node.clone(), &what, fix);
     }
     for problem in &facts.deliveries.unreachable_hooks {
         let what = format!("it cannot call {problem}");

@@ -20,6 +20,7 @@ use crate::engine::driver::Driver;
 use crate::engine::grants::digest_secret;
 use crate::engine::prepare::prepare_command;
 use crate::features::channels::ChannelGateway;
+use crate::features::bots::BotCaller;
 use crate::features::email::smtp::{SmtpRelay, SmtpSession, to_ascii_domain};
 use crate::features::hooks::HookCaller;
 use crate::features::translation::TranslationCaller;
@@ -30,6 +31,7 @@ const TEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// Implements `DeliveryService`.
 pub struct DeliveryHandler {
     driver: Arc<Driver>,
+    bots: Arc<BotCaller>,
     relay: Option<Arc<SmtpRelay>>,
     secrets: SecretStore,
     hooks: Arc<HookCaller>,
@@ -40,6 +42,7 @@ pub struct DeliveryHandler {
 impl DeliveryHandler {
     pub(crate) fn new(
         driver: Arc<Driver>,
+        bots: Arc<BotCaller>,
         relay: Option<Arc<SmtpRelay>>,
         hooks: Arc<HookCaller>,
         channels: Arc<ChannelGateway>,
@@ -48,6 +51,7 @@ impl DeliveryHandler {
     ) -> Self {
         Self {
             driver,
+            bots,
             relay,
             secrets: SecretStore::new(settings.secrets.clone()),
             hooks,
@@ -55,6 +59,11 @@ impl DeliveryHandler {
             translations,
         }
     }
+
+    /// Returns the caller of bots, which the trial service shares.
+    pub(crate) fn bot_caller(&self) -> Arc<BotCaller> {
+ self.bots.clone()
+ }
 
     /// Returns the caller of hooks, which the hook service shares.
     pub(crate) fn hook_caller(&self) -> Arc<HookCaller> {
@@ -75,6 +84,7 @@ impl DeliveryHandler {
             channels: self.channels.check_channels().await,
             ..DeliveryFacts::default()
         };
+        facts.unreachable_bots = self.bots.list_unreachable().await;
         if let Some(relay) = &self.relay {
             facts.smtp_failure = relay.run_session(None, TEST_TIMEOUT).await.failure;
         }

@@ -6,6 +6,7 @@ mod actions;
 pub mod admin;
 pub mod agent;
 pub mod backup;
+pub mod bot_trials;
 pub mod bot_turns;
 pub mod channels;
 mod chat_stream;

@@ -11,6 +11,7 @@ use meridian_proto::livechat::v1::admin_service_server::{self, AdminServiceServe
 use meridian_proto::livechat::v1::agent_service_server::{self, AgentServiceServer};
 use meridian_proto::livechat::v1::bot_service_server::{self, BotServiceServer};
 use meridian_proto::livechat::v1::channel_service_server::{self, ChannelServiceServer};
+use meridian_proto::livechat::v1::bot_trial_service_server::{self, BotTrialServiceServer};
 use meridian_proto::livechat::v1::contact_service_server::{self, ContactServiceServer};
 use meridian_proto::livechat::v1::conversation_service_server::{self, ConversationServiceServer};
 use meridian_proto::livechat::v1::delivery_service_server::{self, DeliveryServiceServer};
@@ -72,6 +73,7 @@ async fn report_health(driver: Arc<Driver>, health: HealthReporter) {
         access_service_server::SERVICE_NAME,
         account_service_server::SERVICE_NAME,
         channel_service_server::SERVICE_NAME,
+        bot_trial_service_server::SERVICE_NAME,
         delivery_service_server::SERVICE_NAME,
         hook_service_server::SERVICE_NAME,
         invitation_service_server::SERVICE_NAME,
@@ -279,6 +281,13 @@ pub(super) async fn serve_clients(
                 driver.clone(),
                 history.clone(),
                 admins.delivery_handler().hook_caller(),
+            ))
+            .max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
+        .add_service(
+            BotTrialServiceServer::new(services::bot_trials::BotTrialHandler::new(
+                driver.clone(),
+                admins.delivery_handler().bot_caller(),
             ))
             .max_decoding_message_size(MESSAGE_BYTES_MAX),
         )

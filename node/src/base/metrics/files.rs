@@ -21,6 +21,7 @@ pub(super) struct FileInstruments {
     attachments: Counter<u64>,
     emails: Counter<u64>,
     hook_calls: Counter<u64>,
+    bot_calls: Counter<u64>,
 }
 
 impl FileInstruments {
@@ -40,6 +41,12 @@ impl FileInstruments {
             ),
             hook_calls: build_result_counter(
                 meter,
+            bot_calls: build(
+                "meridian.bot.calls",
+                "Turns that this node put to called bots",
+                &["answered", "deferred", "failed", "abandoned"],
+            ),
+            hook_calls: build(
                 "meridian.hook.calls",
                 "Calls of hooks by this node",
                 &["sent", "failed"],
@@ -80,6 +87,13 @@ pub fn count_attachment(result: &'static str) {
 pub fn count_email(result: &'static str) {
     if let Some(m) = &*INSTRUMENTS.read() {
         m.files.emails.add(1, &[KeyValue::new("result", result)]);
+    }
+}
+
+/// Counts a turn of a called bot. It is `abandoned` if it ended before the answer came.
+pub fn count_bot_call(result: &'static str) {
+    if let Some(m) = &*INSTRUMENTS.read() {
+        m.files.bot_calls.add(1, &[KeyValue::new("result", result)]);
     }
 }
 

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 pub(crate) use self::lookup::is_verified;
 use self::payload::Payload;
-pub(crate) use self::payload::{find_subject, find_type, is_subscribed};
+pub(crate) use self::payload::{describe_contact, find_subject, find_type, is_subscribed};
 use crate::base::secrets::{SecretError, SecretStore};
 use crate::base::settings::NodeSettings;
 use crate::engine::driver::Driver;
@@ -56,12 +56,40 @@ impl CallError {
     }
 }
 
-/// The URL and keys of a hook or a lookup, as configured.
+/// The URL and signing keys of a destination, as configured.
 #[derive(Clone, Copy)]
-struct CallTarget<'a> {
-    url: &'a str,
-    url_secret: &'a str,
-    signing_secrets: &'a [String],
+pub(crate) struct CallTarget<'a> {
+    pub(crate) url: &'a str,
+    pub(crate) url_secret: &'a str,
+    pub(crate) signing_secrets: &'a [String],
+}
+
+impl CallTarget<'_> {
+    pub(crate) async fn read_url(self, secrets: &SecretStore) -> Result<String, CallError> {
+        match self.url_secret {
+            "" => Ok(self.url.to_owned()),
+            name => Ok(secrets.read(name).await?),
+        }
+    }
+
+    pub(crate) async fn read_keys(self, secrets: &SecretStore) -> Result<Vec<SigningKey>, CallError> {
+        let mut keys = Vec::new();
+        for name in self.signing_secrets {
+            let key = SigningKey::parse(&secrets.read(name).await?);
+            keys.push(key.ok_or_else(|| CallError::InvalidKey(name.clone()))?);
+        }
+        Ok(keys)
+    }
+
+    /// Reads the secrets and connects, but sends nothing.
+    pub(crate) async fn probe(self, http: &dyn HttpClient, secrets: &SecretStore) -> Result<(), CallError> {
+        let call = async {
+            self.read_keys(secrets).await?;
+            let url = self.read_url(secrets).await?;
+            http.probe(&url).await.map_err(CallError::from)
+        };
+        limit_time(PROBE_TIMEOUT, call).await
+    }
 }
 
 impl<'a> From<&'a Hook> for CallTarget<'a> {
@@ -146,12 +174,7 @@ impl HookCaller {
     }
 
     async fn probe(&self, name: String, target: CallTarget<'_>) -> Option<String> {
-        let call = async {
-            self.read_keys(target).await?;
-            let url = self.read_url(target).await?;
-            self.http.probe(&url).await.map_err(CallError::from)
-        };
-        let error = limit_time(PROBE_TIMEOUT, call).await.err()?;
+        let error = target.probe(&*self.http, &self.secrets).await.err()?;
         Some(format!("{name}: {error}"))
     }
 
@@ -161,8 +184,8 @@ impl HookCaller {
         target: CallTarget<'_>,
         payload: Payload,
     ) -> Result<HttpResponse, CallError> {
-        let keys = self.read_keys(target).await?;
-        let url = self.read_url(target).await?;
+        let keys = target.read_keys(&self.secrets).await?;
+        let url = target.read_url(&self.secrets).await?;
 
         let seconds = self.driver.wall_clock() / 1000;
         let mut headers = signature::build_headers(&keys, &payload.id, seconds, &payload.body);
@@ -173,22 +196,6 @@ impl HookCaller {
             ..HttpRequest::post(url, payload.body)
         };
         Ok(self.http.send(request).await?)
-    }
-
-    async fn read_url(&self, target: CallTarget<'_>) -> Result<String, CallError> {
-        match target.url_secret {
-            "" => Ok(target.url.to_owned()),
-            name => Ok(self.secrets.read(name).await?),
-        }
-    }
-
-    async fn read_keys(&self, target: CallTarget<'_>) -> Result<Vec<SigningKey>, CallError> {
-        let mut keys = Vec::new();
-        for name in target.signing_secrets {
-            let key = SigningKey::parse(&self.secrets.read(name).await?);
-            keys.push(key.ok_or_else(|| CallError::InvalidKey(name.clone()))?);
-        }
-        Ok(keys)
     }
 }
 

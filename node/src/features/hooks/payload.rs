@@ -185,7 +185,7 @@ impl HookCaller {
 }
 
 /// Describes a chat's visitor. It says which parts are proven, because visitors can type anything.
-pub(super) fn describe_contact(chat: &Chat) -> Value {
+pub(crate) fn describe_contact(chat: &Chat) -> Value {
     json!({
         "id": chat.visitor,
         "idVerified": !is_anonymous(&chat.visitor),

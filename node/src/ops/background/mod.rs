@@ -1,6 +1,7 @@
 //! Tasks and timers that run beside the calls of clients.
 
 pub mod archive;
+pub mod bot_turns;
 pub mod drain;
 pub mod isolation;
 pub mod join_request;
