@@ -65,6 +65,12 @@ test-acme: setup ## test the issue and renewal of public certificates against pe
 	@$(INSTALL) system pebble
 	cargo test --workspace --locked --test integration tls::acme -- --ignored
 
+test-bot-model: setup ## let a real language model answer turns; MODEL=FILE.gguf (needs llama-server) or MODEL=http://127.0.0.1:8080/v1
+	MODEL="$(if $(findstring ://,$(MODEL)),$(MODEL),$(abspath $(MODEL)))" cargo test --workspace --locked --test integration bot_calls::model -- --ignored --nocapture
+
+test-bench-bots: build ## check that the benchmark of a dead bot runs, with development binaries
+	cargo test --workspace --locked --test smoke -- --ignored
+
 test-openapi: build ## send a node requests that its OpenAPI schema allows; OPENAPI="--examples 500 --seed 2 --only StartChat"
 	@bash tests/openapi/run.sh $(OPENAPI)
 

@@ -8,6 +8,7 @@ mod support;
 
 mod backup_store;
 mod channels;
+mod bots;
 mod commands;
 mod coverage;
 mod docs;

@@ -15,6 +15,7 @@ mod access;
 mod archive;
 mod backup;
 mod books;
+mod bot_calls;
 mod clients;
 mod dashboards;
 mod files;

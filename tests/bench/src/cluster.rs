@@ -141,7 +141,11 @@ impl BenchCluster {
         Ok(cluster)
     }
 
-    async fn put(&self, put: api::Configuration) -> anyhow::Result<()> {
+    /// Applies a configuration.
+    ///
+    /// # Errors
+    /// The cluster rejects it.
+    pub async fn put(&self, put: api::Configuration) -> anyhow::Result<()> {
         let first = put.agents.first().map_or("queue", |a| &a.id);
         let request = api::ApplyRequest {
             request_id: format!("bench-{first}"),

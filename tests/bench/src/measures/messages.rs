@@ -30,14 +30,14 @@ const MESSAGE_RATES: [u32; 5] = [0, 500, 1_000, 2_000, 7_000];
 /// Conversations that carry the messages.
 const CONVERSATIONS: usize = 256;
 /// Capacity of each agent. It leaves room for new chats beside the conversations.
-const CAPACITY: u32 = 12;
+pub(super) const CAPACITY: u32 = 12;
 /// Lets each person send at the benchmark's rates.
-const RATE_LIMIT: &str = "--messages-per-second=1000";
+pub(super) const RATE_LIMIT: &str = "--messages-per-second=1000";
 /// A message of typical length.
 const TEXT: &str = "My order 48213 has not arrived yet. Could you please check?";
 
 /// Limits a client to a fixed rate. After a delay it catches up.
-struct PacedClient<C>(C, Interval);
+pub(super) struct PacedClient<C>(C, Interval);
 
 impl<C: BenchClient> BenchClient for PacedClient<C> {
     async fn wait_turn(&mut self) {
@@ -50,7 +50,7 @@ impl<C: BenchClient> BenchClient for PacedClient<C> {
 }
 
 /// Spreads `rate` operations per second evenly over clients and time.
-fn pace_clients<C>(clients: Vec<C>, rate: u32) -> Vec<PacedClient<C>> {
+pub(super) fn pace_clients<C>(clients: Vec<C>, rate: u32) -> Vec<PacedClient<C>> {
     let (now, gap) = (Instant::now(), Duration::from_secs(1) / rate);
     let period = gap * clients.len() as u32;
     let pace = |(client, n)| PacedClient(client, interval_at(now + gap * n, period));
@@ -64,7 +64,7 @@ impl BenchClient for MeridianVisitor {
 }
 
 /// Sends a message, and waits until a stream on another node delivers it.
-struct MessageClient {
+pub(super) struct MessageClient {
     service: ConversationServiceClient<Channel>,
     request: api::SendMessagesRequest,
     batches: BoxStream<'static, Result<Option<api::EntryBatch>, Status>>,
@@ -203,7 +203,7 @@ async fn read_decision_totals(nodes: &[SocketAddr]) -> anyhow::Result<[f64; 2]> 
     Ok(totals)
 }
 
-async fn open_conversations(cluster: &BenchCluster) -> anyhow::Result<Vec<MessageClient>> {
+pub(super) async fn open_conversations(cluster: &BenchCluster) -> anyhow::Result<Vec<MessageClient>> {
     let channels = cluster.channels(2 * CONVERSATIONS, None).await?;
     let talkers = channels
         .chunks(2)

@@ -1,5 +1,6 @@
 //! The benchmarks.
 
+pub mod bots;
 pub mod chats;
 pub mod contacts;
 pub mod decision;
@@ -85,6 +86,8 @@ pub enum Benchmark {
     Messages,
     /// Processor time that search and reports add to a chat.
     Indexing,
+    /// Message latency while turns hang on a dead bot.
+    Bots,
     /// Single-client latency, compared with the floor for a replicated log.
     Floor,
     /// Behaviour under overload.
@@ -116,6 +119,7 @@ impl Benchmark {
             Self::Chats => "chat throughput, compared with RabbitMQ and PostgreSQL",
             Self::Messages => "message throughput and cost, beside routing",
             Self::Indexing => "processor time that search and reports add to a chat",
+            Self::Bots => "messages beside a dead bot",
             Self::Floor => "single-client latency, compared with the floor",
             Self::Overload => "behaviour under overload",
             Self::Scale => "scaling with clients, nodes, agents and message size",
@@ -137,6 +141,7 @@ impl Benchmark {
             Self::Chats => chats::measure_chats(bench).await,
             Self::Messages => messages::measure_messages(bench).await,
             Self::Indexing => indexing::measure_indexing(bench).await,
+            Self::Bots => bots::measure_dead_bot(bench).await,
             Self::Floor => floor::measure_floor(bench).await,
             Self::Overload => overload::measure_overload(bench).await,
             Self::Scale => scale::measure_scaling(bench).await,
