@@ -4,7 +4,9 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::commands::Context;
 use crate::commands::chats_and_agents::{agents, chats, emergency_close, queues, report, top};
-use crate::commands::cluster::{self, backup, bots, channels, deliveries, deploy, email, hooks, wait};
+use crate::commands::cluster::{
+    self, backup, bots, channels, deliveries, deploy, email, hooks, wait,
+};
 use crate::commands::command_line::{completion, context, man};
 use crate::commands::configuration::{apply, config, coverage, schedules};
 use crate::commands::security::{audit, certs, keys, visitors};

@@ -70,7 +70,12 @@ async fn a_configured_bot_is_tried_by_a_node() {
         let line = format!("{line} --endpoint {} --timeout 30s", node.url());
         expect_output(&line, succeeds, wanted).await;
     };
-    expect(&format!("cluster init --member 1=eu-west@{}", node.peer), true, "").await;
+    expect(
+        &format!("cluster init --member 1=eu-west@{}", node.peer),
+        true,
+        "",
+    )
+    .await;
 
     let config = CONFIG.replace("URL", &start_careless_bot(r#"{"say": "Hi"}"#).await);
     let file = secrets.path().join(".bots.yaml");

@@ -7,8 +7,8 @@
 mod support;
 
 mod backup_store;
-mod channels;
 mod bots;
+mod channels;
 mod commands;
 mod coverage;
 mod docs;

@@ -46,8 +46,8 @@ use crate::engine::prepare::prepare_command;
 use crate::engine::replica::RoutingStateMachine;
 use crate::engine::subscriptions::Subscriptions;
 use crate::features::attachments::AttachmentStore;
-use crate::features::channels::ChannelGateway;
 use crate::features::bots::BotCaller;
+use crate::features::channels::ChannelGateway;
 use crate::features::email::Mailer;
 use crate::features::email::smtp::{SmtpRelay, SmtpSettingsError};
 use crate::features::hooks::HookCaller;
@@ -56,10 +56,10 @@ use crate::features::reporting::Reporting;
 use crate::features::translation::TranslationCaller;
 use crate::features::visitor_presence::VisitorPresence;
 use crate::ops::acme::{AcmeClient, AcmeSettingsError};
+use crate::ops::background::bot_turns::BotJobs;
 use crate::ops::background::join_request::JoinClient;
 use crate::ops::background::leader_jobs::run_leader_jobs;
 use crate::ops::background::node_urls::announce_node_url;
-use crate::ops::background::bot_turns::BotJobs;
 use crate::ops::background::outbox::email::{EmailSender, announce_email_node};
 use crate::ops::background::outbox::hooks::HookSender;
 use crate::ops::background::translations::TranslationJobs;
@@ -260,7 +260,12 @@ impl Node {
         }
         let attachments = AttachmentStore::open(&driver, history.clone(), settings)
             .map_err(NodeError::Attachments)?;
-        let bots = BotCaller::new(driver.clone(), history.clone(), http_client.clone(), settings);
+        let bots = BotCaller::new(
+            driver.clone(),
+            history.clone(),
+            http_client.clone(),
+            settings,
+        );
         let bots = Arc::new(bots);
         let backups = BackupSource::new(&driver, history.clone(), attachments.clone(), settings);
         let schedule = BackupSchedule::open(&backups, settings).map_err(NodeError::Backups)?;

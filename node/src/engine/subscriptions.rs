@@ -102,8 +102,8 @@ impl Subscriptions {
 
     /// Watches the start and the end of bots' turns.
     pub fn subscribe_turns(&self) -> watch::Receiver<()> {
- self.turns.subscribe()
- }
+        self.turns.subscribe()
+    }
 
     /// Watches for changes that may revoke a key or a token.
     pub fn subscribe_credentials(&self) -> watch::Receiver<()> {
@@ -193,9 +193,9 @@ impl Subscriptions {
             match effect {
                 Effect::ChatChanged { chat } => notify_key(&mut chats, chat),
                 Effect::TurnChanged { chat } => {
- notify_key(&mut chats, chat);
- self.turns.send_replace(());
- }
+                    notify_key(&mut chats, chat);
+                    self.turns.send_replace(());
+                }
                 Effect::OfferMade { agent, .. }
                 | Effect::OfferWithdrawn { agent, .. }
                 | Effect::AgentChanged { agent }

@@ -2,8 +2,8 @@
 
 pub mod answers;
 pub mod attachments;
-pub mod channels;
 pub mod bots;
+pub mod channels;
 pub(crate) mod contacts;
 pub mod email;
 pub mod hooks;

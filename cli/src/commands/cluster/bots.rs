@@ -92,7 +92,10 @@ pub async fn run_local(output: &Output, command: BotsCommand) -> Result<(), CliE
     let language = args.language.as_deref().unwrap_or("en");
     let turn = build_sample_turn(new_request_id(), now, &args.say, language);
 
-    let everywhere: Vec<_> = ["0.0.0.0/0", "::/0"].into_iter().flat_map(str::parse).collect();
+    let everywhere: Vec<_> = ["0.0.0.0/0", "::/0"]
+        .into_iter()
+        .flat_map(str::parse)
+        .collect();
     let http = FilteredHttpClient::new(&everywhere);
     print_report(output, &run_trial(&http, &endpoint, &turn).await)
 }

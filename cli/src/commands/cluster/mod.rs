@@ -1,8 +1,8 @@
 //! `meridian cluster`, and the other commands under "Cluster" in the help.
 
 pub mod backup;
-pub mod channels;
 pub mod bots;
+pub mod channels;
 pub mod deliveries;
 pub mod deploy;
 pub mod email;

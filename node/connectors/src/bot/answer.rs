@@ -214,7 +214,7 @@ mod tests {
         ];
         for (body, wanted) in cases {
             let checked = BotAnswer::parse(body.as_bytes()).and_then(|answer| answer.check());
- let error = checked.unwrap_err().to_string();
+            let error = checked.unwrap_err().to_string();
             assert!(error.contains(wanted) && !error.contains("4711"), "{error}");
         }
     }

@@ -124,7 +124,10 @@ pub async fn ask_bot(
 ) -> Result<Option<BotAnswer>, BotError> {
     match ask_once(http, bot, turn).await {
         // A server may close an idle connection just as a call begins.
-        Err(BotError::Http(HttpError::NoResponse) | BotError::Model(OpenAiError::Http(HttpError::NoResponse))) => ask_once(http, bot, turn).await,
+        Err(
+            BotError::Http(HttpError::NoResponse)
+            | BotError::Model(OpenAiError::Http(HttpError::NoResponse)),
+        ) => ask_once(http, bot, turn).await,
         result => result,
     }
 }

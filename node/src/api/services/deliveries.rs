@@ -19,8 +19,8 @@ use crate::base::status::{conflict, invalid};
 use crate::engine::driver::Driver;
 use crate::engine::grants::digest_secret;
 use crate::engine::prepare::prepare_command;
-use crate::features::channels::ChannelGateway;
 use crate::features::bots::BotCaller;
+use crate::features::channels::ChannelGateway;
 use crate::features::email::smtp::{SmtpRelay, SmtpSession, to_ascii_domain};
 use crate::features::hooks::HookCaller;
 use crate::features::translation::TranslationCaller;
@@ -62,8 +62,8 @@ impl DeliveryHandler {
 
     /// Returns the caller of bots, which the trial service shares.
     pub(crate) fn bot_caller(&self) -> Arc<BotCaller> {
- self.bots.clone()
- }
+        self.bots.clone()
+    }
 
     /// Returns the caller of hooks, which the hook service shares.
     pub(crate) fn hook_caller(&self) -> Arc<HookCaller> {

@@ -10,8 +10,8 @@ use meridian_proto::livechat::v1::account_service_server::{self, AccountServiceS
 use meridian_proto::livechat::v1::admin_service_server::{self, AdminServiceServer};
 use meridian_proto::livechat::v1::agent_service_server::{self, AgentServiceServer};
 use meridian_proto::livechat::v1::bot_service_server::{self, BotServiceServer};
-use meridian_proto::livechat::v1::channel_service_server::{self, ChannelServiceServer};
 use meridian_proto::livechat::v1::bot_trial_service_server::{self, BotTrialServiceServer};
+use meridian_proto::livechat::v1::channel_service_server::{self, ChannelServiceServer};
 use meridian_proto::livechat::v1::contact_service_server::{self, ContactServiceServer};
 use meridian_proto::livechat::v1::conversation_service_server::{self, ConversationServiceServer};
 use meridian_proto::livechat::v1::delivery_service_server::{self, DeliveryServiceServer};

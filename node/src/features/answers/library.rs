@@ -63,18 +63,27 @@ pub struct ReplyContext {
 impl ReplyContext {
     /// Describes a chat for replies in the visitor's language, sent by `agent_name`.
     pub fn new(state: &State, chat: &Chat, agent_name: &str) -> Self {
-        let workspace = state.workspace();
         let languages = chat.languages.iter().map(|wanted| &wanted.language);
-        let default_language = workspace.default_language.as_ref();
 
         Self {
             languages: languages.map(ToString::to_string).collect(),
+            visitor_name: chat.details.name.clone(),
+            ..Self::without_chat(state, agent_name)
+        }
+    }
+
+    /// Describes a visitor of whom nothing is known.
+    pub fn without_chat(state: &State, agent_name: &str) -> Self {
+        let workspace = state.workspace();
+        let default_language = workspace.default_language.as_ref();
+
+        Self {
             default_language: default_language
                 .map_or(FALLBACK_LANGUAGE, Language::as_str)
                 .to_owned(),
-            visitor_name: chat.details.name.clone(),
             agent_name: agent_name.to_owned(),
             workspace_name: workspace.name.clone(),
+            ..Self::default()
         }
     }
 
@@ -113,12 +122,17 @@ impl ReplyContext {
     fn choose_version(&self, versions: &[ReplyVersion<'_>]) -> Option<usize> {
         let default = self.default_language.as_str();
         let tags = versions.iter().map(|version| version.language);
-        let tags: Vec<&str> = tags.map(|tag| tag.map_or(default, Language::as_str)).collect();
+        let tags: Vec<&str> = tags
+            .map(|tag| tag.map_or(default, Language::as_str))
+            .collect();
 
         self.languages.iter().find_map(|wanted| {
             let language = primary_language(wanted);
             let exact = tags.iter().position(|tag| *tag == wanted.as_str());
-            exact.or_else(|| tags.iter().position(|tag| primary_language(tag) == language))
+            exact.or_else(|| {
+                tags.iter()
+                    .position(|tag| primary_language(tag) == language)
+            })
         })
     }
 }

@@ -106,7 +106,9 @@ impl AnswerMatcher {
         }
         scores.sort_by(|a, b| b.1.total_cmp(&a.1));
 
-        let floor = scores.first().map_or(0.0, |best| best.1 * SHARE_OF_BEST_MIN);
+        let floor = scores
+            .first()
+            .map_or(0.0, |best| best.1 * SHARE_OF_BEST_MIN);
         scores.retain(|(_, score)| *score >= floor);
         scores.into_iter().map(|(position, _)| position).collect()
     }

@@ -64,9 +64,7 @@ impl ReplyIndex {
         let equal = libraries.values().find(|c| c.library.replies == replies);
         let library = match equal {
             Some(cached) => cached.library.clone(),
-            None => Arc::new(block_in_place(|| {
-                ReplyLibrary::new(replies)
-            })),
+            None => Arc::new(block_in_place(|| ReplyLibrary::new(replies))),
         };
 
         let cached = CachedLibrary {

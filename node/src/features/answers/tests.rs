@@ -41,7 +41,12 @@ fn build_library() -> ReplyLibrary {
     ];
     let password = build_reply("person", "Password", &["What is my password?"]);
 
-    ReplyLibrary::new(vec![delivery, refund, password, build_reply("bare", "", &[])])
+    ReplyLibrary::new(vec![
+        delivery,
+        refund,
+        password,
+        build_reply("bare", "", &[]),
+    ])
 }
 
 fn build_context(language: &str) -> ReplyContext {

@@ -138,7 +138,12 @@ impl BotCaller {
     }
 
     /// Sends a sample turn for an operator, also during a pause.
-    pub(crate) async fn try_bot(&self, bot: &CalledBot, text: &str, language: &str) -> TryBotResponse {
+    pub(crate) async fn try_bot(
+        &self,
+        bot: &CalledBot,
+        text: &str,
+        language: &str,
+    ) -> TryBotResponse {
         let mut question = self.build_sample_question(bot, text, language);
         if bot.responder.kind == BotKind::Answers {
             return self.try_own_answer(&question).await;
@@ -217,7 +222,9 @@ impl BotCaller {
 
     async fn load_library(&self, question: &BotQuestion) -> Arc<ReplyLibrary> {
         let audience = ReplyAudience::Visitors;
-        self.replies.load_library(&self.driver, &question.queue, audience).await
+        self.replies
+            .load_library(&self.driver, &question.queue, audience)
+            .await
     }
 
     async fn compose_own_answer(&self, question: &BotQuestion) -> TurnAnswer {
@@ -235,7 +242,11 @@ impl BotCaller {
             AfterTurn::Close => NextStep::Close,
         };
         let labels = answer.choices.into_iter().map(|choice| {
-            if choice.text.is_empty() { choice.id } else { choice.text }
+            if choice.text.is_empty() {
+                choice.id
+            } else {
+                choice.text
+            }
         });
         TryBotResponse {
             duration: to_duration(began.elapsed().as_millis() as u64),
@@ -305,7 +316,11 @@ mod tests {
             ];
             for (case, body) in bodies.iter().enumerate() {
                 let answer = BotAnswer::parse(body.to_string().as_bytes()).unwrap();
-                assert_eq!(answer.check().is_ok(), is_accepted(&answer), "{case}, {size}");
+                assert_eq!(
+                    answer.check().is_ok(),
+                    is_accepted(&answer),
+                    "{case}, {size}"
+                );
             }
         }
     }

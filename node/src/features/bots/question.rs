@@ -60,9 +60,15 @@ impl BotCaller {
     ) -> Result<BotQuestion, HistoryError> {
         let last = chat.conversation.public_count;
         let numbers = last.saturating_sub(ENTRIES_MAX) + 1..=last;
-        let entries = self.history.read_entries(&chat.id, EntryList::Public, numbers).await?;
+        let entries = self
+            .history
+            .read_entries(&chat.id, EntryList::Public, numbers)
+            .await?;
 
-        let languages = chat.languages.iter().map(|wanted| wanted.language.to_string());
+        let languages = chat
+            .languages
+            .iter()
+            .map(|wanted| wanted.language.to_string());
         let mut request = TurnRequest {
             id: format!("{}-{}", chat.id, turn.number),
             sent_at: self.driver.wall_clock() / 1000,
@@ -124,7 +130,8 @@ impl BotCaller {
         }
         BotQuestion {
             queue,
-            context: ReplyContext::for_language(&state, language, &agent.name),
+            context: ReplyContext::without_chat(&state, &agent.name)
+                .prefer_language(Some(&language.into())),
             entries: vec![message],
             request,
         }
@@ -136,7 +143,9 @@ fn list_messages(entries: &[ConversationEntry]) -> Vec<TurnMessage> {
     let mut messages: Vec<_> = entries.iter().filter_map(convert_message).collect();
 
     // A message that came late in a turn opens the next one, but is stored before the answer.
-    let last = messages.iter().rposition(|message| message.from == MessageSide::Visitor);
+    let last = messages
+        .iter()
+        .rposition(|message| message.from == MessageSide::Visitor);
     let question = last.map(|at| messages.remove(at));
     messages.push(question.unwrap_or_default());
 
@@ -175,7 +184,10 @@ fn describe_availability(state: &State, chat: &Chat) -> &'static str {
         ..NewChat::default()
     };
 
-    match state.estimate_new_chat(&similar).map(|estimate| estimate.availability) {
+    match state
+        .estimate_new_chat(&similar)
+        .map(|estimate| estimate.availability)
+    {
         Ok(Availability::Open) => "open",
         Ok(Availability::Busy) => "busy",
         Ok(Availability::Unstaffed) | Err(_) => "unstaffed",
@@ -212,7 +224,10 @@ mod tests {
         ];
 
         let messages = list_messages(&entries);
-        let texts: Vec<_> = messages.iter().map(|message| message.text.as_str()).collect();
+        let texts: Vec<_> = messages
+            .iter()
+            .map(|message| message.text.as_str())
+            .collect();
         assert_eq!(texts, [long.as_str(), "answer", "late"]);
         assert_eq!(messages[1].from, MessageSide::Bot);
         assert_eq!(list_messages(&entries[3..])[1], TurnMessage::default());

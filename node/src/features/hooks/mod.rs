@@ -72,7 +72,10 @@ impl CallTarget<'_> {
         }
     }
 
-    pub(crate) async fn read_keys(self, secrets: &SecretStore) -> Result<Vec<SigningKey>, CallError> {
+    pub(crate) async fn read_keys(
+        self,
+        secrets: &SecretStore,
+    ) -> Result<Vec<SigningKey>, CallError> {
         let mut keys = Vec::new();
         for name in self.signing_secrets {
             let key = SigningKey::parse(&secrets.read(name).await?);
@@ -82,7 +85,11 @@ impl CallTarget<'_> {
     }
 
     /// Reads the secrets and connects, but sends nothing.
-    pub(crate) async fn probe(self, http: &dyn HttpClient, secrets: &SecretStore) -> Result<(), CallError> {
+    pub(crate) async fn probe(
+        self,
+        http: &dyn HttpClient,
+        secrets: &SecretStore,
+    ) -> Result<(), CallError> {
         let call = async {
             self.read_keys(secrets).await?;
             let url = self.read_url(secrets).await?;

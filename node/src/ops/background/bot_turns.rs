@@ -102,7 +102,11 @@ impl BotJobs {
         open.wait_end(driver).await;
     }
 
-    async fn ask_bot(&self, driver: &Driver, open: &OpenTurn) -> Result<Option<TurnAnswer>, TurnError> {
+    async fn ask_bot(
+        &self,
+        driver: &Driver,
+        open: &OpenTurn,
+    ) -> Result<Option<TurnAnswer>, TurnError> {
         let permits = self.find_permits(&open.bot.responder);
         let _permit = permits.acquire().await;
 
@@ -184,8 +188,15 @@ impl OpenTurn {
     }
 
     /// Returns the metric label of the result.
-    async fn write_answer(&self, driver: &Driver, answer: TurnAnswer) -> Result<&'static str, TurnError> {
-        if self.write(driver, Command::AnswerTurn(Box::new(answer))).await {
+    async fn write_answer(
+        &self,
+        driver: &Driver,
+        answer: TurnAnswer,
+    ) -> Result<&'static str, TurnError> {
+        if self
+            .write(driver, Command::AnswerTurn(Box::new(answer)))
+            .await
+        {
             return Ok("answered");
         }
 

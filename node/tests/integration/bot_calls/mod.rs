@@ -61,7 +61,10 @@ fn build_model(agent: &str, url: &str) -> BotResponder {
 
 /// Gives each bot a queue of its own name, with a turn timeout in seconds. `anna` serves them all.
 async fn configure_bots(nodes: &[Process], bots: Vec<(BotResponder, u64)>) {
-    let mut config = always_open(Queue::default(), vec![support_agent("anna", "r1", "en", 20)]);
+    let mut config = always_open(
+        Queue::default(),
+        vec![support_agent("anna", "r1", "en", 20)],
+    );
     for (bot, seconds) in bots {
         config.queues.push(Queue {
             id: bot.agent.clone(),
@@ -79,7 +82,12 @@ async fn configure_bots(nodes: &[Process], bots: Vec<(BotResponder, u64)>) {
 
     let replies = [
         ("hours", "Opening hours", "We open at nine.", true),
-        ("door", "Opening hours for staff", "The door code is 4711.", false),
+        (
+            "door",
+            "Opening hours for staff",
+            "The door code is 4711.",
+            false,
+        ),
     ];
     for (id, title, text, public) in replies {
         config.saved_replies.push(SavedReply {
@@ -126,7 +134,9 @@ impl<'a> TestChat<'a> {
             ..Default::default()
         };
         let started = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
-            VisitorServiceClient::new(channel).start_chat(request.clone()).await
+            VisitorServiceClient::new(channel)
+                .start_chat(request.clone())
+                .await
         });
 
         let id = started.await.unwrap().into_inner().chat.unwrap().chat_id;
@@ -154,7 +164,13 @@ impl<'a> TestChat<'a> {
             consistency: Consistency::Linearizable.into(),
         };
         let mut client = SupervisorServiceClient::new(self.node.channel.clone());
-        client.get_chat(request).await.unwrap().into_inner().chat.unwrap()
+        client
+            .get_chat(request)
+            .await
+            .unwrap()
+            .into_inner()
+            .chat
+            .unwrap()
     }
 
     async fn list_entries(&self) -> Vec<ConversationEntry> {
@@ -163,7 +179,12 @@ impl<'a> TestChat<'a> {
             ..Default::default()
         };
         let mut client = ConversationServiceClient::new(self.node.channel.clone());
-        client.list_messages(request).await.unwrap().into_inner().entries
+        client
+            .list_messages(request)
+            .await
+            .unwrap()
+            .into_inner()
+            .entries
     }
 
     /// Waits for the first entry that matches.
@@ -176,7 +197,8 @@ impl<'a> TestChat<'a> {
     }
 
     async fn wait_failure(&self) -> ConversationEntry {
-        self.wait_entry(|entry| entry.kind() == EntryKind::BotFailed).await
+        self.wait_entry(|entry| entry.kind() == EntryKind::BotFailed)
+            .await
     }
 }
 

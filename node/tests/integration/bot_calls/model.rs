@@ -37,7 +37,9 @@ async fn start_model_server(http: &FilteredHttpClient) -> (String, Option<Child>
 
     wait_until("the model is loaded", async || {
         let health = HttpRequest::get(format!("http://{address}/health"));
-        http.send(health).await.is_ok_and(|response| response.status == 200)
+        http.send(health)
+            .await
+            .is_ok_and(|response| response.status == 200)
     })
     .await;
     (format!("http://{address}/v1"), Some(process))
@@ -58,9 +60,15 @@ async fn a_real_model_gives_valid_turns_and_an_invalid_one_leads_to_a_person() {
     for question in QUESTIONS {
         let chat = TestChat::start(&nodes[0], "sage", question).await;
         let is_leaving = |kind| matches!(kind, EntryKind::BotFailed | EntryKind::HandedOver);
-        let entry = chat.wait_entry(|e| is_from_bot(e) || is_leaving(e.kind())).await;
+        let entry = chat
+            .wait_entry(|e| is_from_bot(e) || is_leaving(e.kind()))
+            .await;
         assert_ne!(entry.kind(), EntryKind::BotFailed, "{question}");
-        println!("{question} -> {:?}, {} buttons", entry.text, entry.choices.len());
+        println!(
+            "{question} -> {:?}, {} buttons",
+            entry.text,
+            entry.choices.len()
+        );
     }
 
     // Without the schema and the rules, the model writes prose.
@@ -74,11 +82,18 @@ async fn a_real_model_gives_valid_turns_and_an_invalid_one_leads_to_a_person() {
     assert_eq!(response.status, 200);
 
     let completion: Value = serde_json::from_slice(&response.body.unwrap()).unwrap();
-    println!("invalid: {}", completion["choices"][0]["message"]["content"]);
+    println!(
+        "invalid: {}",
+        completion["choices"][0]["message"]["content"]
+    );
     call.respond(200, completion.to_string());
     chat.wait_failure().await;
     assert!(!chat.list_entries().await.iter().any(is_from_bot));
-    assert!(nodes.iter().any(|node| node.log().contains("the answer is invalid")));
+    assert!(
+        nodes
+            .iter()
+            .any(|node| node.log().contains("the answer is invalid"))
+    );
 
     // The model's own hand-overs are ahead in line.
     let mut anna = sign_on_anna(&nodes).await;

@@ -73,7 +73,10 @@ async fn the_documented_bot_answers_hands_over_and_dies() {
     let mut bot = PythonBot::start(dir.path(), port).await;
 
     let url = format!("http://127.0.0.1:{port}");
-    let bots = vec![(build_webhook("robo", &url), 15), (build_webhook("hasty", &url), 2)];
+    let bots = vec![
+        (build_webhook("robo", &url), 15),
+        (build_webhook("hasty", &url), 2),
+    ];
     configure_bots(&nodes, bots).await;
     let mut anna = sign_on_anna(&nodes).await;
 
@@ -96,14 +99,20 @@ async fn the_documented_bot_answers_hands_over_and_dies() {
     let late_ms = time_takeover(&frozen, &mut anna, deadline).await;
     println!("frozen: a person was asked {late_ms} ms after the deadline");
     assert!((0..=TOLERANCE_MS).contains(&late_ms), "{late_ms} ms");
-    wait_until("the call ends with its turn", async || !bot.has_unread_call()).await;
+    wait_until("the call ends with its turn", async || {
+        !bot.has_unread_call()
+    })
+    .await;
 
     let killed = TestChat::start(node, "robo", "killed").await;
     let deadline = read_deadline(&killed).await;
     wait_until("the bot is in mid-turn", async || bot.has_unread_call()).await;
     bot.process.kill().await.unwrap();
     let late_ms = time_takeover(&killed, &mut anna, deadline).await;
-    println!("killed: a person was asked {} ms before the deadline", -late_ms);
+    println!(
+        "killed: a person was asked {} ms before the deadline",
+        -late_ms
+    );
     assert!(late_ms < 0, "{late_ms} ms");
 
     for topic in ["second failure", "third failure"] {

@@ -16,7 +16,10 @@ fn format_completion(content: &str) -> String {
 async fn check_invalid_answers(node: &Process, server: &mut BotServer, anna: &mut Desktop) {
     let answers = [
         ("not JSON", "<html>"),
-        ("unknown queue", r#"{"then": "hand_over", "queueId": "nowhere"}"#),
+        (
+            "unknown queue",
+            r#"{"then": "hand_over", "queueId": "nowhere"}"#,
+        ),
     ];
     for (topic, body) in answers {
         let chat = TestChat::start(node, "robo", topic).await;
@@ -41,7 +44,10 @@ async fn check_model(node: &Process, server: &mut BotServer, anna: &mut Desktop)
     assert_eq!(answer.choices[0].id, "solved");
 
     chat.send_text("And on Sunday?").await;
-    server.next_call().await.respond(200, format_completion("Sure!"));
+    server
+        .next_call()
+        .await
+        .respond(200, format_completion("Sure!"));
     assert_eq!(anna.accept_next().await, chat.id);
     chat.wait_failure().await;
 }

@@ -113,7 +113,10 @@ pub async fn measure_dead_bot(bench: &BenchContext) -> anyhow::Result<Section> {
     raise_file_limit()?;
     let mut bot = DeadBot::start()?;
     let secrets = bench.temp_dir()?;
-    std::fs::write(secrets.path().join(BOT), format!("whsec_{}", "A".repeat(32)))?;
+    std::fs::write(
+        secrets.path().join(BOT),
+        format!("whsec_{}", "A".repeat(32)),
+    )?;
     let flags = [
         RATE_LIMIT.to_owned(),
         format!("--secrets={}", secrets.path().display()),
@@ -125,9 +128,18 @@ pub async fn measure_dead_bot(bench: &BenchContext) -> anyhow::Result<Section> {
     cluster.put(build_configuration(&cluster, &bot.url)).await?;
     let mut agents = chats::start_agents(&cluster, CAPACITY, &ChatEndNotifier::new(0).0).await?;
     let talkers = open_conversations(&cluster).await?.into_iter();
-    let talkers: Vec<_> = talkers.map(|talker| SharedClient(Arc::new(Mutex::new(talker)))).collect();
+    let talkers: Vec<_> = talkers
+        .map(|talker| SharedClient(Arc::new(Mutex::new(talker))))
+        .collect();
 
-    let columns = ["round", "open turns", "hanging calls", "messages/s", "p50 ms", "p99 ms"];
+    let columns = [
+        "round",
+        "open turns",
+        "hanging calls",
+        "messages/s",
+        "p50 ms",
+        "p99 ms",
+    ];
     let mut table = Table::new("", &columns);
     let mut ratios = Vec::new();
     for round in 1..=bench.rounds() {
@@ -221,7 +233,11 @@ async fn measure_window(
 
     let clients = pace_clients(talkers.to_vec(), MESSAGE_RATE);
     let messages = closed_loop(clients, bench.warm_up(), bench.window()).await?;
-    ensure!(messages.failures() == 0, "messages failed: {:?}", messages.failed);
+    ensure!(
+        messages.failures() == 0,
+        "messages failed: {:?}",
+        messages.failed
+    );
 
     let turns_after = count_open_turns(channel).await?;
     let calls_after = *bot.open_calls.borrow();
@@ -264,7 +280,9 @@ async fn start_bot_chats(channel: &Channel, round: usize) -> anyhow::Result<Vec<
 }
 
 async fn start_chat(channel: Channel, request: api::StartChatRequest) -> anyhow::Result<String> {
-    let started = VisitorServiceClient::new(channel).start_chat(request).await?;
+    let started = VisitorServiceClient::new(channel)
+        .start_chat(request)
+        .await?;
     Ok(started.into_inner().chat.context("no chat")?.chat_id)
 }
 
@@ -279,7 +297,9 @@ async fn end_chat(channel: Channel, chat_id: String) -> anyhow::Result<()> {
         chat_id,
         ..Default::default()
     };
-    SupervisorServiceClient::new(channel).close_chat(request).await?;
+    SupervisorServiceClient::new(channel)
+        .close_chat(request)
+        .await?;
     Ok(())
 }
 

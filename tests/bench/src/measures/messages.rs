@@ -203,7 +203,9 @@ async fn read_decision_totals(nodes: &[SocketAddr]) -> anyhow::Result<[f64; 2]> 
     Ok(totals)
 }
 
-pub(super) async fn open_conversations(cluster: &BenchCluster) -> anyhow::Result<Vec<MessageClient>> {
+pub(super) async fn open_conversations(
+    cluster: &BenchCluster,
+) -> anyhow::Result<Vec<MessageClient>> {
     let channels = cluster.channels(2 * CONVERSATIONS, None).await?;
     let talkers = channels
         .chunks(2)
