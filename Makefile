@@ -48,6 +48,12 @@ test-pages: setup ## test the web pages in Chromium; PAGES=wall.test.js; PROFILE
 	cd tests/pages && timeout --foreground --kill-after=10 30m \
 	node --test --test-concurrency=2 --test-reporter=spec $(or $(PAGES),*.test.js)
 
+test-apertium: setup ## talk in Chromium through a real Apertium translator
+	$(BUILD) --profile $(or $(PROFILE),test)
+	@$(INSTALL) system pages browser apertium
+	cd tests/pages && timeout --foreground --kill-after=10 10m \
+	node --test --test-reporter=spec apertium/talk.js
+
 test-failover: setup ## time failovers in Chromium across three regions; about 7 minutes; ROUNDS=10 FAULTS="killed frozen dropped"
 	$(BUILD) --profile $(or $(PROFILE),test)
 	@$(INSTALL) system pages browser

@@ -97,6 +97,15 @@ install_browser() {
   install_packages "${packages[@]}"
 }
 
+# Installs Apertium's server with English and Spanish.
+install_apertium() {
+  local packages=()
+  has_command apertium-apy || packages+=(apertium-apy)
+  [ -e /usr/share/apertium/modes/eng-spa.mode ] || packages+=(apertium-eng-spa)
+
+  install_packages "${packages[@]}"
+}
+
 # Installs pebble, an ACME CA for tests, and its DNS server.
 install_pebble() {
   has_command pebble || install_packages pebble

@@ -9,7 +9,7 @@ import { listChatCommands, listMoreCommands } from "./commands.js";
 import { Composer } from "./composer.js";
 import { openPicker, renderButton } from "./controls.js";
 import { Details } from "./details.js";
-import { formatLanguage, formatMoment, joinParts, t } from "./text.js";
+import { describeTranslation, formatLanguage, formatMoment, joinParts, t } from "./text.js";
 import { Thread } from "./thread.js";
 
 /** @import { DeskChat } from "./chats.js" */
@@ -35,10 +35,11 @@ function describeSituation(chat) {
 }
 
 /** Names the served language if it is not the visitor's first. @param {Api.Chat} chat */
-function describeLanguage({ servedLanguage = "", languages = [] }) {
+function describeLanguage({ servedLanguage = "", translatedLanguage, languages = [] }) {
   const isFirst = servedLanguage.split("-")[0] === languages[0]?.split("-")[0];
   if (!servedLanguage || !languages.length || isFirst) return;
-  return t("writeIn", { language: formatLanguage(servedLanguage) });
+  const advice = t("writeIn", { language: formatLanguage(servedLanguage) });
+  return joinParts(advice, describeTranslation(translatedLanguage));
 }
 
 /** @param {DeskChat} chat */
@@ -48,7 +49,8 @@ function renderHead(chat) {
   const presence = chat.isVisitorPresent
     ? span({ class: "presence PRESENCE_AVAILABLE" }, t("present"))
     : span({ class: "presence" }, t("absent"));
-  const channel = (chat.channel && messenger.value?.nameMessenger(chat.channel)) || nameChannel(state);
+  const channel =
+    (chat.channel && messenger.value?.nameMessenger(chat.channel)) || nameChannel(state);
   const more = {
     label: t("more"),
     run: () => openPicker(chat.name, { list: () => listMoreCommands(chat) }),

@@ -7,6 +7,7 @@ import { formatWait } from "../shared/wait.js";
 import { formatDuration } from "../shared/words.js";
 import {
   GROUPS,
+  isFromVisitor,
   isMe,
   nameChannel,
   namePhase,
@@ -21,7 +22,15 @@ import { renderButton } from "./controls.js";
 import { LocalTime } from "./details.js";
 import { currentPage, listPageCommands } from "./pages.js";
 import { announcement, findQueue, isSupervisor } from "./state.js";
-import { formatLanguage, formatMoment, formatNumber, joinParts, t, translateName } from "./text.js";
+import {
+  describeTranslation,
+  formatLanguage,
+  formatMoment,
+  formatNumber,
+  joinParts,
+  t,
+  translateName,
+} from "./text.js";
 import { describeDelivery } from "./thread.js";
 import { offers, openPendingChat, pendingChats } from "./work.js";
 
@@ -79,7 +88,13 @@ function OfferCard({ offer }) {
       { class: "soft" },
       p(
         {},
-        joinParts(offer.chat.vip && "VIP", nameChannel(offer.chat), queueId, formatLanguage(servedLanguage ?? languages[0])),
+        joinParts(
+          offer.chat.vip && "VIP",
+          nameChannel(offer.chat),
+          queueId,
+          formatLanguage(servedLanguage ?? languages[0]),
+          describeTranslation(offer.chat.translatedLanguage),
+        ),
       ),
       backlog && !nameChannel(offer.chat) && p({}, t("absent")),
       timeZone && h(LocalTime, { timeZone }),
@@ -111,7 +126,8 @@ function ChatTime({ chat }) {
 /** @param {{ chat: DeskChat }} props */
 function ChatItem({ chat }) {
   const last = chat.messages.at(-1);
-  const written = last?.text ?? last?.attachment?.name ?? chat.state.value.topic;
+  const translated = last && isFromVisitor(last) && !last.removed && last.translation?.text;
+  const written = (translated || last?.text) ?? last?.attachment?.name ?? chat.state.value.topic;
   const text = stripDirection(written?.slice(0, 200));
   const count = chat.unread;
   const badge = span(
@@ -126,7 +142,10 @@ function ChatItem({ chat }) {
     },
     strong({ class: "clipped" }, bdi({}, chat.name)),
     h(ChatTime, { chat }),
-    bdi({ class: "soft clipped" }, joinParts(nameChannel(chat.state.value), isMe(last?.author) ? t("youWrote", { text }) : text)),
+    bdi(
+      { class: "soft clipped" },
+      joinParts(nameChannel(chat.state.value), isMe(last?.author) ? t("youWrote", { text }) : text),
+    ),
     count > 0 && badge,
   );
 }

@@ -44,3 +44,7 @@ export function formatLanguage(tag = "") {
 
 /** Joins the parts that are set. @param {unknown[]} parts */
 export const joinParts = (...parts) => parts.filter(Boolean).join(" · ");
+
+/** Says that a chat is translated. @param {string} [tag] The visitor's language, if it is. */
+export const describeTranslation = (tag) =>
+  tag && t("translatedFor", { language: formatLanguage(tag) });

@@ -21,7 +21,11 @@ import { formatDate, joinParts, t, translateName } from "./text.js";
 const { bdi, div, p, span } = tags;
 
 /** The deliveries that need the agent's attention. @type {Record<string, string>} */
-const DELIVERY_TONES = { ANSWER_DELIVERY_FAILED: "now", ANSWER_DELIVERY_UNDELIVERED: "now", ANSWER_DELIVERY_NO_ADDRESS: "soon" };
+const DELIVERY_TONES = {
+  ANSWER_DELIVERY_FAILED: "now",
+  ANSWER_DELIVERY_UNDELIVERED: "now",
+  ANSWER_DELIVERY_NO_ADDRESS: "soon",
+};
 
 /** Places each note after the public entry that it follows. @param {Conversation} conversation */
 function mergeLists({ messages, notes }) {
@@ -59,8 +63,9 @@ function renderBubble(chat, chatId, { entry = {}, internal = false }) {
   const reader = entry.attachment && new Conversation(chatId, () => {}, chat.feed.getReader);
   const fileUrl = reader?.locateAttachment({ number: entry.number, internal });
   const onError = (/** @type {unknown} */ error) => attempt(() => Promise.reject(error));
+  const sentLabel = isFromVisitor(entry) ? "" : t("visitorGot");
   const shown = messenger.value?.splitPlaceholder(entry);
-  const content = renderContent(shown?.entry ?? entry, { t, fileUrl, onError });
+  const content = renderContent(shown?.entry ?? entry, { t, fileUrl, onError, sentLabel });
   return div({ class: "bubble" }, shown?.notice, content);
 }
 
@@ -90,6 +95,7 @@ function renderLine(chat, chatId, line) {
   const name = nameAuthor(chat, entry.author);
   const time = formatTime(parseTimestamp(entry.createdAt));
   if (!kind || kind === "ENTRY_KIND_UNSPECIFIED" || kind === "ENTRY_KIND_REMOVAL") return;
+  if (kind === "ENTRY_KIND_TRANSLATION") return;
   if (kind !== "ENTRY_KIND_MESSAGE") {
     return p({ key, class: "event" }, joinParts(time, t(kind, { name })));
   }
@@ -99,7 +105,11 @@ function renderLine(chat, chatId, line) {
   const { visitorReadNumber = 0 } = chat.conversation.activity.value;
   const isAnswer = isCurrent && side === "staff";
   const isRead = isAnswer && !chat.channel && number <= visitorReadNumber;
-  const progress = isAnswer && chat.channel && !entry.removed && messenger.value?.renderProgress(number, chat.conversation.activity.value);
+  const progress =
+    isAnswer &&
+    chat.channel &&
+    !entry.removed &&
+    messenger.value?.renderProgress(number, chat.conversation.activity.value);
   const marks = [time, entry.byEmail && t("byEmail"), internal && t("note"), isRead && t("read")];
   return div(
     { key, class: `message ${side} ${entry.removed ? "hollow" : ""}` },
@@ -107,7 +117,13 @@ function renderLine(chat, chatId, line) {
     renderChoices(entry),
     div(
       { class: "byline" },
-      span({}, bdi({}, name), " · ", joinParts(...marks, ...(messenger.value?.listMarks(entry) ?? [])), progress && [" · ", progress]),
+      span(
+        {},
+        bdi({}, name),
+        " · ",
+        joinParts(...marks, ...(messenger.value?.listMarks(entry) ?? [])),
+        progress && [" · ", progress],
+      ),
       isCurrent && renderRemoveButton(chat, line),
     ),
   );
@@ -123,18 +139,21 @@ function renderLines(/** @type {DeskChat} */ chat, /** @type {string} */ chatId,
 }
 
 /** @param {DeskChat} chat @param {Unsent} unsent */
-function renderUnsent({ conversation, draft, mayWriteNotes }, unsent) {
+function renderUnsent({ conversation, draft, mayWriteNotes, state: info }, unsent) {
   const { message, file, internal, state, error } = unsent;
   const resend = { label: t("tryAgain"), run: () => conversation.resend(unsent) };
   const discard = { label: t("remove"), run: () => conversation.discard(unsent) };
   const refusal = file && error && draft.explainRefusal(file.name, error.reason);
-  const cause = refusal || (error && (messenger.value?.explainRefusal(error) || describeError(error) || error.message));
+  const cause =
+    refusal ||
+    (error && (messenger.value?.explainRefusal(error) || describeError(error) || error.message));
   const failure = [
     span({ class: "now" }, t("notSent", { message: cause ?? "" })),
     mayWriteNotes && renderButton(resend, "quiet"),
     renderButton(discard, "quiet"),
   ];
-  const progress = t(state === "delayed" ? "waitingForNetwork" : "sending");
+  const delay = info.value.translatedLanguage && !internal ? "translating" : "waitingForNetwork";
+  const progress = t(state === "delayed" ? delay : "sending");
   return div(
     { class: `message hollow ${internal ? "internal" : "staff"}` },
     div({ class: "bubble" }, file && h(FilePreview, { file }), renderContent(message, { t })),
@@ -223,7 +242,8 @@ export function Thread({ chat }) {
     .map((author) => t("typing", { name: nameAuthor(chat, author) }));
   // The bylines already mark a read answer, and a present visitor will read it.
   const { answerDelivery } = activity.value;
-  const delivery = !chat.channel && !/READ$/.test(answerDelivery ?? "") && describeDelivery(answerDelivery);
+  const delivery =
+    !chat.channel && !/READ$/.test(answerDelivery ?? "") && describeDelivery(answerDelivery);
 
   useLayoutEffect(() => {
     if (isVisible.value) chat.markRead();

@@ -64,14 +64,16 @@ function chooseLanguage(language = "") {
 }
 
 /** @param {Api.LanguageOption[]} options @param {string} [selected] */
-function drawOptions(options, selected) {
+function drawOptions(options, selected, isTranslated = false) {
   const sorted = [...options].sort((a, b) => Number(!a.availableNow) - Number(!b.availableNow));
   const buttons = sorted.map((option) =>
     button(
       {
         key: option.language,
         "aria-pressed": option.language === selected,
-        onClick: () => chooseLanguage(option.language),
+        // Choosing the team's language would end the translation.
+        onClick: () =>
+          (isTranslated && option.language === selected) || chooseLanguage(option.language),
       },
       describeOption(option),
     ),
@@ -79,22 +81,23 @@ function drawOptions(options, selected) {
   return div({ class: "options", role: "group", "aria-label": t("language") }, buttons);
 }
 
-/** @param {string | undefined} served @param {Api.LanguageOption[]} options */
-function drawChoice(served, options) {
+/** @param {Api.VisitorChat | Api.EstimateWaitResponse} offer @param {Api.LanguageOption[]} options */
+function drawChoice({ language: served, translatedLanguage }, options) {
+  const notice = t(translatedLanguage ? "translatedFrom" : "answersIn", {
+    language: nameLanguage(served),
+  });
   const selected = chosenLanguage.value || served;
   const hasWayOut = options.some((option) => option.availableNow && option.language !== selected);
   if (options.length > 1 || (selected && hasWayOut))
     return div(
       { key: "language", class: "box" },
       h2({}, t("chooseLanguage")),
-      drawOptions(options, selected),
+      drawOptions(options, selected, !!translatedLanguage),
+      translatedLanguage && p({}, notice),
     );
 
   const isNews = served && !isOwn(served);
-  return (
-    isNews &&
-    p({ key: "language", class: "aside" }, t("answersIn", { language: nameLanguage(served) }))
-  );
+  return isNews && p({ key: "language", class: "aside" }, notice);
 }
 
 /** Draws the language of a new chat, if it is not the visitor's own. */
@@ -108,7 +111,7 @@ export function drawOutlookLanguage() {
   const now = available.find((option) => option.language === language) ?? available[0];
   const own = all.find((option) => isOwn(option.language));
   const options = all.filter((option) => [now, own].includes(option) || option.language === chosen);
-  return drawChoice(language, options);
+  return drawChoice(outlook.value, options);
 }
 
 /** Returns true if the staff has written since the last agent joined. */
@@ -120,11 +123,11 @@ function hasAgentWritten() {
 
 /** Draws the language of the open chat, and the choices that the node finds worth telling. */
 export function drawChatLanguage() {
-  const { phase, language, languageOptions = [], languageChoiceNeeded } = chat.value;
+  const { phase, languageOptions = [], languageChoiceNeeded } = chat.value;
   const options = languageOptions.filter(isOffered);
   if (!languageChoiceNeeded || !options.length) {
-    if (phase !== "CHAT_PHASE_ACTIVE") return drawChoice(language, options);
-    return !hasAgentWritten() && drawChoice(language, []);
+    if (phase !== "CHAT_PHASE_ACTIVE") return drawChoice(chat.value, options);
+    return !hasAgentWritten() && drawChoice(chat.value, []);
   }
 
   return div(

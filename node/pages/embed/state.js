@@ -151,7 +151,9 @@ function follow() {
     "ConversationService/WatchConversation",
     () => ({ chatId: item.id, afterNumber: store.messages.last }),
     (update) => {
-      const news = store.messages.last && update.messages?.entries?.some((entry) => !isMine(entry));
+      const news =
+        store.messages.last &&
+        update.messages?.entries?.some((entry) => !isMine(entry) && !entry.translatedNumber);
       if (news && sound.value && !document.hasFocus()) playChime();
       batch(() => {
         store.apply(update);

@@ -100,7 +100,11 @@ function drawLine({ entry, item, ms }, next) {
     bdi({ class: "visually-hidden" }, name),
     div(
       { class: entry.removed ? "bubble outlined" : "bubble" },
-      renderContent(entry, { t, fileUrl, onError: report }),
+      renderContent(mine ? { ...entry, translation: undefined } : entry, {
+        t,
+        fileUrl,
+        onError: report,
+      }),
     ),
     mine &&
       !entry.removed &&

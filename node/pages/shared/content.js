@@ -9,13 +9,15 @@ import { locale } from "./words.js";
 /** @import { ComponentChildren } from "preact" */
 /**
  * @typedef {import("./words.js").Translate<Record<
- *   "showMore" | "showLess" | "quotedText" | "removed" | "fileBlocked", unknown>>} Translate
+ *   "showMore" | "showLess" | "quotedText" | "removed" | "fileBlocked" | "original" |
+ *   "untranslated", unknown>>} Translate
  */
-/** @typedef {Pick<Api.ConversationEntry, "text" | "attachment" | "removed"> & { quotedText?: string }} Content */
+/** @typedef {Pick<Api.ConversationEntry, "text" | "attachment" | "removed" | "translation"> & { quotedText?: string }} Content */
 /**
  * @typedef {object} Context
  * @property {Translate} t
  * @property {string} [fileUrl] The address of the message's attachment.
+ * @property {string} [sentLabel] For the reader's own side: the label of the translation.
  * @property {(error: unknown) => void} [onError] Reports a failed download.
  */
 
@@ -157,13 +159,30 @@ function renderFile({ attachment }, { t, fileUrl = "", onError }) {
   );
 }
 
+/** Renders a text in the reader's language, above its other form. @param {Content} content @param {Context} context */
+function renderText({ text, translation }, { t, sentLabel }) {
+  if (!text) return;
+  const translated = translation?.text ?? text;
+  const [first, second] = sentLabel ? [text, translated] : [translated, text];
+  return [
+    h(Text, { text: first, t }),
+    translation?.failed && p({ class: "quote" }, t("untranslated")),
+    first !== second &&
+      details(
+        { class: "quote", open: true },
+        summary({}, sentLabel || t("original")),
+        h(Text, { text: second, t }),
+      ),
+  ];
+}
+
 /**
  * The renderer of each type of content, in the order of display.
  * @type {Record<string, (content: Content, context: Context) => ComponentChildren>}
  */
 const RENDERERS = {
   file: renderFile,
-  text: ({ text }, { t }) => text && h(Text, { text, t }),
+  text: renderText,
   quote: ({ quotedText: text }, { t }) =>
     text && details({ class: "quote" }, summary({}, t("quotedText")), h(Text, { text, t })),
 };

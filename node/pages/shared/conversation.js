@@ -35,9 +35,11 @@ class EntryList {
     const all = [...this.entries.value, ...added];
     const byNumber = new Map(all.map((entry) => [entry.number, entry]));
     const removed = new Set(all.map((entry) => entry.removedNumber));
+    const translations = new Map(all.map((entry) => [entry.translatedNumber, entry.translation]));
     const merged = [];
     let number = Math.max(this.last, added.at(-1)?.number ?? 0);
     for (let entry; (entry = byNumber.get(number)); number--) {
+      if (translations.has(number)) entry = { ...entry, translation: translations.get(number) };
       merged.push(
         removed.has(number) ? { ...entry, removed: true, text: "", attachment: undefined } : entry,
       );

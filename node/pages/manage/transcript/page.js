@@ -44,6 +44,7 @@ function renderLine(chatId, visitor, line, /** @type {number} */ found) {
   const name = nameAuthor({ name: visitor }, author);
   const time = formatTime(parseTimestamp(entry.createdAt));
   if (!kind || kind === "ENTRY_KIND_UNSPECIFIED" || kind === "ENTRY_KIND_REMOVAL") return;
+  if (kind === "ENTRY_KIND_TRANSLATION") return;
   if (kind !== "ENTRY_KIND_MESSAGE")
     return p({ class: "event" }, joinParts(time, t(kind, { name })));
 
@@ -54,10 +55,11 @@ function renderLine(chatId, visitor, line, /** @type {number} */ found) {
   const onError = (/** @type {unknown} */ error) => attempt(() => Promise.reject(error));
   const side = internal ? "internal" : isFromVisitor(entry) ? "visitor" : "staff";
   const marks = joinParts(time, entry.byEmail && t("byEmail"), internal && t("note"));
+  const sentLabel = side === "visitor" ? "" : t("visitorGot");
   const isFound = number === (internal ? -found : found);
   return div(
     { class: `message ${side} ${entry.removed ? "hollow" : ""} ${isFound ? "found" : ""}` },
-    div({ class: "bubble" }, renderContent(entry, { t, fileUrl, onError })),
+    div({ class: "bubble" }, renderContent(entry, { t, fileUrl, onError, sentLabel })),
     renderChoices(entry),
     div({ class: "byline" }, span({}, bdi({}, name), " · ", marks)),
     h(MessageComments, { chatId, line }),

@@ -86,6 +86,10 @@ export default {
   showMore: "Mostrar mais",
   showLess: "Mostrar menos",
   quotedText: "Texto citado",
+  original: "Tradução automática. Original",
+  untranslated: "Sem tradução",
+  translatedFrom:
+    "Nossa equipe escreve em {language}. As mensagens são traduzidas automaticamente.",
   attach: "Adicionar um anexo",
   removeFile: "Remover {name}",
   uploadCut: "{name} não foi enviado. Tente de novo.",
