@@ -68,26 +68,34 @@
   const seenTokens = new Set();
   /** The tokens before the last `reset`. A tag that returns from a cache must not revive them. */
   const retiredTokens = new Set();
+  /** @type {import("./invitation/main.js").SiteReports} */
+  const reports = { conversions: 0 };
+  /** The invitation that the visitor accepted, until they write. @type {object | undefined} */
+  let invitation;
 
   /** @param {object} message */
   const post = (message) => frame.contentWindow?.postMessage(message, origin);
 
-  /** Returns the last frame's origin, "sign-out" or nothing. */
-  function readFlag() {
-    const pair = document.cookie.split("; ").find((pair) => pair.startsWith(`${flag}=`));
+  /** @param {string} name */
+  function readCookie(name) {
+    const pair = document.cookie.split("; ").find((pair) => pair.startsWith(`${name}=`));
     return pair?.split("=")[1];
   }
 
-  /** Stores the flag for the widest domain that takes it, so that subdomains share it. */
-  function writeFlag(value = "") {
+  /** Stores a cookie for the widest domain that takes it, so that subdomains share it. */
+  function writeCookie(/** @type {string} */ name, value = "", seconds = 30 * 86_400) {
     const labels = location.hostname.split(".");
-    const cookie = `${flag}=${value}; path=/; samesite=lax; max-age=${value ? 30 * 86_400 : 0}`;
+    const cookie = `${name}=${value}; path=/; samesite=lax; max-age=${value ? seconds : 0}`;
     // Firefox logs each domain that it rejects, so a top-level domain is not tried.
     for (let count = Math.min(2, labels.length); count <= labels.length; count++) {
       document.cookie = `${cookie}; domain=${labels.slice(-count).join(".")}`;
-      if (value && readFlag() === value) return;
+      if (value && readCookie(name) === value) return;
     }
   }
+
+  /** Returns the last frame's origin, "sign-out" or nothing. */
+  const readFlag = () => readCookie(flag);
+  const writeFlag = (value = "") => writeCookie(flag, value);
 
   /** @param {(storage: Storage) => unknown} action */
   function tryStorage(action) {
@@ -234,6 +242,7 @@
           signOut,
           isUsedTab,
           isNews,
+          invitation,
         },
         origin,
       );
@@ -331,6 +340,7 @@
     }
     if (data.type === "unread") drawUnread(String(data.count || ""));
     if (data.type === "used" && readFlag() !== "sign-out") {
+      invitation = undefined;
       writeFlag(origin);
       tryStorage((storage) => storage.setItem(flag, "1"));
     }
@@ -362,7 +372,41 @@
     if (isStarted) return;
     isStarted = true;
     start(settings);
+    if (!settings.invitations) return;
+
+    const { watchRules } = await import(node + settings.invitations.script);
+    watchRules(settings.invitations, {
+      widget,
+      button,
+      reports,
+      read,
+      readCookie,
+      writeCookie,
+      nodes: [...new Set([node, ...nodes])],
+      isKnown: () => !!(token ?? read("visitor") ?? read("visitor-function")),
+      isUsed: () => !!(frame.parentNode || readFlag()),
+      accept(/** @type {object} */ accepted) {
+        invitation = accepted;
+        open();
+      },
+    });
   }
-  globals.meridianChat = { open, close, identify, refresh, reset, addNode };
+
+  /** @param {Partial<typeof reports>} news */
+  function report(news) {
+    Object.assign(reports, news).onChange?.();
+  }
+
+  globals.meridianChat = {
+    open,
+    close,
+    identify,
+    refresh,
+    reset,
+    addNode,
+    setCartValue: (cartValue = 0) => report({ cartValue }),
+    reportConversion: () => report({ conversions: reports.conversions + 1 }),
+    allowInvitations: (isAllowed = true) => report({ isAllowed }),
+  };
   addNode(home);
 })();

@@ -129,6 +129,16 @@ function renderLine(chat, chatId, line) {
   );
 }
 
+/** Shows the invitation that the visitor answered with their first message. @param {string} [text] */
+export function renderInvitation(text) {
+  if (!text) return;
+  return div(
+    { class: "message staff" },
+    div({ class: "bubble" }, renderContent({ text }, { t })),
+    div({ class: "byline" }, t("invitation")),
+  );
+}
+
 /** Renders lines, with a date above each day. @param {Api.TranscriptLine[]} lines */
 function renderLines(/** @type {DeskChat} */ chat, /** @type {string} */ chatId, lines) {
   const times = lines.map(({ entry }) => parseTimestamp(entry?.createdAt));
@@ -260,6 +270,7 @@ export function Thread({ chat }) {
     div(
       {},
       renderEarlierChats(chat),
+      renderInvitation(chat.state.value.invitation),
       renderOlderButton(conversation),
       div({ role: "log" }, renderLines(chat, chat.id, mergeLists(conversation))),
       unsent.value.map((message) => renderUnsent(chat, message)),

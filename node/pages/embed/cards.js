@@ -22,7 +22,7 @@ import {
   listLanguages,
 } from "./language.js";
 import { isCookieBlocked, waiting } from "./sending.js";
-import { forgetVisitor, isFramed, isLinked, visitorToken } from "./site.js";
+import { forgetVisitor, invitation, isFramed, isLinked, visitorToken } from "./site.js";
 import {
   changeChat,
   chat,
@@ -128,6 +128,7 @@ function drawOutlook() {
   const wait = availability === "AVAILABILITY_OPEN" ? t("free") : describeWait(expectedWait);
   return [
     isFirst &&
+      !invitation.value &&
       drawCard(
         hasSun && drawSun(true),
         welcome || h2({}, t("welcome")),

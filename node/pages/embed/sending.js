@@ -3,7 +3,16 @@ import { batch, effect, signal } from "@preact/signals";
 import { ApiError, createId } from "../shared/api.js";
 import { Draft } from "../shared/composer.js";
 import { checkFields, listMissingFields, readFields, rejectField } from "./fields.js";
-import { askSite, isLinked, memory, open, postToSite, remember, useChatToken } from "./site.js";
+import {
+  askSite,
+  invitation,
+  isLinked,
+  memory,
+  open,
+  postToSite,
+  remember,
+  useChatToken,
+} from "./site.js";
 import {
   addChat,
   callPatiently,
@@ -88,6 +97,7 @@ async function requestChat() {
   batch(() => {
     if (topic && !resumed) waiting.value = waiting.value.slice(1);
     addChat(chat);
+    invitation.value = undefined;
   });
 }
 
@@ -163,6 +173,7 @@ function saveMemory(isPageEnding = false) {
     chatId: shownChatId,
     draft: draft.text.value,
     language: chosenLanguage.value,
+    invitation: invitation.value,
     unsent,
     lost: files.map(({ name }) => name),
   };

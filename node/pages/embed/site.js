@@ -12,6 +12,7 @@ import { credentials, fetchChecked, reloadPage, retry } from "../shared/api.js";
  * @property {boolean} [signOut] True if a sign-out is owed.
  * @property {boolean} [isUsedTab] True if the visitor has used the chat in this tab and origin.
  * @property {boolean} [isNews] True if the frame has not asked.
+ * @property {import("../invitation/card.js").Invitation} [invitation]
  */
 /**
  * The state that follows the visitor to the next page.
@@ -21,6 +22,7 @@ import { credentials, fetchChecked, reloadPage, retry } from "../shared/api.js";
  * @property {boolean} [open]
  * @property {string} [chatId] The open chat that this tab has shown.
  * @property {string} [draft]
+ * @property {Context["invitation"]} [invitation]
  * @property {string} [language] The language that the visitor chose.
  * @property {{ chatId?: string, text?: string, senderId?: string, sequence?: number }[]} [unsent]
  * @property {string[]} [lost] The names of unsent files and texts that cannot follow.
@@ -224,4 +226,6 @@ if ((await askSite("context")).signOut) await signOut();
 
 /** The memory that the previous page left. */
 export const memory = recall();
+/** The invitation that the visitor accepted, until their chat starts. */
+export const invitation = signal(context.invitation ?? memory.invitation);
 open.value ||= !!(context.wanted || memory.open);

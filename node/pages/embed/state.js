@@ -5,7 +5,16 @@ import { Conversation } from "../shared/conversation.js";
 import { playChime } from "../shared/elements.js";
 import { parseTimestamp, toDuration } from "../shared/time.js";
 import { formatDuration, readerLanguages } from "../shared/words.js";
-import { askSite, chatToken, context, memory, open, useChatToken, wakeUps } from "./site.js";
+import {
+  askSite,
+  chatToken,
+  context,
+  invitation,
+  memory,
+  open,
+  useChatToken,
+  wakeUps,
+} from "./site.js";
 import { panel, t } from "./words.js";
 
 /** The visitor counts as absent after this time without a stream. */
@@ -94,7 +103,10 @@ export function readClock() {
 
 export function findQueue() {
   const queues = panel.value?.queues ?? [];
-  return queues.find(({ queueId }) => queueId === context.queue) ?? queues[0];
+  return (
+    queues.find(({ queueId }) => queueId === (invitation.value?.queue ?? context.queue)) ??
+    queues[0]
+  );
 }
 
 /** Explains a failed call in the visitor's language. @param {unknown} error */
@@ -129,10 +141,13 @@ export function describeChat() {
   const option = outlook.value.languageOptions?.find(({ language }) => language === chosen);
   return {
     queueId: findQueue()?.queueId,
-    languages: [...new Set([chosen, ...readerLanguages])].filter(Boolean),
+    languages: [...new Set([chosen, invitation.value?.language ?? "", ...readerLanguages])].filter(
+      Boolean,
+    ),
     languageChosen: !!option && !option.availableNow,
     timeZone: Intl.DateTimeFormat().resolvedOptions().timeZone,
     pageUrl: context.pageUrl,
+    invitationToken: invitation.value?.token,
     reconnectTimeout: toDuration(RECONNECT_TIMEOUT_MS),
   };
 }

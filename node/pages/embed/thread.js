@@ -7,6 +7,7 @@ import { tags } from "../shared/elements.js";
 import { parseTimestamp } from "../shared/time.js";
 import { formatTime } from "../shared/words.js";
 import { draft, isStranded, waiting } from "./sending.js";
+import { invitation } from "./site.js";
 import {
   current,
   explain,
@@ -155,6 +156,14 @@ function drawUnsent(unsent, store) {
   );
 }
 
+/** @param {string} [text] */
+function drawInvitation(text) {
+  return (
+    text &&
+    div({ class: "message" }, div({ class: "bubble" }, p({ class: "text", dir: "auto" }, text)))
+  );
+}
+
 export function drawThread() {
   // A chat that is shown in part hides the chats before it, so that the thread has no hole.
   const start = shownChats.value.findLastIndex(({ store }) => store.messages.first > 1);
@@ -177,6 +186,7 @@ export function drawThread() {
       lines.flatMap((line, index) =>
         [
           renderDate(line.ms, lines[index - 1]?.ms ?? 0, now) ?? [],
+          (line.entry.number === 1 && drawInvitation(line.item.info.value.invitation)) || [],
           drawLine(line, lines[index + 1]),
         ].flat(),
       ),
@@ -184,6 +194,7 @@ export function drawThread() {
     thread.value.flatMap(({ store }) =>
       store.unsent.value.map((unsent) => drawUnsent(unsent, store)),
     ),
+    drawInvitation(invitation.value?.text),
     waiting.value.map(({ text, file }) =>
       drawUnsent({ message: { text }, file, internal: false, state: "sending" }),
     ),

@@ -12,6 +12,7 @@ import { renderFailure, useLoad } from "../load.js";
 import { StoreNotices, t as sharedText } from "../text.js";
 import { drawOutcomes, drawTrend, listPoints } from "./charts.js";
 import { Demand } from "./demand.js";
+import { renderInvitations } from "./invitations.js";
 import { METRICS, METRIC_NAMES, TOPICS, formatValue, renderChange, t } from "./metrics.js";
 import { LOCAL_ZONE, ZONES, findToday, formatRange, listPresets } from "./period.js";
 import { DIMENSIONS, locateChats, nameGroup, parseSelection } from "./selection.js";
@@ -84,14 +85,15 @@ async function readReport(
 ) {
   const { range = {}, filter = {} } = selection;
   const step = range.fromDate === range.toDate ? "hour" : "day";
-  const [timeline, groups, demand] = await Promise.all([
+  const [timeline, groups, demand, invitations] = await Promise.all([
     call("ReportService/GetReport", buildRequest(selection, step)),
     call("ReportService/GetReport", buildRequest(selection, by)),
     call("ReportService/GetDemand", { range, queueId: filter.queueId }),
+    call("InvitationService/GetInvitationReport", { range, queueId: filter.queueId }),
   ]);
-  const statuses = [timeline, groups, demand].map(({ status = {} }) => status);
+  const statuses = [timeline, groups, demand, invitations].map(({ status = {} }) => status);
   const status = statuses.find(({ complete }) => !complete) ?? statuses[0];
-  return { selection, by, timeline, groups, demand, status };
+  return { selection, by, timeline, groups, demand, invitations, status };
 }
 
 /** @param {Api.GetReportRequest} report @param {(typeof EXPORTS)[number]} kind */
@@ -192,7 +194,11 @@ function renderCard(title, tools, ...content) {
 }
 
 /** @param {Awaited<ReturnType<typeof readReport>>} data @param {View} view @param {Filters} filters */
-function renderReport({ selection, by, timeline, groups, demand }, view, { apply, renderSelect }) {
+function renderReport(
+  { selection, by, timeline, groups, demand, invitations },
+  view,
+  { apply, renderSelect },
+) {
   const { statistic, trend, topic } = view;
   const series = { points: listPoints(timeline), selection };
   const trends = renderSelect(
@@ -230,6 +236,9 @@ function renderReport({ selection, by, timeline, groups, demand }, view, { apply
       div({ class: "row" }, topics),
       h(ReportTable, { ...table, narrow: apply }),
     ),
+    !Object.keys(others).length &&
+      invitations.rules &&
+      renderCard(t("invitations"), undefined, renderInvitations(invitations.rules)),
   ];
 }
 

@@ -15,7 +15,7 @@ import { saveText } from "../../desk/dialogs.js";
 import { locatePage } from "../../desk/pages.js";
 import { attempt, isSupervisor, me } from "../../desk/state.js";
 import { formatDate, formatLanguage, joinParts, t } from "../../desk/text.js";
-import { nameAuthor, readTranscript, renderChoices } from "../../desk/thread.js";
+import { nameAuthor, readTranscript, renderChoices, renderInvitation } from "../../desk/thread.js";
 import { nameAgent, useDirectory } from "../filters.js";
 import { renderFailure, useLoad } from "../load.js";
 import { MessageComments, ReviewPanel } from "../quality/review.js";
@@ -130,7 +130,10 @@ function Transcript({ chatId, found }) {
     lines &&
       div(
         { class: "columns" },
-        section({ class: "card", "aria-label": t("conversation") }, div({}, thread)),
+        section(
+          { class: "card", "aria-label": t("conversation") },
+          div({}, renderInvitation(chat?.invitation), thread),
+        ),
         div({ class: "stack" }, chat && renderSummary(chat, events), h(ReviewPanel, { chatId })),
       ),
   );

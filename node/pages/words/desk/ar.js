@@ -162,6 +162,7 @@ export default {
   visitorGot: "الترجمة للزائر",
   translating: "جارٍ الترجمة…",
   translatedFor: "ترجمة آلية: {language}",
+  invitation: "دعوة على الموقع",
   byEmail: "بالبريد الإلكتروني",
   ANSWER_DELIVERY_READ: "قُرئ الرد",
   ANSWER_DELIVERY_UNREAD: "لم يُقرأ بعد",

@@ -166,6 +166,7 @@ export default {
   visitorGot: "Für den Besucher übersetzt",
   translating: "wird übersetzt …",
   translatedFor: "maschinelle Übersetzung: {language}",
+  invitation: "Einladung auf der Website",
   byEmail: "per E-Mail",
   ANSWER_DELIVERY_READ: "Die Antwort wurde gelesen",
   ANSWER_DELIVERY_UNREAD: "Noch nicht gelesen",

@@ -163,6 +163,7 @@ export default {
   visitorGot: "Translated for the visitor",
   translating: "translating …",
   translatedFor: "machine translation: {language}",
+  invitation: "Invitation on the website",
   byEmail: "by email",
   ANSWER_DELIVERY_READ: "The answer was read",
   ANSWER_DELIVERY_UNREAD: "Not read yet",

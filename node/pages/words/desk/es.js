@@ -163,6 +163,7 @@ export default {
   visitorGot: "Traducido para el visitante",
   translating: "traduciendo…",
   translatedFor: "traducción automática: {language}",
+  invitation: "Invitación en el sitio web",
   byEmail: "por correo",
   ANSWER_DELIVERY_READ: "La respuesta se leyó",
   ANSWER_DELIVERY_UNREAD: "Aún sin leer",

@@ -164,6 +164,7 @@ export default {
   visitorGot: "訪問者向けの翻訳",
   translating: "翻訳中…",
   translatedFor: "機械翻訳：{language}",
+  invitation: "ウェブサイトでの招待",
   byEmail: "メールで受信",
   ANSWER_DELIVERY_READ: "回答は既読です",
   ANSWER_DELIVERY_UNREAD: "未読",

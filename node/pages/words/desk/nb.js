@@ -163,6 +163,7 @@ export default {
   visitorGot: "Oversatt for den besøkende",
   translating: "oversetter …",
   translatedFor: "maskinoversettelse: {language}",
+  invitation: "Invitasjon på nettstedet",
   byEmail: "på e-post",
   ANSWER_DELIVERY_READ: "Svaret er lest",
   ANSWER_DELIVERY_UNREAD: "Ikke lest ennå",

@@ -163,6 +163,7 @@ export default {
   visitorGot: "Przetłumaczono dla odwiedzającego",
   translating: "tłumaczenie…",
   translatedFor: "tłumaczenie maszynowe: {language}",
+  invitation: "Zaproszenie na stronie",
   byEmail: "e-mailem",
   ANSWER_DELIVERY_READ: "Odpowiedź przeczytana",
   ANSWER_DELIVERY_UNREAD: "Jeszcze nieprzeczytana",

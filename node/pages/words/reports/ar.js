@@ -27,7 +27,8 @@ export default {
   // Comparison
   compared: "{period}، مقارنةً بـ {before}",
   ongoing: "لم ينتهِ اليوم بعد",
-  expired: "لم تعد الأحداث السابقة لتاريخ {date} محفوظة. لا تُحتسب محادثات في الأيام الأسبق، ولا في الفترة السابقة.",
+  expired:
+    "لم تعد الأحداث السابقة لتاريخ {date} محفوظة. لا تُحتسب محادثات في الأيام الأسبق، ولا في الفترة السابقة.",
   periodBefore: "الفترة السابقة",
   before: "سابقًا {value}",
   points: "{points} نقطة",
@@ -39,6 +40,24 @@ export default {
   trend: "الاتجاه",
   figure: "المؤشر",
   chartKeys: "تنقّل بين القيم بمفاتيح الأسهم. يفتح Enter المحادثات.",
+
+  invitations: "الدعوات إلى المحادثة",
+  invitationRule: "القاعدة",
+  invited: "المدعوون",
+  invitationChats: "بدأوا محادثة",
+  invitationsDeclined: "رفضوا",
+  invitedRate: "التحويل مع دعوة",
+  uninvitedRate: "التحويل دون دعوة",
+  converted: "{part} من {whole}",
+  rateRange: "{low} إلى {high}",
+  difference: "الفرق بالنقاط",
+  INVITATION_EFFECT_TOO_FEW: "عدد الزوار أقل من أن يسمح بالمقارنة",
+  INVITATION_EFFECT_UNCLEAR: "لا فرق واضح",
+  INVITATION_EFFECT_HIGHER: "أعلى مع الدعوة",
+  INVITATION_EFFECT_LOWER: "أقل مع الدعوة",
+  invitationsHint:
+    "يُترك بعض الزوار دون دعوة عشوائيًا. يُحتسب التحويل خلال 24 ساعة. النطاقات بمستوى ثقة 95%.",
+
   demand: "الطلب والمتحدثون على مدار الساعة",
   demandHint: "لكل لغة مقياسها. أشر إلى ساعة لعرض أرقامها.",
   perHour: "الواردة في الساعة",

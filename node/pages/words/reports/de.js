@@ -27,7 +27,8 @@ export default {
   // Comparison
   compared: "{period}, verglichen mit {before}",
   ongoing: "der heutige Tag läuft noch",
-  expired: "Ereignisse vor dem {date} werden nicht mehr aufbewahrt. Frühere Tage zählen keine Chats, auch im Zeitraum davor.",
+  expired:
+    "Ereignisse vor dem {date} werden nicht mehr aufbewahrt. Frühere Tage zählen keine Chats, auch im Zeitraum davor.",
   periodBefore: "Vorperiode",
   before: "zuvor {value}",
   points: "{points} Pp.",
@@ -39,6 +40,24 @@ export default {
   trend: "Entwicklung",
   figure: "Kennzahl",
   chartKeys: "Pfeiltasten wechseln den Wert. Die Eingabetaste öffnet die Chats.",
+
+  invitations: "Einladungen zum Chat",
+  invitationRule: "Regel",
+  invited: "Eingeladen",
+  invitationChats: "Chat begonnen",
+  invitationsDeclined: "Abgelehnt",
+  invitedRate: "Konversion mit Einladung",
+  uninvitedRate: "Konversion ohne Einladung",
+  converted: "{part} von {whole}",
+  rateRange: "{low} bis {high}",
+  difference: "Unterschied in Prozentpunkten",
+  INVITATION_EFFECT_TOO_FEW: "Zu wenige Besucher für einen Vergleich",
+  INVITATION_EFFECT_UNCLEAR: "Kein klarer Unterschied",
+  INVITATION_EFFECT_HIGHER: "Höher mit Einladung",
+  INVITATION_EFFECT_LOWER: "Niedriger mit Einladung",
+  invitationsHint:
+    "Einige Besucher bleiben zufällig ohne Einladung. Eine Konversion zählt binnen 24 Stunden. Die Spannen gelten mit 95 % Sicherheit.",
+
   demand: "Nachfrage und Sprachabdeckung rund um die Uhr",
   demandHint:
     "Jede Sprache hat ihre eigene Skala. Auf eine Stunde zeigen, um ihre Zahlen zu sehen.",

@@ -27,7 +27,8 @@ export default {
   // Comparison
   compared: "{period}, compared with {before}",
   ongoing: "today is not over yet",
-  expired: "Events before {date} are no longer kept. Earlier days count no chats, also in the period before.",
+  expired:
+    "Events before {date} are no longer kept. Earlier days count no chats, also in the period before.",
   periodBefore: "Period before",
   before: "was {value}",
   points: "{points} pts",
@@ -39,6 +40,24 @@ export default {
   trend: "Trend",
   figure: "Figure",
   chartKeys: "Arrow keys move through the values. Enter opens the chats.",
+
+  invitations: "Invitations to chat",
+  invitationRule: "Rule",
+  invited: "Invited",
+  invitationChats: "Started a chat",
+  invitationsDeclined: "Declined",
+  invitedRate: "Conversion, invited",
+  uninvitedRate: "Conversion, uninvited",
+  converted: "{part} of {whole}",
+  rateRange: "{low} to {high}",
+  difference: "Difference, in points",
+  INVITATION_EFFECT_TOO_FEW: "Too few visitors to compare",
+  INVITATION_EFFECT_UNCLEAR: "No clear difference",
+  INVITATION_EFFECT_HIGHER: "Higher with the invitation",
+  INVITATION_EFFECT_LOWER: "Lower with the invitation",
+  invitationsHint:
+    "Some visitors are left uninvited at random. A conversion counts within 24 hours. Ranges have 95% confidence.",
+
   demand: "Demand and speakers around the clock",
   demandHint: "Each language has its own scale. Point at an hour for its figures.",
   perHour: "Received per hour",

@@ -27,7 +27,8 @@ export default {
   // Comparison
   compared: "{period}, frente a {before}",
   ongoing: "hoy aún no ha terminado",
-  expired: "Los eventos anteriores al {date} ya no se conservan. Los días previos no cuentan chats, tampoco en el periodo anterior.",
+  expired:
+    "Los eventos anteriores al {date} ya no se conservan. Los días previos no cuentan chats, tampoco en el periodo anterior.",
   periodBefore: "Periodo anterior",
   before: "antes {value}",
   points: "{points} pp",
@@ -39,6 +40,24 @@ export default {
   trend: "Tendencia",
   figure: "Indicador",
   chartKeys: "Las flechas recorren los valores. Intro abre los chats.",
+
+  invitations: "Invitaciones al chat",
+  invitationRule: "Regla",
+  invited: "Invitados",
+  invitationChats: "Iniciaron un chat",
+  invitationsDeclined: "Rechazaron",
+  invitedRate: "Conversión con invitación",
+  uninvitedRate: "Conversión sin invitación",
+  converted: "{part} de {whole}",
+  rateRange: "{low} a {high}",
+  difference: "Diferencia, en puntos",
+  INVITATION_EFFECT_TOO_FEW: "Muy pocos visitantes para comparar",
+  INVITATION_EFFECT_UNCLEAR: "Sin diferencia clara",
+  INVITATION_EFFECT_HIGHER: "Mayor con la invitación",
+  INVITATION_EFFECT_LOWER: "Menor con la invitación",
+  invitationsHint:
+    "Algunos visitantes quedan sin invitación al azar. Una conversión cuenta durante 24 horas. Los intervalos tienen un 95 % de confianza.",
+
   demand: "Demanda y hablantes a lo largo del día",
   demandHint: "Cada idioma tiene su escala. Señala una hora para ver sus cifras.",
   perHour: "Recibidos por hora",

@@ -27,7 +27,8 @@ export default {
   // Comparison
   compared: "{period}（比較：{before}）",
   ongoing: "本日分は途中経過",
-  expired: "{date} より前のイベントは保存期間を過ぎています。前の期間も含め、それ以前の日のチャットは集計されません。",
+  expired:
+    "{date} より前のイベントは保存期間を過ぎています。前の期間も含め、それ以前の日のチャットは集計されません。",
   periodBefore: "前の期間",
   before: "前期 {value}",
   points: "{points}pt",
@@ -39,6 +40,24 @@ export default {
   trend: "推移",
   figure: "指標",
   chartKeys: "矢印キーで値を移動し、Enterでチャットを開きます。",
+
+  invitations: "チャットへの招待",
+  invitationRule: "ルール",
+  invited: "招待あり",
+  invitationChats: "チャット開始",
+  invitationsDeclined: "辞退",
+  invitedRate: "招待ありの成約率",
+  uninvitedRate: "招待なしの成約率",
+  converted: "{whole}人中{part}人",
+  rateRange: "{low}〜{high}",
+  difference: "差（ポイント）",
+  INVITATION_EFFECT_TOO_FEW: "比較するには訪問者が少なすぎます",
+  INVITATION_EFFECT_UNCLEAR: "明確な差はありません",
+  INVITATION_EFFECT_HIGHER: "招待ありの方が高い",
+  INVITATION_EFFECT_LOWER: "招待ありの方が低い",
+  invitationsHint:
+    "一部の訪問者は無作為に招待から除外されます。成約は24時間以内のものを数えます。範囲は95%信頼区間です。",
+
   demand: "時間帯別の需要と対応言語の人員",
   demandHint: "目盛りは言語ごとに異なります。時間帯を指すと数値が表示されます。",
   perHour: "1時間あたりの受付数",

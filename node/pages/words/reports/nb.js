@@ -27,7 +27,8 @@ export default {
   // Comparison
   compared: "{period}, sammenlignet med {before}",
   ongoing: "dagen i dag er ikke over",
-  expired: "Hendelser før {date} er ikke lenger lagret. Tidligere dager teller ingen chatter, heller ikke i perioden før.",
+  expired:
+    "Hendelser før {date} er ikke lenger lagret. Tidligere dager teller ingen chatter, heller ikke i perioden før.",
   periodBefore: "Forrige periode",
   before: "før {value}",
   points: "{points} pp.",
@@ -39,6 +40,24 @@ export default {
   trend: "Utvikling",
   figure: "Nøkkeltall",
   chartKeys: "Piltastene går gjennom verdiene. Enter åpner chattene.",
+
+  invitations: "Invitasjoner til chat",
+  invitationRule: "Regel",
+  invited: "Invitert",
+  invitationChats: "Startet en chat",
+  invitationsDeclined: "Avslo",
+  invitedRate: "Konvertering med invitasjon",
+  uninvitedRate: "Konvertering uten invitasjon",
+  converted: "{part} av {whole}",
+  rateRange: "{low} til {high}",
+  difference: "Forskjell i prosentpoeng",
+  INVITATION_EFFECT_TOO_FEW: "For få besøkende til å sammenligne",
+  INVITATION_EFFECT_UNCLEAR: "Ingen tydelig forskjell",
+  INVITATION_EFFECT_HIGHER: "Høyere med invitasjon",
+  INVITATION_EFFECT_LOWER: "Lavere med invitasjon",
+  invitationsHint:
+    "Noen tilfeldige besøkende får ingen invitasjon. En konvertering teller innen 24 timer. Intervallene har 95 % konfidens.",
+
   demand: "Etterspørsel og språkdekning gjennom døgnet",
   demandHint: "Hvert språk har sin egen skala. Pek på en time for å se tallene.",
   perHour: "Mottatt per time",

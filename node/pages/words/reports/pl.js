@@ -27,7 +27,8 @@ export default {
   // Comparison
   compared: "{period}, w porównaniu z {before}",
   ongoing: "dzisiejszy dzień jeszcze trwa",
-  expired: "Zdarzenia sprzed {date} nie są już przechowywane. Wcześniejsze dni nie zawierają czatów, także w poprzednim okresie.",
+  expired:
+    "Zdarzenia sprzed {date} nie są już przechowywane. Wcześniejsze dni nie zawierają czatów, także w poprzednim okresie.",
   periodBefore: "Poprzedni okres",
   before: "było {value}",
   points: "{points} p.p.",
@@ -39,6 +40,24 @@ export default {
   trend: "Trend",
   figure: "Wskaźnik",
   chartKeys: "Strzałki zmieniają wartość. Enter otwiera czaty.",
+
+  invitations: "Zaproszenia do czatu",
+  invitationRule: "Reguła",
+  invited: "Zaproszeni",
+  invitationChats: "Rozpoczęli czat",
+  invitationsDeclined: "Odmówili",
+  invitedRate: "Konwersja z zaproszeniem",
+  uninvitedRate: "Konwersja bez zaproszenia",
+  converted: "{part} z {whole}",
+  rateRange: "od {low} do {high}",
+  difference: "Różnica w punktach",
+  INVITATION_EFFECT_TOO_FEW: "Za mało odwiedzających do porównania",
+  INVITATION_EFFECT_UNCLEAR: "Brak wyraźnej różnicy",
+  INVITATION_EFFECT_HIGHER: "Wyższa z zaproszeniem",
+  INVITATION_EFFECT_LOWER: "Niższa z zaproszeniem",
+  invitationsHint:
+    "Część losowo wybranych odwiedzających nie dostaje zaproszenia. Konwersja liczy się przez 24 godziny. Przedziały mają 95% ufności.",
+
   demand: "Popyt i obsada językowa w ciągu doby",
   demandHint: "Każdy język ma własną skalę. Wskaż godzinę, aby zobaczyć liczby.",
   perHour: "Otrzymane na godzinę",

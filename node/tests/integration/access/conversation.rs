@@ -2,6 +2,7 @@
 
 mod contacts;
 mod events;
+mod invitations;
 mod oversight;
 mod permissions;
 mod quality;

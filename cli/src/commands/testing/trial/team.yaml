@@ -3,7 +3,18 @@
 workspace:
   name: Acme Support
   widgets:
-    - {id: shop, origins: ["{{website}}"], queues: [support]}
+    - id: shop
+      origins: ["{{website}}"]
+      queues: [support]
+      # A real shop leaves some visitors uninvited, to compare their conversions.
+      uninvited_share: 0%
+      invitations:
+        - id: cart
+          min_cart_value: 100
+          after: 3s
+          texts:
+            - {language: en, text: "Any questions about the lamp or its delivery? We are here."}
+            - {language: pt, text: "Dúvidas sobre o candeeiro ou a entrega? Estamos aqui."}
     - {id: help, origins: ["{{website}}"], queues: [help]}
   bots:
     - {agent: robin, kind: answers}
