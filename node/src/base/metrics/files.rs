@@ -39,14 +39,14 @@ impl FileInstruments {
                 "Emails handled by this node",
                 &EMAIL_RESULTS,
             ),
-            hook_calls: build_result_counter(
+            bot_calls: build_result_counter(
                 meter,
-            bot_calls: build(
                 "meridian.bot.calls",
                 "Turns that this node put to called bots",
                 &["answered", "deferred", "failed", "abandoned"],
             ),
-            hook_calls: build(
+            hook_calls: build_result_counter(
+                meter,
                 "meridian.hook.calls",
                 "Calls of hooks by this node",
                 &["sent", "failed"],

@@ -312,6 +312,7 @@ impl Deadline {
             | Self::Pending(c)
             | Self::Lease(c)
             | Self::Idle(c)
+            | Self::Turn(c)
             | Self::Escalated(c)
             | Self::Evict(c) => c == id,
             // The chat needs another deadline, because this one leaves its phase unchanged.
