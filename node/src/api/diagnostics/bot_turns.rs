@@ -19,7 +19,7 @@ pub(super) fn check_bots_respond(state: &State, found: &mut Vec<Finding>) {
         (Severity::Warning, "agent"),
         silent.map(|bot| bot.config.id.to_string()).collect(),
         "the bot is not responding: new chats go to people",
-        "see the cause with `meridian explain` on one of its chats, and repair the bot; a probe \
+        "see the cause with `meridian chats explain` and repair the bot; a probe \
          brings a called bot back, and a connected bot must set itself available",
     );
 }
