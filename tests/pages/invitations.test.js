@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import { inspect } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
@@ -91,6 +92,31 @@ describe("invitations to chat", () => {
     const agent = { languages: [{ language: "en", level: "native" }], capacity: 1 };
     return office.hire("sales", ["Ana"], { workspace: { widgets: [widget] }, agent });
   }
+
+  it("matches addresses as the guide says", async () => {
+    const source = readFileSync(new URL("../../node/pages/invitation/rules.js", import.meta.url));
+    const { matchesPage } = await import(
+      `data:text/javascript;base64,${source.toString("base64")}`
+    );
+
+    for (const [pattern, address, expected] of [
+      ["/pricing", "/Pricing/?from=ad#top", true],
+      ["/pricing", "/#/pricing?plan=2", true],
+      ["/pricing", "/pricing/old", false],
+      ["/products/*", "/products/lamp", true],
+      ["/products/*", "/old/products/lamp", false],
+      ["/größe*", "/gr%C3%B6%C3%9Fen", true],
+      ["*step=3*", "/100%?step=3", true],
+      ["*/pay", "/paypal", false],
+      ["/a*a", "/a", false],
+      ["help.shop.example/*", "/", true],
+      ["help.shop.example/*", "//shop.example/help", false],
+      ["*shop*", "/", false],
+    ]) {
+      const url = new URL(address, "https://help.shop.example");
+      assert.equal(matchesPage([pattern], url), expected, `${pattern} ${address}`);
+    }
+  });
 
   it("invites at the right moment, and reports the conversions", async (test) => {
     const [ana] = await hire("0%");

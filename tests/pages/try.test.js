@@ -40,6 +40,14 @@ describe("meridian try", () => {
     await inspect(website, "example-website");
     await supervisor.getByText("Mei Tan").first().waitFor();
     await desk.getByRole("button", { name: "Start work" }).click();
+
+    await website.getByRole("button", { name: "Add a lamp" }).click();
+    await website.getByRole("button", { name: "No, thanks" }).click();
+    const reloaded = website.waitForEvent("load");
+    await website.getByRole("button", { name: "Be a new visitor" }).click();
+    await reloaded;
+    assert.doesNotMatch(await website.evaluate(() => document.cookie), /invited/);
+
     const visitor = await Visitor.openWidget(website);
     await visitor.say("Hello");
     await desk.getByRole("button", { name: "Accept" }).click();

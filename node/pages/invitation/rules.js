@@ -49,7 +49,9 @@ export function matchesPage(patterns, address) {
 
   return patterns.some((pattern) => {
     const host = /^[/*]/.test(pattern) ? "" : hostname;
-    return paths.some((path) => matchesText(normalize(pattern), normalize(host + path)));
+    // The pattern `shop.example/` names the home page.
+    const wanted = normalize(pattern).replace(/^[^/*]+$/, "$&/");
+    return paths.some((path) => matchesText(wanted, host + normalize(path)));
   });
 }
 
