@@ -75,9 +75,18 @@ describe("messengers", () => {
     const bill = { ...whatsapp.addMedia("application/pdf", "%PDF-bill"), filename: "bill.pdf" };
     const program = { ...whatsapp.addMedia("application/zip", "MZ"), filename: "setup.exe" };
     // This address also leads to the stub, but is not that of the API.
-    const foreign = whatsapp.addMedia("image/png", "PNG", whatsapp.origin.replace("127.0.0.1", "localhost"));
+    const foreign = whatsapp.addMedia(
+      "image/png",
+      "PNG",
+      whatsapp.origin.replace("127.0.0.1", "localhost"),
+    );
     const location = { name: "Shop", address: "Main Street 1", latitude: 52.5, longitude: 13.4 };
-    const unknown = { code: 131051, title: "Unknown", message: "Unknown", error_data: { details: "Unknown" } };
+    const unknown = {
+      code: 131051,
+      title: "Unknown",
+      message: "Unknown",
+      error_data: { details: "Unknown" },
+    };
     const contents = [
       { type: "audio", audio: voice },
       { type: "document", document: { ...bill, caption: "Card 4111 1111 1111 1111" } },
@@ -87,7 +96,9 @@ describe("messengers", () => {
       { type: "unsupported", errors: [unknown] },
     ];
     const messages = contents.map((content) => ({ sender: 2, ...content }));
-    await deliver(whatsapp.buildBatch([...messages, { sender: 3, type: "text", text: { body: "Hi" } }]));
+    await deliver(
+      whatsapp.buildBatch([...messages, { sender: 3, type: "text", text: { body: "Hi" } }]),
+    );
 
     const chats = await office.listChats();
     const details = { name: "Kim 2", phone: "+4915100000002" };
@@ -162,7 +173,10 @@ describe("messengers", () => {
     await desk.say("Your label");
     const label = await waitForSent(sender, 1);
     const { file, fileType } = whatsapp.uploads.get(label.document.id);
-    assert.deepEqual([file, fileType, label.document.caption], ["LABEL", "text/plain", "Your label"]);
+    assert.deepEqual(
+      [file, fileType, label.document.caption],
+      ["LABEL", "text/plain", "Your label"],
+    );
     await deliver(whatsapp.buildStatuses(label, "delivered"));
     await desk.waitForText("· delivered", findMessage("Your label"));
 
@@ -186,7 +200,10 @@ describe("messengers", () => {
       }),
     );
     const originals = conversations.flatMap(({ messenger, sender, texts }) =>
-      texts.map((text, at) => [messenger, messenger.buildWebhook({ sender, id: sender * 100 + at, text })]),
+      texts.map((text, at) => [
+        messenger,
+        messenger.buildWebhook({ sender, id: sender * 100 + at, text }),
+      ]),
     );
     const posts = shuffle(range(COPIES).flatMap(() => originals));
 
@@ -243,7 +260,8 @@ describe("messengers", () => {
       const path = join(cluster.directory, name);
       if (statSync(path).isFile()) contents.set(name, readFileSync(path));
     }
-    const find = (text) => [...contents].filter(([, all]) => all.includes(text)).map(([name]) => name);
+    const find = (text) =>
+      [...contents].filter(([, all]) => all.includes(text)).map(([name]) => name);
     assert.ok(find("whatsapp-token").some((name) => name.startsWith("data-")));
     for (const secret of [wrongToken, ...MESSENGERS.flatMap((m) => Object.values(m.secrets))]) {
       assert.deepEqual(find(secret), [], secret);

@@ -25,8 +25,8 @@ const WINDOW_WARNING_MS = 2 * 3_600_000;
 const LATE_MS = 60_000;
 
 /** Names the messenger, and the channel if its id says more. @param {Api.ChannelActivity} channel */
-export function nameMessenger({ provider = "", channelId }) {
-  const name = PROVIDERS[provider];
+export function nameMessenger({ provider, channelId }) {
+  const name = PROVIDERS[provider ?? ""];
   return joinParts(name, name?.toLowerCase() !== channelId && channelId);
 }
 
@@ -76,7 +76,8 @@ export function splitPlaceholder(entry) {
 }
 
 /** Words an error that only a messenger causes. @param {{ reason: string }} error */
-export const explainRefusal = ({ reason }) => reason === "REPLY_WINDOW_CLOSED" && t("onlyTemplates");
+export const explainRefusal = ({ reason }) =>
+  reason === "REPLY_WINDOW_CLOSED" && t("onlyTemplates");
 
 /** @param {DeskChat} chat @param {string} text */
 async function sendTemplate(chat, text) {
@@ -100,8 +101,9 @@ export function ReplyWindow({ chat }) {
   const endMs = parseTimestamp(replyWindowEndsAt);
   if (!endMs || !chat.mayReply || endMs - now.value > WINDOW_WARNING_MS) return null;
 
-  const props = { class: "situation soon row", role: "status" };
-  if (now.value < endMs) return div(props, t("windowEnds", { time: formatMoment(endMs, now.value) }));
+  const props = /** @type {const} */ ({ class: "situation soon row", role: "status" });
+  if (now.value < endMs)
+    return div(props, t("windowEnds", { time: formatMoment(endMs, now.value) }));
   if (!templates) return div(props, t("windowClosed"), " ", t("noTemplates"));
 
   const command = { label: t("sendTemplate"), run: () => pickTemplate(chat, templates) };

@@ -23,7 +23,9 @@ export const selectedId = signal("");
 export const selected = computed(() => findChat(selectedId.value));
 
 /** The module for chats by messenger, once such a chat has come. */
-export const messenger = signal(/** @type {typeof import("./channel.js") | undefined} */ (undefined));
+export const messenger = signal(
+  /** @type {typeof import("./channel.js") | undefined} */ (undefined),
+);
 
 export const GROUPS = /** @type {const} */ (["yours", "wrapUp", "supervised", "gone", "pending"]);
 
@@ -256,7 +258,10 @@ export class DeskChat {
     this.conversation.apply(update);
     this.typingNotes.value = update.typingNotes ?? [];
     if (this.channel && !messenger.value) {
-      import("./channel.js").then((module) => (messenger.value = module), () => {});
+      import("./channel.js").then(
+        (module) => (messenger.value = module),
+        () => {},
+      );
     }
 
     // No stream tells an agent that a pending chat has returned to the line.

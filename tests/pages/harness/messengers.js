@@ -54,7 +54,11 @@ export class MessengerOffice extends Office {
 
   /** Returns the chats of the newest queue, with every acknowledged change. */
   async listChats(node) {
-    const query = { queueId: this.queueId, pageSize: 1000, consistency: "CONSISTENCY_LINEARIZABLE" };
+    const query = {
+      queueId: this.queueId,
+      pageSize: 1000,
+      consistency: "CONSISTENCY_LINEARIZABLE",
+    };
     return (await this.cluster.call("SupervisorService/ListChats", query, node)).chats ?? [];
   }
 

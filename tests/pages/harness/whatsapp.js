@@ -19,7 +19,8 @@ function record(exchange) {
 const describeError = (code, message) => ({ error: { code, message, type: "OAuthException" } });
 
 /** Returns a sender's phone number. A sender that is not a number is a user id. */
-const findPhone = (sender) => (typeof sender === "number" ? `${4915100000000 + sender}` : undefined);
+const findPhone = (sender) =>
+  typeof sender === "number" ? `${4915100000000 + sender}` : undefined;
 
 export class WhatsAppStub {
   secrets = {

@@ -12,9 +12,11 @@ export default {
   contact: "Der Gast hat einen Kontakt geteilt.",
   file: "Die Datei des Gasts konnte nicht gespeichert werden. Bitten Sie um eine kleinere oder ein anderes Format.",
   reaction: "Der Gast hat auf eine Nachricht reagiert.",
-  unsupported: "Der Gast hat etwas gesendet, das hier nicht angezeigt werden kann. Bitten Sie um Text oder eine Datei.",
+  unsupported:
+    "Der Gast hat etwas gesendet, das hier nicht angezeigt werden kann. Bitten Sie um Text oder eine Datei.",
   windowEnds: "Sie können bis {time} frei schreiben. Danach sind nur Vorlagen möglich.",
-  windowClosed: "Der Gast hat zuletzt vor über 24 Stunden geschrieben. Bis zur nächsten Nachricht sind nur Vorlagen möglich.",
+  windowClosed:
+    "Der Gast hat zuletzt vor über 24 Stunden geschrieben. Bis zur nächsten Nachricht sind nur Vorlagen möglich.",
   noTemplates: "Es ist keine eingerichtet. Fragen Sie Ihre Administration.",
   sendTemplate: "Vorlage senden",
   onlyTemplates: "Jetzt ist nur eine Vorlage möglich.",

@@ -14,7 +14,8 @@ export default {
   reaction: "El visitante reaccionó a un mensaje.",
   unsupported: "El visitante envió algo que no se puede mostrar aquí. Pídelo como texto o archivo.",
   windowEnds: "Puedes escribir libremente hasta: {time}. Después solo se pueden enviar plantillas.",
-  windowClosed: "El visitante escribió hace más de 24 horas. Hasta que vuelva a escribir, solo se pueden enviar plantillas.",
+  windowClosed:
+    "El visitante escribió hace más de 24 horas. Hasta que vuelva a escribir, solo se pueden enviar plantillas.",
   noTemplates: "No hay ninguna configurada. Consulta a tu administrador.",
   sendTemplate: "Enviar una plantilla",
   onlyTemplates: "Ahora solo se puede enviar una plantilla.",

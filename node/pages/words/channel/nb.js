@@ -14,7 +14,8 @@ export default {
   reaction: "Den besøkende reagerte på en melding.",
   unsupported: "Den besøkende sendte noe som ikke kan vises her. Be om det som tekst eller fil.",
   windowEnds: "Du kan skrive fritt til {time}. Deretter kan bare maler sendes.",
-  windowClosed: "Den besøkende skrev sist for over 24 timer siden. Fram til neste melding kan bare maler sendes.",
+  windowClosed:
+    "Den besøkende skrev sist for over 24 timer siden. Fram til neste melding kan bare maler sendes.",
   noTemplates: "Ingen er satt opp. Spør administratoren.",
   sendTemplate: "Send en mal",
   onlyTemplates: "Nå kan bare en mal sendes.",

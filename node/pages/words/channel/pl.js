@@ -14,7 +14,8 @@ export default {
   reaction: "Gość zareagował na wiadomość.",
   unsupported: "Gość wysłał coś, czego nie można tu wyświetlić. Poproś o tekst lub plik.",
   windowEnds: "Możesz pisać swobodnie do {time}. Potem można wysyłać tylko szablony.",
-  windowClosed: "Gość napisał ostatnio ponad 24 godziny temu. Do jego następnej wiadomości można wysyłać tylko szablony.",
+  windowClosed:
+    "Gość napisał ostatnio ponad 24 godziny temu. Do jego następnej wiadomości można wysyłać tylko szablony.",
   noTemplates: "Żaden nie jest skonfigurowany. Zapytaj administratora.",
   sendTemplate: "Wyślij szablon",
   onlyTemplates: "Teraz można wysłać tylko szablon.",
