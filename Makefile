@@ -86,8 +86,11 @@ test-flood: setup ## attack real nodes beside an honest chat, and check memory a
 test-books: setup ## play 3,000 chats with transfers, bots and a killed leader, and compare the reports with the load generator's books
 	cargo test --workspace --locked --test integration books:: -- --ignored
 
-test-telegram-schema: setup ## check the Telegram stub's traffic with tests/telegram_schema.py, which names the file; SCHEMA=FILE
-	TELEGRAM_SCHEMA=$(abspath $(SCHEMA)) cargo test --workspace --locked --test integration channels:: -- --nocapture
+test-telegram: ## check the Telegram stub against the schema that tests/telegram_schema.py names; SCHEMA=FILE
+	@test -f "$(SCHEMA)" || { echo "give SCHEMA=FILE; tests/telegram_schema.py says which"; exit 2; }
+	rm -f $(TARGET)/telegram.jsonl
+	TELEGRAM_RECORD=$(TARGET)/telegram.jsonl CHANNEL_SENDERS=50 $(MAKE) test-pages PAGES=channels.test.js
+	python3 tests/telegram_schema.py "$(SCHEMA)" $(TARGET)/telegram.jsonl
 
 test-call-records: setup ## compare reports of real calls with tests/call_records.py, which names the file; CALLS=FILE
 	CALLS=$(abspath $(CALLS)) cargo test --workspace --locked --lib report::tests::call_records -- --ignored --nocapture

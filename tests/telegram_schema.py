@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Checks recorded traffic against Telegram's Bot API.
 
-Usage: telegram_schema.py SCHEMA < TRAFFIC
+Usage: telegram_schema.py SCHEMA TRAFFIC
 
-SCHEMA is api.json of github.com/PaulSonOfLars/telegram-bot-api-spec. TRAFFIC is a JSON list of
-{"update": …} and {"method": …, "request": …, "response": …}. An uploaded file is {"upload": NAME}.
+SCHEMA is api.json of github.com/PaulSonOfLars/telegram-bot-api-spec. Each line of TRAFFIC is
+{"update": …} or {"method": …, "request": …, "response": …}. An uploaded file is {"upload": NAME}.
 """
 
 import collections
@@ -69,7 +69,8 @@ def check_call(schema, call):
 def main():
     with open(sys.argv[1], encoding="utf-8") as file:
         schema = json.load(file)
-    traffic = json.load(sys.stdin)
+    with open(sys.argv[2], encoding="utf-8") as file:
+        traffic = [json.loads(line) for line in file]
 
     problems = []
     for record in traffic:

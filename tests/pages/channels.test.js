@@ -6,6 +6,7 @@ import { describe, it } from "node:test";
 import { ScriptedAgent } from "./harness/agent.js";
 import { inspect } from "./harness/browser.js";
 import { MessengerOffice } from "./harness/messengers.js";
+import { TelegramStub } from "./harness/telegram.js";
 import { eventually } from "./harness/wait.js";
 import { WhatsAppStub } from "./harness/whatsapp.js";
 
@@ -16,7 +17,8 @@ const COPIES = 3;
 const IN_FLIGHT = 12;
 
 const whatsapp = await WhatsAppStub.start();
-const MESSENGERS = [whatsapp];
+const telegram = await TelegramStub.start();
+const MESSENGERS = [whatsapp, telegram];
 
 const range = (length) => Array.from({ length }, (_, index) => index);
 
@@ -55,6 +57,15 @@ describe("messengers", () => {
     const answer = await office.post(whatsapp, challenge(whatsapp.webhook.verify_token));
     assert.deepEqual(answer, { status: 200, body: "1158201444" });
     assert.match(`${(await office.post(whatsapp, challenge("guess"))).status}`, /^40[13]$/);
+  });
+
+  it("connects Telegram from the command line", async () => {
+    const { cluster } = office;
+    await assert.rejects(cluster.run("channels", "list"), /run `meridian channels connect telegram`/);
+
+    const output = await cluster.run("channels", "connect", "telegram", "--public-url=https://chat.example");
+    assert.equal(output, "channel telegram is connected; write to @acme_bot");
+    assert.match(await cluster.run("channels", "list"), /chat.example\/channels\/telegram/);
   });
 
   it("refuses forged webhooks", async () => {
@@ -189,6 +200,102 @@ describe("messengers", () => {
     await inspect(desk.page, "desk-whatsapp");
   });
 
+  const tell = (message) => office.deliver(telegram, telegram.buildWebhook(message));
+  const waitForTelegram = (sender, index) =>
+    eventually(() => telegram.listSent(sender)[index] ?? assert.fail(`no message ${index}`));
+
+  it("stores each kind of Telegram message in one chat, and erases it", async () => {
+    await office.hire("telegram-kinds", []);
+    const sender = 2;
+    await tell({ sender, text: "/start", language: "de" });
+    await tell({ sender, text: "In a group", chat: { id: -1, type: "group" } });
+    assert.deepEqual(telegram.listTexts(sender), ["Guten Tag! Wie können wir helfen?"]);
+    assert.deepEqual(await office.listChats(), []);
+
+    // The pictures of an album arrive at once, on different nodes.
+    const album = ["one", "two", "three"].map((text) =>
+      telegram.buildWebhook({ sender, photo: [{ ...telegram.addFile(text), width: 9, height: 9 }] }),
+    );
+    await Promise.all([...album, ...album].map((webhook) => office.deliver(telegram, webhook)));
+    const card = telegram.buildWebhook({ sender, text: "Card 4111 1111 1111 1111" });
+    await Promise.all(range(3).map(() => office.deliver(telegram, card)));
+    await tell({ sender, voice: { ...telegram.addFile("OggS"), duration: 1 }, caption: "Listen" });
+    await tell({ sender, document: { ...telegram.addFile(), file_name: "huge.pdf" } });
+    await tell({ sender, dice: { emoji: "🎲", value: 6 } });
+    await tell({ sender, kind: "edited_message", text: "Corrected" });
+
+    const [chat, ...others] = await office.listChats();
+    assert.deepEqual(others, []);
+    assert.deepEqual([chat.channel, chat.contactId], ["telegram", "channel.telegram:2"]);
+    const entries = await office.listVisitorMessages(chat.chatId);
+    assert.deepEqual(
+      entries.map(({ attachment, text }) => [attachment?.name, text].join(" ").trim()),
+      [
+        ...Array(3).fill("photo.jpg"),
+        "Card **** **** **** 1111",
+        "voice.ogg Listen",
+        "[file] huge.pdf",
+        "[unsupported]",
+        "Corrected",
+      ],
+    );
+    assert.ok(entries.at(-1).channelMarks.edited);
+
+    await office.cluster.call("PrivacyService/EraseVisitor", { visitorId: chat.contactId });
+    await office.deliver(telegram, album[0]);
+    assert.deepEqual(await office.listChats(), []);
+  });
+
+  it("marks a bot on Telegram, and lets the visitor ask for a person", async () => {
+    const [agentId] = await office.hire("telegram-bot", ["Robo"], { agent: { bot: true } });
+    const bot = await ScriptedAgent.signOn(office.cluster, agentId);
+    const sender = 3;
+    await tell({ sender, text: "Hello" });
+    const { chatId } = await bot.accept();
+
+    const choices = [{ id: "returns", text: "Returns" }];
+    const answer = { requestId: "telegram", chatId, turn: 1, say: "Which?", choices };
+    await office.cluster.call("BotService/AnswerTurn", { ...bot.staff, ...answer });
+    const sent = await waitForTelegram(sender, 0);
+    assert.equal(sent.text, "🤖 Robo (bot)\nWhich?");
+    assert.deepEqual(sent.buttons.map(({ text }) => text), ["Returns", "Talk to a person"]);
+
+    await office.deliver(telegram, telegram.buildClick(sender, sent, 0));
+    await office.deliver(telegram, telegram.buildClick(sender, sent, 1));
+    assert.match((await waitForTelegram(sender, 1)).text, /^A person will help you/);
+    const picked = (await office.listVisitorMessages(chatId)).slice(1);
+    assert.deepEqual(picked.map(({ choiceId }) => choiceId), ["returns", "person"]);
+    assert.equal(telegram.clicks.length, 2);
+
+    await office.cluster.call("ContactService/BlockVisitor", { requestId: "block", chatId, staff: { actor: "sue" } });
+    await tell({ sender, text: "Blocked" });
+    const open = (await office.listChats()).filter(({ phase }) => phase !== "CHAT_PHASE_CLOSED");
+    assert.deepEqual(open, []);
+  });
+
+  it("sends the desk's answers to Telegram in order, and shows a failure", async (test) => {
+    const [agent] = await office.hire("telegram-desk", ["Ana Lima"]);
+    const desk = await office.startWork(test, agent);
+    const sender = 4;
+    await tell({ sender, text: "Where is my order?" });
+    await desk.accept("Where is my order?");
+
+    const long = "word ".repeat(1000).trim();
+    telegram.failures.push([429, "Too Many Requests: retry after 2", { retry_after: 2 }]);
+    await desk.say(long);
+    await desk.attach("label.txt", Buffer.from("LABEL"));
+    await desk.say("Your label");
+    const label = await waitForTelegram(sender, 2);
+    assert.equal(telegram.listTexts(sender).join(""), long);
+    assert.deepEqual([label.document.upload, label.content, label.caption], ["label.txt", "LABEL", "Your label"]);
+    assert.ok(telegram.listSent(sender)[0].at >= telegram.failedAt + 1900);
+
+    telegram.failures.push([403, "Forbidden: bot was blocked by the user"]);
+    await desk.say("Anything else?");
+    await desk.waitForText(/Not delivered: .*blocked by the user/);
+    await inspect(desk.page, "desk-telegram");
+  });
+
   it("stores every message once despite duplicates, reordering and a killed leader", async (test) => {
     const { cluster } = office;
     const [agentId] = await office.hire("faults", ["Ida Berg"]);
@@ -253,6 +360,14 @@ describe("messengers", () => {
     const webhook = whatsapp.buildBatch([{ sender: 5, type: "image", image }]);
     await office.post(whatsapp, webhook);
 
+    const wrongBotToken = "7:AAwrongButStillSecret";
+    office.writeSecrets({ "telegram-token": wrongBotToken });
+    await cluster.call("ChannelService/ConnectChannel", { channelId: "telegram", publicUrl: "https://a.example" }).then(
+      () => assert.fail("the wrong token was accepted"),
+      ({ message }) => assert.match(message, /No route to \/bot7:…\/setWebhook/),
+    );
+    await cluster.run("backup", "create", "backups");
+
     const nodes = [...cluster.nodes, ...killed];
     const contents = new Map(nodes.map(({ id, log }) => [`log ${id}`, log]));
     for (const node of cluster.nodes) await cluster.kill(node);
@@ -263,7 +378,8 @@ describe("messengers", () => {
     const find = (text) =>
       [...contents].filter(([, all]) => all.includes(text)).map(([name]) => name);
     assert.ok(find("whatsapp-token").some((name) => name.startsWith("data-")));
-    for (const secret of [wrongToken, ...MESSENGERS.flatMap((m) => Object.values(m.secrets))]) {
+    assert.ok(find("telegram-token").some((name) => name.startsWith("backups")));
+    for (const secret of [wrongToken, wrongBotToken, telegram.webhook.secret_token, ...MESSENGERS.flatMap((m) => Object.values(m.secrets))]) {
       assert.deepEqual(find(secret), [], secret);
     }
   });
