@@ -342,6 +342,12 @@ describe("messengers", () => {
       stored.push(entries.map(({ text }) => text).sort());
     }
     assert.deepEqual(stored.sort(), conversations.map(({ texts }) => texts).sort());
+    await eventually(async () => {
+      const query = { filter: { queueId: "faults" }, groupBy: ["REPORT_DIMENSION_CHANNEL"] };
+      const { rows } = await cluster.call("ReportService/GetReport", query);
+      const counts = rows.map(({ key, metrics }) => [key.channel, metrics.chats, metrics.received]);
+      assert.deepEqual(counts, ["telegram", "whatsapp"].map((id) => [id, SENDERS, SENDERS]));
+    });
     test.diagnostic(
       `${posts.length + originals.length} webhooks and ${retries} retries: ` +
         `${stored.flat().length} of ${originals.length} messages in ${stored.length} chats`,

@@ -134,6 +134,7 @@ fn format_key(key: &api::ReportFilter, group: ReportDimension) -> String {
         ReportDimension::Queue => key.queue_id(),
         ReportDimension::Language => key.language(),
         ReportDimension::Region => key.region_id(),
+        ReportDimension::Channel => key.channel(),
         ReportDimension::Team => key.team_id(),
         ReportDimension::Agent => key.agent_id(),
         ReportDimension::Day => key.date(),

@@ -83,6 +83,9 @@ struct ReportFilterArgs {
     /// Only chats in this language
     #[arg(long, value_name = "TAG")]
     language: Option<String>,
+    /// Only chats of this channel
+    #[arg(long, value_name = "ID")]
+    channel: Option<String>,
     /// Only agents of this region
     #[arg(long, value_name = "ID", add = completers::region_ids())]
     region: Option<String>,
@@ -97,6 +100,7 @@ struct ReportFilterArgs {
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum ReportGroupArg {
     Queue,
+    Channel,
     Language,
     Region,
     Team,
@@ -109,6 +113,7 @@ impl ReportGroupArg {
     fn to_api(self) -> api::ReportDimension {
         match self {
             Self::Queue => api::ReportDimension::Queue,
+            Self::Channel => api::ReportDimension::Channel,
             Self::Language => api::ReportDimension::Language,
             Self::Region => api::ReportDimension::Region,
             Self::Team => api::ReportDimension::Team,
@@ -134,6 +139,7 @@ impl ReportFilterArgs {
     fn into_api(self) -> api::ReportFilter {
         api::ReportFilter {
             queue_id: self.queue,
+            channel: self.channel,
             language: self.language,
             region_id: self.region,
             team_id: self.team,

@@ -11,6 +11,7 @@ import { formatDay, formatHour } from "./period.js";
 /** The field of `ReportFilter` for each dimension. A dimension's name is also its parameter. */
 export const FIELDS = /** @type {const} */ ({
   queue: "queueId",
+  channel: "channel",
   language: "language",
   region: "regionId",
   team: "teamId",

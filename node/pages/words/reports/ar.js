@@ -16,6 +16,7 @@ export default {
   p90: "المئين 90",
   groupBy: "التجميع حسب",
   queue: "قائمة الانتظار",
+  channel: "القناة",
   language: "اللغة",
   region: "المنطقة",
   team: "الفريق",

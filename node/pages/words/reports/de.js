@@ -16,6 +16,7 @@ export default {
   p90: "90. Perzentil",
   groupBy: "Gruppieren nach",
   queue: "Warteschlange",
+  channel: "Kanal",
   language: "Sprache",
   region: "Region",
   team: "Team",

@@ -16,6 +16,7 @@ export default {
   p90: "90th percentile",
   groupBy: "Group by",
   queue: "Queue",
+  channel: "Channel",
   language: "Language",
   region: "Region",
   team: "Team",

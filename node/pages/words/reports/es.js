@@ -16,6 +16,7 @@ export default {
   p90: "Percentil 90",
   groupBy: "Agrupar por",
   queue: "Cola",
+  channel: "Canal",
   language: "Idioma",
   region: "Región",
   team: "Equipo",

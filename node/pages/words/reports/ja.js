@@ -16,6 +16,7 @@ export default {
   p90: "90パーセンタイル",
   groupBy: "グループ化",
   queue: "キュー",
+  channel: "チャネル",
   language: "言語",
   region: "地域",
   team: "チーム",

@@ -16,6 +16,7 @@ export default {
   p90: "90-persentil",
   groupBy: "Grupper etter",
   queue: "Kø",
+  channel: "Kanal",
   language: "Språk",
   region: "Region",
   team: "Team",

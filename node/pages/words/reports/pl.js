@@ -16,6 +16,7 @@ export default {
   p90: "90. percentyl",
   groupBy: "Grupuj według",
   queue: "Kolejka",
+  channel: "Kanał",
   language: "Język",
   region: "Region",
   team: "Zespół",

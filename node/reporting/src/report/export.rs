@@ -93,7 +93,7 @@ fn list_chat_columns() -> Vec<(&'static str, String)> {
         ("region", "labels.region".into()),
         ("team", "labels.team".into()),
         ("agent", "labels.agent".into()),
-        ("channel", "channel".into()),
+        ("channel", "labels.channel".into()),
         ("tags", "tags".into()),
         ("transfers", "transfers".into()),
         ("received", format!("SELECT count(*) {waits}")),

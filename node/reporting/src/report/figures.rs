@@ -15,8 +15,8 @@ use crate::{QueueScope, Store, StoreError};
 /// Maximum number of rows in a report.
 const ROWS_MAX: usize = 10_000;
 
-/// A row's queue, language, region, team and agent. Those that it is not grouped by are `None`.
-type GroupNames = [Option<String>; 5];
+/// A row's queue, language, region, team, agent and channel; `None` = not grouped by it.
+type GroupNames = [Option<String>; 6];
 
 /// Identifies a row.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -211,7 +211,8 @@ pub(super) fn parse_dimensions(numbers: &[i32]) -> Result<Vec<ReportDimension>, 
     for number in numbers {
         let dimension = ReportDimension::try_from(*number).unwrap_or_default();
         if dimension == ReportDimension::Unspecified || dimensions.contains(&dimension) {
-            let problem = "must list queue, language, region, team, agent, hour or day, once each";
+            let problem =
+                "must list queue, channel, language, region, team, agent, hour or day, once each";
             return Err(StoreError::invalid("group_by", problem));
         }
         dimensions.push(dimension);
@@ -274,9 +275,10 @@ impl ReportPlan {
             })?;
         }
 
-        // Idle time belongs to no queue and no language.
+        // Idle time belongs to no queue, channel or language.
         let has_staff_rows = has_rows
             && !self.group_by.contains(&ReportDimension::Queue)
+            && !self.group_by.contains(&ReportDimension::Channel)
             && !self.group_by.contains(&ReportDimension::Language);
         scan_staffed_time(connection, period, self.now, |time| {
             let profiles = self.profiles.as_ref();
@@ -329,7 +331,7 @@ impl ReportPlan {
     ) -> Vec<api::ReportRow> {
         let mut sorted = BTreeMap::new();
         for (place, mut row) in rows {
-            let [queue_id, language, region_id, team_id, agent_id] =
+            let [queue_id, language, region_id, team_id, agent_id, channel] =
                 self.groups[place.group].clone();
             let key = api::ReportFilter {
                 queue_id,
@@ -337,6 +339,7 @@ impl ReportPlan {
                 region_id,
                 team_id,
                 agent_id,
+                channel,
                 hour: place.hour.map(u32::from),
                 date: place.day.map(|day| period.format_date(day)),
             };
@@ -357,6 +360,7 @@ fn name_group(label: FactLabel, group_by: &[ReportDimension]) -> GroupNames {
         (ReportDimension::Region, label.region),
         (ReportDimension::Team, label.team),
         (ReportDimension::Agent, label.agent),
+        (ReportDimension::Channel, label.channel),
     ];
     parts.map(|(dimension, name)| group_by.contains(&dimension).then_some(name))
 }
@@ -369,6 +373,7 @@ pub(super) fn format_key_part(key: &api::ReportFilter, dimension: ReportDimensio
         ReportDimension::Region => key.region_id().to_owned(),
         ReportDimension::Team => key.team_id().to_owned(),
         ReportDimension::Agent => key.agent_id().to_owned(),
+        ReportDimension::Channel => key.channel().to_owned(),
         ReportDimension::Hour => format!("{:02}", key.hour()),
         ReportDimension::Day => key.date().to_owned(),
         ReportDimension::Unspecified => String::new(),

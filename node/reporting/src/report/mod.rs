@@ -1,8 +1,8 @@
 //! The tables of facts, and the reports over them. docs/guides/reports.md has the definitions.
 //!
 //! Each table is ordered by time, so a report reads one contiguous part of it. Rows refer to a
-//! *label*: one combination of queue, language, region, team and agent. A report decides once per
-//! label whether it counts, and for which row.
+//! *label*: one combination of queue, channel, language, region, team and agent. A report decides
+//! once per label whether it counts, and for which row.
 
 mod agent_time;
 mod demand;
@@ -42,7 +42,8 @@ pub(crate) const SCHEMA: &str = "
         team TEXT NOT NULL,
         agent TEXT NOT NULL,
         bot INTEGER NOT NULL,
-        UNIQUE (agent, queue, language, region, team, bot)
+        channel TEXT NOT NULL,
+        UNIQUE (agent, queue, language, region, team, bot, channel)
     );
 
     CREATE TABLE arrivals (
@@ -60,7 +61,6 @@ pub(crate) const SCHEMA: &str = "
         chat TEXT NOT NULL,
         reason INTEGER NOT NULL DEFAULT 0,
         transfers INTEGER NOT NULL DEFAULT 0,
-        channel TEXT NOT NULL,
         tags TEXT NOT NULL DEFAULT '',
         PRIMARY KEY (at, number)
     ) WITHOUT ROWID;

@@ -40,6 +40,7 @@ pub(super) fn execute(tx: &Transaction, sql: &str, values: impl Params) -> rusql
 pub(super) fn intern_label(
     tx: &Transaction,
     queue: &str,
+    channel: &str,
     language: &str,
     region: &str,
     agent: Option<&api::EventAgent>,
@@ -52,18 +53,36 @@ pub(super) fn intern_label(
         agent.map_or(region, |agent| agent.region_id.as_str()),
         agent.map_or("", |agent| agent.team.as_str()),
         agent.is_some_and(|agent| agent.bot),
+        channel,
     );
 
     let find = "SELECT id FROM labels
-        WHERE agent = ? AND queue = ? AND language = ? AND region = ? AND team = ? AND bot = ?";
+        WHERE agent = ? AND queue = ? AND language = ? AND region = ? AND team = ? AND bot = ?
+        AND channel = ?";
     let found = tx.prepare_cached(find)?.query_row(values, |row| row.get(0));
     if let Some(id) = found.optional()? {
         return Ok(id);
     }
 
-    let create = "INSERT INTO labels (agent, queue, language, region, team, bot)
-        VALUES (?, ?, ?, ?, ?, ?)";
+    let create = "INSERT INTO labels (agent, queue, language, region, team, bot, channel)
+        VALUES (?, ?, ?, ?, ?, ?, ?)";
     tx.prepare_cached(create)?.insert(values)
+}
+
+/// Returns the label of a fact about a chat. The channel is empty if the arrival has expired.
+fn intern_chat_label(
+    tx: &Transaction,
+    event: &api::Event,
+    language: &str,
+    region: &str,
+    agent: Option<&api::EventAgent>,
+) -> rusqlite::Result<i64> {
+    let sql = "SELECT channel FROM arrivals JOIN labels ON labels.id = label WHERE chat = ?";
+    let mut statement = tx.prepare_cached(sql)?;
+    let found = statement.query_row([&event.chat_id], |row| row.get(0));
+    let channel: String = found.optional()?.unwrap_or_default();
+
+    intern_label(tx, &event.queue_id, &channel, language, region, agent)
 }
 
 fn to_column(duration: Option<Duration>) -> i64 {
@@ -93,17 +112,23 @@ fn record_arrival(
 ) -> rusqlite::Result<()> {
     let at = event.occurred_at.to_millis();
     let language = start.languages.first().map_or("", String::as_str);
-    let label = intern_label(tx, &event.queue_id, language, &start.region_id, None)?;
+    let label = intern_label(
+        tx,
+        &event.queue_id,
+        &start.channel,
+        language,
+        &start.region_id,
+        None,
+    )?;
     execute(
         tx,
-        "INSERT INTO arrivals (at, number, label, known, chat, channel) VALUES (?, ?, ?, ?, ?, ?)",
+        "INSERT INTO arrivals (at, number, label, known, chat) VALUES (?, ?, ?, ?, ?)",
         params![
             at,
             event.number.cast_signed(),
             label,
             start.known_visitor,
-            event.chat_id,
-            start.channel
+            event.chat_id
         ],
     )?;
 
@@ -138,7 +163,7 @@ fn record_wait(tx: &Transaction, event: &api::Event, wait: &api::ChatWait) -> ru
         ..agent
     });
     let agent = agent.as_ref();
-    let label = intern_label(tx, &event.queue_id, &wait.language, &wait.region_id, agent)?;
+    let label = intern_chat_label(tx, event, &wait.language, &wait.region_id, agent)?;
     execute(
         tx,
         "INSERT INTO waits (at, number, label, result, in_target, duration, open_duration, chat)
@@ -168,7 +193,7 @@ fn record_offer(
     };
 
     let (_, language) = find_arrival(tx, event)?;
-    let label = intern_label(tx, &event.queue_id, &language, "", Some(agent))?;
+    let label = intern_chat_label(tx, event, &language, "", Some(agent))?;
     execute(
         tx,
         "INSERT INTO offers (at, number, label, result, chat) VALUES (?, ?, ?, ?, ?)",
@@ -190,7 +215,7 @@ fn record_handling(
     let agent = handling.agent.as_ref();
     change_agent_state(tx, event, agent, AgentStateChange::ReleasedChat)?;
 
-    let label = intern_label(tx, &event.queue_id, &handling.language, "", agent)?;
+    let label = intern_chat_label(tx, event, &handling.language, "", agent)?;
     let by_person = agent.is_some_and(|agent| !agent.bot);
     execute(
         tx,
@@ -216,13 +241,7 @@ fn record_close(
     close: &api::ChatClosed,
 ) -> rusqlite::Result<()> {
     let agent = close.agent.as_ref();
-    let label = intern_label(
-        tx,
-        &event.queue_id,
-        &close.language,
-        &close.region_id,
-        agent,
-    )?;
+    let label = intern_chat_label(tx, event, &close.language, &close.region_id, agent)?;
     let duration = to_column(close.duration);
     let resolved = close.handled_by_person && close.reason() == api::CloseReason::Answered;
     execute(
@@ -268,13 +287,7 @@ fn record_answer(
 
     // An answer can precede the close, which otherwise names the chat's last agent.
     let agent = answer.agent.as_ref();
-    let answered = intern_label(
-        tx,
-        &event.queue_id,
-        &answer.language,
-        &answer.region_id,
-        agent,
-    )?;
+    let answered = intern_chat_label(tx, event, &answer.language, &answer.region_id, agent)?;
     let find = "SELECT label FROM arrivals WHERE chat = ? AND ended_at IS NOT NULL";
     let mut find = tx.prepare_cached(find)?;
     let closed = find.query_row([&event.chat_id], |row| row.get(0));
@@ -293,7 +306,7 @@ fn record_review(
     };
 
     let (at, language) = find_arrival(tx, event)?;
-    let label = intern_label(tx, &event.queue_id, &language, "", Some(agent))?;
+    let label = intern_chat_label(tx, event, &language, "", Some(agent))?;
     execute(
         tx,
         "INSERT OR REPLACE INTO review_scores (at, label, score, failed, hand_picked, chat, agent)

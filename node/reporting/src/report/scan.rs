@@ -115,6 +115,7 @@ pub(super) struct FactLabel {
     pub team: String,
     pub agent: String,
     pub bot: bool,
+    pub channel: String,
 }
 
 /// A value for some labels. Their ids are small, and each fact needs a lookup.
@@ -149,7 +150,7 @@ pub(super) fn scan_labels(
 ) -> rusqlite::Result<()> {
     let condition = filter_labels(filter, scope);
     let mut statement = connection.prepare(&format!(
-        "SELECT id, queue, language, region, team, agent, bot FROM labels WHERE {}",
+        "SELECT id, queue, language, region, team, agent, bot, channel FROM labels WHERE {}",
         condition.sql
     ))?;
 
@@ -163,6 +164,7 @@ pub(super) fn scan_labels(
             team: row.get(4)?,
             agent: row.get(5)?,
             bot: row.get(6)?,
+            channel: row.get(7)?,
         });
     }
     Ok(())

@@ -25,6 +25,7 @@ pub(super) fn filter_labels(filter: &api::ReportFilter, scope: &QueueScope) -> S
     let columns = [
         ("queue", filter.queue_id.clone()),
         ("language", filter.language.as_deref().map(strip_subtags)),
+        ("channel", filter.channel.clone()),
         ("region", filter.region_id.clone()),
         ("team", filter.team_id.clone()),
         ("agent", filter.agent_id.clone()),
