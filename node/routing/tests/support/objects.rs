@@ -205,6 +205,7 @@ pub fn parse_workspace(args: &Args<'_>) -> Command {
     let learn = tags.filter_map(|tag| resolve_language(tag.as_str()));
     let mut changes: Vec<_> = learn.map(ConfigChange::LearnLanguage).collect();
     changes.push(ConfigChange::PutWorkspace(Workspace {
+        translators: Vec::new(),
         name: args.word(1).into(),
         fallbacks,
         default_language,
