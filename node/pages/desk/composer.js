@@ -14,14 +14,10 @@ import { resumeChat } from "./work.js";
 
 const { div } = tags;
 
-/** The module for suggestions, once a saved reply has a title or phrasings. */
+/** The module for suggestions, once a saved reply has a title. */
 const suggester = signal(/** @type {typeof import("./replies.js") | undefined} */ (undefined));
 effect(() => {
-  if (
-    directory.value.savedReplies?.some(
-      (reply) => reply.title ?? reply.phrasings ?? reply.translations,
-    )
-  )
+  if (directory.value.savedReplies?.some((reply) => reply.title ?? reply.phrasings ?? reply.title))
     import("./replies.js").then((module) => (suggester.value = module));
 });
 
@@ -39,11 +35,11 @@ export function insertText(chat, text) {
 /** @param {DeskChat} chat */
 function pickSavedReply(chat) {
   const replies = (directory.value.savedReplies ?? []).map(
-    ({ id: name = "", text = "", translations }) => ({
+    ({ id: name = "", text = "", title }) => ({
       label: name,
       detail: text,
       run: () =>
-        translations || text.includes("{{")
+        title || text.includes("{{")
           ? import("./replies.js").then((module) => module.insertReply(chat, name))
           : insertText(chat, text),
     }),

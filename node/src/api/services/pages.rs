@@ -112,8 +112,28 @@ fn list_saved_replies(state: &State, principal: &Principal, agent_id: &str) -> V
     let replies = state.roster().saved_replies().values();
     replies
         .filter(|reply| may_use_reply(state, principal, agent_id, reply))
-        .map(crate::engine::convert::api::saved_reply_to_api)
+        .map(summarize_reply)
         .collect()
+}
+
+/// Leaves out phrasings and translations, because desks poll the list.
+///
+/// A reply that has them gets a title, which tells the desk to call `SuggestReplies`.
+fn summarize_reply(reply: &meridian_routing::model::SavedReply) -> SavedReply {
+    let is_plain = reply.phrasings.is_empty() && reply.translations.is_empty();
+    let title = match reply.title.as_str() {
+        "" if !is_plain => reply.id.as_str(),
+        title => title,
+    };
+
+    SavedReply {
+        id: reply.id.clone(),
+        text: reply.text.clone(),
+        queues: reply.queues.iter().map(ToString::to_string).collect(),
+        title: title.to_owned(),
+        public: reply.public,
+        ..Default::default()
+    }
 }
 
 /// Describes a chat for replies that the caller sends. A supervisor may be an agent too.
