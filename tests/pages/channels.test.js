@@ -61,9 +61,17 @@ describe("messengers", () => {
 
   it("connects Telegram from the command line", async () => {
     const { cluster } = office;
-    await assert.rejects(cluster.run("channels", "list"), /run `meridian channels connect telegram`/);
+    await assert.rejects(
+      cluster.run("channels", "list"),
+      /run `meridian channels connect telegram`/,
+    );
 
-    const output = await cluster.run("channels", "connect", "telegram", "--public-url=https://chat.example");
+    const output = await cluster.run(
+      "channels",
+      "connect",
+      "telegram",
+      "--public-url=https://chat.example",
+    );
     assert.equal(output, "channel telegram is connected; write to @acme_bot");
     assert.match(await cluster.run("channels", "list"), /chat.example\/channels\/telegram/);
   });
@@ -214,7 +222,10 @@ describe("messengers", () => {
 
     // The pictures of an album arrive at once, on different nodes.
     const album = ["one", "two", "three"].map((text) =>
-      telegram.buildWebhook({ sender, photo: [{ ...telegram.addFile(text), width: 9, height: 9 }] }),
+      telegram.buildWebhook({
+        sender,
+        photo: [{ ...telegram.addFile(text), width: 9, height: 9 }],
+      }),
     );
     await Promise.all([...album, ...album].map((webhook) => office.deliver(telegram, webhook)));
     const card = telegram.buildWebhook({ sender, text: "Card 4111 1111 1111 1111" });
@@ -258,16 +269,26 @@ describe("messengers", () => {
     await office.cluster.call("BotService/AnswerTurn", { ...bot.staff, ...answer });
     const sent = await waitForTelegram(sender, 0);
     assert.equal(sent.text, "🤖 Robo (bot)\nWhich?");
-    assert.deepEqual(sent.buttons.map(({ text }) => text), ["Returns", "Talk to a person"]);
+    assert.deepEqual(
+      sent.buttons.map(({ text }) => text),
+      ["Returns", "Talk to a person"],
+    );
 
     await office.deliver(telegram, telegram.buildClick(sender, sent, 0));
     await office.deliver(telegram, telegram.buildClick(sender, sent, 1));
     assert.match((await waitForTelegram(sender, 1)).text, /^A person will help you/);
     const picked = (await office.listVisitorMessages(chatId)).slice(1);
-    assert.deepEqual(picked.map(({ choiceId }) => choiceId), ["returns", "person"]);
+    assert.deepEqual(
+      picked.map(({ choiceId }) => choiceId),
+      ["returns", "person"],
+    );
     assert.equal(telegram.clicks.length, 2);
 
-    await office.cluster.call("ContactService/BlockVisitor", { requestId: "block", chatId, staff: { actor: "sue" } });
+    await office.cluster.call("ContactService/BlockVisitor", {
+      requestId: "block",
+      chatId,
+      staff: { actor: "sue" },
+    });
     await tell({ sender, text: "Blocked" });
     const open = (await office.listChats()).filter(({ phase }) => phase !== "CHAT_PHASE_CLOSED");
     assert.deepEqual(open, []);
@@ -287,7 +308,10 @@ describe("messengers", () => {
     await desk.say("Your label");
     const label = await waitForTelegram(sender, 2);
     assert.equal(telegram.listTexts(sender).join(""), long);
-    assert.deepEqual([label.document.upload, label.content, label.caption], ["label.txt", "LABEL", "Your label"]);
+    assert.deepEqual(
+      [label.document.upload, label.content, label.caption],
+      ["label.txt", "LABEL", "Your label"],
+    );
     assert.ok(telegram.listSent(sender)[0].at >= telegram.failedAt + 1900);
 
     telegram.failures.push([403, "Forbidden: bot was blocked by the user"]);
@@ -346,7 +370,10 @@ describe("messengers", () => {
       const query = { filter: { queueId: "faults" }, groupBy: ["REPORT_DIMENSION_CHANNEL"] };
       const { rows } = await cluster.call("ReportService/GetReport", query);
       const counts = rows.map(({ key, metrics }) => [key.channel, metrics.chats, metrics.received]);
-      assert.deepEqual(counts, ["telegram", "whatsapp"].map((id) => [id, SENDERS, SENDERS]));
+      assert.deepEqual(
+        counts,
+        ["telegram", "whatsapp"].map((id) => [id, SENDERS, SENDERS]),
+      );
     });
     test.diagnostic(
       `${posts.length + originals.length} webhooks and ${retries} retries: ` +
@@ -368,10 +395,15 @@ describe("messengers", () => {
 
     const wrongBotToken = "7:AAwrongButStillSecret";
     office.writeSecrets({ "telegram-token": wrongBotToken });
-    await cluster.call("ChannelService/ConnectChannel", { channelId: "telegram", publicUrl: "https://a.example" }).then(
-      () => assert.fail("the wrong token was accepted"),
-      ({ message }) => assert.match(message, /No route to \/bot7:…\/setWebhook/),
-    );
+    await cluster
+      .call("ChannelService/ConnectChannel", {
+        channelId: "telegram",
+        publicUrl: "https://a.example",
+      })
+      .then(
+        () => assert.fail("the wrong token was accepted"),
+        ({ message }) => assert.match(message, /No route to \/bot7:…\/setWebhook/),
+      );
     await cluster.run("backup", "create", "backups");
 
     const nodes = [...cluster.nodes, ...killed];
@@ -385,7 +417,12 @@ describe("messengers", () => {
       [...contents].filter(([, all]) => all.includes(text)).map(([name]) => name);
     assert.ok(find("whatsapp-token").some((name) => name.startsWith("data-")));
     assert.ok(find("telegram-token").some((name) => name.startsWith("backups")));
-    for (const secret of [wrongToken, wrongBotToken, telegram.webhook.secret_token, ...MESSENGERS.flatMap((m) => Object.values(m.secrets))]) {
+    for (const secret of [
+      wrongToken,
+      wrongBotToken,
+      telegram.webhook.secret_token,
+      ...MESSENGERS.flatMap((m) => Object.values(m.secrets)),
+    ]) {
       assert.deepEqual(find(secret), [], secret);
     }
   });

@@ -14,8 +14,19 @@ function record(exchange) {
 }
 
 const succeed = (result) => ({ ok: true, result });
-const fail = (error_code, description, parameters) => ({ ok: false, error_code, description, parameters });
-const describeUser = (id, language_code = "en") => ({ id, is_bot: false, first_name: "Tess", last_name: `${id}`, language_code });
+const fail = (error_code, description, parameters) => ({
+  ok: false,
+  error_code,
+  description,
+  parameters,
+});
+const describeUser = (id, language_code = "en") => ({
+  id,
+  is_bot: false,
+  first_name: "Tess",
+  last_name: `${id}`,
+  language_code,
+});
 const describeMessage = (message_id, chat) => ({
   message_id,
   date: Math.floor(Date.now() / 1000),
@@ -65,7 +76,9 @@ export class TelegramStub {
 
     const { fields, content } = await parseBody(bytes, request.headers["content-type"]);
     // Telegram says "Unauthorized". A proxy may repeat the URL, which is the harder case.
-    const answer = isKnown ? this.#respond(method, fields, content) : fail(502, `No route to ${request.url}`);
+    const answer = isKnown
+      ? this.#respond(method, fields, content)
+      : fail(502, `No route to ${request.url}`);
     record({ method, request: fields, response: answer });
     response.writeHead(answer.error_code ?? 200, { "content-type": "application/json" });
     response.end(JSON.stringify(answer));
@@ -79,7 +92,11 @@ export class TelegramStub {
         this.webhook = fields;
         return succeed(true);
       case "getWebhookInfo":
-        return succeed({ url: this.webhook?.url ?? "", has_custom_certificate: false, pending_update_count: 0 });
+        return succeed({
+          url: this.webhook?.url ?? "",
+          has_custom_certificate: false,
+          pending_update_count: 0,
+        });
       case "answerCallbackQuery":
         this.clicks.push(fields.callback_query_id);
         return succeed(true);
@@ -87,7 +104,12 @@ export class TelegramStub {
         const { file_id } = fields;
         const file_size = this.#files.get(file_id)?.length;
         if (!file_size) return fail(400, "Bad Request: file is too big");
-        return succeed({ file_id, file_unique_id: file_id, file_size, file_path: `files/${file_id}` });
+        return succeed({
+          file_id,
+          file_unique_id: file_id,
+          file_size,
+          file_path: `files/${file_id}`,
+        });
       }
       case "sendMessage":
       case "sendPhoto":
@@ -110,7 +132,12 @@ export class TelegramStub {
     }
 
     const { text, reply_markup } = fields;
-    const message = { ...describeMessage(++this.#ids, fields.chat_id), from: BOT, text, reply_markup };
+    const message = {
+      ...describeMessage(++this.#ids, fields.chat_id),
+      from: BOT,
+      text,
+      reply_markup,
+    };
     this.sent.push({ ...fields, method, content, buttons, message, at: Date.now() });
     return succeed(message);
   }
@@ -133,13 +160,20 @@ export class TelegramStub {
 
   #wrap(update) {
     record({ update });
-    const headers = { "content-type": "application/json", [SECRET_HEADER]: this.webhook.secret_token };
+    const headers = {
+      "content-type": "application/json",
+      [SECRET_HEADER]: this.webhook.secret_token,
+    };
     return { headers, body: JSON.stringify(update) };
   }
 
   /** Builds the webhook of a message, or of its edit. `content` has fields of a `Message`. */
   buildWebhook({ sender, id = 1e9 + ++this.#ids, language, kind = "message", ...content }) {
-    const message = { ...describeMessage(id, sender), from: describeUser(sender, language), ...content };
+    const message = {
+      ...describeMessage(id, sender),
+      from: describeUser(sender, language),
+      ...content,
+    };
     return this.#wrap({ update_id: id, [kind]: message });
   }
 
@@ -147,7 +181,10 @@ export class TelegramStub {
   buildClick(sender, { message, buttons }, index) {
     const id = ++this.#ids;
     const click = { id: `${id}`, from: describeUser(sender), chat_instance: "1", message };
-    return this.#wrap({ update_id: id, callback_query: { ...click, data: buttons[index].callback_data } });
+    return this.#wrap({
+      update_id: id,
+      callback_query: { ...click, data: buttons[index].callback_data },
+    });
   }
 
   /** Changes a webhook as somebody without the secret could. */
@@ -158,7 +195,8 @@ export class TelegramStub {
 
 /** Reads JSON, or a form. The file of a form becomes its name, and `content` has its text. */
 async function parseBody(bytes, type = "") {
-  if (!type.startsWith("multipart/form-data")) return { fields: bytes.length ? JSON.parse(bytes) : {} };
+  if (!type.startsWith("multipart/form-data"))
+    return { fields: bytes.length ? JSON.parse(bytes) : {} };
 
   const form = await new Response(bytes, { headers: { "content-type": type } }).formData();
   const [name, file] = [...form].find(([, value]) => value instanceof File);
