@@ -266,7 +266,7 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
         Wire::RevokeBrowser(r) => Command::RevokeBrowser { browser: r.browser },
         Wire::RewriteClosedChat(r) => Command::RewriteClosedChat {
             chat: id(r.chat),
-            queue: id(r.queue),
+            queue: r.queue.into(),
             record: r.record,
         },
         Wire::Tick(_) => Command::Tick,
