@@ -94,25 +94,22 @@ convert_with_from!(bool: bool, u32: u32, Option<u32>: Option<u32>, String: Strin
 convert_with_from!(AgentId: String, QueueId: String, RegionId: String);
 convert_with_from!(ScheduleId: String, SkillId: String);
 
-impl ConfigValue for Option<ScheduleId> {
-    type Proto = String;
-    fn from_proto(id: &String, _: Arguments<'_>, _: ConfigSource) -> Result<Self, Reject> {
-        Ok((!id.is_empty()).then(|| id.as_str().into()))
-    }
-    fn to_proto(&self) -> String {
-        self.clone().unwrap_or_default().into()
-    }
+/// Converts ids that are absent if they are empty.
+macro_rules! convert_optional_ids {
+    ($($id:ty),*) => {$(
+        impl ConfigValue for Option<$id> {
+            type Proto = String;
+            fn from_proto(id: &String, _: Arguments<'_>, _: ConfigSource) -> Result<Self, Reject> {
+                Ok((!id.is_empty()).then(|| id.as_str().into()))
+            }
+            fn to_proto(&self) -> String {
+                self.clone().unwrap_or_default().into()
+            }
+        }
+    )*};
 }
 
-impl ConfigValue for Option<RegionId> {
-    type Proto = String;
-    fn from_proto(id: &String, _: Arguments<'_>, _: ConfigSource) -> Result<Self, Reject> {
-        Ok((!id.is_empty()).then(|| id.as_str().into()))
-    }
-    fn to_proto(&self) -> String {
-        self.clone().unwrap_or_default().into()
-    }
-}
+convert_optional_ids!(QueueId, RegionId, ScheduleId);
 
 impl ConfigValue for Language {
     type Proto = String;
