@@ -17,7 +17,7 @@ const { div } = tags;
 /** The module for suggestions, once a saved reply has a title. */
 const suggester = signal(/** @type {typeof import("./replies.js") | undefined} */ (undefined));
 effect(() => {
-  if (directory.value.savedReplies?.some((reply) => reply.title ?? reply.phrasings ?? reply.title))
+  if (directory.value.savedReplies?.some(({ title }) => title))
     import("./replies.js").then((module) => (suggester.value = module));
 });
 
