@@ -52,7 +52,9 @@ impl State {
     /// Chooses the question of a chat whose conversation ends. A reopened chat keeps its question.
     pub(crate) fn choose_survey(&mut self, id: &ChatId) {
         let chat = &self.chats[id];
-        if chat.quality.survey.is_some() || chat.assist.is_some() {
+        // A messenger shows no survey, so its chats must not lower the share of answers.
+        let has_page = chat.assist.is_none() && chat.conversation.channel.is_none();
+        if chat.quality.survey.is_some() || !has_page {
             return;
         }
 
