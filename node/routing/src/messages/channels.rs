@@ -6,6 +6,7 @@
 use crate::command::ReceivedMessage;
 use crate::ids::ChatId;
 use crate::limits::TEXT_BYTES_MAX;
+use crate::model::bot::CHOICE_PERSON;
 use crate::model::channel::*;
 use crate::model::conversation::*;
 use crate::model::effect::{Answer, MessageError, Reject};
@@ -65,7 +66,10 @@ impl State {
             return;
         };
         let topic = &content.text[..content.text.floor_char_boundary(TEXT_BYTES_MAX)];
-        self.edit_chat(id, |c| c.topic = topic.to_owned());
+        self.edit_chat(id, |c| {
+            topic.clone_into(&mut c.topic);
+            c.people_only |= content.choice_id == CHOICE_PERSON;
+        });
 
         let entry = ConversationEntry {
             content: Some(content.clone()),
