@@ -234,6 +234,8 @@ describe("messengers", () => {
     await tell({ sender, document: { ...telegram.addFile(), file_name: "huge.pdf" } });
     await tell({ sender, dice: { emoji: "🎲", value: 6 } });
     await tell({ sender, kind: "edited_message", text: "Corrected" });
+    await tell({ sender, text: "x".repeat(20_000) });
+    assert.match(telegram.listTexts(sender).at(-1), /^Your last message did not reach us/);
 
     const [chat, ...others] = await office.listChats();
     assert.deepEqual(others, []);

@@ -110,7 +110,7 @@ async fn read_body(body: axum::body::Body) -> Result<axum::body::Bytes, Status> 
 }
 
 fn reject_webhook(error: WebhookError) -> Status {
-    count_received("rejected");
+    count_received("invalid");
     match error {
         WebhookError::Forged => unauthenticated(error.to_string()),
         WebhookError::Malformed => invalid("body", "is not in the provider's format"),

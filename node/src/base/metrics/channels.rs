@@ -10,9 +10,9 @@ const RECEIVED_RESULTS: [&str; 6] = [
     "stored",
     "duplicate",
     "blocked",
-    "dropped",
+    "refused",
     "postponed",
-    "rejected",
+    "invalid",
 ];
 const SENT_RESULTS: [&str; 5] = ["sent", "skipped", "rejected", "retried", "expired"];
 
@@ -27,7 +27,7 @@ impl ChannelInstruments {
             received: build_result_counter(
                 meter,
                 "meridian.channel.received",
-                "Messengers' messages and rejected webhooks at this node",
+                "Messengers' messages and invalid webhooks at this node",
                 &RECEIVED_RESULTS,
             ),
             sent: build_result_counter(

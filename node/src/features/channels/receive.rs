@@ -10,7 +10,7 @@ use data_encoding::HEXLOWER;
 use meridian_connectors::channel::*;
 use meridian_routing::command::{Command, NewChat, ReceivedMessage};
 use meridian_routing::ids::ChatId;
-use meridian_routing::limits::{MESSAGE_BYTES_MAX, NAME_BYTES_MAX};
+use meridian_routing::limits::NAME_BYTES_MAX;
 use meridian_routing::model::MessengerChannel;
 use meridian_routing::model::bot::CHOICE_PERSON;
 use meridian_routing::model::channel::*;
@@ -22,7 +22,7 @@ use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
 use super::send::{parse_button_id, parse_reference};
-use super::words::choose_channel_words;
+use super::words::{ChannelWords, choose_channel_words};
 use super::{CALL_TIMEOUT, ChannelGateway, limit_time};
 use crate::base::identity::join_contact_id;
 use crate::base::metrics::channels::count_received;
@@ -52,6 +52,8 @@ struct Webhook<'a> {
 enum ReceiveError {
     /// No retry can store it. The label is that of the metric.
     Final(&'static str),
+    /// The message exceeds a limit. Its sender must learn that.
+    Refused,
     /// The provider should retry.
     Transient(Status),
 }
@@ -65,14 +67,12 @@ impl From<Status> for ReceiveError {
 impl From<WriteError> for ReceiveError {
     fn from(error: WriteError) -> Self {
         match error {
-            // The request id is taken, by a copy of this message.
-            WriteError::Rejected(Reject::Conflict(_)) => Self::Final("duplicate"),
             WriteError::Rejected(Reject::Blocked) => Self::Final("blocked"),
             // An error would make the provider repeat it, and delay other visitors' messages.
             WriteError::Rejected(Reject::Invalid { .. } | Reject::Full { retry_ms: 0, .. })
             | WriteError::Storage(StorageRefusal::Text) => {
-                tracing::warn!(%error, "a messenger's message was dropped");
-                Self::Final("dropped")
+                tracing::warn!(%error, "a messenger's message was refused");
+                Self::Refused
             }
             WriteError::Rejected(reject) => Self::Transient(overloaded(reject.to_string())),
             other => Self::Transient(other.into()),
@@ -119,13 +119,22 @@ impl ChannelGateway {
         message: &InboundMessage,
     ) -> Result<(), Status> {
         if message.content == InboundContent::Start {
-            self.greet_visitor(webhook, message).await;
+            // No chat starts without a question, so nothing is stored.
+            if let Err(error) = self.tell_sender(webhook, message, |w| &w.greeting).await {
+                tracing::debug!(%error, "a greeting was not sent");
+            }
             return Ok(());
         }
 
         match self.store_message(webhook, message).await {
             Ok(()) => count_received("stored"),
             Err(ReceiveError::Final(result)) => count_received(result),
+            Err(ReceiveError::Refused) => {
+                match self.tell_sender(webhook, message, |w| &w.refused).await {
+                    Ok(()) | Err(ChannelError::Rejected(_)) => count_received("refused"),
+                    Err(error) => return Err(overloaded(error.to_string())),
+                }
+            }
             Err(ReceiveError::Transient(status)) => {
                 count_received("postponed");
                 return Err(status);
@@ -136,23 +145,25 @@ impl ChannelGateway {
         Ok(())
     }
 
-    /// Asks for the visitor's question. No chat starts without one, so nothing is stored.
-    async fn greet_visitor(&self, webhook: Webhook<'_>, message: &InboundMessage) {
+    /// Sends a fixed text to a message's sender at once. It belongs to no chat.
+    async fn tell_sender(
+        &self,
+        webhook: Webhook<'_>,
+        message: &InboundMessage,
+        choose_text: fn(&ChannelWords) -> &String,
+    ) -> Result<(), ChannelError> {
         if self.driver.state().meta().outbox.paused {
-            return;
+            return Err(ChannelError::Unavailable("deliveries are paused".into()));
         }
 
         let fallback = webhook.channel.language.as_ref().map_or("", |l| l.as_str());
         let words = choose_channel_words([message.language.as_str(), fallback]);
-        let greeting = OutboundMessage {
+        let reply = OutboundMessage {
             recipient: message.sender.clone(),
-            text: words.greeting.clone(),
+            text: choose_text(words).clone(),
             ..OutboundMessage::default()
         };
-        let sent = limit_time(CALL_TIMEOUT, webhook.adapter.send_message(&greeting));
-        if let Err(error) = sent.await {
-            tracing::debug!(%error, "a greeting was not sent");
-        }
+        limit_time(CALL_TIMEOUT, webhook.adapter.send_message(&reply)).await
     }
 
     async fn store_message(
@@ -185,7 +196,17 @@ impl ChannelGateway {
         let content = self.read_content(webhook, message, &mut received).await?;
         received.content = Some(content);
         let key = RequestKey::from(HEXLOWER.encode(&digest));
-        self.write_received(webhook, key, received).await.map(drop)
+        let Err(error) = self.write_received(webhook, key, received).await else {
+            return Ok(());
+        };
+
+        // A simultaneous copy has taken the request id if masking gave it another request digest.
+        let is_stored = self.history.has_digest(&digest).await.unwrap_or(false);
+        Err(if is_stored {
+            ReceiveError::Final("duplicate")
+        } else {
+            error
+        })
     }
 
     /// Describes the chat that a message starts. It continues the sender's newest chat.
@@ -275,7 +296,6 @@ impl ChannelGateway {
                 .trim_end()
                 .to_owned();
         }
-        content.text = shorten_text(&content.text, MESSAGE_BYTES_MAX);
         content.channel_marks = Some(Box::new(ChannelMarks {
             sent_at: message.sent_at.clamp(0, self.driver.now()),
             placeholder: placeholder.to_owned(),

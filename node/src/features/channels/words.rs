@@ -13,6 +13,8 @@ static WORDS: LazyLock<BTreeMap<String, ChannelWords>> = LazyLock::new(|| {
 #[derive(Deserialize)]
 pub(super) struct ChannelWords {
     pub(super) greeting: String,
+    /// Answers a message that exceeds a limit.
+    pub(super) refused: String,
     pub(super) out_of_hours: String,
     pub(super) busy: String,
     pub(super) hand_over: String,
