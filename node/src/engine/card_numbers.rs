@@ -86,7 +86,12 @@ pub fn mask_command<S: Deref<Target = State>>(
         Command::AnswerTurn(answer) => {
             let answer = &mut **answer;
             let mut texts = vec![&mut answer.say, &mut answer.note];
-            texts.extend(answer.choices.iter_mut().map(|choice| &mut choice.text));
+            texts.extend(
+                answer
+                    .choices
+                    .iter_mut()
+                    .flat_map(|c| [&mut c.id, &mut c.text]),
+            );
             (TextOwner::Chat(&answer.chat), texts)
         }
         Command::RecordFeedback(new) => {

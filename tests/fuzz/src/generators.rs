@@ -4,6 +4,7 @@
 
 use meridian_routing::command::{Command, ConfigChange, NewChat, TransferTo};
 use meridian_routing::ids::*;
+use meridian_routing::model::bot::{AfterTurn, Choice, TurnAnswer};
 use meridian_routing::model::contact::{Adoption, ContactChange};
 use meridian_routing::model::conversation::*;
 use meridian_routing::model::event::SurveyKind;
@@ -122,6 +123,7 @@ pub fn gen_conversation_command(
     agent: AgentId,
     epoch: Epoch,
 ) -> Command {
+    let bot = agent.clone();
     let by = match source.once_in(2) {
         true => Participant::VISITOR,
         false => Participant {
@@ -131,8 +133,9 @@ pub fn gen_conversation_command(
     };
     let list = EntryList::from_internal(source.once_in(4));
     let number = gen_number(source, &[1, 1, 2, 3, u32::MAX]);
-    match source.below(8) {
+    match source.below(10) {
         7 => gen_contact_command(source, chat),
+        8 | 9 => gen_bot_command(source, chat, bot, epoch),
         0..4 => Command::SendMessages(MessageBatch {
             chat,
             by,
@@ -157,6 +160,39 @@ pub fn gen_conversation_command(
             address: gen_text(source),
         },
         _ => Command::MarkRead(vec![ReadMark { chat, by, number }]),
+    }
+}
+
+fn gen_bot_command(
+    source: &mut FuzzInput<'_>,
+    chat: ChatId,
+    agent: AgentId,
+    epoch: Epoch,
+) -> Command {
+    let turn = gen_number(source, &[1, 1, 2, 3, u32::MAX]);
+    match source.below(6) {
+        0 => Command::RequestPerson { chat },
+        1 => Command::RestoreBot { agent },
+        2 => Command::FailTurn {
+            chat,
+            turn,
+            reason: gen_text(source),
+        },
+        _ => Command::AnswerTurn(Box::new(TurnAnswer {
+            chat,
+            agent,
+            epoch,
+            turn,
+            say: gen_text(source),
+            choices: source.vec_of(3, |source| Choice {
+                id: source.choose(&["", "person", "solved"]).to_owned(),
+                text: gen_text(source),
+            }),
+            then: source.choose(&AfterTurn::ALL),
+            note: gen_text(source),
+            skills: Vec::new(),
+            queue: source.once_in(4).then(|| source.choose(&QUEUES).into()),
+        })),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Tests which numbers are masked, and in which fields.
 
 use meridian_routing::command::{NewChat, TransferTo};
+use meridian_routing::model::bot::{Choice, TurnAnswer};
 use meridian_routing::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
 use meridian_routing::model::conversation::{Attachment, EntryList, MessageBatch, Participant};
 use meridian_routing::model::quality::ChatFeedback;
@@ -297,6 +298,7 @@ fn masks_every_text_of_a_visitor() {
     let message = MessageContent {
         attachment: Some(file),
         quoted_text: CARD.into(),
+        choice_id: CARD.into(),
         ..CARD.into()
     };
 
@@ -341,6 +343,15 @@ fn masks_every_text_of_the_staff() {
     };
 
     for command in [
+        Command::AnswerTurn(Box::new(TurnAnswer {
+            say: CARD.into(),
+            note: CARD.into(),
+            choices: vec![Choice {
+                id: CARD.into(),
+                text: CARD.into(),
+            }],
+            ..Default::default()
+        })),
         Command::DeclineOffer {
             agent: "ana".into(),
             epoch: 1,

@@ -657,6 +657,7 @@ mod tests {
         "Duration.seconds",
         "EstimateWaitResponse.availability",
         "EstimateWaitResponse.blocked",
+        "EstimateWaitResponse.bot_available",
         "EstimateWaitResponse.expected_wait",
         "EstimateWaitResponse.ignored",
         "EstimateWaitResponse.language",
