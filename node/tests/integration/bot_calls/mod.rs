@@ -126,8 +126,10 @@ struct TestChat<'a> {
 impl<'a> TestChat<'a> {
     /// Starts a chat whose first message is `topic`.
     async fn start(node: &'a Process, queue: &str, topic: &str) -> Self {
+        let name = format!("{queue}-{}", topic.replace([' ', '?'], ""));
         let request = StartChatRequest {
-            request_id: format!("{queue}-{topic}"),
+            request_id: name.clone(),
+            visitor_id: name,
             queue_id: queue.into(),
             languages: vec!["en".into()],
             topic: topic.into(),

@@ -53,9 +53,9 @@ impl PythonBot {
     }
 }
 
-async fn read_deadline(chat: &TestChat<'_>) -> i64 {
-    let turn = chat.read().await.turn.expect("an open turn");
-    turn.reply_by.to_millis()
+/// Returns the deadline of a chat's first turn.
+async fn read_deadline(chat: &TestChat<'_>, timeout_ms: i64) -> i64 {
+    chat.read().await.arrived_at.to_millis() + timeout_ms
 }
 
 /// Checks that `anna` gets a failed chat. Returns the time of the failure after `deadline`.
@@ -95,7 +95,7 @@ async fn the_documented_bot_answers_hands_over_and_dies() {
 
     bot.signal("-STOP").await;
     let frozen = TestChat::start(node, "hasty", "frozen").await;
-    let deadline = read_deadline(&frozen).await;
+    let deadline = read_deadline(&frozen, 2_000).await;
     let late_ms = time_takeover(&frozen, &mut anna, deadline).await;
     println!("frozen: a person was asked {late_ms} ms after the deadline");
     assert!((0..=TOLERANCE_MS).contains(&late_ms), "{late_ms} ms");
@@ -105,7 +105,7 @@ async fn the_documented_bot_answers_hands_over_and_dies() {
     .await;
 
     let killed = TestChat::start(node, "robo", "killed").await;
-    let deadline = read_deadline(&killed).await;
+    let deadline = read_deadline(&killed, 15_000).await;
     wait_until("the bot is in mid-turn", async || bot.has_unread_call()).await;
     bot.process.kill().await.unwrap();
     let late_ms = time_takeover(&killed, &mut anna, deadline).await;

@@ -128,6 +128,8 @@ async fn turns_fail_at_once_wait_for_a_call_and_survive_the_leader() {
     answer_later(&nodes[1], &turn, "Later").await.unwrap();
     answer_later(&nodes[1], &turn, "Twice").await.unwrap_err();
     assert_eq!(chat.wait_entry(is_from_bot).await.text, "Later");
-    assert!(leader.log().contains("a bot's turn failed"));
-    assert!(!leader.log().contains(API_KEY));
+
+    let logs: String = nodes.iter().chain([&leader]).map(Process::log).collect();
+    assert!(logs.contains("a bot's turn failed"));
+    assert!(!logs.contains(API_KEY));
 }
