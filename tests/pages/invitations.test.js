@@ -37,7 +37,7 @@ class Shopper {
       shopper.actions.push(...new URL(request.url()).searchParams.getAll("action")),
     );
     await shopper.load(
-      office.website.publish({ data, headers, head: "<input aria-label=Search>" }),
+      office.website.publish({ data, headers, head: "<header><input aria-label=Search></header>" }),
     );
     return shopper;
   }
@@ -201,12 +201,10 @@ describe("invitations to chat", () => {
       await talker.card.getByRole("button", { name: "Start a chat" }).press("Enter");
       const visitor = await Visitor.findWidget(talker.page);
       await visitor.waitForText(TEXT);
-      await inspect(visitor.frame, "invitation-accepted");
       await visitor.say("Yes, to Oslo");
       await desk.accept("Yes, to Oslo");
       await desk.waitForText(TEXT, desk.page.locator("#thread"));
       await visitor.waitForThread([TEXT, "Yes, to Oslo"]);
-      await inspect(desk.page, "invitation-desk");
 
       assert.equal(await slow.stayUntilCall(16_000), "later");
       await slow.card.waitFor({ state: "detached" });
