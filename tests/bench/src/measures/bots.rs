@@ -13,14 +13,14 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 
 use super::BenchContext;
 use super::chats::{self, ChatEndNotifier};
-use super::messages::{CAPACITY, MessageClient, RATE_LIMIT, open_conversations, pace_clients};
+use super::messages::{CAPACITY, MessageClient, RATE_LIMIT, pace_clients};
 use super::visitor::start_chat_request;
-use crate::clients::{BenchClient, OperationStats, closed_loop};
+use crate::clients::{BenchClient, OperationStats, PAUSE, closed_loop};
 use crate::cluster::{BenchCluster, connect};
 use crate::report::{GoalResult, Section, Table, figure};
 
@@ -41,7 +41,11 @@ const TURN_MS: u64 = 300_000;
 /// Maximum wait for the calls to begin or to end.
 const CALLS_TIMEOUT: Duration = Duration::from_secs(60);
 /// Chats that start or end at a time.
-const PARALLEL_WRITES: usize = 32;
+const PARALLEL_WRITES: usize = 16;
+/// Maximum attempts of each such write.
+const WRITE_ATTEMPTS: usize = 20;
+/// Conversations that carry the messages.
+const CONVERSATIONS: usize = 64;
 
 /// Lets one conversation take part in several windows.
 #[derive(Clone)]
@@ -108,7 +112,7 @@ struct BotWindow {
 /// Compares the latency of messages with and without hanging turns.
 ///
 /// # Errors
-/// A node does not start, a message fails, or a turn does not stay open.
+/// A node does not start, or a turn does not stay open.
 pub async fn measure_dead_bot(bench: &BenchContext) -> anyhow::Result<Section> {
     raise_file_limit()?;
     let mut bot = DeadBot::start()?;
@@ -127,10 +131,7 @@ pub async fn measure_dead_bot(bench: &BenchContext) -> anyhow::Result<Section> {
     let channel = connect(&cluster.uris()[0]).await?;
     cluster.put(build_configuration(&cluster, &bot.url)).await?;
     let mut agents = chats::start_agents(&cluster, CAPACITY, &ChatEndNotifier::new(0).0).await?;
-    let talkers = open_conversations(&cluster).await?.into_iter();
-    let talkers: Vec<_> = talkers
-        .map(|talker| SharedClient(Arc::new(Mutex::new(talker))))
-        .collect();
+    let talkers = open_talkers(&cluster).await?;
 
     let columns = [
         "round",
@@ -142,6 +143,7 @@ pub async fn measure_dead_bot(bench: &BenchContext) -> anyhow::Result<Section> {
     ];
     let mut table = Table::new("", &columns);
     let mut ratios = Vec::new();
+    let mut failed = Vec::new();
     for round in 1..=bench.rounds() {
         let without = measure_window(bench, &talkers, &channel, &bot).await?;
 
@@ -160,6 +162,11 @@ pub async fn measure_dead_bot(bench: &BenchContext) -> anyhow::Result<Section> {
         ratios.push(with.messages.percentile_ms(99.0) / without.messages.percentile_ms(99.0));
         table.row(format_row(round, &without));
         table.row(format_row(round, &with));
+
+        let failures = without.messages.failures() + with.messages.failures();
+        if failures > 0 {
+            failed.push(format!("round {round}: {failures} messages failed"));
+        }
     }
     agents.shutdown().await;
     cluster.stop().await;
@@ -169,9 +176,38 @@ pub async fn measure_dead_bot(bench: &BenchContext) -> anyhow::Result<Section> {
         title: "Messages beside a dead bot".to_owned(),
         how: HOW.to_owned(),
         tables: vec![table],
+        failed,
         reaches: vec![GoalResult::ratio_at_most(&label, &ratios, P99_RATIO_GOAL)],
         ..Default::default()
     })
+}
+
+async fn open_talkers(cluster: &BenchCluster) -> anyhow::Result<Vec<SharedClient>> {
+    let channels = cluster.channels(2 * CONVERSATIONS, None).await?;
+
+    let mut talkers = Vec::new();
+    for (n, pair) in channels.chunks(2).enumerate() {
+        let open = || MessageClient::open_conversation(n, pair[0].clone(), pair[1].clone());
+        let talker = retry_write(open)
+            .await
+            .context("cannot open a conversation")?;
+        talkers.push(SharedClient(Arc::new(Mutex::new(talker))));
+    }
+    Ok(talkers)
+}
+
+/// Repeats an idempotent write outside the windows, because a busy node may reject it.
+async fn retry_write<T, F>(write: impl Fn() -> F) -> anyhow::Result<T>
+where
+    F: Future<Output = anyhow::Result<T>>,
+{
+    for _ in 1..WRITE_ATTEMPTS {
+        if let Ok(done) = write().await {
+            return Ok(done);
+        }
+        sleep(PAUSE).await;
+    }
+    write().await
 }
 
 /// The calls and the conversations together exceed the usual soft limit.
@@ -233,11 +269,6 @@ async fn measure_window(
 
     let clients = pace_clients(talkers.to_vec(), MESSAGE_RATE);
     let messages = closed_loop(clients, bench.warm_up(), bench.window()).await?;
-    ensure!(
-        messages.failures() == 0,
-        "messages failed: {:?}",
-        messages.failed
-    );
 
     let turns_after = count_open_turns(channel).await?;
     let calls_after = *bot.open_calls.borrow();
@@ -274,7 +305,7 @@ async fn start_bot_chats(channel: &Channel, round: usize) -> anyhow::Result<Vec<
             queue_id: BOT.to_owned(),
             ..start_chat_request(format!("bot-{round}-{number}"), "Hello?".to_owned())
         };
-        start_chat(channel.clone(), request)
+        retry_write(move || start_chat(channel.clone(), request.clone()))
     });
     starts.buffer_unordered(PARALLEL_WRITES).try_collect().await
 }
@@ -287,7 +318,8 @@ async fn start_chat(channel: Channel, request: api::StartChatRequest) -> anyhow:
 }
 
 async fn end_chats(channel: &Channel, chats: Vec<String>) -> anyhow::Result<()> {
-    let ends = futures::stream::iter(chats).map(|chat| end_chat(channel.clone(), chat));
+    let ends = futures::stream::iter(chats)
+        .map(|chat| retry_write(move || end_chat(channel.clone(), chat.clone())));
     ends.buffer_unordered(PARALLEL_WRITES).try_collect().await
 }
 

@@ -72,7 +72,11 @@ pub(super) struct MessageClient {
 
 impl MessageClient {
     /// Starts conversation `n`. Visitor streams and staff streams alternate.
-    async fn open_conversation(n: usize, writer: Channel, reader: Channel) -> anyhow::Result<Self> {
+    pub(super) async fn open_conversation(
+        n: usize,
+        writer: Channel,
+        reader: Channel,
+    ) -> anyhow::Result<Self> {
         let start = start_chat_request(format!("conversation{n}"), LASTING_TOPIC.to_owned());
         let started = VisitorServiceClient::new(writer.clone())
             .start_chat(start)
@@ -203,9 +207,7 @@ async fn read_decision_totals(nodes: &[SocketAddr]) -> anyhow::Result<[f64; 2]> 
     Ok(totals)
 }
 
-pub(super) async fn open_conversations(
-    cluster: &BenchCluster,
-) -> anyhow::Result<Vec<MessageClient>> {
+async fn open_conversations(cluster: &BenchCluster) -> anyhow::Result<Vec<MessageClient>> {
     let channels = cluster.channels(2 * CONVERSATIONS, None).await?;
     let talkers = channels
         .chunks(2)
