@@ -66,7 +66,7 @@ describe("Apertium", () => {
     for (const text of await log.locator(".text").allTextContents()) test.diagnostic(text);
 
     const [{ chatId }] = await office.listChats();
-    const explanation = await office.cluster.run("explain", chatId);
+    const explanation = await office.cluster.run("chats", "explain", chatId);
     assert.match(explanation, /reaches the first language through machine translation/);
   });
 });
