@@ -46,7 +46,7 @@ describe("meridian try", () => {
     const reloaded = website.waitForEvent("load");
     await website.getByRole("button", { name: "Be a new visitor" }).click();
     await reloaded;
-    assert.doesNotMatch(await website.evaluate(() => document.cookie), /invited/);
+    assert.doesNotMatch(await website.evaluate(() => document.cookie), /meridian-invited/);
 
     const visitor = await Visitor.openWidget(website);
     await visitor.say("Hello");
