@@ -75,13 +75,19 @@ describe("the answer bot", () => {
     const stranger = await office.addChat("Do you sell hats?");
     await desk.accept("Do you sell hats?");
     await desk.waitForText("No saved reply fits");
-    const other = { agentId: person, replyId: "elsewhere" };
-    await assert.rejects(stranger.call("PageService/SuggestReplies", other), /elsewhere/);
+    const foreign = { chatId: stranger.chatId, agentId: person, replyId: "elsewhere" };
+    const called = desk.page.evaluate(async (request) => {
+      const { src } = document.querySelector("script[type=module][src]");
+      const { call } = await import(new URL("../shared/api.js", src));
+      return call("PageService/SuggestReplies", request);
+    }, foreign);
+    await assert.rejects(called, /elsewhere/);
   });
 
   it("uses a supervisor's translation at once, and ends a solved chat", async (test) => {
     const editor = await office.signIn(test, "lead", { role: "supervisor" });
-    await editor.page.goto(`${office.cluster.origin}/desk#/people?tab=replies`);
+    await editor.click("People");
+    await editor.page.getByRole("link", { name: "Saved replies" }).click();
     await editor.click("delivery");
     await editor.click("Add a translation");
     const fields = editor.dialog.locator(".entry");
