@@ -214,7 +214,7 @@ describe("invitations to chat", () => {
       const { page } = await office.signIn(test, "mei", { role: "supervisor" });
       await page.getByRole("button", { name: "Reports" }).click();
       const report = page.getByRole("region", { name: "Invitations to chat" });
-      await report.scrollIntoViewIfNeeded();
+      await report.waitFor();
 
       assert.deepEqual(await report.getByRole("cell").allInnerTexts(), [
         "4",
@@ -224,7 +224,6 @@ describe("invitations to chat", () => {
         "100%\n1 of 1\n20.7% to 100%",
         "Too few visitors to compare",
       ]);
-      await inspect(page, "invitation-report");
     });
   });
 });
