@@ -21,7 +21,11 @@ function listChoices({ store }) {
 
 /** @param {ThreadChat} item @param {Api.Choice} choice */
 function drawChoice({ store }, { id, text }) {
-  function onClick() {
+  /** @param {MouseEvent} event */
+  function onClick({ detail }) {
+    // The second half of a double click may hit the next message's button.
+    if (detail > 1) return;
+
     keepFocus();
     store.send({ text, choiceId: id });
   }
