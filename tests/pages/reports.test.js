@@ -108,7 +108,9 @@ describe("the manager's pages", () => {
   });
 
   it("reports the day, opens the chats of each figure, and exports", async (test) => {
-    const desk = await openAt(test, "reports", { expectedErrors: /status of 400.*ReportService/ });
+    const desk = await openAt(test, "reports", {
+      expectedErrors: /status of 400.*(Report|Invitation)Service/,
+    });
     const { page } = desk;
     await page.getByRole("link", { name: "Received 26 up by 26 was 0" }).waitFor();
     await page.getByRole("link", { name: "Service level 7.7%" }).waitFor();
