@@ -326,6 +326,7 @@ async fn end_chats(channel: &Channel, chats: Vec<String>) -> anyhow::Result<()> 
 async fn end_chat(channel: Channel, chat_id: String) -> anyhow::Result<()> {
     let request = api::CloseChatRequest {
         request_id: format!("close-{chat_id}"),
+        supervisor_id: "bench".to_owned(),
         chat_id,
         ..Default::default()
     };
