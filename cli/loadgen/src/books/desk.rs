@@ -28,6 +28,11 @@ impl ScriptedDesk {
         }
     }
 
+    /// Returns the agent's id and the epoch of the latest session.
+    pub fn staff_member(&self) -> api::StaffMember {
+        self.client.staff_member()
+    }
+
     /// Responds to a chat's offer with the action for its assignment number, which it returns.
     ///
     /// A new session withdraws the offer. The desk then responds to the next one.

@@ -37,6 +37,7 @@ impl Line {
 enum Step {
     Accept,
     Decline,
+    Write,
     Transfer(Line),
     End,
     SupervisorMoves(Line),
@@ -51,7 +52,7 @@ const STORIES: [(Line, &[Step]); 11] = {
     use Step::*;
     [
         (Support, &[Accept, End, VisitorRates]),
-        (Front, &[Accept, VisitorConfirms]),
+        (Front, &[Accept, Write, VisitorConfirms]),
         (Front, &[Accept, End]),
         (Front, &[Accept, VisitorLeaves]),
         (Front, &[Accept, Transfer(Night), VisitorLeaves]),
@@ -139,7 +140,7 @@ impl TeamPlayer {
 
     fn count_step(&mut self, chat: &mut PlayedChat, step: Step) {
         let figures: &[_] = match (step, chat.line == Line::Front) {
-            (Step::Accept, true) => &[],
+            (Step::Accept, true) | (Step::Write, _) => &[],
             (Step::Accept, false) => &["received", "answered", "answered_in_target"],
             (Step::Decline, _) => &["offers_declined"],
             (Step::SupervisorMoves(_), _) => &["received", "flowed_out"],
@@ -152,7 +153,7 @@ impl TeamPlayer {
         };
         self.count(chat, figures);
 
-        chat.is_owned = matches!(step, Step::Accept);
+        chat.is_owned = matches!(step, Step::Accept | Step::Write);
         chat.has_answer |= chat.is_owned && chat.line != Line::Front;
         if let Step::Transfer(line) | Step::SupervisorMoves(line) = step {
             chat.line = line;
@@ -165,7 +166,11 @@ impl TeamPlayer {
             Step::Accept | Step::Decline => return self.answer_offer(chat, step).await,
             Step::SupervisorMoves(line) => return self.move_chat(chat_id, line).await,
             Step::VisitorLeaves => return self.leave_chat(chat_id).await,
-            Step::VisitorConfirms => return self.confirm_solved(chat_id).await,
+            Step::Write => {
+                let staff = self.desks[chat.line as usize].staff_member();
+                return self.send_message(chat_id, Some(staff), "").await;
+            }
+            Step::VisitorConfirms => return self.send_message(chat_id, None, "solved").await,
             Step::VisitorRates => return self.rate_chat(chat_id).await,
             Step::End => Action::EndChat(api::EndChat { chat_id }),
             Step::Transfer(line) => Action::TransferChat(api::TransferChat {
@@ -254,14 +259,21 @@ impl TeamPlayer {
         left.await.map(drop)
     }
 
-    async fn confirm_solved(&mut self, chat_id: String) -> Result<(), Status> {
+    /// Sends the only message of the visitor, or of `staff`.
+    async fn send_message(
+        &mut self,
+        chat_id: String,
+        staff: Option<api::StaffMember>,
+        choice_id: &str,
+    ) -> Result<(), Status> {
         let request = api::SendMessagesRequest {
             chat_id,
-            sender_id: "visitor".to_owned(),
+            sender_id: if staff.is_some() { "desk" } else { "page" }.to_owned(),
+            staff,
             first_sequence: 1,
             messages: vec![api::OutgoingMessage {
-                text: "That helped".to_owned(),
-                choice_id: "solved".to_owned(),
+                text: "It works now.".to_owned(),
+                choice_id: choice_id.to_owned(),
                 ..Default::default()
             }],
             ..Default::default()

@@ -131,43 +131,18 @@ fn select_objects(
     kind: ConfigObjectKind,
     id: Option<&str>,
 ) -> Result<api::Configuration, CliError> {
-    let wanted = |own: &str| id.is_none_or(|id| id == own);
     let mut part = api::Configuration::default();
     let found = match kind {
-        ConfigObjectKind::Region => {
-            part.regions = whole.regions;
-            part.regions.retain(|o| wanted(&o.id));
-            part.regions.len()
-        }
+        ConfigObjectKind::Region => copy_wanted(whole.regions, &mut part.regions, id, |o| &o.id),
         ConfigObjectKind::Schedule => {
-            part.schedules = whole.schedules;
-            part.schedules.retain(|o| wanted(&o.id));
-            part.schedules.len()
+            copy_wanted(whole.schedules, &mut part.schedules, id, |o| &o.id)
         }
-        ConfigObjectKind::Queue => {
-            part.queues = whole.queues;
-            part.queues.retain(|o| wanted(&o.id));
-            part.queues.len()
-        }
-        ConfigObjectKind::Agent => {
-            part.agents = whole.agents;
-            part.agents.retain(|o| wanted(&o.id));
-            part.agents.len()
-        }
-        ConfigObjectKind::Team => {
-            part.teams = whole.teams;
-            part.teams.retain(|o| wanted(&o.id));
-            part.teams.len()
-        }
-        ConfigObjectKind::Absence => {
-            part.absences = whole.absences;
-            part.absences.retain(|o| wanted(&o.id));
-            part.absences.len()
-        }
+        ConfigObjectKind::Queue => copy_wanted(whole.queues, &mut part.queues, id, |o| &o.id),
+        ConfigObjectKind::Agent => copy_wanted(whole.agents, &mut part.agents, id, |o| &o.id),
+        ConfigObjectKind::Team => copy_wanted(whole.teams, &mut part.teams, id, |o| &o.id),
+        ConfigObjectKind::Absence => copy_wanted(whole.absences, &mut part.absences, id, |o| &o.id),
         ConfigObjectKind::SavedReply => {
-            part.saved_replies = whole.saved_replies;
-            part.saved_replies.retain(|o| wanted(&o.id));
-            part.saved_replies.len()
+            copy_wanted(whole.saved_replies, &mut part.saved_replies, id, |o| &o.id)
         }
     };
     match (found, id) {
@@ -179,6 +154,18 @@ fn select_objects(
         }
         _ => Ok(part),
     }
+}
+
+/// Puts all objects into `part`, or only the one with `id`. Returns their number.
+fn copy_wanted<T>(
+    mut objects: Vec<T>,
+    part: &mut Vec<T>,
+    id: Option<&str>,
+    read_id: fn(&T) -> &String,
+) -> usize {
+    objects.retain(|object| id.is_none_or(|id| id == read_id(object)));
+    *part = objects;
+    part.len()
 }
 
 async fn delete_objects(context: &Context, args: DeleteConfigArgs) -> Result<(), CliError> {
