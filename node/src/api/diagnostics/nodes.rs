@@ -13,8 +13,9 @@ pub(super) fn check_session_nodes(state: &State, facts: &NodeFacts, found: &mut 
     let members = &facts.members;
     let live = |p: Presence| !matches!(p, Presence::Offline | Presence::Disconnected);
     let agents = state.agents().values();
-    let away = agents
-        .filter(|a| live(a.presence) && !members.is_empty() && !members.contains_key(&a.node));
+    let away = agents.filter(|a| {
+        !a.called && live(a.presence) && !members.is_empty() && !members.contains_key(&a.node)
+    });
     add_findings(
         found,
         (Severity::Notice, "agent"),
