@@ -29,9 +29,7 @@ pub async fn reap_orphans(driver: Arc<Driver>) {
             let state = driver.state();
             let alive = state
                 .sessions_of(driver.node_id())
-                .filter(|a| {
-                    !a.called && !matches!(a.presence, Presence::Offline | Presence::Disconnected)
-                })
+                .filter(|a| !matches!(a.presence, Presence::Offline | Presence::Disconnected))
                 .filter(|a| !driver.sessions().contains(&a.config.id, a.epoch));
             alive.map(|a| (a.config.id.clone(), a.epoch)).collect()
         };
