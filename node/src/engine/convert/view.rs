@@ -700,6 +700,7 @@ mod tests {
         "VisitorChat.due_at",
         "VisitorChat.escalation_channel",
         "VisitorChat.expected_wait",
+        "VisitorChat.invitation",
         "VisitorChat.joined_names",
         "VisitorChat.language",
         "VisitorChat.language_choice_needed",
