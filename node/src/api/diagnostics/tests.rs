@@ -215,10 +215,8 @@ fn reports_a_lonely_or_silent_bot() {
 
     for chat in ["c1", "c2", "c3"] {
         let new = NewChat {
-            chat: chat.into(),
-            queue: "support".into(),
             topic: "hello".into(),
-            ..NewChat::default()
+            ..chat_in_english(chat)
         };
         let failure = Command::FailTurn {
             chat: chat.into(),
