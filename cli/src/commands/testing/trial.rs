@@ -212,7 +212,10 @@ async fn serve_trial(
     let mut routes = mailbox.build_routes(&website, channel, token.parse().map_err(node_failure)?);
     let addresses = TrialAddresses {
         desk,
-        bot: team.bot_widget.is_some().then(|| format!("{website}{BOT_PATH}")),
+        bot: team
+            .bot_widget
+            .is_some()
+            .then(|| format!("{website}{BOT_PATH}")),
         mailbox: format!("{website}{MAILBOX_PATH}"),
         website,
         // Another host name has other cookies, so both desks work in one browser.

@@ -94,7 +94,8 @@ impl TrialTeam {
         }
 
         let widgets = current.workspace.iter().flat_map(|w| &w.widgets);
-        let mut widgets = widgets.filter(|w| !w.require_token && w.origins.iter().any(|o| o == website));
+        let mut widgets =
+            widgets.filter(|w| !w.require_token && w.origins.iter().any(|o| o == website));
         let widget = widgets.next();
         let bot_widget = widgets.find(|&widget| {
             let mut bots = current.agents.iter().filter(|agent| agent.bot);
