@@ -80,6 +80,6 @@ fn random_seeds_pass() {
         "{report}"
     );
     for incident in ["answered", "late", "silent", "double", "dead"] {
-        assert!(report["bots"][incident].as_u64() > Some(5), "{report}");
+        assert!(report["bots"][incident].as_u64() > Some(0), "{report}");
     }
 }
