@@ -187,7 +187,9 @@ async fn a_store_catches_up_after_a_snapshot_a_full_disk_and_a_restore() {
     for node in &nodes {
         snapshots.push(node.status().await.expect("a status").snapshot_index);
     }
-    assert!(snapshots[..2].contains(&snapshots[2]), "{snapshots:?}");
+    // Node 3 may have taken a newer snapshot of its own.
+    let oldest = snapshots[0].min(snapshots[1]);
+    assert!(snapshots[2] >= oldest, "{snapshots:?}");
 
     // No disk has this much room, so node 3 must not index the next chat.
     nodes[2].kill();
