@@ -324,6 +324,7 @@ async fn reflection_lists_only_the_public_api() {
                 "livechat.v1.AgentService",
                 "livechat.v1.BotService",
                 "livechat.v1.BotTrialService",
+                "livechat.v1.ChannelService",
                 "livechat.v1.ContactService",
                 "livechat.v1.ConversationService",
                 "livechat.v1.DeliveryService",
