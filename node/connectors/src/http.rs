@@ -8,6 +8,7 @@ use std::io;
 use std::iter::successors;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use ipnet::IpNet;
 use meridian_runtime::blocking::spawn_blocking;
@@ -125,6 +126,18 @@ pub enum HttpError {
     /// The caller's time limit passed.
     #[error("no response came in time")]
     Timeout,
+}
+
+/// Runs `call` for at most `limit`.
+///
+/// # Errors
+/// The error of `call`, or [`HttpError::Timeout`].
+pub async fn limit_time<T, E: From<HttpError>>(
+    limit: Duration,
+    call: impl Future<Output = Result<T, E>>,
+) -> Result<T, E> {
+    let timed = tokio::time::timeout(limit, call).await;
+    timed.map_err(|_| HttpError::Timeout)?
 }
 
 impl From<reqwest::Error> for HttpError {

@@ -62,7 +62,7 @@ pub enum OpenAiError {
     #[error("the response is not a chat completion with text")]
     InvalidResponse,
     /// The model stopped at the token limit or at a content filter.
-    #[error("the model's answer was cut off")]
+    #[error("the model's answer was truncated")]
     Truncated,
 }
 

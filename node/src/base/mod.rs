@@ -19,4 +19,5 @@ pub(crate) mod source;
 pub(crate) mod status;
 pub(crate) mod tasks;
 pub mod telemetry;
+pub(crate) mod text;
 pub mod tls;

@@ -155,9 +155,9 @@ fn build_list(buttons: &[ChannelButton]) -> Value {
 
 fn build_row((button, number): (&ChannelButton, u32)) -> Value {
     let title = number_label((button, number));
-    let mut row = json!({"id": button.id, "title": shorten_text(&title, ROW_TITLE_MAX)});
+    let mut row = json!({"id": button.id, "title": abbreviate_label(&title, ROW_TITLE_MAX)});
     if count_units(&title) > ROW_TITLE_MAX {
-        row["description"] = shorten_text(&button.label, ROW_DESCRIPTION_MAX).into();
+        row["description"] = abbreviate_label(&button.label, ROW_DESCRIPTION_MAX).into();
     }
     row
 }
@@ -166,7 +166,7 @@ fn number_label((button, number): (&ChannelButton, u32)) -> String {
     format!("{number}. {}", button.label)
 }
 
-fn shorten_text(text: &str, units_max: usize) -> String {
+fn abbreviate_label(text: &str, units_max: usize) -> String {
     if count_units(text) <= units_max {
         return text.to_owned();
     }

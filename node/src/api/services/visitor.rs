@@ -30,6 +30,7 @@ use crate::admission::access::{Principal, Scope};
 use crate::base::credentials::{AccessRole, tokens};
 use crate::base::settings::NodeSettings;
 use crate::base::status::{conflict, invalid, permission_denied, reject_status};
+use crate::base::text::truncate_text;
 use crate::engine::convert::quality::read_survey;
 use crate::engine::convert::time_fields::{read_duration, read_timestamp};
 use crate::engine::convert::{api, view};
@@ -136,7 +137,7 @@ fn remove_unusable_languages(languages: &mut Vec<String>) -> Vec<UnmetPreference
         };
         ignored.push(UnmetPreference {
             field: "languages".to_owned(),
-            value: value[..value.floor_char_boundary(NAME_BYTES_MAX)].to_owned(),
+            value: truncate_text(&value, NAME_BYTES_MAX),
             reason,
         });
     }

@@ -8,14 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_connectors::channel::{ChannelAdapter, ChannelError, ProviderAccount};
-use meridian_connectors::http::{HttpClient, HttpError};
+use meridian_connectors::http::{HttpClient, limit_time};
 use meridian_connectors::telegram::TelegramAdapter;
 use meridian_connectors::whatsapp::{WhatsAppAccount, WhatsAppAdapter};
 use meridian_proto::livechat::v1::ChannelStatus;
 use meridian_routing::model::outbox::DestinationKind;
 use meridian_routing::model::{ChannelProvider, MessengerChannel};
 use tokio::sync::Semaphore;
-use tokio::time::timeout;
 
 use crate::base::secrets::{SecretError, SecretStore};
 use crate::base::settings::NodeSettings;
@@ -151,11 +150,4 @@ fn find_webhook_problem(id: &str, account: &ProviderAccount) -> String {
 
 fn report_secret(error: SecretError) -> ChannelError {
     ChannelError::Unavailable(error.to_string())
-}
-
-async fn limit_time<T>(
-    limit: Duration,
-    call: impl Future<Output = Result<T, ChannelError>>,
-) -> Result<T, ChannelError> {
-    timeout(limit, call).await.map_err(|_| HttpError::Timeout)?
 }

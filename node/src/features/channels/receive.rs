@@ -27,6 +27,7 @@ use super::{CALL_TIMEOUT, ChannelGateway, limit_time};
 use crate::base::identity::join_contact_id;
 use crate::base::metrics::channels::count_received;
 use crate::base::status::{StatusReason, is_disk_low, overloaded, status_with_reason};
+use crate::base::text::truncate_text;
 use crate::engine::convert::api::parse_visitor_languages;
 use crate::engine::convert::command::RequestKey;
 use crate::engine::driver::{WriteError, WriteOrigin};
@@ -254,10 +255,10 @@ impl ChannelGateway {
 
         // The staff may have corrected the details.
         if new.details.name.is_empty() {
-            new.details.name = shorten_text(&message.sender_name, NAME_BYTES_MAX);
+            new.details.name = truncate_text(&message.sender_name, NAME_BYTES_MAX);
         }
         if new.details.phone.is_empty() {
-            new.details.phone = shorten_text(&message.phone, PHONE_BYTES_MAX);
+            new.details.phone = truncate_text(&message.phone, PHONE_BYTES_MAX);
         }
         Ok(new)
     }
@@ -433,7 +434,7 @@ impl ChannelGateway {
             channel: webhook.channel.id.clone(),
             number,
             progress,
-            reason: shorten_text(&reason, REASON_BYTES_MAX),
+            reason: truncate_text(&reason, REASON_BYTES_MAX),
         };
 
         let command = Command::RecordChannelReceipt(receipt.clone());
@@ -455,8 +456,4 @@ impl ChannelGateway {
 fn digest_message(channel: &str, message: &InboundMessage) -> MessageDigest {
     let hash = Sha256::digest([channel, &message.sender, &message.id].join("\0"));
     std::array::from_fn(|i| hash[i])
-}
-
-fn shorten_text(text: &str, bytes_max: usize) -> String {
-    text[..text.floor_char_boundary(bytes_max)].to_owned()
 }

@@ -12,6 +12,7 @@ use tonic::Status;
 use crate::base::address::parse_recipient;
 use crate::base::credentials::visitor_jwt::VisitorClaims;
 use crate::base::status::invalid;
+use crate::base::text::truncate_text;
 use crate::engine::card_numbers::mask_text;
 
 /// Fewest digits of a phone number.
@@ -111,8 +112,7 @@ fn read_attribute(name: &str, value: &Value) -> Option<(String, String)> {
 /// Returns one line of at most `bytes_max` bytes.
 fn clean_text(text: &str, bytes_max: usize) -> String {
     let line = text.replace(char::is_control, " ");
-    let line = line.trim();
-    line[..line.floor_char_boundary(bytes_max)].to_owned()
+    truncate_text(line.trim(), bytes_max)
 }
 
 /// Applies a change that must not fail. Drops other attributes if the new ones do not fit.

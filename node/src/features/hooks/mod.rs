@@ -8,12 +8,11 @@ mod payload;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_connectors::http::{HttpClient, HttpError, HttpRequest, HttpResponse};
+use meridian_connectors::http::{HttpClient, HttpError, HttpRequest, HttpResponse, limit_time};
 use meridian_connectors::signature::{self, SigningKey};
 use meridian_proto::livechat::v1 as api;
 use meridian_routing::model::hooks::HOOK_POLICY;
 use meridian_routing::model::{CustomerLookup, Hook};
-use tokio::time::timeout;
 
 pub(crate) use self::lookup::is_verified;
 use self::payload::Payload;
@@ -204,13 +203,6 @@ impl HookCaller {
         };
         Ok(self.http.send(request).await?)
     }
-}
-
-async fn limit_time<T>(
-    limit: Duration,
-    call: impl Future<Output = Result<T, CallError>>,
-) -> Result<T, CallError> {
-    timeout(limit, call).await.map_err(|_| HttpError::Timeout)?
 }
 
 fn check_status(response: &HttpResponse) -> Result<(), CallError> {

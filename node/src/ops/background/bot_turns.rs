@@ -18,6 +18,7 @@ use tokio::time::sleep;
 
 use super::leader_jobs::LeaderJobs;
 use crate::base::metrics::files::count_bot_call;
+use crate::base::text::truncate_text;
 use crate::engine::driver::{Driver, WriteError};
 use crate::features::bots::{BotCaller, CalledBot, TurnError};
 
@@ -211,14 +212,10 @@ impl OpenTurn {
         let bot = &self.bot.responder.agent;
         tracing::warn!(%bot, chat = %self.chat.id, %error, "a bot's turn failed");
 
-        let mut reason = error.to_string();
-        while reason.len() > REASON_BYTES_MAX {
-            reason.pop();
-        }
         let command = Command::FailTurn {
             chat: self.chat.id.clone(),
             turn: self.turn.number,
-            reason,
+            reason: truncate_text(&error.to_string(), REASON_BYTES_MAX),
         };
         self.write(driver, command).await;
     }

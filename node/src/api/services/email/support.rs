@@ -20,6 +20,7 @@ use super::{EmailCaller, EmailHandler};
 use crate::base::address::parse_recipient;
 use crate::base::identity::join_contact_id;
 use crate::base::status::{overloaded, reject_status};
+use crate::base::text::truncate_text;
 use crate::engine::convert::api::parse_visitor_languages;
 use crate::engine::convert::command::RequestKey;
 use crate::features::contacts::list_chats;
@@ -104,21 +105,17 @@ fn describe_chat(
         languages,
         visitor: contact,
         details: Box::new(ContactDetails {
-            name: truncate_header(&email.from_name, NAME_BYTES_MAX),
+            name: truncate_text(&email.from_name, NAME_BYTES_MAX),
             email: address.unwrap_or_default(),
             ..ContactDetails::default()
         }),
         channel: EMAIL_CHANNEL.to_owned(),
         visit: Box::new(VisitContext {
-            email_subject: truncate_header(&email.subject, EMAIL_HEADER_BYTES_MAX),
+            email_subject: truncate_text(&email.subject, EMAIL_HEADER_BYTES_MAX),
             email_message_id: email.message_id.clone(),
             ..VisitContext::default()
         }),
         by_email: true,
         ..NewChat::default()
     })
-}
-
-fn truncate_header(text: &str, bytes_max: usize) -> String {
-    text[..text.floor_char_boundary(bytes_max)].to_owned()
 }
