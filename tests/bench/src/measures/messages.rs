@@ -207,8 +207,12 @@ async fn read_decision_totals(nodes: &[SocketAddr]) -> anyhow::Result<[f64; 2]> 
     Ok(totals)
 }
 
-async fn open_conversations(cluster: &BenchCluster) -> anyhow::Result<Vec<MessageClient>> {
-    let channels = cluster.channels(2 * CONVERSATIONS, None).await?;
+/// Starts `count` conversations, each with a writer and a reader on different nodes.
+pub(super) async fn open_conversations(
+    cluster: &BenchCluster,
+    count: usize,
+) -> anyhow::Result<Vec<MessageClient>> {
+    let channels = cluster.channels(2 * count, None).await?;
     let talkers = channels
         .chunks(2)
         .enumerate()
@@ -220,7 +224,7 @@ async fn open_conversations(cluster: &BenchCluster) -> anyhow::Result<Vec<Messag
 async fn saturate_with_messages(bench: &BenchContext) -> anyhow::Result<OperationStats> {
     let cluster = BenchCluster::start_local(bench, 3, &[RATE_LIMIT.to_owned()]).await?;
     let mut agents = chats::start_agents(&cluster, CAPACITY, &ChatEndNotifier::new(0).0).await?;
-    let talkers = open_conversations(&cluster).await?;
+    let talkers = open_conversations(&cluster, CONVERSATIONS).await?;
     let stats =
         closed_loop_with_cpu(&cluster.pids(), talkers, bench.warm_up(), bench.window()).await?;
     agents.shutdown().await;
@@ -258,7 +262,7 @@ async fn compare_costs(bench: &BenchContext) -> anyhow::Result<(Table, GoalResul
 async fn run_mixed_load(bench: &BenchContext, rate: u32) -> anyhow::Result<MixedLoad> {
     let (cluster, metrics) = start_observed_cluster(bench).await?;
     let mut agents = chats::start_agents(&cluster, CAPACITY, &ChatEndNotifier::new(0).0).await?;
-    let talkers = open_conversations(&cluster).await?;
+    let talkers = open_conversations(&cluster, CONVERSATIONS).await?;
     let before = read_decision_totals(&metrics).await?;
     let visitors = pace_clients(chats::connect_visitors(&cluster).await?, CHAT_RATE);
     let (warm_up, window) = (bench.warm_up() / 2, bench.window() / 2);

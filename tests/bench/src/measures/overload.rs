@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -12,7 +11,9 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tonic::transport::Channel;
+use tonic::{Response, Status};
 
+use super::messages::{open_conversations, pace_clients};
 use super::visitor::{BenchVisitor, TOPIC_BYTES, failure_reason, start_chat_request};
 use crate::clients::{OperationStats, RESPONSE_TIMEOUT, closed_loop};
 use crate::cluster::BenchCluster;
@@ -20,32 +21,73 @@ use crate::machine::{AffinityGuard, Half};
 use crate::measures::BenchContext;
 use crate::report::{GoalResult, Section, Table, figure, median};
 
+const HOW: &str = "Capacity is the throughput of 256 closed-loop clients with one connection \
+    each. Visitors then arrive open-loop at fractions of that rate, at three times it for 30 s, \
+    and at 0.8 of it again. The last window begins 2 s after the flood. Each visitor starts a \
+    chat, retries once at once if rejected, and leaves if accepted. Latency counts from the \
+    scheduled send time. A request that is still unsent after 1 s is dropped. A request is \
+    punctual if it completes within 1 s. During the flood, 32 waiting visitors send 100 messages \
+    a second, each timed until a stream on another node delivers it. Nodes and clients use \
+    separate halves of the CPUs, so rejected clients do not starve the nodes.";
 /// Closed-loop clients that measure capacity, and connections of the open loop.
 const CLIENTS: usize = 256;
-/// Load levels as multiples of capacity.
-const LOAD_LEVELS: [f64; 3] = [0.5, 0.8, 3.0];
+/// Load levels as multiples of capacity, in the order of a round.
+const LOAD_LEVELS: [f64; 4] = [0.5, 0.8, 3.0, 0.8];
+/// Positions in [`LOAD_LEVELS`].
+const BEFORE: usize = 1;
+const FLOOD: usize = 2;
+const AFTER: usize = 3;
+/// Time from the end of the flood to the last window.
+const RECOVERY: Duration = Duration::from_secs(2);
+/// Time in which a request must be sent, and in which a punctual one completes.
+const PATIENCE: Duration = Duration::from_secs(1);
+/// Conversations beside the flood, and their messages per second in total.
+const CONVERSATIONS: usize = 32;
+const MESSAGE_RATE: u32 = 100;
 /// Timer resolution. Arrivals within it start together.
 const TICK: Duration = Duration::from_millis(1);
 /// Minimum share of capacity sustained under overload.
 const GOAL_RATE: f64 = 0.7;
 /// Maximum p99 latency of accepted requests, in ms.
 const GOAL_MS: f64 = 1_000.0;
+/// Maximum p99 latency of messages under overload, in ms.
+const GOAL_MESSAGE_MS: f64 = 250.0;
+/// Maximum requests per thousand that are not punctual, below capacity.
+const GOAL_UNPUNCTUAL: f64 = 1.0;
 /// Maximum node memory after overload, relative to before.
 const GOAL_MEMORY: f64 = 1.5;
 
 /// Results of one round.
 struct Round {
-    peak: f64,
-    levels: Vec<LoadLevelResult>,
+    capacity: f64,
+    levels: Vec<LevelStats>,
+    /// Messages during the flood.
+    messages: OperationStats,
+    /// Memory of the largest node before and after the flood, in MiB.
+    memory: [f64; 2],
 }
 
 /// Results at one load level.
-struct LoadLevelResult {
-    stats: OperationStats,
-    /// Requests sent per second.
-    sent: f64,
-    /// Memory of the largest node before and after, in MiB.
-    memory: [f64; 2],
+#[derive(Clone)]
+struct LevelStats {
+    /// Responses that arrived within the window.
+    responses: OperationStats,
+    /// Requests that were scheduled within the window.
+    scheduled: u64,
+    /// The scheduled requests that were never sent.
+    dropped: u64,
+    /// The scheduled requests that completed within [`PATIENCE`].
+    punctual: u64,
+}
+
+impl LevelStats {
+    fn per_second(&self, count: u64) -> f64 {
+        count as f64 / self.responses.over.as_secs_f64()
+    }
+
+    fn unpunctual_per_thousand(&self) -> f64 {
+        1_000.0 * (self.scheduled - self.punctual) as f64 / self.scheduled.max(1) as f64
+    }
 }
 
 /// Measures capacity, then each load level.
@@ -55,99 +97,162 @@ struct LoadLevelResult {
 pub async fn measure_overload(bench: &BenchContext) -> anyhow::Result<Section> {
     let mut rounds = Vec::new();
     for _ in 0..bench.rounds() {
-        rounds.push(round(bench).await?);
+        rounds.push(play_round(bench).await?);
     }
-    let mut table = Table::new(
-        "",
-        &[
-            "load / capacity",
-            "requests/s",
-            "completed/s",
-            "rejected/s",
-            "p50 ms",
-            "p99 ms",
-            "memory before, MiB",
-            "after, MiB",
-        ],
-    );
-    for (n, level) in LOAD_LEVELS.iter().enumerate() {
-        let of = |value: &dyn Fn(&LoadLevelResult) -> f64| {
-            let values: Vec<f64> = rounds.iter().map(|r| value(&r.levels[n])).collect();
-            figure(median(&values))
-        };
-        table.row([
-            format!("{level}"),
-            of(&|load| load.sent),
-            of(&|load| load.stats.per_second()),
-            of(&|load| load.stats.failures() as f64 / load.stats.over.as_secs_f64()),
-            of(&|load| load.stats.percentile_ms(50.0)),
-            of(&|load| load.stats.percentile_ms(99.0)),
-            of(&|load| load.memory[0]),
-            of(&|load| load.memory[1]),
-        ]);
-    }
-    let each = |value: &dyn Fn(&Round) -> f64| rounds.iter().map(value).collect::<Vec<f64>>();
-    let reaches = vec![
-        GoalResult::ratio_at_least(
-            "throughput at three times capacity, relative to capacity",
-            &each(&|r| r.levels[2].stats.per_second() / r.peak),
-            GOAL_RATE,
-        ),
-        GoalResult::from_rounds(
-            "p99 of accepted requests at three times capacity",
-            &each(&|r| r.levels[2].stats.percentile_ms(99.0)),
-            "ms",
-            GOAL_MS,
-            false,
-        ),
-        GoalResult::ratio_at_most(
-            "memory after overload, relative to before",
-            &each(&|r| r.levels[2].memory[1] / r.levels[2].memory[0]),
-            GOAL_MEMORY,
-        ),
-    ];
+
     Ok(Section {
         title: "Overload".to_owned(),
-        how: format!(
-            "Capacity is the throughput of {CLIENTS} closed-loop clients with one connection \
-             each. Visitors then arrive open-loop at fractions of that rate and at three times \
-             it. Each starts a chat, retries once if rejected, and leaves if accepted. Latency \
-             counts from the scheduled send time. Nodes and clients use separate halves of the \
-             CPUs, so rejected clients do not starve the nodes."
-        ),
-        tables: vec![table],
-        reaches,
+        how: HOW.to_owned(),
+        tables: vec![tabulate_levels(&rounds), tabulate_rounds(&rounds)],
+        reaches: check_goals(&rounds),
         ..Default::default()
     })
 }
 
-async fn round(bench: &BenchContext) -> anyhow::Result<Round> {
+fn tabulate_levels(rounds: &[Round]) -> Table {
+    let columns = [
+        "load / capacity",
+        "requests/s",
+        "completed/s",
+        "rejected/s",
+        "dropped/s",
+        "p50 ms",
+        "p99 ms",
+    ];
+    let mut table = Table::new("", &columns);
+
+    for (n, level) in LOAD_LEVELS.iter().enumerate() {
+        let of = |value: fn(&LevelStats) -> f64| {
+            let values: Vec<f64> = rounds.iter().map(|r| value(&r.levels[n])).collect();
+            figure(median(&values))
+        };
+        table.row([
+            level.to_string(),
+            of(|load| load.per_second(load.scheduled)),
+            of(|load| load.responses.per_second()),
+            of(|load| load.per_second(load.responses.failures())),
+            of(|load| load.per_second(load.dropped)),
+            of(|load| load.responses.percentile_ms(50.0)),
+            of(|load| load.responses.percentile_ms(99.0)),
+        ]);
+    }
+    table
+}
+
+fn tabulate_rounds(rounds: &[Round]) -> Table {
+    let columns = [
+        "capacity, requests/s",
+        "messages/s in the flood",
+        "failed messages",
+        "memory before, MiB",
+        "after, MiB",
+    ];
+    let mut table = Table::new("Each round", &columns);
+
+    for round in rounds {
+        let values = [
+            round.capacity,
+            round.messages.per_second(),
+            round.messages.failures() as f64,
+            round.memory[0],
+            round.memory[1],
+        ];
+        table.row(values.map(figure));
+    }
+    table
+}
+
+fn check_goals(rounds: &[Round]) -> Vec<GoalResult> {
+    let each = |value: fn(&Round) -> f64| Vec::from_iter(rounds.iter().map(value));
+    vec![
+        GoalResult::from_rounds(
+            "requests that are not punctual at 0.8 of the capacity",
+            &each(|r| r.levels[BEFORE].unpunctual_per_thousand()),
+            "per 1,000",
+            GOAL_UNPUNCTUAL,
+            false,
+        ),
+        GoalResult::ratio_at_least(
+            "throughput at three times capacity, relative to capacity",
+            &each(|r| r.levels[FLOOD].responses.per_second() / r.capacity),
+            GOAL_RATE,
+        ),
+        GoalResult::from_rounds(
+            "p99 of accepted requests at three times capacity",
+            &each(|r| r.levels[FLOOD].responses.percentile_ms(99.0)),
+            "ms",
+            GOAL_MS,
+            false,
+        ),
+        GoalResult::from_rounds(
+            "p99 of messages at three times capacity",
+            &each(|r| r.messages.percentile_ms(99.0)),
+            "ms",
+            GOAL_MESSAGE_MS,
+            false,
+        ),
+        GoalResult::from_rounds(
+            "requests that are not punctual at 0.8 of the capacity, after the flood",
+            &each(|r| r.levels[AFTER].unpunctual_per_thousand()),
+            "per 1,000",
+            GOAL_UNPUNCTUAL,
+            false,
+        ),
+        GoalResult::ratio_at_most(
+            "memory after overload, relative to before",
+            &each(|r| r.memory[1] / r.memory[0]),
+            GOAL_MEMORY,
+        ),
+    ]
+}
+
+async fn play_round(bench: &BenchContext) -> anyhow::Result<Round> {
     // Separate CPUs keep rejected clients from starving the nodes.
     let affinity = AffinityGuard::pin_to(Half::Servers)?;
     let cluster = BenchCluster::start_local(bench, 3, &[]).await?;
     affinity.switch_to(Half::Clients)?;
     cluster.add_agents(1, 1).await?;
+
     let visitors = BenchVisitor::each(cluster.channels(CLIENTS, None).await?, TOPIC_BYTES);
-    let peak = closed_loop(visitors, bench.warm_up(), bench.window())
-        .await?
-        .per_second();
+    let closed = closed_loop(visitors, bench.warm_up(), bench.window()).await?;
+    let capacity = closed.per_second();
+
+    let channels = cluster.channels(CLIENTS, None).await?;
     let mut levels = Vec::new();
-    for (n, level) in LOAD_LEVELS.iter().enumerate() {
-        let before = memory(&cluster)?;
-        let channels = cluster.channels(CLIENTS, None).await?;
-        let (stats, sent) = open_loop(bench, channels, peak * level, n).await?;
-        levels.push(LoadLevelResult {
-            stats,
-            sent,
-            memory: [before, memory(&cluster)?],
-        });
+    for level in 0..FLOOD {
+        let load = OpenLoop::new(level, Instant::now(), bench.warm_up(), bench.window());
+        levels.push(load.play(&channels, capacity).await?);
     }
+
+    let talkers = open_conversations(&cluster, CONVERSATIONS).await?;
+    let talkers = pace_clients(talkers, MESSAGE_RATE);
+    let memory_before = read_memory(&cluster)?;
+    let window = Duration::from_secs(bench.either(5, 30));
+    let flood = OpenLoop::new(FLOOD, Instant::now(), bench.warm_up(), window);
+    let after = OpenLoop::new(AFTER, flood.window.end, RECOVERY, bench.window());
+    let ((flood, memory_after), after, messages) = tokio::try_join!(
+        async {
+            Ok((
+                flood.play(&channels, capacity).await?,
+                read_memory(&cluster)?,
+            ))
+        },
+        after.play(&channels, capacity),
+        closed_loop(talkers, bench.warm_up(), window),
+    )?;
+    levels.extend([flood, after]);
+
     cluster.stop().await;
-    Ok(Round { peak, levels })
+    Ok(Round {
+        capacity,
+        levels,
+        messages,
+        memory: [memory_before, memory_after],
+    })
 }
 
 /// Returns the highest resident memory of any node, in MiB.
-fn memory(cluster: &BenchCluster) -> anyhow::Result<f64> {
+fn read_memory(cluster: &BenchCluster) -> anyhow::Result<f64> {
     let mut largest = 0.0;
     for pid in cluster.pids() {
         largest = f64::max(largest, crate::machine::resident_mib(pid)?);
@@ -155,101 +260,106 @@ fn memory(cluster: &BenchCluster) -> anyhow::Result<f64> {
     Ok(largest)
 }
 
-/// Statistics of open-loop clients.
-struct OpenLoopStats {
-    /// The measurement window.
-    measured: Range<Instant>,
-    stats: Mutex<OperationStats>,
-    sent: AtomicU64,
-}
-
-impl OpenLoopStats {
-    /// Counts a request sent within the measurement window.
-    fn record_request(&self) {
-        if self.measured.contains(&Instant::now()) {
-            self.sent.fetch_add(1, Ordering::Relaxed);
-        }
-    }
-
-    /// Records a response received within the measurement window.
-    fn record_response(&self, scheduled: Instant, done: Result<(), String>) {
-        if self.measured.contains(&Instant::now()) {
-            self.stats.lock().record_operation(scheduled, done);
-        }
-    }
-}
-
-/// Starts visitors at `rate` requests per second, assuming two requests each. Returns the
-/// statistics and the actual request rate.
-async fn open_loop(
-    bench: &BenchContext,
-    channels: Vec<Channel>,
-    rate: f64,
+/// Visitors who arrive at a fixed rate, regardless of responses.
+struct OpenLoop {
+    /// The position in [`LOAD_LEVELS`].
     level: usize,
-) -> anyhow::Result<(OperationStats, f64)> {
-    let begins = Instant::now();
-    let measured = begins + bench.warm_up();
-    let ends = measured + bench.window();
-    let open = Arc::new(OpenLoopStats {
-        measured: measured..ends,
-        stats: Mutex::new(OperationStats::new(bench.window())),
-        sent: AtomicU64::new(0),
-    });
-    let mut arrived = 0u64;
-    let mut tasks = JoinSet::new();
-    let mut tick = begins;
-    while tick < ends {
-        let due = ((tick - begins).as_secs_f64() * rate / 2.0) as u64;
-        while arrived < due {
-            arrived += 1;
-            let scheduled = begins + Duration::from_secs_f64(arrived as f64 * 2.0 / rate);
-            let channel = channels[arrived as usize % channels.len()].clone();
-            tasks.spawn(visit(
-                channel,
-                format!("open{level}-{arrived}"),
-                scheduled,
-                open.clone(),
-            ));
-        }
-        // Free finished tasks.
-        while tasks.try_join_next().is_some() {}
-        tick += TICK;
-        sleep_until(tick).await;
-    }
-    let all = async { while tasks.join_next().await.is_some() {} };
-    let finished = timeout_at(ends + RESPONSE_TIMEOUT, all).await;
-    finished.context("a visitor timed out waiting for a response")?;
-    let stats = open.stats.lock().clone().checked()?;
-    let sent = open.sent.load(Ordering::Relaxed) as f64;
-    Ok((stats, sent / bench.window().as_secs_f64()))
+    begins: Instant,
+    /// The measured time. Arrivals end with it.
+    window: Range<Instant>,
+    stats: Mutex<LevelStats>,
 }
 
-/// Starts a chat, retries once if rejected, and leaves if accepted.
-async fn visit(channel: Channel, name: String, mut scheduled: Instant, open: Arc<OpenLoopStats>) {
-    let mut service = VisitorServiceClient::new(channel);
-    for request_id in [name.clone(), format!("{name}-again")] {
-        open.record_request();
-        let request = start_chat_request(request_id, "x".repeat(TOPIC_BYTES));
-        let started = service.start_chat(request).await;
-        let chat = match started {
-            Ok(started) => started.into_inner().chat.unwrap_or_default(),
-            Err(status) => {
-                open.record_response(scheduled, Err(failure_reason(&status)));
-                scheduled = Instant::now();
-                continue;
+impl OpenLoop {
+    fn new(level: usize, begins: Instant, warm_up: Duration, window: Duration) -> Arc<Self> {
+        let stats = LevelStats {
+            responses: OperationStats::new(window),
+            scheduled: 0,
+            dropped: 0,
+            punctual: 0,
+        };
+        Arc::new(Self {
+            level,
+            begins,
+            window: begins + warm_up..begins + warm_up + window,
+            stats: Mutex::new(stats),
+        })
+    }
+
+    /// Starts the visitors, assuming two requests each, and waits for their responses.
+    async fn play(
+        self: Arc<Self>,
+        channels: &[Channel],
+        capacity: f64,
+    ) -> anyhow::Result<LevelStats> {
+        let gap = 2.0 / (capacity * LOAD_LEVELS[self.level]);
+        let mut visits = JoinSet::new();
+
+        for (number, channel) in (1_u32..).zip(channels.iter().cycle()) {
+            let scheduled = self.begins + Duration::from_secs_f64(gap * f64::from(number));
+            if scheduled >= self.window.end {
+                break;
             }
-        };
-        open.record_response(scheduled, Ok(()));
-        let scheduled = Instant::now();
-        open.record_request();
-        let leave = api::LeaveChatRequest {
-            request_id: format!("{name}-left"),
-            chat_id: chat.chat_id,
-        };
-        let left = service.leave_chat(leave).await;
-        return open.record_response(
-            scheduled,
-            left.map(drop).map_err(|status| failure_reason(&status)),
-        );
+            if scheduled > Instant::now() {
+                while visits.try_join_next().is_some() {}
+                sleep_until(scheduled + TICK).await;
+            }
+            visits.spawn(self.clone().visit(channel.clone(), number, scheduled));
+        }
+
+        let all = async { while visits.join_next().await.is_some() {} };
+        let finished = timeout_at(self.window.end + RESPONSE_TIMEOUT, all).await;
+        finished.context("a visitor timed out waiting for a response")?;
+
+        let mut stats = self.stats.lock().clone();
+        stats.responses = stats.responses.checked()?;
+        Ok(stats)
+    }
+
+    /// Starts a chat, retries once if rejected, and leaves if accepted.
+    async fn visit(self: Arc<Self>, channel: Channel, number: u32, mut scheduled: Instant) {
+        let name = format!("open{}-{number}", self.level);
+        let mut service = VisitorServiceClient::new(channel);
+
+        for request_id in [name.clone(), format!("{name}-again")] {
+            let request = start_chat_request(request_id, "x".repeat(TOPIC_BYTES));
+            let started = self.send(scheduled, service.start_chat(request)).await;
+            scheduled = Instant::now();
+
+            if let Some(started) = started {
+                let leave = api::LeaveChatRequest {
+                    request_id: format!("{name}-left"),
+                    chat_id: started.chat.unwrap_or_default().chat_id,
+                };
+                self.send(scheduled, service.leave_chat(leave)).await;
+                return;
+            }
+        }
+    }
+
+    /// Sends a request unless it is overdue, and records the result.
+    async fn send<T>(
+        &self,
+        scheduled: Instant,
+        call: impl Future<Output = Result<Response<T>, Status>>,
+    ) -> Option<T> {
+        let counted = u64::from(self.window.contains(&scheduled));
+        self.stats.lock().scheduled += counted;
+        if scheduled.elapsed() > PATIENCE {
+            self.stats.lock().dropped += counted;
+            return None;
+        }
+
+        let response = call.await;
+
+        let mut stats = self.stats.lock();
+        if response.is_ok() && scheduled.elapsed() <= PATIENCE {
+            stats.punctual += counted;
+        }
+        if self.window.contains(&Instant::now()) {
+            let result = response.as_ref().map(drop).map_err(failure_reason);
+            stats.responses.record_operation(scheduled, result);
+        }
+        response.ok().map(Response::into_inner)
     }
 }
