@@ -386,6 +386,8 @@ impl Node {
             settings.access.messages_per_second,
             &mut tasks,
         );
+        let call_limit =
+            CallLimitLayer::new(settings.calls_max).with_write_queue(driver.write_queue().clone());
         tasks.spawn(serve_clients(
             driver.clone(),
             history.clone(),
@@ -424,7 +426,7 @@ impl Node {
                 email,
             ),
             (connections, response_limit),
-            (pages, web, CallLimitLayer::new(settings.calls_max), access),
+            (pages, web, call_limit, access),
         ));
         let (readers, metrics_listen) = scrapes.unzip();
         let exporters = exporter::start_exporters(
@@ -558,7 +560,7 @@ impl Node {
             // Its sender lives as long as the driver.
             let _ = sessions.wait_for(|n| *n == 0).await;
             self.deliveries.recv().await;
-            self.driver.wait_idle().await;
+            self.driver.write_queue().wait_idle().await;
         };
         if tokio::time::timeout(STOP_TIMEOUT, ended).await.is_err() {
             tracing::warn!(

@@ -13,6 +13,9 @@ pub const CONVERSATION_BYTES_MAX: usize = 1 << 20;
 /// Maximum size of an admin request or response. It fits the configuration of a whole organisation.
 pub const ADMIN_BYTES_MAX: usize = 32 << 20;
 
+/// Path of the method that takes a place in a queue.
+pub(crate) const START_CHAT_PATH: &str = "/livechat.v1.VisitorService/StartChat";
+
 /// Maximum size of an attachment.
 pub const ATTACHMENT_BYTES_MAX: u32 = 20_000_000;
 /// Path of uploads and downloads.

@@ -40,6 +40,7 @@ use crate::base::credentials::sessions::SESSION_ROLE_MAX;
 use crate::base::credentials::tokens::{self, Credential};
 use crate::base::identity::{certificate_namespace, key_namespace};
 use crate::base::metrics;
+use crate::base::protocol::START_CHAT_PATH;
 use crate::base::settings::access::AccessSettings;
 use crate::base::status::{
     conflict, overloaded, permission_denied, starting_with_message, unauthenticated,
@@ -48,8 +49,6 @@ use crate::engine::driver::{CallSource, Driver, WriteError};
 
 /// Multiplies the rate limit for operators and for gateways, which serve many people.
 const GATEWAY_RATE_FACTOR: u32 = 100;
-/// The method that takes a place in a queue.
-const START_CHAT: &str = "/livechat.v1.VisitorService/StartChat";
 /// Number of callers in a rate limiter above which idle ones are evicted.
 const RATE_LIMIT_KEYS_MAX: usize = 10_000;
 
@@ -323,7 +322,7 @@ impl AccessControl {
 
         if !anonymous {
             self.check_call_rate(&principal)?;
-        } else if path == START_CHAT {
+        } else if path == START_CHAT_PATH {
             let source = request.extensions().get::<CallSource>();
             self.check_anonymous_chat_rate(source.and_then(|source| source.address))?;
         }

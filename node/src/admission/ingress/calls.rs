@@ -19,11 +19,13 @@ use tonic::codegen::http::{HeaderMap, Request, Response};
 use tower::{Layer, Service};
 
 use super::connection_limiter::limit_label;
+use super::overload::reject_new_chat;
 use super::serve::hold_until_sent;
 use super::{Caller, LimitExceeded, PerAddressLimit};
 use crate::base::metrics;
 use crate::base::protocol::{ADMIN_BYTES_MAX, ATTACHMENTS_PATH, is_file_path, is_json};
 use crate::base::status::overloaded;
+use crate::engine::driver::write_queue::FairWriteQueue;
 
 /// Client-streaming methods. All others start only when the request has ended, so it must end soon.
 const STREAMING: [&str; 3] = [
@@ -53,6 +55,7 @@ pub(super) const PREFIX_BYTES: usize = 5;
 #[derive(Clone)]
 pub struct CallLimitLayer {
     limit: PerAddressLimit,
+    writes: Option<FairWriteQueue>,
     unfinished: Arc<Mutex<ReceiveBudget>>,
 }
 
@@ -61,8 +64,16 @@ impl CallLimitLayer {
     pub fn new(calls_max: usize) -> Self {
         Self {
             limit: PerAddressLimit::new(calls_max),
+            writes: None,
             unfinished: Arc::default(),
         }
+    }
+
+    /// Also rejects new chats for which `writes` has no room.
+    #[must_use]
+    pub fn with_write_queue(mut self, writes: FairWriteQueue) -> Self {
+        self.writes = Some(writes);
+        self
     }
 }
 
@@ -100,6 +111,13 @@ where
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         let caller = request.extensions_mut().remove::<Caller>();
+        if let Some(caller) = &caller
+            && let Some(writes) = &self.layer.writes
+            && let Some(response) = reject_new_chat(writes, caller, request.uri().path())
+        {
+            return Box::pin(std::future::ready(Ok(response)));
+        }
+
         let source = caller.as_ref().map(|caller| caller.source);
         if let Some(Caller {
             source, identity, ..

@@ -18,6 +18,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::overload::ReadPause;
 use super::proxies::TrustedProxies;
 use super::{CallSource, Caller, LimitExceeded, PerAddressLimit, Permit};
 use crate::base::env::{Connections, IncomingConnection, client_prefix};
@@ -41,6 +42,7 @@ pub struct ClientConnection {
     proxies: Option<TrustedProxies>,
     /// Bytes received so far and the deadline, until the preface is complete.
     preface: Option<(usize, Pin<Box<Sleep>>)>,
+    pause: ReadPause,
     _permit: Permit,
 }
 
@@ -170,6 +172,7 @@ fn admit_client(
             .filter(|a| proxies.contains(*a))
             .map(|_| proxies.clone()),
         preface: Some((0, Box::pin(sleep(PREFACE_TIMEOUT)))),
+        pause: ReadPause::default(),
         _permit: permit,
     })
 }
@@ -189,6 +192,7 @@ impl ClientConnection {
             source: self.source,
             identity: self.connection.identity(),
             proxies: self.proxies.clone(),
+            pause: self.pause.requested.clone(),
         }
     }
 }
@@ -200,7 +204,10 @@ impl AsyncRead for ClientConnection {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
-        let read = Pin::new(&mut self.connection).poll_read(cx, buf);
+        let Self {
+            connection, pause, ..
+        } = &mut *self;
+        let read = pause.poll_read(cx, |cx| Pin::new(connection).poll_read(cx, buf));
         let Some((received, deadline)) = &mut self.preface else {
             return read;
         };

@@ -2,6 +2,7 @@
 //!
 //! - [`connection_limiter`] limits connections, and [`serve`] the memory of each.
 //! - [`calls`] limits concurrent calls and partly received requests, and [`lists`] their entries.
+//! - [`overload`] rejects a flood of new chats before it costs much.
 //! - [`unsent`] limits responses that clients do not read.
 //! - [`transfers`] shares the slots for uploads and downloads.
 //!
@@ -12,6 +13,7 @@
 pub mod calls;
 pub mod connection_limiter;
 pub mod lists;
+mod overload;
 pub mod proxies;
 pub mod serve;
 pub mod transfers;
@@ -21,6 +23,7 @@ pub mod unsent;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use meridian_tls::Identity;
 use parking_lot::Mutex;
@@ -39,6 +42,8 @@ pub struct Caller {
     identity: Option<Arc<Identity>>,
     /// Set if the connection comes from a trusted proxy.
     proxies: Option<TrustedProxies>,
+    /// Asks the connection to pause its reads.
+    pause: Arc<AtomicBool>,
 }
 
 impl Caller {

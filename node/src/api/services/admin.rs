@@ -477,8 +477,8 @@ impl AdminService for AdminHandler {
                 .collect(),
             not_ready: self.driver.not_ready_reason().unwrap_or_default(),
             join_tokens: invited,
-            writes_in_flight: self.driver.writes_in_flight() as u32,
-            writes_waiting: self.driver.writes_waiting() as u32,
+            writes_in_flight: self.driver.write_queue().in_flight() as u32,
+            writes_waiting: self.driver.write_queue().waiting() as u32,
         }))
     }
 

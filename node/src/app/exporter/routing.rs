@@ -474,7 +474,7 @@ fn register_local(meter: &Meter, driver: &Arc<Driver>) {
                 "{write}",
                 "Writes in flight on this node.",
             ),
-            Driver::writes_in_flight,
+            |driver| driver.write_queue().in_flight(),
         ),
         (
             (
@@ -482,7 +482,7 @@ fn register_local(meter: &Meter, driver: &Arc<Driver>) {
                 "{write}",
                 "Writes queued on this node.",
             ),
-            Driver::writes_waiting,
+            |driver| driver.write_queue().waiting(),
         ),
     ];
     for (about, read) in gauges {

@@ -29,6 +29,9 @@ pub struct AdaptiveLimit {
     bounds: (usize, usize),
     in_flight_max: usize,
     waiting_max: usize,
+    new_chats_max: usize,
+    /// New chats that left the queue in this window.
+    new_chats: usize,
     /// Writes that ended in this window, and its start.
     ended: (usize, Instant),
     /// True if writes were queued at every completion in this window.
@@ -43,6 +46,8 @@ impl AdaptiveLimit {
             bounds,
             in_flight_max: in_flight_limit(0.0, write_time, bounds),
             waiting_max: usize::MAX,
+            new_chats_max: usize::MAX,
+            new_chats: 0,
             ended: (0, Instant::now()),
             busy: false,
         }
@@ -58,6 +63,16 @@ impl AdaptiveLimit {
         self.waiting_max
     }
 
+    /// Returns the most new chats that may wait. They get only what other writes leave over.
+    pub fn new_chats_max(&self) -> usize {
+        self.new_chats_max
+    }
+
+    /// Records that a new chat has left the queue.
+    pub fn record_new_chat(&mut self) {
+        self.new_chats += 1;
+    }
+
     /// Records a completed write while `waiting` others are queued. Returns true if the limits were
     /// recomputed.
     pub fn record_completion(&mut self, waiting: usize) -> bool {
@@ -70,13 +85,21 @@ impl AdaptiveLimit {
         }
         let rate = count as f64 / over.as_secs_f64();
         self.in_flight_max = in_flight_limit(rate, self.write_time, self.bounds);
-        self.waiting_max = match self.busy {
-            true => (rate * WAIT_MAX.as_secs_f64()).ceil() as usize,
-            false => usize::MAX,
-        };
+        self.waiting_max = self.limit_queue(count, over);
+        self.new_chats_max = self.limit_queue(self.new_chats, over);
+
+        self.new_chats = 0;
         self.ended = (0, Instant::now());
         self.busy = waiting > 0;
         true
+    }
+
+    /// Returns the limit of a queue from which `count` writes were served in the time `over`.
+    fn limit_queue(&self, count: usize, over: Duration) -> usize {
+        if !self.busy {
+            return usize::MAX;
+        }
+        (count as f64 * WAIT_MAX.div_duration_f64(over)).ceil() as usize
     }
 }
 

@@ -12,6 +12,7 @@ mod leader;
 mod lifecycle;
 mod read;
 mod readiness;
+mod round_robin;
 mod storage;
 mod time;
 mod typing;
@@ -51,8 +52,7 @@ pub(crate) const ISOLATED_TIMEOUT: Duration = Duration::from_millis(500);
 /// Bounds for the limit on writes in flight. The minimum allows for a busy machine; the maximum
 /// bounds memory.
 const IN_FLIGHT_BOUNDS: (usize, usize) = (64, 2_048);
-/// Maximum queued writes, for visitors and for staff each. Beyond it, the source with the longest
-/// queue is rejected.
+/// Maximum queued writes of each priority.
 const WAITING_MAX: usize = 4_096;
 
 /// Executes the writes and linearizable reads of one group on one node.

@@ -13,7 +13,7 @@ use super::{Driver, WRITE_TIMEOUT};
 use crate::base::metrics;
 use crate::base::telemetry;
 use crate::engine::convert::command::{self, RequestKey};
-use crate::engine::driver::write_queue::{QueueFull, WritePermit, WritePriority};
+use crate::engine::driver::write_queue::{FairWriteQueue, QueueFull, WritePermit, WritePriority};
 use crate::engine::prepare::{PreparedCommand, prepare_command};
 use crate::engine::storage_budget::Payer;
 
@@ -127,8 +127,9 @@ impl Driver {
             return Ok(self.writes.acquire_unqueued());
         };
         let priority = match command {
-            Command::SendMessages(_) | Command::ReceiveMessage(_) => WritePriority::Message,
-            _ if origin.visitor => WritePriority::Visitor,
+            Command::StartChat(_) => WritePriority::NewChat,
+            Command::SendMessages(_) | Command::ReceiveMessage(_) => WritePriority::Conversation,
+            _ if origin.visitor => WritePriority::Conversation,
             _ => WritePriority::Staff,
         };
 
@@ -184,19 +185,9 @@ impl Driver {
             .map_err(WriteError::Rejected)
     }
 
-    /// Returns the number of writes in flight.
-    pub fn writes_in_flight(&self) -> usize {
-        self.writes.in_flight()
-    }
-
-    /// Returns the number of queued writes.
-    pub fn writes_waiting(&self) -> usize {
-        self.writes.waiting()
-    }
-
-    /// Waits until no write is in flight.
-    pub async fn wait_idle(&self) {
-        self.writes.wait_idle().await;
+    /// Returns the queue of this node's writes.
+    pub fn write_queue(&self) -> &FairWriteQueue {
+        &self.writes
     }
 }
 

@@ -1,15 +1,11 @@
 //! Fair queueing of writes.
 //!
 //! Writes beyond the in-flight limit wait in one queue per connection. Queues are served
-//! round-robin by address, then by connection. On overflow, the longest queue loses its newest
-//! write.
+//! round-robin by address, then by connection.
 //!
-//! Staff go before visitors: each sends one write at a time, and open chats must continue under
-//! overload. Messages go last, but keep a small share. [`AdaptiveLimit`] sets the limits.
+//! Staff go first, because each sends one write at a time. Open conversations follow, so that they
+//! continue under overload. New chats go last. [`AdaptiveLimit`] sets the limits.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::net::IpAddr;
-use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,20 +14,21 @@ use tokio::sync::{oneshot, watch};
 
 use super::CallSource;
 use super::adaptive_limit::AdaptiveLimit;
+use super::round_robin::RoundRobinQueues;
 
-/// Messages get at least one in this many permits and queue slots. Otherwise a flood of new chats
-/// would silence all conversations.
-const MESSAGE_SHARE: usize = 8;
+/// Conversations and new chats each get at least one in this many permits and queue slots.
+/// Otherwise a flood of a higher priority would lock them out.
+const RESERVED_SHARE: usize = 8;
 
 /// The order in which queued writes are served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WritePriority {
     /// A routing command of the staff.
     Staff,
-    /// A routing command of a visitor.
-    Visitor,
-    /// A message of either side.
-    Message,
+    /// A message of either side, or a visitor's command for an existing chat.
+    Conversation,
+    /// The start of a chat.
+    NewChat,
 }
 
 /// Grants write permits fairly. Clones share the queue.
@@ -54,172 +51,87 @@ pub struct WritePermit {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QueueFull;
 
-/// A queued write. Dropping the sender rejects it.
-type Waiter = oneshot::Sender<WritePermit>;
-
 struct WriteBacklog {
-    staff: RoundRobinQueues,
-    visitors: RoundRobinQueues,
-    messages: RoundRobinQueues,
-    /// Counts turns, modulo [`MESSAGE_SHARE`].
+    staff: RoundRobinQueues<WritePermit>,
+    conversations: RoundRobinQueues<WritePermit>,
+    new_chats: RoundRobinQueues<WritePermit>,
+    /// Counts turns, modulo [`RESERVED_SHARE`].
     turn: usize,
     limit: AdaptiveLimit,
 }
 
 impl WriteBacklog {
     fn count(&self) -> usize {
-        self.staff.waiting + self.visitors.waiting + self.messages.waiting
+        self.staff.waiting() + self.conversations.waiting() + self.new_chats.waiting()
     }
 
-    /// Removes the next waiter, staff first.
-    fn pop_next(&mut self) -> Option<Waiter> {
-        self.turn = (self.turn + 1) % MESSAGE_SHARE;
-        if self.turn == 0 && self.messages.waiting > 0 {
-            return self.messages.pop_next();
+    /// Removes the next waiter, by priority.
+    fn pop_next(&mut self) -> Option<oneshot::Sender<WritePermit>> {
+        self.turn = (self.turn + 1) % RESERVED_SHARE;
+        if self.turn == RESERVED_SHARE / 2 && self.conversations.waiting() > 0 {
+            return self.conversations.pop_next();
         }
-        let routing = self.staff.pop_next().or_else(|| self.visitors.pop_next());
-        routing.or_else(|| self.messages.pop_next())
+
+        let is_reserved = self.turn == 0 && self.new_chats.waiting() > 0;
+        if !is_reserved && self.count() > self.new_chats.waiting() {
+            let staff = self.staff.pop_next();
+            return staff.or_else(|| self.conversations.pop_next());
+        }
+
+        let waiter = self.new_chats.pop_next()?;
+        self.limit.record_new_chat();
+        Some(waiter)
     }
 
-    /// Returns the queue limits for staff, visitors and messages. Each gets the remainder.
-    fn queue_limits(&self, waiting_max: usize) -> (usize, usize, usize) {
+    /// Returns the queues of a priority, and the most writes that may wait in them.
+    fn select_queues(
+        &mut self,
+        priority: WritePriority,
+        waiting_max: usize,
+    ) -> (&mut RoundRobinQueues<WritePermit>, usize) {
         let most = waiting_max.min(self.limit.waiting_max());
-        let visitors = most.saturating_sub(self.staff.waiting);
-        let messages = visitors.saturating_sub(self.visitors.waiting);
-        (most, visitors, messages.max(most / MESSAGE_SHARE))
+        let after_staff = most.saturating_sub(self.staff.waiting());
+        let reserved = most.div_ceil(RESERVED_SHARE);
+
+        match priority {
+            WritePriority::Staff => (&mut self.staff, most),
+            WritePriority::Conversation => (&mut self.conversations, after_staff.max(reserved)),
+            WritePriority::NewChat => {
+                let served = after_staff.min(self.limit.new_chats_max());
+                (&mut self.new_chats, served.max(reserved))
+            }
+        }
     }
 
     /// Records a completed write, and rejects writes that would wait too long.
     fn record_completion(&mut self, waiting_max: usize) {
-        let count = self.count();
-        if self.limit.record_completion(count) {
-            self.staff.shed_to(self.queue_limits(waiting_max).0);
-            self.visitors.shed_to(self.queue_limits(waiting_max).1);
-            self.messages.shed_to(self.queue_limits(waiting_max).2);
-        }
-    }
-}
-
-#[derive(Default)]
-struct RoundRobinQueues {
-    waiting: usize,
-    /// The address served last.
-    last: Option<Option<IpAddr>>,
-    addresses: BTreeMap<Option<IpAddr>, AddressQueues>,
-}
-
-#[derive(Default)]
-struct AddressQueues {
-    waiting: usize,
-    last: Option<u64>,
-    connections: BTreeMap<u64, VecDeque<Waiter>>,
-}
-
-/// Returns the first key after `last`, wrapping around.
-fn next_key<K: Ord + Copy, V>(map: &BTreeMap<K, V>, last: Option<K>) -> Option<K> {
-    let next = last.and_then(|last| {
-        let mut later = map.range((Bound::Excluded(last), Bound::Unbounded));
-        later.next()
-    });
-    next.or_else(|| map.first_key_value()).map(|(key, _)| *key)
-}
-
-impl RoundRobinQueues {
-    /// Queues a waiter, then sheds down to `max` waiters.
-    fn push(&mut self, source: CallSource, waiter: Waiter, max: usize) {
-        let address = self.addresses.entry(source.address).or_default();
-        let line = address.connections.entry(source.connection).or_default();
-        line.push_back(waiter);
-        address.waiting += 1;
-        self.waiting += 1;
-        self.shed_to(max);
-    }
-
-    /// Rejects the newest waiters of the longest queues until at most `max` remain.
-    fn shed_to(&mut self, max: usize) {
-        if self.waiting > max {
-            self.remove_cancelled();
-        }
-        while self.waiting > max {
-            self.reject_from_longest();
-        }
-    }
-
-    /// Removes the next waiter in round-robin order.
-    fn pop_next(&mut self) -> Option<Waiter> {
-        let at = next_key(&self.addresses, self.last)?;
-        self.last = Some(at);
-        let address = self.addresses.get_mut(&at)?;
-        let connection = next_key(&address.connections, address.last)?;
-        address.last = Some(connection);
-        self.remove_waiter(at, connection, VecDeque::pop_front)
-    }
-
-    /// Rejects the newest waiter in the longest queue of the busiest address. A tie goes against
-    /// the queue served last.
-    fn reject_from_longest(&mut self) {
-        let last = self.last;
-        let addresses = self.addresses.iter();
-        let longest = addresses.max_by_key(|(at, a)| (a.waiting, Some(**at) <= last, **at));
-        let Some((&at, address)) = longest else {
+        if !self.limit.record_completion(self.count()) {
             return;
-        };
-        let last = address.last;
-        let lines = address.connections.iter();
-        let longest = lines.max_by_key(|(c, line)| (line.len(), Some(**c) <= last, **c));
-        if let Some((&connection, _)) = longest {
-            drop(self.remove_waiter(at, connection, VecDeque::pop_back));
         }
-    }
 
-    /// Removes cancelled waiters.
-    fn remove_cancelled(&mut self) {
-        self.waiting = 0;
-        self.addresses.retain(|_, address| {
-            address.waiting = 0;
-            address.connections.retain(|_, line| {
-                line.retain(|waiter| !waiter.is_closed());
-                address.waiting += line.len();
-                !line.is_empty()
-            });
-            self.waiting += address.waiting;
-            address.waiting > 0
-        });
-    }
-
-    fn remove_waiter(
-        &mut self,
-        at: Option<IpAddr>,
-        connection: u64,
-        pop: impl Fn(&mut VecDeque<Waiter>) -> Option<Waiter>,
-    ) -> Option<Waiter> {
-        let address = self.addresses.get_mut(&at)?;
-        let line = address.connections.get_mut(&connection)?;
-        let waiter = pop(line)?;
-        if line.is_empty() {
-            address.connections.remove(&connection);
+        for priority in [
+            WritePriority::Staff,
+            WritePriority::Conversation,
+            WritePriority::NewChat,
+        ] {
+            let (queues, max) = self.select_queues(priority, waiting_max);
+            queues.shed_to(max);
         }
-        address.waiting -= 1;
-        self.waiting -= 1;
-        if address.waiting == 0 {
-            self.addresses.remove(&at);
-        }
-        Some(waiter)
     }
 }
 
 impl FairWriteQueue {
     /// Creates a queue for writes that take `write_time` without contention.
     ///
-    /// `bounds` are the minimum and maximum in-flight limit. `waiting_max` applies to visitors and
-    /// to staff each.
+    /// `bounds` are the minimum and maximum in-flight limit. `waiting_max` applies to each
+    /// priority.
     pub fn new(write_time: Duration, bounds: (usize, usize), waiting_max: usize) -> Self {
         Self(Arc::new(WriteQueueState {
             waiting_max,
             waiting: Mutex::new(WriteBacklog {
-                staff: RoundRobinQueues::default(),
-                visitors: RoundRobinQueues::default(),
-                messages: RoundRobinQueues::default(),
+                staff: RoundRobinQueues::new(),
+                conversations: RoundRobinQueues::new(),
+                new_chats: RoundRobinQueues::new(),
                 turn: 0,
                 limit: AdaptiveLimit::new(write_time, bounds),
             }),
@@ -243,15 +155,18 @@ impl FairWriteQueue {
                 return Ok(self.grant_permit());
             }
             let (waiter, receiver) = oneshot::channel();
-            let (staff_max, visitors_max, messages_max) = waiting.queue_limits(self.0.waiting_max);
-            match priority {
-                WritePriority::Staff => waiting.staff.push(source, waiter, staff_max),
-                WritePriority::Visitor => waiting.visitors.push(source, waiter, visitors_max),
-                WritePriority::Message => waiting.messages.push(source, waiter, messages_max),
-            }
+            let (queues, max) = waiting.select_queues(priority, self.0.waiting_max);
+            queues.push(source, waiter, max);
             receiver
         };
         receiver.await.map_err(|_| QueueFull)
+    }
+
+    /// Returns true if a new chat from `source` would get [`QueueFull`] now.
+    pub fn rejects_new_chat(&self, source: CallSource) -> bool {
+        let mut waiting = self.0.waiting.lock();
+        let (queues, max) = waiting.select_queues(WritePriority::NewChat, self.0.waiting_max);
+        queues.is_full_for(source, max)
     }
 
     /// Grants a permit immediately, for the node's own writes. Their number is bounded, and they
@@ -327,11 +242,15 @@ impl Drop for WritePermit {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::VecDeque;
+    use std::net::IpAddr;
+
     use super::*;
     use futures::FutureExt as _;
     use tokio::time::{Instant, advance};
 
     use crate::engine::driver::adaptive_limit::WAIT_MAX;
+    use crate::engine::driver::round_robin::SWEEP_INTERVAL;
 
     /// Returns a queue that allows one write in flight.
     fn single_permit_queue(waiting_max: usize) -> FairWriteQueue {
@@ -356,9 +275,9 @@ mod tests {
         Box::pin(async move { turns.acquire(source, priority).await })
     }
 
-    /// Queues a visitor's write and asserts that it must wait.
+    /// Queues a write of a conversation and asserts that it must wait.
     fn enqueue(turns: &FairWriteQueue, source: CallSource) -> PermitFuture {
-        let mut waits = start_acquire(turns, source, WritePriority::Visitor);
+        let mut waits = start_acquire(turns, source, WritePriority::Conversation);
         assert!(waits.as_mut().now_or_never().is_none(), "it has to wait");
         waits
     }
@@ -371,7 +290,7 @@ mod tests {
 
     fn try_acquire(turns: &FairWriteQueue, source: CallSource) -> Option<WritePermit> {
         turns
-            .acquire(source, WritePriority::Visitor)
+            .acquire(source, WritePriority::Conversation)
             .now_or_never()?
             .ok()
     }
@@ -395,25 +314,39 @@ mod tests {
     }
 
     #[test]
-    fn messages_yield_to_routing_but_do_not_starve() {
-        let queue = single_permit_queue(MESSAGE_SHARE * 2);
+    fn new_chats_yield_to_conversations_but_do_not_starve() {
+        let queue = single_permit_queue(RESERVED_SHARE * 2);
         let held = try_acquire(&queue, from(1, 1));
-        let mut message = start_acquire(&queue, from(1, 1), WritePriority::Message);
-        assert!(poll_permit(&mut message).is_none());
-        let mut order: Vec<_> = (0..MESSAGE_SHARE * 2)
+        let mut early = start_acquire(&queue, from(1, 1), WritePriority::NewChat);
+        assert!(poll_permit(&mut early).is_none());
+        let mut order: Vec<_> = (0..RESERVED_SHARE * 2)
             .map(|_| enqueue(&queue, from(1, 1)))
             .collect();
-        order.insert(MESSAGE_SHARE - 1, message);
-        let mut late = start_acquire(&queue, from(1, 1), WritePriority::Message);
-        assert!(
-            poll_permit(&mut late).is_none(),
-            "a full queue keeps slots for messages"
-        );
-        order.insert(MESSAGE_SHARE * 2 - 1, late);
+        let mut late = start_acquire(&queue, from(1, 1), WritePriority::NewChat);
+        assert!(poll_permit(&mut late).is_none(), "it has a place");
+
+        order.insert(RESERVED_SHARE - 1, early);
+        order.insert(RESERVED_SHARE * 2 - 1, late);
         drop(held);
         for write in &mut order {
             assert!(poll_permit(write).is_some());
         }
+    }
+
+    #[test]
+    fn a_full_line_of_new_chats_rejects_only_their_source() {
+        let queue = single_permit_queue(2);
+        assert!(!queue.rejects_new_chat(from(1, 1)));
+
+        let held = try_acquire(&queue, from(1, 1));
+        let mut flood = [(); 2].map(|()| start_acquire(&queue, from(1, 1), WritePriority::NewChat));
+        assert!(flood.iter_mut().all(|start| poll_permit(start).is_none()));
+        assert!(queue.rejects_new_chat(from(1, 1)));
+        assert!(!queue.rejects_new_chat(from(2, 2)));
+
+        let mut message = enqueue(&queue, from(1, 1));
+        drop(held);
+        assert!(poll_permit(&mut message).is_some());
     }
 
     #[test]
@@ -422,7 +355,7 @@ mod tests {
         let held = try_acquire(&turns, from(1, 1));
         let mut flood: Vec<PermitFuture> = (0..3).map(|_| enqueue(&turns, from(1, 1))).collect();
         let refused = turns
-            .acquire(from(1, 1), WritePriority::Visitor)
+            .acquire(from(1, 1), WritePriority::Conversation)
             .now_or_never();
         assert!(matches!(refused, Some(Err(QueueFull))), "it has the most");
         let mut other = enqueue(&turns, from(2, 3));
@@ -436,8 +369,8 @@ mod tests {
         assert!(poll_permit(&mut other).is_some());
     }
 
-    #[test]
-    fn overflow_rejects_from_the_longest_live_queue() {
+    #[tokio::test(start_paused = true)]
+    async fn overflow_rejects_from_the_longest_live_queue() {
         let turns = single_permit_queue(3);
         let held = try_acquire(&turns, from(1, 1));
         let mut flood: Vec<PermitFuture> = (0..3).map(|_| enqueue(&turns, from(1, 1))).collect();
@@ -450,6 +383,7 @@ mod tests {
             "the newest of the flood"
         );
         drop(flood.pop());
+        advance(SWEEP_INTERVAL).await;
         let mut third = enqueue(&turns, from(1, 3));
         assert_eq!(turns.waiting(), 3, "one has left, and one has come");
         drop(held);
@@ -469,7 +403,6 @@ mod tests {
         drop(poll_permit(&mut stays).expect("a permit"));
         assert!(turns.wait_idle().now_or_never().is_some());
         assert_eq!((turns.in_flight(), turns.waiting()), (0, 0));
-        assert!(turns.0.waiting.lock().visitors.addresses.is_empty());
     }
 
     #[test]
@@ -527,7 +460,7 @@ mod tests {
             for connection in 0..arrivals(ms) {
                 line.push((
                     Instant::now(),
-                    start_acquire(&turns, from(1, connection), WritePriority::Visitor),
+                    start_acquire(&turns, from(1, connection), WritePriority::Conversation),
                 ));
             }
             line.retain_mut(|(came, waits)| {
