@@ -644,6 +644,9 @@ impl RaftStateMachine<Config> for StateMachineStore {
             shared.restore_generation(next, meta.last_log_id, meta.last_membership)?;
             snapshots::delete_other_generations(&shared.db, shared.group, next)?;
             shared.publish_snapshot(&file);
+
+            let index = meta.last_log_id.map(|id| id.index);
+            tracing::info!(index, "installed a snapshot from the leader");
             Ok(())
         })
         .await

@@ -183,13 +183,10 @@ async fn a_store_catches_up_after_a_snapshot_a_full_disk_and_a_restore() {
     assert_eq!(find_ids(&nodes[2], KEPT).await, [&*missed]);
     assert_eq!(find_ids(&nodes[2], ERASED).await, [&*before]);
 
-    let mut snapshots = Vec::new();
-    for node in &nodes {
-        snapshots.push(node.status().await.expect("a status").snapshot_index);
-    }
-    // Node 3 may have taken a newer snapshot of its own.
-    let oldest = snapshots[0].min(snapshots[1]);
-    assert!(snapshots[2] >= oldest, "{snapshots:?}");
+    wait_until("node 3 reports the leader's snapshot", async || {
+        nodes[2].log().contains("installed a snapshot")
+    })
+    .await;
 
     // No disk has this much room, so node 3 must not index the next chat.
     nodes[2].kill();

@@ -162,8 +162,8 @@ impl StreamBot {
         match self.random.random_range(0..10) {
             0 => neglect = Some("silent"),
             1 => neglect = Some("dead"),
-            2 => self.spawn_answers(id, turn, TURN_TIMEOUT + delay, &["late"]),
-            3 | 4 => self.spawn_answers(id, turn, delay, &["overtaken", "double"]),
+            2 | 3 => self.spawn_answers(id, turn, TURN_TIMEOUT + delay, &["late"]),
+            4 | 5 => self.spawn_answers(id, turn, delay, &["overtaken", "double"]),
             _ => self.spawn_answers(id, turn, delay, &["overtaken"]),
         }
 
