@@ -13,7 +13,7 @@ use futures::{FutureExt, Stream, StreamExt};
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_proto::log::v1 as pb;
 use meridian_runtime::blocking::{block_in_place, spawn_blocking};
-use meridian_storage::archive::ArchiveDir;
+use meridian_storage::archive::{ArchiveDir, HistoryBuffer};
 use meridian_storage::keys::{self, MetaKey};
 use meridian_storage::snapshot::{SnapshotFile, TempFile};
 use meridian_storage::{Batch, Db, StorageError, record};
@@ -80,7 +80,7 @@ struct StoreInner {
     /// A copy of the position in `live`, so that readers never wait for the state machine.
     last_applied: Mutex<Option<LogId>>,
     /// History that is not on disk yet.
-    history: Mutex<BTreeMap<Vec<u8>, Option<Vec<u8>>>>,
+    history: Mutex<HistoryBuffer>,
     /// The first write failure. No entry is applied after it.
     failure: OnceLock<String>,
     current: Mutex<Option<SnapshotFile>>,
@@ -165,8 +165,8 @@ impl StateReader {
     /// [`StorageError`] if it is corrupt or unreadable.
     pub fn read_history(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
         // Check the buffer first: a record leaves it only after it is written to the database.
-        if let Some(value) = self.0.history.lock().get(key) {
-            return Ok(value.clone());
+        if let Some(value) = self.0.history.lock().view().read_change(key) {
+            return Ok(value);
         }
         let StoreInner { db, group, .. } = &*self.0;
         // One view: an install between two reads would make the old generation vanish under us.
@@ -178,7 +178,7 @@ impl StateReader {
 
     /// Returns a history record if it is still in the write buffer.
     pub fn read_buffered_history(&self, key: &[u8]) -> Option<Vec<u8>> {
-        self.0.history.lock().get(key)?.clone()
+        self.0.history.lock().view().read_change(key)?
     }
 
     /// Returns the replay log, or `None` if replay was never enabled.
@@ -385,7 +385,7 @@ impl StoreInner {
                         key.len() + value
                     });
                     live.unflushed.bytes += bytes.sum::<usize>();
-                    self.history.lock().extend(applied.history);
+                    self.history.lock().add_changes(applied.history);
                 }
                 applied.reply
             }
@@ -403,12 +403,7 @@ impl StoreInner {
         let Some(last) = live.last_applied.filter(|_| live.unflushed.entries > 0) else {
             return Ok(());
         };
-        let history: WriteSet = {
-            let history = self.history.lock();
-            let all = history.iter();
-            all.map(|(key, value)| (key.clone(), value.clone()))
-                .collect()
-        };
+        let history: WriteSet = self.history.lock().view().list_changes(&[], &[]);
         let mut batch = Batch::default();
         let families = [
             (keys::STATE, live.machine.take_changes()),
@@ -436,7 +431,7 @@ impl StoreInner {
         let written = self.db.write(batch);
         written.inspect_err(|error| self.record_failure(&error.to_string()))?;
         self.db.flush_to_os();
-        self.history.lock().clear();
+        *self.history.lock() = HistoryBuffer::default();
         live.unflushed = FlushBacklog::default();
         Ok(())
     }

@@ -9,6 +9,7 @@
 //! | `o`, owner, digest, id | a file holds a bundle with this owner or alias |
 //! | `f`, digest | the file is durable and completely indexed |
 
+mod buffer;
 mod damage;
 mod file;
 mod manifest;
@@ -21,6 +22,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use meridian_proto::log::v1 as pb;
 
+pub use self::buffer::{BufferView, HistoryBuffer};
 pub use self::damage::{DamageLog, DamageReport};
 pub use self::file::{
     ArchiveWriter, RecordBundle, decode_block, read_block_at, read_blocks, unpack_block,

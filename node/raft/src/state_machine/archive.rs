@@ -24,7 +24,7 @@ impl StateReader {
         let files = store.file_users.read_recursive();
         let (unflushed, view) = {
             let buffer = store.history.lock();
-            (buffer.clone(), store.db.view())
+            (buffer.view().clone(), store.db.view())
         };
         let manifest = snapshots::live_manifest(&store.db, &*view, store.group)?;
         Ok(HistoryView::new(

@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use meridian_proto::log::v1 as pb;
 use parking_lot::RwLockReadGuard;
 
-use super::{ArchiveDir, Manifest, read_block_at};
+use super::{ArchiveDir, BufferView, Manifest, read_block_at};
 use crate::{ReadView, StorageError, keys, record};
 
 /// History records by key.
@@ -19,7 +19,7 @@ pub struct HistoryView<'a> {
     archive: &'a ArchiveDir,
     manifest: Manifest<'a>,
     view: Box<dyn ReadView + 'a>,
-    unflushed: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+    unflushed: BufferView,
     _files: RwLockReadGuard<'a, ()>,
 }
 
@@ -30,7 +30,7 @@ impl<'a> HistoryView<'a> {
         archive: &'a ArchiveDir,
         manifest: Manifest<'a>,
         view: Box<dyn ReadView + 'a>,
-        unflushed: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+        unflushed: BufferView,
         files: RwLockReadGuard<'a, ()>,
     ) -> Self {
         Self {
@@ -44,7 +44,7 @@ impl<'a> HistoryView<'a> {
 
     /// Hides the changes that are not in the database yet.
     pub fn hide_unflushed(&mut self) {
-        self.unflushed.clear();
+        self.unflushed = BufferView::default();
     }
 
     fn db_key(&self, key: &[u8]) -> Vec<u8> {
@@ -56,8 +56,8 @@ impl<'a> HistoryView<'a> {
     /// # Errors
     /// [`StorageError`].
     pub fn read_row(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
-        match self.unflushed.get(key) {
-            Some(value) => Ok(value.clone()),
+        match self.unflushed.read_change(key) {
+            Some(value) => Ok(value),
             None => self
                 .manifest
                 .db
@@ -85,16 +85,13 @@ impl<'a> HistoryView<'a> {
         {
             let (db_key, value) = item.map_err(|error| db.engine_error(error))?;
             let key = keys::data_key(&db_key);
-            if !self.unflushed.contains_key(key) {
+            if self.unflushed.read_change(key).is_none() {
                 let place = || db.describe_record(&db_key, keys::HISTORY);
                 rows.insert(key.to_vec(), record::unseal(key, &value, place)?.to_vec());
             }
         }
-        let newer = self
-            .unflushed
-            .range(first..)
-            .take_while(|(key, _)| key.starts_with(prefix));
-        rows.extend(newer.filter_map(|(key, value)| Some((key.clone(), value.clone()?))));
+        let newer = self.unflushed.list_changes(prefix, &first).into_iter();
+        rows.extend(newer.filter_map(|(key, value)| Some((key, value?))));
         Ok(rows.into_iter().take(max).collect())
     }
 
