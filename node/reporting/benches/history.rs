@@ -21,6 +21,7 @@ use meridian_reporting::{ChatDocument, ChatSearch, ChatText, Cutoffs, QueueScope
 use self::script::{EventScript, TestStore, build_request, parse_time};
 
 const START: &str = "2026-01-01T00:00:00Z";
+const MONTH: [&str; 3] = ["2026-10-01", "2026-10-31", "Europe/Berlin"];
 const YEAR_SECONDS: u64 = 365 * 86_400;
 const MESSAGES: u32 = 20;
 const WORDS_PER_MESSAGE: usize = 12;
@@ -176,34 +177,47 @@ fn time_searches(store: &Store, has_hits: bool, build_query: impl Fn(u64) -> Str
 
 /// Returns the time of a month on the Reports page, in milliseconds.
 ///
-/// The page asks for the days and the queues, each beside the period before, and for the demand.
-/// They run in turn here, while a node runs two at once.
-fn time_report(filled: &TestStore) -> f64 {
-    let range = ["2026-10-01", "2026-10-31", "Europe/Berlin"];
+/// The page asks for the days, the queues and the demand. A node runs two queries at once.
+fn time_report_page(filled: &TestStore) -> f64 {
     let started = Instant::now();
-    let busy_before = read_processor_time();
+    compute_days(filled);
+    compute_queues(filled);
+    compute_demand(filled);
+    println!("a month's queries took {:.0?} in turn", started.elapsed());
 
-    for (dimension, rows) in [
-        (api::ReportDimension::Day, 31),
-        (api::ReportDimension::Queue, 10),
-    ] {
-        let mut request = build_request(range, &[dimension]);
-        request.compare = true;
-        assert_eq!(filled.report(&request).rows.len(), rows);
-    }
+    let started = Instant::now();
+    std::thread::scope(|threads| {
+        threads.spawn(|| compute_queues(filled));
+        compute_days(filled);
+        compute_demand(filled);
+    });
+    started.elapsed().as_secs_f64() * 1e3
+}
 
+fn compute_days(filled: &TestStore) {
+    assert_eq!(count_rows(filled, api::ReportDimension::Day), 31);
+}
+
+fn compute_queues(filled: &TestStore) {
+    assert_eq!(count_rows(filled, api::ReportDimension::Queue), 10);
+}
+
+/// Computes the month beside the period before.
+fn count_rows(filled: &TestStore, dimension: api::ReportDimension) -> usize {
+    let mut request = build_request(MONTH, &[dimension]);
+    request.compare = true;
+    filled.report(&request).rows.len()
+}
+
+fn compute_demand(filled: &TestStore) {
     let request = api::GetDemandRequest {
-        range: build_request(range, &[]).range,
+        range: build_request(MONTH, &[]).range,
         queue_id: String::new(),
     };
     let demand = filled
         .store
         .compute_demand(&request, &filled.scope, &filled.status, filled.now);
     assert_eq!(demand.expect("the demand").languages.len(), 3);
-
-    let busy = (read_processor_time() - busy_before).as_millis();
-    println!("a month's report took {busy} ms of processor time");
-    started.elapsed().as_secs_f64() * 1e3
 }
 
 /// Reads the processor time of the main thread from Linux.
@@ -246,7 +260,7 @@ fn main() -> ExitCode {
     let common = time_searches(store, true, |n| spell_word(1 + n % 5));
     let mixed = time_searches(store, true, |n| format!("w1 w2 {}", spell_word(90_000 + n)));
     let absent = time_searches(store, false, |_| ABSENT_PHRASE.to_owned());
-    let report = time_report(&filled);
+    let report = time_report_page(&filled);
     println!("the daily purge took {:.1} s", time_purge(store));
     let memory = read_memory("VmHWM:") - memory_before;
 
