@@ -486,8 +486,13 @@ mod tests {
         let (refused, done) = simulate_load(|_| 3).await;
         assert!(refused.first() > Some(&200), "{:?}", refused.first());
         assert!(done.len() > 2_900, "{} done", done.len());
-        let longest = done.iter().map(|(_, waited)| *waited).max();
-        assert!(longest < Some(WAIT_MAX * 5 / 4), "{longest:?}");
+
+        let waits = done.iter().map(|(_, waited)| *waited);
+        let mean = waits.clone().sum::<Duration>() / done.len() as u32;
+        assert!(mean <= WAIT_MAX, "{mean:?}");
+        // One connection queues twice as many writes as the two others before it must make room.
+        let longest = waits.max();
+        assert!(longest <= Some(WAIT_MAX * 3 / 2), "{longest:?}");
     }
 
     #[tokio::test(start_paused = true)]
