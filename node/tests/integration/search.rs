@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::history_service_client::HistoryServiceClient;
 use meridian_proto::livechat::v1::privacy_service_client::PrivacyServiceClient;
 use meridian_proto::livechat::v1::*;
@@ -9,7 +10,7 @@ use meridian_proto::livechat::v1::*;
 use crate::archive::{call_node, find_word, jump_ahead, serve_chat, write_chat};
 use crate::backup::{download_backup, leave_chat, restore_and_start};
 use crate::cluster::desktop::Desktop;
-use crate::cluster::world::{always_open, apply_config, support_agent};
+use crate::cluster::world::{always_open, apply_config, leader_index, support_agent};
 use crate::cluster::{Process, start_cluster, wait_until};
 
 /// Words in lower case, as the index stores them. Its compression drops only their first letters.
@@ -177,6 +178,14 @@ async fn a_store_catches_up_after_a_snapshot_a_full_disk_and_a_restore() {
         let first = nodes[0].status().await.unwrap_or_default();
         let second = nodes[1].status().await.unwrap_or_default();
         first.snapshot_index.min(second.snapshot_index) > 0
+    })
+    .await;
+
+    // A leader delays its purge while it is sending those entries. A follower does not.
+    let follower = &nodes[1 - leader_index(&nodes).await];
+    let transfer = TransferLeaderRequest { node_id: follower.id };
+    call_node(follower, transfer, async |c, r| {
+        AdminServiceClient::new(c).transfer_leader(r).await
     })
     .await;
     nodes[2].restart();
