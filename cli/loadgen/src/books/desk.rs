@@ -4,6 +4,8 @@ use meridian_client::{NodeRotation, SessionClient, SessionConnection};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::server_message::Event;
+use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
+use tonic::Status;
 
 /// The longest grace period. A broken session is only noticed at the desk's next step.
 const GRACE_MS: u32 = 600_000;
@@ -40,7 +42,7 @@ impl ScriptedDesk {
         &mut self,
         chat_id: &str,
         build_action: impl Fn(u64) -> Action,
-    ) -> Result<u64, api::ActionReply> {
+    ) -> Result<u64, Status> {
         loop {
             let Some((_, assignment)) = self.offer.take_if(|(chat, _)| chat == chat_id) else {
                 if self.connection.is_some() {
@@ -51,25 +53,54 @@ impl ScriptedDesk {
                 continue;
             };
 
-            let epoch = self.client.staff_member().epoch;
-            match self.act(build_action(assignment)).await {
-                Err(_) if self.client.staff_member().epoch != epoch => {}
-                result => return result.map(|()| assignment),
+            let message = self.client.build_message(build_action(assignment));
+            match self.send_once(message).await {
+                Some(reply) if reply.code == 0 => return Ok(assignment),
+                Some(reply) => return Err(reply_to_status(reply)),
+                None if self.has_answered(chat_id).await? => return Ok(assignment),
+                None => {}
             }
         }
     }
 
-    /// Sends an action until it has a final reply. Its request id makes it count once.
-    pub async fn act(&mut self, action: Action) -> Result<(), api::ActionReply> {
+    /// Sends an action that takes a chat from the agent, until it has a final reply.
+    ///
+    /// Request ids count within one session. So the next session rejects an action that took effect
+    /// before its reply was lost.
+    pub async fn release_chat(&mut self, action: Action) -> Result<(), Status> {
         let message = self.client.build_message(action);
+        let mut is_repeated = false;
         loop {
             self.connect().await;
             match self.send_once(message.clone()).await {
-                Some(reply) if reply.code == 0 => return Ok(()),
-                Some(reply) => return Err(reply),
-                None => {}
+                Some(reply) if reply.code == 0 || is_repeated => return Ok(()),
+                Some(reply) => return Err(reply_to_status(reply)),
+                None => is_repeated = true,
             }
         }
+    }
+
+    /// Returns true if the agent has accepted or declined a chat, although the session broke.
+    async fn has_answered(&mut self, chat_id: &str) -> Result<bool, Status> {
+        // The new session fences a response that is still on its way.
+        self.connect().await;
+
+        let request = api::ExplainChatRequest {
+            consistency: api::Consistency::Linearizable.into(),
+            chat_id: chat_id.to_owned(),
+            ..Default::default()
+        };
+        let explained = self.nodes.call(request, |channel, request| async move {
+            SupervisorServiceClient::new(channel)
+                .explain_chat(request)
+                .await
+        });
+        let events = explained.await?.events;
+
+        let agent_id = self.staff_member().agent_id;
+        let answers = [api::ChatEventKind::Accepted, api::ChatEventKind::Declined];
+        let mut own = events.iter().filter(|event| event.agent_id == agent_id);
+        Ok(own.any(|event| answers.contains(&event.kind())))
     }
 
     /// Opens or resumes the session if it is broken, and becomes available.
@@ -97,7 +128,9 @@ impl ScriptedDesk {
 
         loop {
             match self.read_event().await? {
-                Event::Reply(reply) if reply.retry_delay.is_some() => {
+                Event::Reply(reply)
+                    if reply.retry_delay.is_some() || reply.reason == "SESSION_FENCED" =>
+                {
                     self.fail_over().await;
                     return None;
                 }
@@ -129,4 +162,8 @@ impl ScriptedDesk {
         self.connection = None;
         self.nodes.fail_over().await;
     }
+}
+
+fn reply_to_status(reply: api::ActionReply) -> Status {
+    Status::new(reply.code.into(), reply.message)
 }

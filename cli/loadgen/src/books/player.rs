@@ -180,8 +180,7 @@ impl TeamPlayer {
             }),
         };
 
-        let acted = self.desks[chat.line as usize].act(action).await;
-        acted.map_err(reply_to_status)
+        self.desks[chat.line as usize].release_chat(action).await
     }
 
     async fn answer_offer(&mut self, chat: &mut PlayedChat, step: Step) -> Result<(), Status> {
@@ -197,7 +196,7 @@ impl TeamPlayer {
                 assignment,
             }),
         });
-        let assignment = answered.await.map_err(reply_to_status)?;
+        let assignment = answered.await?;
 
         // The assignment number counts a chat's offers.
         if chat.line != Line::Front {
@@ -298,8 +297,4 @@ impl TeamPlayer {
         });
         rated.await.map(drop)
     }
-}
-
-fn reply_to_status(reply: api::ActionReply) -> Status {
-    Status::new(reply.code.into(), reply.message)
 }
