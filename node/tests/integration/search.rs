@@ -183,7 +183,9 @@ async fn a_store_catches_up_after_a_snapshot_a_full_disk_and_a_restore() {
 
     // A leader delays its purge while it is sending those entries. A follower does not.
     let follower = &nodes[1 - leader_index(&nodes).await];
-    let transfer = TransferLeaderRequest { node_id: follower.id };
+    let transfer = TransferLeaderRequest {
+        node_id: follower.id,
+    };
     call_node(follower, transfer, async |c, r| {
         AdminServiceClient::new(c).transfer_leader(r).await
     })
