@@ -28,7 +28,7 @@ const HOW: &str = "Three local nodes carry a steady flow of messages between peo
     until a stream on another node delivers it. Each round measures them without turns, and then \
     with 1,000 chats whose bot accepts each call and never answers. The bot's concurrency lets all \
     calls hang. Open turns and hanging calls are counted before and after each window; the table \
-    shows the lower count. The chats end between rounds.";
+    shows the lower count. The chats end between rounds. The nodes take no snapshot.";
 /// Number of turns that hang.
 const TURNS: u32 = 1_000;
 /// Messages per second in the other chats.
@@ -123,6 +123,8 @@ pub async fn measure_dead_bot(bench: &BenchContext) -> anyhow::Result<Section> {
     )?;
     let flags = [
         RATE_LIMIT.to_owned(),
+        // A snapshot would fall into the same window of each run, and decide its p99.
+        "--snapshot-every=1000000".to_owned(),
         format!("--secrets={}", secrets.path().display()),
         "--allow-private-destinations=127.0.0.1".to_owned(),
     ];
