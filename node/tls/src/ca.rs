@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 use jiff::Timestamp;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, SanType,
+    KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SanType,
 };
 use tempfile::NamedTempFile;
 
@@ -49,7 +49,7 @@ impl CertificateAuthority {
         // The date in the name distinguishes the two CAs during a rotation.
         let until = SystemTime::now() + DAY * days;
         let params = ca_params(&format!("{cluster} CA of {today}"), until);
-        let key = KeyPair::generate().map_err(library_error)?;
+        let key = generate_key()?;
         let issued = IssuedCertificate {
             certificate: params.self_signed(&key).map_err(library_error)?.pem(),
             key: key.serialize_pem(),
@@ -151,7 +151,7 @@ impl CertificateAuthority {
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.use_authority_key_identifier_extension = true;
-        let key = KeyPair::generate().map_err(library_error)?;
+        let key = generate_key()?;
         let certificate = params
             .signed_by(&key, &self.issuer)
             .map_err(library_error)?;
@@ -224,6 +224,11 @@ fn ca_params(name: &str, until: SystemTime) -> CertificateParams {
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     params
+}
+
+/// Generates a P-256 key. With the library's default, P-384, a handshake costs several times more.
+fn generate_key() -> Result<KeyPair, TlsError> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(library_error)
 }
 
 fn dns_name(name: &str) -> Result<SanType, TlsError> {
