@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures::{FutureExt, Stream, StreamExt};
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_proto::log::v1 as pb;
-use meridian_runtime::blocking::{block_in_place, spawn_blocking};
+use meridian_runtime::blocking::{block_in_place, spawn_background, spawn_blocking};
 use meridian_storage::archive::{ArchiveDir, HistoryBuffer};
 use meridian_storage::keys::{self, MetaKey};
 use meridian_storage::snapshot::{SnapshotFile, TempFile};
@@ -335,8 +335,14 @@ impl StateMachineStore {
         let (taken, view_taken) = oneshot::channel();
         // Wait only until the thread has taken its view. It then writes the file while further
         // entries are applied.
-        let file = spawn_blocking(move || {
-            let written = shared.write_snapshot(taken);
+        let file = spawn_background(move |priority| {
+            let written = shared.write_snapshot(|| {
+                let _ = taken.send(());
+                // All nodes reach a snapshot together, and a busy hour brings it sooner.
+                if !needed {
+                    priority.lower();
+                }
+            });
             written.inspect_err(|error| {
                 shared.snapshot_failure.send_replace(error.to_string());
             })
@@ -436,15 +442,15 @@ impl StoreInner {
         Ok(())
     }
 
-    /// Writes a snapshot of the current state. Signals `taken` once later writes cannot affect it.
-    fn write_snapshot(&self, taken: oneshot::Sender<()>) -> Result<StoredSnapshot, StorageError> {
+    /// Writes a snapshot of the current state. Calls `taken` once later writes cannot affect it.
+    fn write_snapshot(&self, taken: impl FnOnce()) -> Result<StoredSnapshot, StorageError> {
         let _files = self.file_users.read_recursive();
         let view = {
             let mut live = self.live.lock();
             self.flush_state(&mut live)?;
             self.db.view()
         };
-        let _ = taken.send(());
+        taken();
         let file = snapshots::write_snapshot(&self.db, &*view, &self.dir)?;
         self.publish_snapshot(&file);
         self.wrap_snapshot(file)
