@@ -97,9 +97,7 @@ pub fn generation(group: u32, generation: u64) -> [u8; 12] {
 
 /// The key of a machine's `key`.
 pub fn data(group: u32, generation_number: u64, key: &[u8]) -> Vec<u8> {
-    let mut out = generation(group, generation_number).to_vec();
-    out.extend_from_slice(key);
-    out
+    [&generation(group, generation_number), key].concat()
 }
 
 /// The machine's key inside a data key.

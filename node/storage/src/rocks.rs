@@ -16,6 +16,8 @@ use crate::engine::{Batch, BatchOp, Engine, EngineStats, RawRecord, ReadView, Re
 use crate::error::{EngineError, StorageError};
 use crate::keys;
 
+/// Room for the tag, the family and the lengths of one record in a write batch.
+const RECORD_OVERHEAD_BYTES: usize = 16;
 /// Once the write-ahead log is this long, RocksDB writes its memtables out and starts a new one.
 const WAL_BYTES_MAX: u64 = 512 << 20;
 /// Memory of one family's memtable before it is written out.
@@ -123,8 +125,14 @@ impl RocksEngine {
 
 impl Engine for RocksEngine {
     fn write(&self, batch: Batch) -> Result<(), EngineError> {
-        let mut writes = WriteBatch::default();
-        for part in batch.into_ops() {
+        let parts = batch.into_ops();
+        let bytes = parts.iter().map(|part| match part {
+            BatchOp::Put { key, value, .. } => key.len() + value.len() + RECORD_OVERHEAD_BYTES,
+            _ => 0,
+        });
+
+        let mut writes = WriteBatch::with_capacity_bytes(bytes.sum());
+        for part in parts {
             match part {
                 BatchOp::Put { family, key, value } => writes.put_cf(self.cf(family), key, value),
                 BatchOp::Delete { family, key } => writes.delete_cf(self.cf(family), key),

@@ -48,6 +48,13 @@ impl BufferView {
         self.find_visible(self.rows.read().get(key)?)
     }
 
+    /// Returns true if a row has a change.
+    pub fn contains_key(&self, key: &[u8]) -> bool {
+        let rows = self.rows.read();
+        let oldest = rows.get(key).and_then(|versions| versions.first());
+        oldest.is_some_and(|(at, _)| *at <= self.version)
+    }
+
     /// Returns the newest changes of the keys that start with `prefix`, from `first` on.
     pub fn list_changes(&self, prefix: &[u8], first: &[u8]) -> Vec<(Vec<u8>, Change)> {
         let rows = self.rows.read();
@@ -83,6 +90,7 @@ mod tests {
         let old = [put("a1", "old"), put("a2", "old")];
         assert_eq!(early.list_changes(b"a", b"a"), old);
         assert_eq!(early.read_change(b"a3"), None);
+        assert!(!early.contains_key(b"a3") && late.contains_key(b"a3"));
 
         let new = [(b"a2".into(), None), put("a3", "new")];
         assert_eq!(late.list_changes(b"a", b"a2"), new);

@@ -85,7 +85,7 @@ impl<'a> HistoryView<'a> {
         {
             let (db_key, value) = item.map_err(|error| db.engine_error(error))?;
             let key = keys::data_key(&db_key);
-            if self.unflushed.read_change(key).is_none() {
+            if !self.unflushed.contains_key(key) {
                 let place = || db.describe_record(&db_key, keys::HISTORY);
                 rows.insert(key.to_vec(), record::unseal(key, &value, place)?.to_vec());
             }
