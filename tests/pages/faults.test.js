@@ -65,6 +65,34 @@ describe("the widget on a bad network", () => {
     await visitor.waitForThread(listNumbers(2));
   });
 
+  it("keeps a stream whose node has announced a longer silence", async (test) => {
+    await shop.openQueue();
+    const visitor = await shop.visit(test, faulty);
+    await visitor.frame.evaluate(() => {
+      const original = fetch;
+      const event = new TextEncoder().encode('event: alive\ndata: {"intervalMs":4000}\n\n');
+      window.lifetime = new Promise((resolve) => {
+        window.fetch = (url, options) => {
+          if (!url.endsWith("WatchConversation")) return original(url, options);
+          window.fetch = original;
+          const openedAt = performance.now();
+          const start = (stream) => {
+            stream.enqueue(event);
+            options.signal.addEventListener("abort", () => {
+              resolve(performance.now() - openedAt);
+              stream.error(options.signal.reason);
+            });
+          };
+          return new Response(new ReadableStream({ start }));
+        };
+      });
+    });
+    await visitor.say("Hello");
+    // Without the announcement, the widget gives up after 4.5 s.
+    assert.ok((await visitor.frame.evaluate(() => window.lifetime)) > 7000);
+    await visitor.waitForThread(["Hello"]);
+  });
+
   it("shows the newest messages after a long break, and the others on demand", async (test) => {
     const { visitor, agent } = await shop.startChat(test, faulty);
     shop.cluster.network.refuse();

@@ -28,7 +28,7 @@ export const credentials = {
 
 /** Every stream starts with an event. If it takes longer than this, a proxy holds it back. */
 const FIRST_EVENT_MS = 5000;
-/** A node sends an event each second. A proxy in front of a frozen node sends nothing. */
+/** A node sends an event each second, or announces less. A proxy in front of a frozen node sends nothing. */
 const SILENCE_MS = 4000;
 /** New streams poll for this long after one was held back. */
 const POLLING_MS = 600_000;
@@ -187,6 +187,7 @@ export function watch(method, buildRequest, onMessage, { onEnd, silenceMs = 20_0
       const wakeUp = nodes?.move.next;
       let error = new ApiError({});
       let isBuffered = false;
+      let slackMs = 0;
       let watchdog = setTimeout(
         () => {
           isBuffered = !poll;
@@ -205,8 +206,10 @@ export function watch(method, buildRequest, onMessage, { onEnd, silenceMs = 20_0
           clearTimeout(watchdog);
           // The second timer lets a page that was busy read its events first.
           const expire = () => (watchdog = setTimeout(reconnect, 500));
-          watchdog = setTimeout(expire, poll ? silenceMs : Math.min(silenceMs, SILENCE_MS));
-          nodes?.hear();
+          if (type === "alive" && !poll) slackMs = (data.intervalMs ?? 1000) - 1000;
+          const limitMs = Math.min(silenceMs, SILENCE_MS + slackMs);
+          watchdog = setTimeout(expire, poll ? silenceMs : limitMs);
+          nodes?.hear(slackMs);
           attempt = 0;
           state.value = "live";
           // A bug in the handler must not look like a network error.

@@ -49,6 +49,8 @@ let callsInFlight = 0;
 /** The functions that reconnect the open streams. @type {Set<() => void>} */
 const streams = new Set();
 let silenceTimer = 0;
+/** The time by which a crowded node stretches the interval between its events. */
+let slackMs = 0;
 let isChecking = false;
 /** True if all nodes were compared, and the page has not had to move since. */
 let isSettled = false;
@@ -121,10 +123,16 @@ async function shareCookie(node, path, response) {
   if (path.endsWith("/sign-out")) await signOutAt(HOSTS.filter((host) => host !== node));
 }
 
-/** Records a sign of life of the current node. */
-export function hear() {
+/** Records a sign of life of the current node, and the longer silence that it announced. */
+export function hear(announcedMs = slackMs) {
+  const check = () => (callsInFlight || streams.size) && checkNode();
+  // A call must not wait for a slow stream to reveal the failure.
+  const expire = () =>
+    slackMs && !callsInFlight ? (silenceTimer = setTimeout(check, slackMs)) : check();
+
+  slackMs = announcedMs;
   clearTimeout(silenceTimer);
-  silenceTimer = setTimeout(() => (callsInFlight || streams.size) && checkNode(), SILENCE_MS);
+  silenceTimer = setTimeout(expire, SILENCE_MS);
 }
 
 /** Returns the current node if it works, or else the first other that does. @param {AbortSignal} signal */
@@ -235,7 +243,7 @@ export async function send(path, options) {
   if (node !== HOME && headers.get("content-type") === "application/json")
     headers.delete("content-type");
 
-  if (!callsInFlight++ && !streams.size) hear();
+  if (!callsInFlight++ && (slackMs || !streams.size)) hear();
   try {
     const response = await fetch(node + path, {
       ...options,

@@ -14,9 +14,9 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 use tonic::Status;
 
+use super::alive::{AlivePace, WidgetStreams};
 use super::cookies::WebPage;
 use super::errors::JSON;
-use super::json_response::AliveInterval;
 use super::origins::{PREFLIGHT_MAX_AGE, SITE};
 use super::sign_in::WALLBOARD_COOKIE_MS;
 use super::tickets::{Ticket, UsedTickets};
@@ -32,8 +32,6 @@ use crate::features::contacts::THREAD_KEPT_MS;
 const TICKET_HEADER: HeaderName = HeaderName::from_static("meridian-ticket");
 /// Response headers that the pages read.
 const EXPOSED_HEADERS: &str = "meridian-pages, meridian-poll, meridian-ticket";
-/// A page that has another node to go to notices silence after little more than this.
-const PAGE_ALIVE_INTERVAL: AliveInterval = AliveInterval(Duration::from_secs(1));
 /// A cookie holds 4 KiB, and Base64 adds a third.
 const TICKET_BYTES_MAX: usize = 6 << 10;
 /// Time allowed to receive a ticket.
@@ -66,6 +64,7 @@ pub(super) struct Failover {
     pub(super) public_url: Option<String>,
     used: Mutex<UsedTickets>,
     started: Instant,
+    widget_streams: WidgetStreams,
 }
 
 impl Failover {
@@ -76,6 +75,7 @@ impl Failover {
             public_url: settings.public_url().map(str::to_owned),
             used: Mutex::default(),
             started: Instant::now(),
+            widget_streams: WidgetStreams::default(),
         }
     }
 
@@ -96,7 +96,11 @@ impl Failover {
         let (page, rest) = WebPage::split_path(request.uri().path())?;
         let cookie = page.cookie_name();
         let is_method = rest.starts_with("/api/livechat.");
-        request.extensions_mut().insert(PAGE_ALIVE_INTERVAL);
+        let pace = match page {
+            WebPage::Embed(_) => AlivePace::Widget(self.widget_streams.clone()),
+            WebPage::Desk | WebPage::Wall => AlivePace::Staff,
+        };
+        request.extensions_mut().insert(pace);
 
         let NodeOrigins { nodes, public } = self.list_origins();
         if nodes.is_empty() {

@@ -1,10 +1,9 @@
 //! Converts gRPC responses to JSON: one message for a unary call, server-sent events for a stream.
 
 use std::convert::Infallible;
-use std::time::Duration;
 
 use axum::response::IntoResponse as _;
-use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::sse::{Event, Sse};
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _, stream};
 use meridian_proto::json::JsonMessage;
@@ -14,6 +13,7 @@ use tonic::codec::{BufferSettings, DecodeBuf, Decoder, Streaming};
 use tonic::codegen::http::{HeaderName, HeaderValue, Response, header};
 use tonic::{Code, Status};
 
+use super::alive::{AlivePace, add_alive_events};
 use super::errors::{self, JSON};
 use crate::base::protocol::{ADMIN_BYTES_MAX, STALE_HEADER};
 
@@ -70,26 +70,9 @@ async fn unary_response(mut messages: Streaming<DynamicMessage>) -> Result<Respo
     Ok(response)
 }
 
-/// Returns the event of an idle stream. Pages cannot see SSE comments, so they need it to detect a
-/// hung node.
-pub(super) fn alive_event() -> Event {
-    Event::default().event("alive").data("{}")
-}
-
-/// The idle time after which a stream sends `alive`.
-#[derive(Clone, Copy)]
-pub(super) struct AliveInterval(pub(super) Duration);
-
-impl Default for AliveInterval {
-    fn default() -> Self {
-        Self(Duration::from_secs(15))
-    }
-}
-
 /// Sends the events, and `alive` while there are none.
-pub(super) fn sse_response(events: EventStream, alive: AliveInterval) -> Response<Body> {
-    let keep_alive = KeepAlive::new().interval(alive.0).event(alive_event());
-    let events = Sse::new(events.map(Ok::<_, Infallible>)).keep_alive(keep_alive);
+pub(super) fn sse_response(events: EventStream, pace: AlivePace) -> Response<Body> {
+    let events = Sse::new(add_alive_events(events, pace).map(Ok::<_, Infallible>));
     let mut response = events.into_response().map(Body::new);
     let headers = response.headers_mut();
     // The URL may contain a token.

@@ -3,6 +3,7 @@
 //!
 //! Requests are converted to gRPC first, so all protocols share the same handlers and access rules.
 
+mod alive;
 mod api;
 mod assets;
 mod branding;
@@ -36,8 +37,9 @@ use tonic_web::GrpcWebLayer;
 use tower::{Layer, Service, ServiceExt as _, service_fn};
 use tower_http::cors::CorsLayer;
 
+use self::alive::AlivePace;
 use self::errors::JSON;
-use self::json_response::{AliveInterval, EventStream, sse_response, transcode_response};
+use self::json_response::{EventStream, sse_response, transcode_response};
 use self::origins::OriginPolicy;
 use self::polling::{ParkedStreams, StreamPoll};
 use crate::base::env::Network;
@@ -168,7 +170,7 @@ where
     if let Some(response) = errors::reject_http_method(&request) {
         return Ok(response);
     }
-    let alive: Option<AliveInterval> = request.extensions().get().copied();
+    let alive: Option<AlivePace> = request.extensions().get().cloned();
     let (request, call) = match json_request::parse_call(request) {
         Ok(parsed) => parsed,
         Err(status) => return Ok(errors::error_response(&status)),
@@ -198,7 +200,7 @@ where
 async fn send_new_stream(
     poll: Option<StreamPoll>,
     events: EventStream,
-    alive: AliveInterval,
+    alive: AlivePace,
 ) -> Response<Body> {
     match poll {
         Some(poll) => poll.start_stream(events).await,

@@ -17,7 +17,8 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 
-use super::json_response::{AliveInterval, EventStream, alive_event, sse_response};
+use super::alive::{AlivePace, alive_event};
+use super::json_response::{EventStream, sse_response};
 use crate::base::protocol::POLL_HEADER;
 
 /// The header's value in a first poll.
@@ -105,7 +106,7 @@ impl StreamPoll {
         };
 
         let events = stream::unfold(batch, Batch::read_event).boxed();
-        let response = sse_response(events, AliveInterval::default());
+        let response = sse_response(events, AlivePace::default());
         ([(POLL_HEADER, ticket)], response)
             .into_response()
             .map(Body::new)
@@ -127,7 +128,7 @@ impl Batch {
         let Some(ends_at) = self.ends_at else {
             let first = timeout(IDLE_MAX, self.events.next()).await;
             self.ends_at = Some(Instant::now() + BATCH_TIME);
-            return Some((first.unwrap_or_else(|_| Some(alive_event()))?, self));
+            return Some((first.unwrap_or_else(|_| Some(alive_event(IDLE_MAX)))?, self));
         };
 
         if Instant::now() < ends_at
