@@ -16,7 +16,7 @@ use meridian_runtime::clock::{Clock, WallClock};
 use meridian_storage::Storage;
 use meridian_tls::Identity;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpSocket, TcpStream};
 use tonic::transport::server::{Connected, TcpIncoming};
 use tonic::transport::{Channel, Endpoint};
 
@@ -246,11 +246,21 @@ fn set_user_timeout(stream: &TcpStream) {
 #[cfg(not(target_os = "linux"))]
 fn set_user_timeout(_: &TcpStream) {}
 
+/// Connections that may wait to be accepted. The clients of a dead node all arrive at once, and
+/// each dropped attempt costs them a second or more.
+const LISTEN_BACKLOG: u32 = 4_096;
+
 struct Tcp;
 #[tonic::async_trait]
 impl Network for Tcp {
     async fn listen(&self, address: SocketAddr) -> io::Result<(Connections, SocketAddr)> {
-        let listener = TcpListener::bind(address).await?;
+        let socket = match address {
+            SocketAddr::V4(_) => TcpSocket::new_v4()?,
+            SocketAddr::V6(_) => TcpSocket::new_v6()?,
+        };
+        socket.set_reuseaddr(true)?;
+        socket.bind(address)?;
+        let listener = socket.listen(LISTEN_BACKLOG)?;
         let bound = listener.local_addr()?;
         // Messages are small, so Nagle's algorithm would greatly reduce throughput.
         let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));

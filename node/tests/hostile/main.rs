@@ -5,6 +5,7 @@
 #[path = "../cluster/mod.rs"]
 mod cluster;
 mod flood;
+mod overload;
 mod public;
 mod visitors;
 

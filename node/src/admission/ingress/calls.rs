@@ -69,7 +69,7 @@ impl CallLimitLayer {
         }
     }
 
-    /// Also rejects new chats for which `writes` has no room.
+    /// Also rejects new chats for which `writes` has no room. This covers the web protocols.
     #[must_use]
     pub fn with_write_queue(mut self, writes: FairWriteQueue) -> Self {
         self.writes = Some(writes);

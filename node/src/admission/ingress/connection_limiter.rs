@@ -172,7 +172,7 @@ fn admit_client(
             .filter(|a| proxies.contains(*a))
             .map(|_| proxies.clone()),
         preface: Some((0, Box::pin(sleep(PREFACE_TIMEOUT)))),
-        pause: ReadPause::default(),
+        pause: ReadPause::new(number),
         _permit: permit,
     })
 }
@@ -192,7 +192,7 @@ impl ClientConnection {
             source: self.source,
             identity: self.connection.identity(),
             proxies: self.proxies.clone(),
-            pause: self.pause.requested.clone(),
+            pause: self.pause.signal.clone(),
         }
     }
 }

@@ -23,12 +23,12 @@ pub mod unsent;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
 use meridian_tls::Identity;
 use parking_lot::Mutex;
 use tonic::codegen::http::HeaderMap;
 
+use self::overload::PauseSignal;
 use self::proxies::TrustedProxies;
 use crate::engine::driver::CallSource;
 
@@ -43,7 +43,7 @@ pub struct Caller {
     /// Set if the connection comes from a trusted proxy.
     proxies: Option<TrustedProxies>,
     /// Asks the connection to pause its reads.
-    pause: Arc<AtomicBool>,
+    pause: Arc<PauseSignal>,
 }
 
 impl Caller {

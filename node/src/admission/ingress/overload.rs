@@ -21,8 +21,14 @@ use crate::base::protocol::START_CHAT_PATH;
 use crate::engine::driver::WriteError;
 use crate::engine::driver::write_queue::FairWriteQueue;
 
-/// Time that a connection stays unread. Messages on a gateway's connection wait this long too.
-const READ_PAUSE: Duration = Duration::from_millis(50);
+/// Mean time that a connection stays unread.
+const READ_PAUSE: Duration = Duration::from_millis(300);
+/// The pause of a connection that carries conversations. Their messages wait this long too.
+const TALKING_READ_PAUSE: Duration = Duration::from_millis(20);
+/// Number of different pauses. Connections that pause together must not resume together.
+const PAUSE_STEPS: u32 = 16;
+/// The method that ends a chat which may never have had a conversation.
+const LEAVE_CHAT_PATH: &str = "/livechat.v1.VisitorService/LeaveChat";
 
 /// The encoded rejection.
 static REJECTION: LazyLock<HeaderMap> = LazyLock::new(|| {
@@ -36,11 +42,14 @@ pub(super) fn reject_new_chat(
     caller: &Caller,
     path: &str,
 ) -> Option<Response<Body>> {
-    if path != START_CHAT_PATH || !writes.rejects_new_chat(caller.source) {
+    if !matches!(path, START_CHAT_PATH | LEAVE_CHAT_PATH) {
+        caller.pause.is_talking.store(true, Ordering::Relaxed);
+    }
+    if path != START_CHAT_PATH || writes.check_new_chat(caller.source).is_ok() {
         return None;
     }
 
-    caller.pause.store(true, Ordering::Relaxed);
+    caller.pause.is_requested.store(true, Ordering::Relaxed);
     metrics::observe_write("start_chat", "busy", Duration::ZERO);
 
     let mut response = Response::new(Body::empty());
@@ -48,35 +57,63 @@ pub(super) fn reject_new_chat(
     Some(response)
 }
 
+/// The state that a connection shares with its calls.
+#[derive(Debug, Default)]
+pub(super) struct PauseSignal {
+    /// Set by a rejection.
+    is_requested: AtomicBool,
+    /// Set by any call that neither starts nor leaves a chat.
+    is_talking: AtomicBool,
+}
+
 /// Pauses the reads of one connection on request.
 #[derive(Default)]
 pub(super) struct ReadPause {
-    /// Set by a rejection.
-    pub(super) requested: Arc<AtomicBool>,
+    pub(super) signal: Arc<PauseSignal>,
+    /// Selects the length of the next pause.
+    step: u32,
     /// True if the last read found no data. A pause begins only then, so no backlog can build up.
     is_drained: bool,
     timer: Option<Pin<Box<Sleep>>>,
 }
 
 impl ReadPause {
+    /// Creates the pause of the connection with this number.
+    pub(super) fn new(connection: u64) -> Self {
+        Self {
+            step: (connection % u64::from(PAUSE_STEPS)) as u32,
+            ..Self::default()
+        }
+    }
+
     /// Calls `read`, unless the connection is paused.
     pub(super) fn poll_read<T>(
         &mut self,
         cx: &mut Context<'_>,
         read: impl FnOnce(&mut Context<'_>) -> Poll<T>,
     ) -> Poll<T> {
-        if self.is_drained && self.timer.is_none() && self.requested.load(Ordering::Relaxed) {
-            self.timer = Some(Box::pin(sleep(READ_PAUSE)));
+        let is_requested = self.signal.is_requested.load(Ordering::Relaxed);
+        if self.is_drained && self.timer.is_none() && is_requested {
+            self.timer = Some(Box::pin(sleep(self.choose_length())));
         }
         if let Some(timer) = &mut self.timer {
             ready!(timer.as_mut().poll(cx));
             self.timer = None;
-            self.requested.store(false, Ordering::Relaxed);
+            self.signal.is_requested.store(false, Ordering::Relaxed);
         }
 
         let result = read(cx);
         self.is_drained = result.is_pending();
         result
+    }
+
+    fn choose_length(&mut self) -> Duration {
+        if self.signal.is_talking.load(Ordering::Relaxed) {
+            return TALKING_READ_PAUSE;
+        }
+
+        self.step = (self.step + 1) % PAUSE_STEPS;
+        READ_PAUSE / 2 + READ_PAUSE * self.step / PAUSE_STEPS
     }
 }
 
@@ -101,8 +138,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn pauses_once_after_the_connection_is_drained() {
-        let mut pause = ReadPause::default();
-        pause.requested.store(true, Ordering::Relaxed);
+        let mut pause = ReadPause::new((PAUSE_STEPS / 2 - 1).into());
+        pause.signal.is_requested.store(true, Ordering::Relaxed);
         assert_eq!(time_read(&mut pause).await, Duration::ZERO);
 
         read_nothing(&mut pause);
@@ -110,5 +147,24 @@ mod tests {
 
         read_nothing(&mut pause);
         assert_eq!(time_read(&mut pause).await, Duration::ZERO);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn pauses_only_briefly_if_the_connection_carries_conversations() {
+        let mut pause = ReadPause::new(0);
+        let caller = Caller {
+            source: Default::default(),
+            identity: None,
+            proxies: None,
+            pause: pause.signal.clone(),
+        };
+        let full = FairWriteQueue::new(Duration::from_secs(1), (1, 1), 0);
+
+        let send = "/livechat.v1.ConversationService/SendMessages";
+        assert!(reject_new_chat(&full, &caller, send).is_none());
+        assert!(reject_new_chat(&full, &caller, START_CHAT_PATH).is_some());
+
+        read_nothing(&mut pause);
+        assert_eq!(time_read(&mut pause).await, TALKING_READ_PAUSE);
     }
 }

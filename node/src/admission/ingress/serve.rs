@@ -4,7 +4,7 @@
 //! responses. So this module uses hyper directly.
 
 use std::convert::Infallible;
-use std::future::Future;
+use std::future::{Future, ready};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -21,14 +21,18 @@ use hyper_util::service::TowerToHyperService;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 use tonic::body::Body;
+use tonic::codegen::http::header::CONTENT_TYPE;
 use tonic::codegen::http::{HeaderMap, Request, Response, StatusCode};
 use tonic::codegen::{Bytes, StdError};
+use tonic::metadata::GRPC_CONTENT_TYPE;
 use tower::{Service, ServiceExt as _, service_fn};
 
 use super::connection_limiter::{ClientConnection, limit_label};
+use super::overload::reject_new_chat;
 use super::unsent::{SEND_TIMEOUT, SendBudget, StreamExecutor};
 use super::{Caller, PerAddressLimit, unread};
 use crate::base::metrics;
+use crate::engine::driver::write_queue::FairWriteQueue;
 
 /// Maximum concurrent streams per HTTP/2 connection. A gateway may multiplex many agents and
 /// visitors.
@@ -66,11 +70,13 @@ struct ResponseLimits {
 
 /// Serves `clients` until `stopped`, then waits for their connections to close.
 ///
-/// Requests beyond `response_limit` responses in flight get a plain HTTP 503.
+/// Requests beyond `response_limit` responses in flight get a plain HTTP 503. New chats over gRPC
+/// never reach `service` while `writes` has no room for them.
 pub async fn serve_http<S>(
     service: S,
     clients: BoxStream<'static, ClientConnection>,
     response_limit: PerAddressLimit,
+    writes: Option<FairWriteQueue>,
     stopped: impl Future<Output = ()>,
 ) where
     S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>
@@ -108,9 +114,18 @@ pub async fn serve_http<S>(
             };
             let service = service.clone();
             let caller = client.caller();
-            let handler = TowerToHyperService::new(service_fn(move |request| {
+            let writes = writes.clone();
+            let handler = TowerToHyperService::new(service_fn(move |request: Request<_>| {
+                let caller = caller.for_request(request.headers());
+                if let Some(writes) = &writes
+                    && request.headers().get(CONTENT_TYPE) == Some(&GRPC_CONTENT_TYPE)
+                    && let Some(response) = reject_new_chat(writes, &caller, request.uri().path())
+                {
+                    return ready(Ok(response)).boxed();
+                }
+
                 // Boxed, so that an open stream does not retain the future's memory.
-                serve_request(service.clone(), caller.clone(), limits.clone(), request).boxed()
+                serve_request(service.clone(), caller, limits.clone(), request).boxed()
             }));
 
             let connection = http.serve_connection(TokioIo::new(client), handler);
@@ -137,7 +152,6 @@ where
     B: http_body::Body<Data = Bytes> + Send + Unpin + 'static,
     B::Error: Into<StdError>,
 {
-    let caller = caller.for_request(request.headers());
     let address = caller.source.address;
     let permit = match limits.count.try_acquire(address) {
         Ok(permit) => permit,

@@ -138,6 +138,7 @@ fn origin_of<T>(request: &Request<T>) -> WriteOrigin {
         visitor: false,
         payer: payer_of(request.extensions()),
         traceparent,
+        reservation: None,
     }
 }
 

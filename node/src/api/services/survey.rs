@@ -102,7 +102,7 @@ impl SurveyHandler {
             source: Some(source),
             visitor: true,
             payer: Payer::Address(source.address),
-            traceparent: String::new(),
+            ..WriteOrigin::default()
         };
         let new = ChatFeedback {
             chat: id.clone(),

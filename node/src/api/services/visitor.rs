@@ -17,6 +17,7 @@ use meridian_routing::model::conversation::{EntryList, VisitContext};
 use meridian_routing::model::effect::{Answer, UnmetPreference};
 use meridian_routing::model::event::SurveyKind;
 use meridian_routing::model::quality::{ChatFeedback, Feedback};
+use prost::Message as _;
 use tonic::{Request, Response, Status};
 
 use super::email::{EmailCaller, EmailHandler};
@@ -44,6 +45,8 @@ use crate::features::contacts::is_in_thread;
 use crate::features::invitations::{InvitationOutcome, Inviter, find_shown_text};
 use crate::features::visitor_presence::VisitorPresence;
 
+/// A larger start is validated before it waits, so that the write queue holds little memory.
+const RESERVING_BYTES_MAX: usize = 16 << 10;
 /// Minimum length of an unguessable request id.
 const UNGUESSABLE_LENGTH: usize = 32;
 /// Minimum number of distinct characters of an unguessable request id.
@@ -382,7 +385,7 @@ impl VisitorService for VisitorHandler {
         &self,
         request: Request<StartChatRequest>,
     ) -> Result<Response<StartChatResponse>, Status> {
-        let origin = visitor_origin(&request);
+        let mut origin = visitor_origin(&request);
         let principal = principal_of(&request);
         let caller = EmailCaller::from_request(&request);
         let visit = WidgetVisit::from_request(&request);
@@ -393,6 +396,9 @@ impl VisitorService for VisitorHandler {
         let request = authorize_start(&principal, request.into_inner())?;
         let id = request_key(&request.request_id, &request)?;
 
+        if request.encoded_len() <= RESERVING_BYTES_MAX {
+            self.driver.reserve_new_chat(&mut origin).await?;
+        }
         let starter = match visit {
             Some(visit) => self.thread_of(visit).identify_starter(&request).await?,
             None => {
@@ -544,9 +550,11 @@ impl VisitorService for VisitorHandler {
         );
         self.driver.write(id, actor, origin, command).await?;
 
-        Ok(Response::new(LeaveChatResponse {
-            chat: Some(self.load_visitor_chat(&chat).await?),
-        }))
+        let left = match self.history.read_buffered_chat(&chat) {
+            Some(closed) => view::visitor_chat_to_api(&self.driver.state(), &closed),
+            None => self.load_visitor_chat(&chat).await?,
+        };
+        Ok(Response::new(LeaveChatResponse { chat: Some(left) }))
     }
 
     async fn rate_chat(

@@ -152,7 +152,14 @@ fn serve_endpoints(
     async move {
         let stopped = async move { stop.lifecycle().stopped().await };
         let response_limit = PerAddressLimit::new(METRICS_CONNECTIONS_MAX);
-        serve_http(Routes::from(app), connections, response_limit, stopped).await;
+        serve_http(
+            Routes::from(app),
+            connections,
+            response_limit,
+            None,
+            stopped,
+        )
+        .await;
     }
 }
 

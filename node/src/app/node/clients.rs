@@ -323,9 +323,10 @@ pub(super) async fn serve_clients(
         .layer(from_fn_with_state(visitor_calls, limit_visitor_calls))
         .map_request(limit_lists)
         .service(email.add_route(files.add_routes(routes)));
+    let writes = driver.write_queue().clone();
     let stopped = async move { driver.lifecycle().stopped().await };
     tokio::join!(
-        serve_http(stack, connections, response_limit, stopped),
+        serve_http(stack, connections, response_limit, Some(writes), stopped),
         healthy
     );
 }

@@ -3,12 +3,15 @@
 //! They use Ed25519, and a backup holds only the public key. A restored cluster thus accepts them,
 //! but a thief of the backup cannot sign any.
 
+use std::sync::Arc;
+
 use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair as _, UnparsedPublicKey};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use meridian_routing::ids::Millis;
 use meridian_routing::model::access::{PublicKey, Secret};
 use meridian_routing::state::State;
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -23,8 +26,16 @@ pub fn derive_public_key(secret: Secret) -> Option<PublicKey> {
     pair.public_key().as_ref().try_into().ok()
 }
 
-fn derive_key_pair(secret: Secret) -> Option<Ed25519KeyPair> {
-    Ed25519KeyPair::from_seed_unchecked(&derive_key(secret, "mvisitor.", "")).ok()
+/// Derives a secret's keys. Keeps the last pair, because deriving one costs as much as signing.
+fn derive_key_pair(secret: Secret) -> Option<Arc<Ed25519KeyPair>> {
+    static LAST: Mutex<Option<(Secret, Arc<Ed25519KeyPair>)>> = Mutex::new(None);
+
+    let mut last = LAST.lock();
+    if last.as_ref().is_none_or(|(known, _)| *known != secret) {
+        let pair = Ed25519KeyPair::from_seed_unchecked(&derive_key(secret, "mvisitor.", ""));
+        *last = Some((secret, Arc::new(pair.ok()?)));
+    }
+    last.as_ref().map(|(_, pair)| pair.clone())
 }
 
 /// Signs a readable payload, or returns `None` if there is no signing secret yet.

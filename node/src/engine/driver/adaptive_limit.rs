@@ -4,6 +4,9 @@
 //! times latency. So each node sets its limit to its recent throughput times the target latency.
 //! Nodes need no coordination.
 //!
+//! That limit has headroom, which fills the leader's queue. In a flood of new chats, messages would
+//! wait in it. So new chats then get a limit of their own, almost without headroom.
+//!
 //! The same law limits the local queue: a write that would wait longer than [`WAIT_MAX`] is
 //! rejected. Throughput shows the cluster's capacity only while writes are queued. So this limit
 //! applies only after a whole window with a backlog. It rejects nothing new while no write
@@ -20,6 +23,19 @@ pub const WAIT_MAX: Duration = Duration::from_millis(500);
 const GROWTH: f64 = 500.0;
 /// Length of a window, as a multiple of the target latency. Writes reach the leader in bursts.
 const WINDOW: u32 = 4;
+/// Time in which a past peak of throughput loses half its weight.
+const PEAK_HALF_LIFE: Duration = Duration::from_secs(1);
+/// Time for which a flood counts after its last rejections, which come in bursts.
+const FLOOD_LINGER: Duration = Duration::from_secs(1);
+/// Headroom for new chats in flight during a flood.
+const FLOOD_HEADROOM: usize = 2;
+/// Target latency in a flood, relative to the usual target. Batches need a short queue.
+const FLOOD_LATENCY_FACTOR: f64 = 1.5;
+/// Lowest target latency in a flood, relative to the base latency. A slow link or disk must not
+/// look like a queue.
+const BASE_FACTOR: f64 = 1.25;
+/// Time after which the base latency is measured again, as in TCP BBR.
+const BASE_LIFETIME: Duration = Duration::from_secs(10);
 
 /// The current write limits of a node.
 pub struct AdaptiveLimit {
@@ -28,15 +44,32 @@ pub struct AdaptiveLimit {
     /// Minimum and maximum of `in_flight_max`.
     bounds: (usize, usize),
     in_flight_max: usize,
-    waiting_max: usize,
-    new_chats_max: usize,
-    /// New chats that left the queue in this window.
-    new_chats: usize,
-    /// Writes that ended in this window, and its start.
-    ended: (usize, Instant),
-    /// True if writes were queued at every completion in this window.
-    busy: bool,
+    new_chats_in_flight_max: usize,
+    /// The shortest recent time of a new chat, and when it was measured.
+    base_latency: Option<(Duration, Instant)>,
+    flooded_at: Option<Instant>,
+    /// True if the last window had a backlog throughout.
+    is_saturated: bool,
+    peak_rate: PeakRate,
+    peak_new_chat_rate: PeakRate,
+    window: Window,
 }
+
+/// The events since the limits were last computed.
+struct Window {
+    began: Instant,
+    /// Completed writes, including new chats.
+    writes: usize,
+    new_chats: usize,
+    rejected_chats: usize,
+    fastest_chat: Option<Duration>,
+    /// True if writes were queued at every completion.
+    is_saturated: bool,
+}
+
+/// The highest recent throughput, per second. One stall therefore does not shorten a queue.
+#[derive(Default)]
+struct PeakRate(f64);
 
 impl AdaptiveLimit {
     /// Creates the limits for an idle node.
@@ -45,11 +78,13 @@ impl AdaptiveLimit {
             write_time,
             bounds,
             in_flight_max: in_flight_limit(0.0, write_time, bounds),
-            waiting_max: usize::MAX,
-            new_chats_max: usize::MAX,
-            new_chats: 0,
-            ended: (0, Instant::now()),
-            busy: false,
+            new_chats_in_flight_max: usize::MAX,
+            base_latency: None,
+            flooded_at: None,
+            is_saturated: false,
+            peak_rate: PeakRate::default(),
+            peak_new_chat_rate: PeakRate::default(),
+            window: Window::new(false),
         }
     }
 
@@ -58,48 +93,125 @@ impl AdaptiveLimit {
         self.in_flight_max
     }
 
+    /// Returns the most new chats in flight. They also count towards [`Self::in_flight_max`].
+    pub fn new_chats_in_flight_max(&self) -> usize {
+        self.new_chats_in_flight_max
+    }
+
     /// Returns the most writes that may wait.
     pub fn waiting_max(&self) -> usize {
-        self.waiting_max
+        self.limit_queue(&self.peak_rate)
     }
 
     /// Returns the most new chats that may wait. They get only what other writes leave over.
-    pub fn new_chats_max(&self) -> usize {
-        self.new_chats_max
+    pub fn new_chats_waiting_max(&self) -> usize {
+        let most = self.limit_queue(&self.peak_new_chat_rate);
+        // A flood refills the queue at once, so its length only adds delay.
+        if self.flooded_at.is_some() {
+            most / 2
+        } else {
+            most
+        }
     }
 
-    /// Records that a new chat has left the queue.
-    pub fn record_new_chat(&mut self) {
-        self.new_chats += 1;
+    /// Records that a new chat has found the queue full.
+    pub fn record_rejected_chat(&mut self) {
+        self.window.rejected_chats += 1;
+    }
+
+    /// Records the time that a new chat was in flight. Call it before [`Self::record_completion`].
+    pub fn record_new_chat(&mut self, took: Duration) {
+        let fastest = self.window.fastest_chat.get_or_insert(took);
+        *fastest = took.min(*fastest);
+        self.window.new_chats += 1;
     }
 
     /// Records a completed write while `waiting` others are queued. Returns true if the limits were
     /// recomputed.
     pub fn record_completion(&mut self, waiting: usize) -> bool {
-        self.ended.0 += 1;
-        self.busy &= waiting > 0;
-        let (count, start) = self.ended;
-        let over = start.elapsed();
-        if over < self.write_time * WINDOW {
+        self.window.writes += 1;
+        self.window.is_saturated &= waiting > 0;
+        let length = self.window.began.elapsed();
+        if length < self.write_time * WINDOW {
             return false;
         }
-        let rate = count as f64 / over.as_secs_f64();
-        self.in_flight_max = in_flight_limit(rate, self.write_time, self.bounds);
-        self.waiting_max = self.limit_queue(count, over);
-        self.new_chats_max = self.limit_queue(self.new_chats, over);
 
-        self.new_chats = 0;
-        self.ended = (0, Instant::now());
-        self.busy = waiting > 0;
+        let window = std::mem::replace(&mut self.window, Window::new(waiting > 0));
+        let rate = window.writes as f64 / length.as_secs_f64();
+        let new_chat_rate = window.new_chats as f64 / length.as_secs_f64();
+
+        self.flooded_at.take_if(|at| at.elapsed() > FLOOD_LINGER);
+        if window.is_flood() && window.is_saturated {
+            self.flooded_at = Some(Instant::now());
+        }
+
+        self.in_flight_max = in_flight_limit(rate, self.write_time, self.bounds);
+        self.new_chats_in_flight_max = self.limit_new_chats(&window, new_chat_rate);
+        self.is_saturated = window.is_saturated;
+        self.peak_rate.record(rate, length);
+        self.peak_new_chat_rate.record(new_chat_rate, length);
         true
     }
 
-    /// Returns the limit of a queue from which `count` writes were served in the time `over`.
-    fn limit_queue(&self, count: usize, over: Duration) -> usize {
-        if !self.busy {
+    /// Returns the limit on new chats in flight after a window, and updates the base latency.
+    fn limit_new_chats(&mut self, window: &Window, rate: f64) -> usize {
+        // A shorter latency cannot change the target, so it only renews the base.
+        let fastest = window
+            .fastest_chat
+            .map(|took| took.max(self.write_time.div_f64(BASE_FACTOR)));
+        if let Some(fastest) = fastest
+            && self.base_latency.is_none_or(|(base, _)| fastest <= base)
+        {
+            self.base_latency = Some((fastest, Instant::now()));
+        }
+
+        let base = self.base_latency.map(|(base, _)| base.mul_f64(BASE_FACTOR));
+        let target = base
+            .unwrap_or(self.write_time)
+            .max(self.write_time.mul_f64(FLOOD_LATENCY_FACTOR));
+        let expired = self
+            .base_latency
+            .take_if(|(_, at)| at.elapsed() > BASE_LIFETIME);
+        if self.flooded_at.is_none() {
             return usize::MAX;
         }
-        (count as f64 * WAIT_MAX.div_duration_f64(over)).ceil() as usize
+
+        // The next base latency must not include this node's own queue.
+        let share = if expired.is_some() { 0.5 } else { 1.0 };
+        (rate * target.as_secs_f64() * share) as usize + FLOOD_HEADROOM
+    }
+
+    fn limit_queue(&self, served: &PeakRate) -> usize {
+        if !self.is_saturated {
+            return usize::MAX;
+        }
+        (served.0 * WAIT_MAX.as_secs_f64()).ceil() as usize
+    }
+}
+
+impl Window {
+    fn new(is_saturated: bool) -> Self {
+        Self {
+            began: Instant::now(),
+            writes: 0,
+            new_chats: 0,
+            rejected_chats: 0,
+            fastest_chat: None,
+            is_saturated,
+        }
+    }
+
+    /// Returns true if many new chats were rejected. A few must not count: smaller batches cost
+    /// throughput, which would cause more rejections.
+    fn is_flood(&self) -> bool {
+        self.rejected_chats * 2 > self.new_chats
+    }
+}
+
+impl PeakRate {
+    fn record(&mut self, rate: f64, over: Duration) {
+        let weight = 0.5_f64.powf(over.div_duration_f64(PEAK_HALF_LIFE));
+        self.0 = rate.max(self.0 * weight);
     }
 }
 

@@ -1,7 +1,7 @@
 //! Queues waiters by address and connection, and serves both round-robin.
 //!
-//! A flood causes more rejections than writes. So no decision scans the queues: each level keeps
-//! its members ordered by length.
+//! A flood causes more rejections than writes. So each level keeps its members ordered by length,
+//! and full queues are searched for cancelled waiters only once per [`SWEEP_INTERVAL`].
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;

@@ -1,6 +1,7 @@
 //! Executes writes: validates and queues a command, sends it to the leader, and awaits its result.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
 use meridian_routing::command::Command;
@@ -38,6 +39,15 @@ pub struct WriteOrigin {
     pub payer: Payer,
     /// The caller's W3C trace context, or empty.
     pub traceparent: String,
+    /// The result of [`Driver::reserve_new_chat`], which replaces the wait in the queue.
+    pub reservation: Option<Arc<WriteReservation>>,
+}
+
+/// A permit that a call holds before its command is complete.
+#[derive(Debug)]
+pub struct WriteReservation {
+    _permit: WritePermit,
+    requested_at: Instant,
 }
 
 /// The result of a successful write.
@@ -68,7 +78,8 @@ impl Driver {
         let span = open_write_span(&request, &actor, command);
         telemetry::set_parent(&span, &origin.traceparent);
 
-        let began = Instant::now();
+        let reservation = origin.reservation.as_ref();
+        let began = reservation.map_or_else(Instant::now, |held| held.requested_at);
         // Boxed to keep the caller's future small: there is one per stream.
         let write = Box::pin(self.write_traced(&request, &actor, &origin, command));
         let written = write.instrument(span).await;
@@ -86,7 +97,13 @@ impl Driver {
     ) -> Result<WriteOutcome, WriteError> {
         command.validate().map_err(WriteError::Rejected)?;
         let mut charge = self.admit_text(request, actor, origin, command)?;
-        let _permit = self.acquire_permit(origin, command).await?;
+        let _permit = match origin.reservation {
+            Some(_) => None,
+            None => Some(
+                self.acquire_permit(origin, choose_priority(origin, command))
+                    .await?,
+            ),
+        };
         charge.is_kept = true;
 
         // Start the timeout after queueing. With only the remainder, the leader would appear slow.
@@ -117,20 +134,33 @@ impl Driver {
             .map_err(WriteError::Rejected)
     }
 
+    /// Waits for a new chat's turn before its contact is read. Otherwise a flood would cause
+    /// unlimited reads, mostly for chats that are then rejected.
+    ///
+    /// # Errors
+    /// [`WriteError::Busy`], or [`WriteError::NoLeader`] on an isolated node.
+    pub async fn reserve_new_chat(&self, origin: &mut WriteOrigin) -> Result<(), WriteError> {
+        let requested_at = Instant::now();
+        let permit = self.acquire_permit(origin, WritePriority::NewChat).await;
+        if permit.is_err() {
+            metrics::observe_write("start_chat", label_result(&permit), requested_at.elapsed());
+        }
+
+        origin.reservation = Some(Arc::new(WriteReservation {
+            _permit: permit?,
+            requested_at,
+        }));
+        Ok(())
+    }
+
     /// Waits for a write's turn in the fair queue.
     async fn acquire_permit(
         &self,
         origin: &WriteOrigin,
-        command: &Command,
+        priority: WritePriority,
     ) -> Result<WritePermit, WriteError> {
         let Some(source) = origin.source else {
             return Ok(self.writes.acquire_unqueued());
-        };
-        let priority = match command {
-            Command::StartChat(_) => WritePriority::NewChat,
-            Command::SendMessages(_) | Command::ReceiveMessage(_) => WritePriority::Conversation,
-            _ if origin.visitor => WritePriority::Conversation,
-            _ => WritePriority::Staff,
         };
 
         let permit = self.writes.acquire(source, priority);
@@ -191,6 +221,15 @@ impl Driver {
     }
 }
 
+fn choose_priority(origin: &WriteOrigin, command: &Command) -> WritePriority {
+    match command {
+        Command::StartChat(_) => WritePriority::NewChat,
+        Command::SendMessages(_) | Command::ReceiveMessage(_) => WritePriority::Conversation,
+        _ if origin.visitor => WritePriority::Conversation,
+        _ => WritePriority::Staff,
+    }
+}
+
 fn open_write_span(request: &RequestKey, actor: &str, command: &Command) -> Span {
     // Erasure cannot reach logs and traces, so they never name a visitor.
     let actor = if actor.starts_with("visitor:") {
@@ -207,7 +246,7 @@ fn open_write_span(request: &RequestKey, actor: &str, command: &Command) -> Span
 }
 
 /// Returns the metric label for the result of a write.
-fn label_result(written: &Result<WriteOutcome, WriteError>) -> &'static str {
+fn label_result<T>(written: &Result<T, WriteError>) -> &'static str {
     match written {
         Ok(_) => "done",
         Err(WriteError::Rejected(_) | WriteError::NotYet(_) | WriteError::ChangeRejected(_)) => {

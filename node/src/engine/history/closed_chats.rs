@@ -46,6 +46,19 @@ impl HistoryReader {
         }))
     }
 
+    /// Reads a chat that has just closed, without leaving this thread. Returns `None` unless it is
+    /// in the write buffer alone.
+    pub fn read_buffered_chat(&self, id: &ChatId) -> Option<Chat> {
+        let reader = self.replica.group().ok()?.state_reader();
+        let is_in_state = self.replica.lock_state().chats().get(id).is_some();
+        if is_in_state || reader.read_buffered_history(&tombstone_key(id)).is_some() {
+            return None;
+        }
+
+        let row = reader.read_buffered_history(&history::chat_key(id))?;
+        history::decode_chat(&row).ok()
+    }
+
     /// Reads up to `max` closed chats of a visitor, newest first.
     ///
     /// # Errors

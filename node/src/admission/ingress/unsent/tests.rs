@@ -39,7 +39,7 @@ impl TestServer {
 
         let responses = PerAddressLimit::new(10_000);
         let never = std::future::pending();
-        tokio::spawn(serve_http(service, clients, responses.clone(), never));
+        tokio::spawn(serve_http(service, clients, responses.clone(), None, never));
         Self {
             connections,
             responses,

@@ -22,6 +22,7 @@ use crate::base::identity::join_contact_id;
 use crate::base::status::{
     StatusReason, conflict, invalid, is_disk_low, overloaded, status_with_reason,
 };
+use crate::base::text::truncate_text;
 use crate::engine::convert::command::RequestKey;
 use crate::engine::grants::UploadScope;
 use crate::engine::prepare::prepare_command;
@@ -295,15 +296,15 @@ impl EmailHandler {
     fn describe_refused(&self, chat: &Chat, names: &[String]) -> MessageContent {
         let words = choose_words(&self.driver.state(), chat);
         let lines = names.iter().take(REFUSED_NAMES_MAX).map(|name| {
-            let name = &name[..name.floor_char_boundary(100)];
-            format!("[{}]", words.format("file_refused", &[("name", name)]))
+            let name = truncate_text(name, 100);
+            format!("[{}]", words.format("file_refused", &[("name", &name)]))
         });
 
         let mut text = lines.collect::<Vec<_>>().join("\n");
         if names.len() > REFUSED_NAMES_MAX {
             text += &format!("\n[+{}]", names.len() - REFUSED_NAMES_MAX);
         }
-        text[..text.floor_char_boundary(MESSAGE_BYTES_MAX)].into()
+        truncate_text(&text, MESSAGE_BYTES_MAX).as_str().into()
     }
 
     pub(super) async fn append_messages(

@@ -1,0 +1,63 @@
+//! Tests a flood of new chats over the wire.
+
+use super::*;
+
+/// More starts than can complete in half a second.
+const FLOOD: usize = 5_000;
+
+/// Sends a start for a queue that does not exist, so that the flood leaves no chats behind.
+async fn start_nowhere(channel: &Channel, request_id: String) -> Status {
+    let request = StartChatRequest {
+        visitor_id: request_id.clone(),
+        request_id,
+        queue_id: "nothing".into(),
+        ..Default::default()
+    };
+    let mut client = VisitorServiceClient::new(channel.clone());
+    let started = client.start_chat(request).await;
+    started.expect_err("there is no such queue")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rejects_a_flood_of_new_chats_unread_and_serves_open_ones() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let nodes = start_cluster(dir.path()).await;
+    apply_anna_config(&nodes).await;
+    let gateway = connect_from(2, &nodes[0], 5).await;
+    let open = start_chat(&gateway[0], "open".into())
+        .await
+        .expect("a chat");
+
+    let mut flood = tokio::task::JoinSet::new();
+    for n in 0..FLOOD {
+        let channel = gateway[n % gateway.len()].clone();
+        flood.spawn(async move {
+            for attempt in 0..1_000 {
+                if is_overloaded(&start_nowhere(&channel, format!("{n}-{attempt}")).await) {
+                    // Back off, because all clients and nodes share this machine.
+                    tokio::time::sleep(Duration::from_secs(2)).await;
+                }
+            }
+        });
+    }
+
+    // A node that decoded this request would reject its empty id.
+    let probe = async { while !is_overloaded(&start_nowhere(&gateway[0], String::new()).await) {} };
+    timeout(TIMEOUT, probe).await.expect("an early rejection");
+
+    let leave = LeaveChatRequest {
+        request_id: "leave".into(),
+        chat_id: open.chat_id,
+    };
+    let mut visitor = VisitorServiceClient::new(gateway[0].clone());
+    let left = visitor
+        .leave_chat(leave)
+        .await
+        .expect("served in the flood");
+    let left = left.into_inner().chat.expect("the chat");
+    assert_eq!(left.phase(), ChatPhase::Closed);
+
+    // Cancelled starts must return their permits.
+    flood.shutdown().await;
+    cluster::desktop::start_chat(&nodes[0], "after").await;
+}
