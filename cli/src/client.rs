@@ -2,9 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::io::Write as _;
+use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meridian_client::NodeRotation;
+use meridian_loadgen::clients::browser::BrowserConnector;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_tls::address::bracketed;
 use meridian_tls::dial::Dialler;
@@ -39,6 +42,8 @@ pub struct NodeEndpoint {
     endpoint: Endpoint,
     /// The TLS connector; `None` for plaintext.
     tls: Option<Dialler>,
+    /// A connector that presents no certificate.
+    anonymous_tls: Option<Dialler>,
 }
 
 /// A client that can send each request to any of its endpoints.
@@ -144,6 +149,16 @@ impl ClusterClient {
         let of = |i: usize| all.iter().map(|channels| channels[i].clone()).collect();
         let nodes = self.nodes.iter().enumerate();
         nodes.map(|(i, node)| (node.url.clone(), of(i))).collect()
+    }
+
+    /// Returns a function that connects to these endpoints like a browser: without a certificate,
+    /// and without pings.
+    pub fn browser_connector(&self) -> BrowserConnector {
+        let nodes = self.nodes.clone();
+        Arc::new(move |url, source| {
+            let node = nodes.iter().find(|node| node.url == url);
+            node.unwrap_or(&nodes[0]).connect_anonymously(source)
+        })
     }
 
     /// Returns a client that retries connection failures until the deadline.
@@ -368,6 +383,10 @@ fn parse_endpoint(url: &str, trust: &CredentialArgs) -> Result<NodeEndpoint, Cli
     if uri.port().is_none() {
         return Err(invalid("names no port; give https://HOST:PORT"));
     }
+    let anonymous_tls = match &tls {
+        Some(_) if trust.cert.is_some() => Some(trust.without_certificate().build_connector("h2")?),
+        tls => tls.clone(),
+    };
     let endpoint = Endpoint::from(uri)
         .tcp_nodelay(true)
         .http2_keep_alive_interval(Duration::from_secs(20));
@@ -375,6 +394,7 @@ fn parse_endpoint(url: &str, trust: &CredentialArgs) -> Result<NodeEndpoint, Cli
         url: full,
         endpoint,
         tls,
+        anonymous_tls,
     })
 }
 
@@ -438,6 +458,18 @@ impl NodeEndpoint {
             Some(tls) => endpoint.connect_with_connector_lazy(tls.clone()),
             None => endpoint.connect_lazy(),
         }
+    }
+
+    fn connect_anonymously(&self, source: Option<IpAddr>) -> Channel {
+        let endpoint = Endpoint::from(self.endpoint.uri().clone());
+        let Some(tls) = self.anonymous_tls.clone() else {
+            return endpoint.local_address(source).connect_lazy();
+        };
+
+        endpoint.connect_with_connector_lazy(match source {
+            Some(source) => tls.with_local_address(source),
+            None => tls,
+        })
     }
 
     async fn connect(&self) -> Result<Channel, tonic::transport::Error> {

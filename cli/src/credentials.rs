@@ -119,6 +119,15 @@ impl CredentialArgs {
         self.ca.is_some() || self.cert.is_some() || self.key.is_some() || self.server_name.is_some()
     }
 
+    /// Returns the same trust settings without the client's certificate.
+    pub fn without_certificate(&self) -> Self {
+        Self {
+            cert: None,
+            key: None,
+            ..self.clone()
+        }
+    }
+
     /// Loads the certificates and builds a TLS connector. `protocol` is the ALPN name: `h2` for
     /// gRPC.
     ///

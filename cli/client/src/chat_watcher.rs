@@ -2,20 +2,21 @@
 
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
+use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
-use crate::rotation::NodeRotation;
+use crate::rotation::{NodeRotation, Transport};
 
 /// Watches a chat, and moves to another node if the stream breaks.
-pub struct ChatWatcher {
-    nodes: NodeRotation,
+pub struct ChatWatcher<C = Channel> {
+    nodes: NodeRotation<C>,
     request: api::WatchChatRequest,
     stream: Option<Streaming<api::VisitorChat>>,
 }
 
-impl ChatWatcher {
+impl<C: Transport> ChatWatcher<C> {
     /// Creates a watcher, which connects on first use.
-    pub fn new(nodes: NodeRotation, chat_id: &str) -> Self {
+    pub fn new(nodes: NodeRotation<C>, chat_id: &str) -> Self {
         let chat_id = chat_id.to_owned();
         Self {
             nodes,

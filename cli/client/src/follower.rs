@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
 use crate::participant::{ChatParticipant, EntryList};
-use crate::rotation::is_transient;
+use crate::rotation::{Transport, is_transient};
 
 /// The start position and the time limits of a follower.
 #[derive(Clone, Copy, Debug)]
@@ -67,7 +67,7 @@ pub struct ConversationFollower(BoxStream<'static, Result<FollowEvent, Status>>)
 
 impl ConversationFollower {
     /// Creates a follower. It makes progress only while the caller waits for an event.
-    pub fn new(participant: ChatParticipant, options: FollowOptions) -> Self {
+    pub fn new<C: Transport>(participant: ChatParticipant<C>, options: FollowOptions) -> Self {
         let state = FollowState::new(participant, options);
         // The stream owns the future in progress, which makes waiting cancel safe.
         let events = stream::try_unfold(state, |mut state| async move {
@@ -101,8 +101,8 @@ impl ConversationFollower {
 /// The updates from one node. The flag marks the last update of the conversation.
 type NodeUpdates = BoxStream<'static, Result<(FollowUpdate, bool), Status>>;
 
-struct FollowState {
-    participant: ChatParticipant,
+struct FollowState<C> {
+    participant: ChatParticipant<C>,
     options: FollowOptions,
     /// The last delivered numbers, indexed by [`EntryList`].
     position: [u32; 2],
@@ -113,8 +113,8 @@ struct FollowState {
     finished: bool,
 }
 
-impl FollowState {
-    fn new(participant: ChatParticipant, options: FollowOptions) -> Self {
+impl<C: Transport> FollowState<C> {
+    fn new(participant: ChatParticipant<C>, options: FollowOptions) -> Self {
         Self {
             participant,
             options,
@@ -290,13 +290,13 @@ impl FollowState {
 mod tests {
     use tokio::time::sleep;
     use tonic::Code;
-    use tonic::transport::Endpoint;
+    use tonic::transport::{Channel, Endpoint};
 
     use super::*;
     use crate::rotation::NodeRotation;
 
     /// Returns a follower whose stream sends one batch per second, then stays silent.
-    fn follow_batches(batches: Vec<Vec<u32>>) -> FollowState {
+    fn follow_batches(batches: Vec<Vec<u32>>) -> FollowState<Channel> {
         let unused = Endpoint::from_static("http://127.0.0.1:1").connect_lazy();
         let participant = ChatParticipant::new(NodeRotation::new(vec![unused]), "c", None);
         let updates = stream::iter(batches).then(|numbers| async move {
@@ -315,7 +315,7 @@ mod tests {
         }
     }
 
-    async fn seconds_until_reconnect(mut state: FollowState) -> u64 {
+    async fn seconds_until_reconnect(mut state: FollowState<Channel>) -> u64 {
         let began = Instant::now();
         while let Some(FollowEvent::Update(_)) = state.read_event().await.unwrap() {}
         began.elapsed().as_secs()

@@ -18,6 +18,6 @@ mod session;
 pub use chat_watcher::ChatWatcher;
 pub use follower::{ConversationFollower, FollowEvent, FollowOptions, FollowUpdate};
 pub use participant::{ChatParticipant, EntryList};
-pub use rotation::{NodeRotation, error_reason};
+pub use rotation::{NodeRotation, Transport, error_reason};
 pub use sender::MessageSender;
 pub use session::{SessionClient, SessionConnection};

@@ -4,8 +4,9 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
 use tokio::sync::watch;
 use tonic::Status;
+use tonic::transport::Channel;
 
-use crate::rotation::NodeRotation;
+use crate::rotation::{NodeRotation, Transport};
 
 /// The largest page that a node returns.
 const PAGE_SIZE_MAX: u32 = 200;
@@ -24,9 +25,9 @@ pub enum EntryList {
 /// Clones share the newest numbers from all responses. A follower uses them to detect a stalled
 /// stream.
 #[derive(Clone)]
-pub struct ChatParticipant {
+pub struct ChatParticipant<C = Channel> {
     /// The nodes to call.
-    pub nodes: NodeRotation,
+    pub nodes: NodeRotation<C>,
     /// The staff member, or `None` for the visitor. Update the epoch after each `welcome`.
     pub staff: Option<api::StaffMember>,
     pub(crate) chat_id: String,
@@ -34,9 +35,9 @@ pub struct ChatParticipant {
     pub(crate) newest: watch::Sender<[u32; 2]>,
 }
 
-impl ChatParticipant {
+impl<C: Transport> ChatParticipant<C> {
     /// Creates a participant. `staff` is `None` for the visitor.
-    pub fn new(nodes: NodeRotation, chat_id: &str, staff: Option<api::StaffMember>) -> Self {
+    pub fn new(nodes: NodeRotation<C>, chat_id: &str, staff: Option<api::StaffMember>) -> Self {
         Self {
             nodes,
             staff,

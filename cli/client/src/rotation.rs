@@ -6,6 +6,8 @@ use std::time::Duration;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::time::{sleep, timeout};
+use tonic::body::Body;
+use tonic::client::GrpcService;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
@@ -15,13 +17,30 @@ use tonic_types::StatusExt as _;
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Default shortest and longest pause between attempts.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
+/// Longest pause after an overloaded node, unless it asks for more.
+const OVERLOAD_PAUSE_MAX: Duration = Duration::from_secs(2);
+
+/// A connection that carries gRPC calls, such as a [`Channel`].
+pub trait Transport:
+    GrpcService<Body, ResponseBody = Body, Future: Send, Error: Send> + Clone + Send + Sync + 'static
+{
+}
+
+impl<C> Transport for C where
+    C: GrpcService<Body, ResponseBody = Body, Future: Send, Error: Send>
+        + Clone
+        + Send
+        + Sync
+        + 'static
+{
+}
 
 /// Stays with one node until it fails, then moves to the next. Clones rotate independently.
 #[derive(Clone)]
-pub struct NodeRotation {
-    connect: Arc<dyn Fn(usize) -> Channel + Send + Sync>,
+pub struct NodeRotation<C = Channel> {
+    connect: Arc<dyn Fn(usize) -> C + Send + Sync>,
     turn: usize,
-    channel: Channel,
+    channel: C,
     authorization: Option<AsciiMetadataValue>,
     attempt_timeout: Duration,
     backoff: (Duration, Duration),
@@ -30,17 +49,17 @@ pub struct NodeRotation {
     seed: u64,
 }
 
-impl NodeRotation {
+impl<C: Transport> NodeRotation<C> {
     /// Cycles through existing channels, in order.
     ///
     /// # Panics
     /// The list is empty.
-    pub fn new(channels: Vec<Channel>) -> Self {
+    pub fn new(channels: Vec<C>) -> Self {
         Self::from_fn(move |turn| channels[turn % channels.len()].clone())
     }
 
     /// Calls `connect` with 0, 1, 2 and so on. New channels let a client leave a dead connection.
-    pub fn from_fn(connect: impl Fn(usize) -> Channel + Send + Sync + 'static) -> Self {
+    pub fn from_fn(connect: impl Fn(usize) -> C + Send + Sync + 'static) -> Self {
         Self {
             channel: connect(0),
             connect: Arc::new(connect),
@@ -96,6 +115,20 @@ impl NodeRotation {
         sleep(shortest + self.draw_jitter(limit.min(longest) - shortest)).await;
     }
 
+    /// Waits as long as an overloaded node asks, and twice as long each time. Then tries the next.
+    async fn yield_to_overload(&mut self, status: &Status) {
+        let asked = status
+            .get_details_retry_info()
+            .and_then(|info| info.retry_delay);
+        let asked = asked.unwrap_or(self.backoff.0);
+        let grown = asked.saturating_mul(2u32.saturating_pow(self.pauses));
+        let pause = grown.min(OVERLOAD_PAUSE_MAX);
+        self.pauses = self.pauses.saturating_add(1);
+
+        sleep(pause.max(asked) + self.draw_jitter(pause / 2)).await;
+        self.rotate();
+    }
+
     /// Returns a random duration up to `limit`.
     pub(crate) fn draw_jitter(&mut self, limit: Duration) -> Duration {
         let mut random = ChaCha8Rng::seed_from_u64(self.seed);
@@ -110,7 +143,7 @@ impl NodeRotation {
     pub async fn call_once<Q, R, F>(
         &mut self,
         message: Q,
-        send: impl FnOnce(Channel, Request<Q>) -> F,
+        send: impl FnOnce(C, Request<Q>) -> F,
     ) -> Result<R, Status>
     where
         F: Future<Output = Result<Response<R>, Status>>,
@@ -134,7 +167,7 @@ impl NodeRotation {
     pub async fn call<Q: Clone, R, F>(
         &mut self,
         message: Q,
-        mut send: impl FnMut(Channel, Request<Q>) -> F,
+        mut send: impl FnMut(C, Request<Q>) -> F,
     ) -> Result<R, Status>
     where
         F: Future<Output = Result<Response<R>, Status>>,
@@ -147,6 +180,7 @@ impl NodeRotation {
             match error_reason(&status).as_str() {
                 // The limit applies to the caller, and the node is healthy.
                 "LIMIT_EXCEEDED" => self.back_off().await,
+                "OVERLOADED" => self.yield_to_overload(&status).await,
                 _ => self.fail_over().await,
             }
         }
@@ -205,6 +239,22 @@ mod tests {
             Some(Status::internal("h2")),
         ];
         assert_eq!(call_through(errors).await, (Ok(7), 3));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn waits_longer_each_time_for_an_overloaded_node() {
+        let wait_seconds = async |asked_ms, rejections| {
+            let mut details = ErrorDetails::with_error_info("OVERLOADED", "", HashMap::new());
+            details.set_retry_info(Some(Duration::from_millis(asked_ms)));
+            let status = Status::with_error_details(Code::ResourceExhausted, "", details);
+
+            let began = tokio::time::Instant::now();
+            assert_eq!(call_through(vec![Some(status); rejections]).await.0, Ok(7));
+            began.elapsed().as_secs_f64()
+        };
+
+        assert!((5.0..=7.5).contains(&wait_seconds(200, 5).await));
+        assert!((30.0..=31.0).contains(&wait_seconds(30_000, 1).await));
     }
 
     #[tokio::test(start_paused = true)]

@@ -3,16 +3,18 @@
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
 use tonic::Status;
+use tonic::transport::Channel;
 
 use crate::participant::{ChatParticipant, EntryList};
+use crate::rotation::Transport;
 
 /// Numbers one page's messages, with one call in flight.
 ///
 /// A rejected or cancelled call may have been stored by one of its attempts. The next call
 /// therefore uses a new sender id, so that the cluster cannot mistake it for a retry.
-pub struct MessageSender {
+pub struct MessageSender<C = Channel> {
     /// The author of the messages.
-    pub participant: ChatParticipant,
+    pub participant: ChatParticipant<C>,
     base_id: String,
     /// The number of sender ids given up.
     restarts: u32,
@@ -20,9 +22,9 @@ pub struct MessageSender {
     acknowledged: bool,
 }
 
-impl MessageSender {
+impl<C: Transport> MessageSender<C> {
     /// Creates a sender. `sender_id` must be new for this person and chat, and at most 50 bytes.
-    pub fn new(participant: ChatParticipant, sender_id: &str) -> Self {
+    pub fn new(participant: ChatParticipant<C>, sender_id: &str) -> Self {
         Self {
             last_request: api::SendMessagesRequest {
                 chat_id: participant.chat_id.clone(),

@@ -10,7 +10,7 @@ use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status, Streaming};
 
-use crate::rotation::NodeRotation;
+use crate::rotation::{NodeRotation, Transport};
 
 /// Actions that may wait for the connection.
 const ACTIONS_BUFFERED: usize = 64;
@@ -64,7 +64,10 @@ impl SessionClient {
     ///
     /// # Errors
     /// The attempt failed. After `SESSION_FENCED`, the next attempt fences the other session.
-    pub async fn connect(&mut self, nodes: &mut NodeRotation) -> Result<SessionConnection, Status> {
+    pub async fn connect(
+        &mut self,
+        nodes: &mut NodeRotation<impl Transport>,
+    ) -> Result<SessionConnection, Status> {
         // Each hello has a new id, because a cached response would return an old session.
         let hello = self.build_message(Action::Hello(self.hello.clone()));
         let (actions, queued) = mpsc::channel(ACTIONS_BUFFERED);

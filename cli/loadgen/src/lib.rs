@@ -20,6 +20,7 @@ pub mod plan;
 pub mod report;
 pub mod run;
 pub mod scenario;
+pub mod target;
 pub mod threshold;
 pub mod time_scale;
 

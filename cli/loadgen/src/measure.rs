@@ -1,6 +1,7 @@
 //! Collects latencies by operation and region, chat outcomes, and per-second statistics.
 
 use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
@@ -12,7 +13,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 pub use crate::clients::recorder::ClientOperation;
-use crate::clients::recorder::{ArrivalTime, ClientRecorder, OperationAck};
+use crate::clients::recorder::{ArrivalTime, ClientRecorder, MessageFault, OperationAck};
 
 /// Upper bound of the histograms, in µs. Longer latencies are clamped.
 const LATENCY_US_MAX: u64 = 3_600_000_000;
@@ -54,6 +55,10 @@ pub struct OutcomeCounts {
     pub deferred: u64,
     /// Sessions that broke.
     pub sessions_broken: u64,
+    /// Acknowledged messages that their conversation lacks, including the warm-up.
+    pub messages_lost: u64,
+    /// Messages that their conversation holds twice, including the warm-up.
+    pub messages_doubled: u64,
     /// Unexpected failures of simulated clients.
     pub client_errors: u64,
 }
@@ -75,6 +80,8 @@ impl OutcomeCounts {
             (&mut self.abandoned, other.abandoned),
             (&mut self.deferred, other.deferred),
             (&mut self.sessions_broken, other.sessions_broken),
+            (&mut self.messages_lost, other.messages_lost),
+            (&mut self.messages_doubled, other.messages_doubled),
             (&mut self.client_errors, other.client_errors),
         ] {
             *own += others;
@@ -143,8 +150,8 @@ pub struct LoadMeasurements {
 
 /// Collects the measurements of all clients.
 pub struct LoadRecorder {
-    /// The end of the warm-up. Earlier operations are not counted.
-    warm_up_end: Instant,
+    /// Only the operations that are scheduled in this period are counted.
+    measured: Range<Instant>,
     /// The service level threshold of each queue.
     targets: BTreeMap<String, Duration>,
     /// The region of each agent.
@@ -184,15 +191,15 @@ struct ChatTimings {
 }
 
 impl LoadRecorder {
-    /// Creates a recorder that counts from `warm_up_end`. `targets` is keyed by queue and `regions`
-    /// by agent.
+    /// Creates a recorder that counts the period `measured`. `targets` is keyed by queue and
+    /// `regions` by agent.
     pub fn new(
-        warm_up_end: Instant,
+        measured: Range<Instant>,
         targets: BTreeMap<String, Duration>,
         regions: HashMap<String, String>,
     ) -> Self {
         Self {
-            warm_up_end,
+            measured,
             targets,
             regions,
             state: Mutex::new(LoadRecorderState {
@@ -260,7 +267,7 @@ impl LoadRecorder {
     pub fn measurements(&self) -> LoadMeasurements {
         let state = self.state.lock();
         let left =
-            |live: &&ChatTimings| live.answered.is_none() && live.arrived >= self.warm_up_end;
+            |live: &&ChatTimings| live.answered.is_none() && self.measured.contains(&live.arrived);
         let mut counts = state.counts.clone();
         counts.deferred += state.chats.values().filter(left).count() as u64;
         LoadMeasurements {
@@ -272,7 +279,7 @@ impl LoadRecorder {
         }
     }
 
-    /// Updates the totals, and also the reported counts if the visitor arrived after the warm-up.
+    /// Updates the totals, and also the reported counts in the measured period.
     fn update_counts(
         &self,
         state: &mut LoadRecorderState,
@@ -280,7 +287,7 @@ impl LoadRecorder {
         count: impl Fn(&mut OutcomeCounts),
     ) {
         count(&mut state.all);
-        if arrived >= self.warm_up_end {
+        if self.measured.contains(&arrived) {
             count(&mut state.counts);
         }
     }
@@ -293,7 +300,7 @@ impl LoadRecorder {
         scheduled: Instant,
         took: Duration,
     ) {
-        if scheduled < self.warm_up_end {
+        if !self.measured.contains(&scheduled) {
             return;
         }
         let lengths = state.latencies.entry((operation, region.to_owned()));
@@ -319,7 +326,7 @@ impl ClientRecorder for LoadRecorder {
         let mut state = self.state.lock();
         self.update_counts(&mut state, arrived.at, |counts| counts.arrived += 1);
         state.now.arrived += 1;
-        if arrived.at >= self.warm_up_end {
+        if self.measured.contains(&arrived.at) {
             state
                 .generator_delay
                 .saturating_record(us(arrived.at.elapsed()));
@@ -459,6 +466,29 @@ impl ClientRecorder for LoadRecorder {
         self.record_latency(&mut state, ack.operation, region, scheduled, took);
     }
 
+    fn on_waited(&self, operation: ClientOperation, agent: &str, region: &str, took: Duration) {
+        let now = Instant::now();
+        let scheduled = match operation {
+            // A failure may be staged after the measured period.
+            ClientOperation::Reconnect => self.measured.start,
+            _ => now.checked_sub(took).unwrap_or(now),
+        };
+
+        let region = self.regions.get(agent).map_or(region, String::as_str);
+        self.record_latency(&mut self.state.lock(), operation, region, scheduled, took);
+    }
+
+    fn on_message_fault(&self, fault: MessageFault) {
+        self.update_counts(
+            &mut self.state.lock(),
+            self.measured.start,
+            |counts| match fault {
+                MessageFault::Lost => counts.messages_lost += 1,
+                MessageFault::Doubled => counts.messages_doubled += 1,
+            },
+        );
+    }
+
     fn on_offer(&self, chat: &api::Chat) {
         let now = Instant::now();
         let mut state = self.state.lock();
@@ -490,7 +520,7 @@ impl ClientRecorder for LoadRecorder {
             &mut state,
             ClientOperation::SignOn,
             &region,
-            self.warm_up_end,
+            self.measured.start,
             took,
         );
     }
@@ -506,7 +536,7 @@ impl ClientRecorder for LoadRecorder {
 
     fn on_client_error(&self, what: String) {
         let mut state = self.state.lock();
-        self.update_counts(&mut state, Instant::now(), |counts| {
+        self.update_counts(&mut state, self.measured.start, |counts| {
             counts.client_errors += 1
         });
         if state.client_errors.len() < CLIENT_ERRORS_MAX {

@@ -122,6 +122,8 @@ fn write_outcomes(page: &mut String, report: &LoadReport) {
         ("deferred", counts.deferred, counts.admitted),
         ("rejected", counts.rejected_total(), counts.arrived),
         ("timed out", counts.timed_out, counts.arrived),
+        ("messages lost", counts.messages_lost, 0),
+        ("messages doubled", counts.messages_doubled, 0),
     ] {
         let share = share(count, of);
         push_fmt(
@@ -141,6 +143,8 @@ pub fn describe_operation(operation: ClientOperation) -> &'static str {
         ClientOperation::Accept => "an agent accepts",
         ClientOperation::Notice => "from accept until the visitor sees it",
         ClientOperation::Send => "a message is acknowledged",
+        ClientOperation::Deliver => "until the other side sees a message",
+        ClientOperation::Reconnect => "until a broken stream works again",
         ClientOperation::End => "an agent ends the chat",
         ClientOperation::WrapUp => "an agent finishes wrap-up",
         ClientOperation::Leave => "a visitor leaves",

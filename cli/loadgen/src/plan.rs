@@ -79,7 +79,11 @@ impl LoadPlan {
             languages: scenario.agents.languages,
         };
         let organisation = generate(&world, parameters);
-        let organisation = organisation.map_err(|error| wrong("agents", error.to_string()))?;
+        let mut organisation = organisation.map_err(|error| wrong("agents", error.to_string()))?;
+        for agent in &mut organisation.agents {
+            agent.capacity = scenario.agents.capacity.unwrap_or(agent.capacity);
+        }
+
         let time = &scenario.time;
         let stream = ArrivalParameters {
             seed: scenario.seed,
@@ -178,6 +182,7 @@ impl LoadPlan {
                 .scenario
                 .messages
                 .map(|messages| messages.pause.log_normal()),
+            is_browser: visitors.browser,
             grace_ms: GRACE_MS,
             rate: visitors.rate,
             seed: self.scenario.seed,

@@ -16,7 +16,7 @@ use crate::scenario::Scenario;
 use crate::threshold::{OutcomeRate, Percentile, ThresholdMetric};
 
 /// The version of the report format. Other versions are rejected.
-const FORMAT: u32 = 3;
+const FORMAT: u32 = 4;
 /// The load generator's delay, in ms, above which it distorts the measurements.
 const LATE_MS_MAX: f64 = 20.0;
 
@@ -270,8 +270,15 @@ impl LoadReport {
         Ok(())
     }
 
-    /// Describes the failed thresholds or client errors. Returns `None` if the run passed.
+    /// Describes faulty messages, failed thresholds or client errors. Returns `None` if the run
+    /// passed.
     pub fn failure(&self) -> Option<String> {
+        let lost = self.counts.messages_lost;
+        let doubled = self.counts.messages_doubled;
+        if lost + doubled > 0 {
+            return Some(format!("{lost} messages were lost, and {doubled} doubled"));
+        }
+
         let failed: Vec<String> = self
             .verdicts
             .iter()

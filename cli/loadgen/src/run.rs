@@ -4,61 +4,41 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
 use jiff::Timestamp;
-use meridian_client::NodeRotation;
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::time::ToMillis as _;
-use meridian_traffic::generate::WORKSPACE_NAME;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout};
-use tonic::transport::Channel;
 
 use crate::clients::ClientBehavior;
 use crate::clients::agent::SimulatedAgent;
-use crate::clients::connection::{RunEnd, build_rotation};
+use crate::clients::browser::BrowserConnector;
+use crate::clients::connection::{ClientRotation, Route, RunEnd, rotate_routes};
 use crate::clients::recorder::ClientRecorder as _;
 use crate::clients::visitor::SimulatedVisitor;
-use crate::configure::{build_configuration, find_spans, schedules, spans};
+use crate::configure::find_spans;
 use crate::error::LoadError;
 use crate::measure::{LoadProgress, LoadRecorder};
 use crate::plan::{LoadPlan, LoadShare};
 use crate::report::{LoadReport, RunMetadata};
 use crate::scenario::Shifts;
+use crate::target::{ChannelPool, TargetCluster};
 use crate::time_scale::TimeScale;
 
-/// The actor name for configuration changes.
-const ACTOR: &str = "load";
-/// Agents per configuration request.
-const AGENTS_AT_ONCE: usize = 500;
-/// Maximum size of a configuration request, in bytes.
-const MESSAGE_BYTES_MAX: usize = 32 << 20;
-/// Time limit for a response during setup.
-const SETUP_TIMEOUT: Duration = Duration::from_secs(30);
 /// The rate of sign-ons before the run, and the minimum length of that phase in ms.
 const SIGN_ONS_PER_SECOND: u64 = 500;
 const SIGN_ON_MS_MIN: i64 = 3_000;
-/// Time from the end of the scenario until the remaining visitors leave.
-const COOLDOWN: Duration = Duration::from_secs(8);
 /// Time limit for the remaining chats to finish after the cooldown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(25);
+/// Length of the measurements if the scenario sets none. It outlasts any run.
+const MEASURE_MAX: Duration = Duration::from_secs(100 * 86_400);
 /// A visitor's task is spawned this long before its arrival.
 const SPAWN_LEAD: Duration = Duration::from_millis(20);
 /// Time limit for clients to react to the stop signal.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The connections to one node.
-#[derive(Clone)]
-pub struct ChannelPool {
-    /// The endpoint as the user wrote it.
-    pub endpoint: String,
-    /// The connections, across which clients are spread.
-    pub channels: Vec<Channel>,
-}
-
 /// Options of a load run.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct LoadRunOptions {
     /// The share to run.
     pub share: LoadShare,
@@ -66,12 +46,8 @@ pub struct LoadRunOptions {
     pub start_at_ms: Option<i64>,
     /// True if a cluster with another workspace's configuration may be used.
     pub on_configured: bool,
-}
-
-/// A node and its region.
-struct TargetNode {
-    pool: ChannelPool,
-    region: String,
+    /// Connects the visitors, if the scenario gives them browsers.
+    pub browser_connector: BrowserConnector,
 }
 
 /// Runs the plan and reports progress once per second.
@@ -104,12 +80,14 @@ pub async fn run(
     let ahead = began - Timestamp::now().as_millisecond();
     let begins = Instant::now() + Duration::from_millis(ahead.max(0).unsigned_abs());
     let warm = begins + Duration::from_millis(plan.scenario.time.warm_up.ms);
+    let measure = plan.scenario.time.measure;
+    let measure = measure.map_or(MEASURE_MAX, |length| Duration::from_millis(length.ms));
     let homes = plan
         .agents()
         .map(|(_, a)| (a.id.clone(), a.region.to_string()));
     let regions: HashMap<String, String> = homes.collect();
     let recorder = Arc::new(LoadRecorder::new(
-        warm,
+        warm..warm + measure,
         plan.service_level_thresholds(),
         regions,
     ));
@@ -121,6 +99,7 @@ pub async fn run(
         time_scale,
         begins,
         cluster: &cluster,
+        browser_connector: &options.browser_connector,
         behavior: Arc::new(plan.client_behavior(run)),
         recorder: recorder.clone(),
     };
@@ -129,161 +108,10 @@ pub async fn run(
     let about = RunMetadata {
         started_ms: began,
         share: options.share,
-        nodes: cluster
-            .nodes
-            .iter()
-            .map(|n| (n.pool.endpoint.clone(), n.region.clone()))
-            .collect(),
+        nodes: cluster.list_nodes(),
         version: cluster.version.clone(),
     };
     Ok(LoadReport::new(plan, about, recorder.measurements()))
-}
-
-/// The nodes by region.
-pub(crate) struct TargetCluster {
-    nodes: Vec<TargetNode>,
-    version: String,
-}
-
-impl TargetCluster {
-    /// Queries the region of every node. Skips nodes that do not respond.
-    pub(crate) async fn discover(pools: Vec<ChannelPool>) -> Result<Self, LoadError> {
-        let queries = pools.into_iter().map(|way| async move {
-            let channel = way.channels.first().cloned();
-            let Some(channel) = channel else {
-                return Err((way.endpoint, "no connection".to_owned()));
-            };
-            let mut admin = AdminServiceClient::new(channel);
-            let status = timeout(
-                SETUP_TIMEOUT,
-                admin.cluster_status(api::ClusterStatusRequest::default()),
-            );
-            match status.await {
-                Ok(Ok(status)) => Ok((way, status.into_inner())),
-                Ok(Err(status)) => Err((way.endpoint, status.message().to_owned())),
-                Err(_) => Err((way.endpoint, "no answer within 30 s".to_owned())),
-            }
-        });
-        let (mut nodes, mut silent, mut version) = (Vec::new(), Vec::new(), String::new());
-        for answer in join_all(queries).await {
-            match answer {
-                Ok((way, status)) => {
-                    let own = status.members.iter().find(|m| m.node_id == status.node_id);
-                    let region = own.map(|m| m.region_id.clone()).unwrap_or_default();
-                    version.clone_from(&status.version);
-                    nodes.push(TargetNode { pool: way, region });
-                }
-                Err(why) => silent.push(why),
-            }
-        }
-        if nodes.is_empty() {
-            return Err(LoadError::Unreachable { tried: silent });
-        }
-        Ok(Self { nodes, version })
-    }
-
-    fn admin(&self) -> AdminServiceClient<Channel> {
-        let channel = self.nodes[0].pool.channels[0].clone();
-        AdminServiceClient::new(channel)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX)
-            .max_decoding_message_size(MESSAGE_BYTES_MAX * 2)
-    }
-
-    /// Returns a rotation over all nodes, those in `region` first. `number` spreads clients across
-    /// nodes and connections.
-    pub(crate) fn rotation_from(&self, region: &str, number: u64) -> NodeRotation {
-        let turn = |nodes: Vec<&TargetNode>| -> Vec<Channel> {
-            let first = (number as usize).checked_rem(nodes.len()).unwrap_or(0);
-            let nodes = nodes[first..].iter().chain(&nodes[..first]);
-            let channel = |n: &&TargetNode| {
-                let turn = number as usize / self.nodes.len();
-                n.pool.channels[turn % n.pool.channels.len()].clone()
-            };
-            nodes.map(channel).collect()
-        };
-        let (near, far) = self.nodes.iter().partition(|n| n.region == region);
-        let mut channels = turn(near);
-        channels.extend(turn(far));
-        build_rotation(channels)
-    }
-
-    pub(crate) async fn check_test_cluster(&self, allow_configured: bool) -> Result<(), LoadError> {
-        let request = api::GetConfigurationRequest::default();
-        let answer = self.admin().get_configuration(request).await;
-        let answer =
-            answer.map_err(|status| rejection_error("a request for its configuration", &status))?;
-        let known = answer.into_inner().configuration.unwrap_or_default();
-        let name = known.workspace.map(|w| w.name).unwrap_or_default();
-        let own = name == WORKSPACE_NAME;
-        if own || allow_configured || known.agents.is_empty() && known.queues.is_empty() {
-            return Ok(());
-        }
-        Err(LoadError::Configured(name))
-    }
-
-    pub(crate) async fn apply_configuration(
-        &self,
-        what: &str,
-        put: api::Configuration,
-    ) -> Result<(), LoadError> {
-        let request = api::ApplyRequest {
-            request_id: uuid::Uuid::now_v7().to_string(),
-            actor: ACTOR.to_owned(),
-            put: Some(put),
-            ..Default::default()
-        };
-        let answer = timeout(SETUP_TIMEOUT, self.admin().apply(request)).await;
-        let answer = answer.map_err(|_| LoadError::Rejected {
-            what: what.to_owned(),
-            answer: "no answer within 30 s".to_owned(),
-        })?;
-        answer
-            .map(drop)
-            .map_err(|status| rejection_error(what, &status))
-    }
-
-    /// Configures everything except the shifts, which depend on the start time.
-    async fn configure_organisation(&self, plan: &LoadPlan) -> Result<(), LoadError> {
-        let client_speed = plan.scenario.time.client_speed;
-        let mut all = build_configuration(&plan.organisation, client_speed, |_| Vec::new());
-        if plan.scenario.agents.shifts == Shifts::Always {
-            all.agents
-                .iter_mut()
-                .for_each(|agent| agent.schedule.clear());
-            all.queues
-                .iter_mut()
-                .for_each(|queue| queue.schedule.clear());
-        }
-        let agents = std::mem::take(&mut all.agents);
-        self.apply_configuration("queues and regions", all).await?;
-        for some in agents.chunks(AGENTS_AT_ONCE) {
-            let put = api::Configuration {
-                agents: some.to_vec(),
-                ..Default::default()
-            };
-            self.apply_configuration("agents", put).await?;
-        }
-        Ok(())
-    }
-
-    async fn configure_shifts(
-        &self,
-        plan: &LoadPlan,
-        time_scale: &TimeScale,
-    ) -> Result<(), LoadError> {
-        let put = api::Configuration {
-            schedules: schedules(&plan.organisation, |schedule| spans(schedule, time_scale)),
-            ..Default::default()
-        };
-        self.apply_configuration("schedules", put).await
-    }
-}
-
-pub(crate) fn rejection_error(what: &str, status: &tonic::Status) -> LoadError {
-    LoadError::Rejected {
-        what: what.to_owned(),
-        answer: status.message().to_owned(),
-    }
 }
 
 struct LoadRun<'a> {
@@ -293,6 +121,7 @@ struct LoadRun<'a> {
     /// The start of the run.
     begins: Instant,
     cluster: &'a TargetCluster,
+    browser_connector: &'a BrowserConnector,
     behavior: Arc<ClientBehavior>,
     recorder: Arc<LoadRecorder>,
 }
@@ -310,7 +139,7 @@ impl LoadRun<'_> {
     /// Runs all agents and visitors to completion.
     async fn run_clients(&self, mut on_progress: impl FnMut()) -> Result<(), LoadError> {
         let over = self.instant_at(self.time_scale.end_ms());
-        let home = over + COOLDOWN;
+        let home = over + Duration::from_millis(self.plan.scenario.time.cooldown.ms);
         let (stop, run_end) = RunEnd::new(home);
         let mut agents = self.spawn_agents(&run_end);
         let mut visitors = JoinSet::new();
@@ -330,7 +159,7 @@ impl LoadRun<'_> {
             let visitor = SimulatedVisitor {
                 number,
                 arrives_at: comes,
-                nodes: self.cluster.rotation_from(arrival.region.as_str(), number),
+                nodes: self.connect_visitor(arrival.region.as_str(), number),
                 arrival,
                 run_end: run_end.clone(),
                 behavior: self.behavior.clone(),
@@ -424,11 +253,43 @@ impl LoadRun<'_> {
             number,
             id: agent.id.clone(),
             shifts,
-            nodes: self.cluster.rotation_from(&agent.region, number),
+            nodes: self.build_rotation(
+                self.cluster.list_routes(&agent.region, number),
+                &agent.region,
+                number,
+            ),
             run_end: run_end.clone(),
             behavior: self.behavior.clone(),
             recorder: self.recorder.clone(),
         }
+    }
+
+    fn connect_visitor(&self, region: &str, number: u64) -> ClientRotation {
+        let routes = if self.behavior.is_browser {
+            vec![
+                self.cluster
+                    .open_browser(self.browser_connector, region, number),
+            ]
+        } else {
+            self.cluster.list_routes(region, number)
+        };
+        self.build_rotation(routes, region, number)
+    }
+
+    /// Returns a client's rotation, with the disconnects of its region.
+    fn build_rotation(&self, routes: Vec<Route>, region: &str, number: u64) -> ClientRotation {
+        let disconnects = self.plan.scenario.disconnects.iter();
+        let mut cuts: Vec<Instant> = disconnects
+            .filter(|cut| cut.region.is_none_or(|only| only.as_str() == region))
+            .map(|cut| {
+                self.time_scale
+                    .wall_ms(self.time_scale.from + cut.after.ms as i64)
+            })
+            .map(|at| self.instant_at(at))
+            .collect();
+        cuts.sort();
+
+        rotate_routes(routes, &cuts.into()).with_seed(number)
     }
 
     fn record_task_result(&self, who: &str, ended: Result<(), JoinError>) {

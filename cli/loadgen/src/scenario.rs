@@ -22,12 +22,14 @@ pub fn built_in_scenario(name: &str) -> Option<&'static str> {
 }
 
 /// The built-in scenarios.
-pub const BUILT_IN_SCENARIOS: [(&str, &str); 5] = [
+pub const BUILT_IN_SCENARIOS: [(&str, &str); 7] = [
     ("day", include_str!("../scenarios/day.toml")),
     ("outage", include_str!("../scenarios/outage.toml")),
     ("quick", include_str!("../scenarios/quick.toml")),
+    ("reconnect", include_str!("../scenarios/reconnect.toml")),
     ("sale", include_str!("../scenarios/sale.toml")),
     ("steady", include_str!("../scenarios/steady.toml")),
+    ("surge", include_str!("../scenarios/surge.toml")),
 ];
 
 /// Maximum number of chats in a run.
@@ -59,6 +61,9 @@ pub struct Scenario {
     /// Additional arrivals. Default: none.
     #[serde(default)]
     pub bursts: Vec<Burst>,
+    /// Moments at which clients lose their connections. Default: none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub disconnects: Vec<Disconnect>,
     /// Visitor behaviour.
     #[serde(default)]
     pub visitors: VisitorsSection,
@@ -106,6 +111,11 @@ pub struct TimeSpec {
     /// The initial period excluded from the measurements, for sign-ons and connections. Default:
     /// 0s.
     pub warm_up: Duration,
+    /// The real length of the measurements after the warm-up, 1s to 31 days. Default: to the end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub measure: Option<Duration>,
+    /// The real time for which chats go on after the last arrival, up to 31 days. Default: 8s.
+    pub cooldown: Duration,
 }
 
 /// The arrivals over the whole simulated period.
@@ -171,6 +181,17 @@ impl Burst {
     }
 }
 
+/// A moment at which visitors and agents lose their connections, and all reconnect.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Disconnect {
+    /// The moment, in simulated time since the start of the scenario.
+    pub after: Duration,
+    /// The affected region. Default: all.
+    #[serde(default)]
+    pub region: Option<RegionId>,
+}
+
 /// A log-normal distribution of durations, before speedup.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -211,6 +232,8 @@ pub struct VisitorsSection {
     pub patience: DurationSpec,
     /// The percentage of visitors that rate an answered chat. Default: 100.
     pub rate: u32,
+    /// True if each visitor uses the widget's protocol on a connection of their own. Default: false.
+    pub browser: bool,
 }
 
 /// Agent numbers and behaviour.
@@ -222,6 +245,9 @@ pub struct AgentsSection {
     pub count: u32,
     /// The number of languages served, 1 to 28. Default: 24.
     pub languages: u32,
+    /// Concurrent chats of each agent, 1 to 100. Default: 3 to 5, by agent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub capacity: Option<u32>,
     /// The working hours. Default: `world`.
     pub shifts: Shifts,
     /// Time until an agent accepts an offer. Default: median 4s, deviation 0.5.
@@ -259,6 +285,8 @@ impl Default for TimeSpec {
             duration: Duration::secs(300),
             client_speed: 20.0,
             warm_up: Duration::ZERO,
+            measure: None,
+            cooldown: Duration::secs(8),
         }
     }
 }
@@ -268,6 +296,7 @@ impl Default for VisitorsSection {
         Self {
             patience: PATIENCE.into(),
             rate: 100,
+            browser: false,
         }
     }
 }
@@ -281,6 +310,7 @@ impl Default for AgentsSection {
         Self {
             count: 300,
             languages: 24,
+            capacity: None,
             shifts: Shifts::World,
             accept_delay: lengths(4, 0.5),
             talk: TALK.into(),
@@ -352,7 +382,17 @@ impl Scenario {
             0.1,
             SPEEDUP_MAX,
         )?;
-        let most = ms(time.duration);
+        check_range(
+            "time.cooldown",
+            "ms",
+            ms(time.cooldown),
+            0.0,
+            days(DAYS_MAX),
+        )?;
+        if let Some(measure) = time.measure {
+            check_range("time.measure", "ms", ms(measure), 1_000.0, days(DAYS_MAX))?;
+        }
+        let most = ms(time.duration) + ms(time.cooldown);
         check_range("time.warm_up", "ms", ms(time.warm_up), 0.0, most)?;
         let chats = self.arrivals.chats as f64;
         check_range("arrivals.chats", "chats", chats, 1.0, CHATS_MAX as f64)?;
@@ -373,6 +413,9 @@ impl Scenario {
             1.0,
             LANGUAGES_MAX.into(),
         )?;
+        if let Some(capacity) = self.agents.capacity {
+            check_range("agents.capacity", "chats", capacity.into(), 1.0, 100.0)?;
+        }
         for (field, lengths) in [
             ("visitors.patience", self.visitors.patience),
             ("agents.accept_delay", self.agents.accept_delay),
@@ -394,6 +437,10 @@ impl Scenario {
                 0.0,
                 5.0,
             )?;
+        }
+        for (i, disconnect) in self.disconnects.iter().enumerate() {
+            let field = format!("disconnects[{i}].after");
+            check_range(&field, "ms", ms(disconnect.after), 0.0, ms(time.span))?;
         }
         for (i, burst) in self.bursts.iter().enumerate() {
             let field = |name| format!("bursts[{i}].{name}");

@@ -288,6 +288,35 @@ async fn sends_messages_on_request() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn browsers_talk_and_return_after_a_disconnect() {
+    let cluster = LoadTestCluster::start().await;
+    let text = "
+        name = 'Browsers'
+        time = { duration = '4s', client_speed = 100.0, cooldown = '3s' }
+        arrivals = { chats = 12, shape = 'flat' }
+        disconnects = [{ after = '24h' }]
+        visitors.patience = { median = '30m', deviation = 0.0 }
+        agents = { count = 60, shifts = 'always', talk = { median = '1h', deviation = 0.0 } }
+        [messages]
+    ";
+    let scenario = cluster.write_scenario("browsers.toml", text);
+    let json = cluster.temp_path("report.json");
+
+    let output = cluster
+        .run_load(&["--scenario", &scenario, "--browser", "--json", &json])
+        .await;
+    assert_eq!(output.status.code(), Some(0), "{}", err(&output));
+
+    let report = read_report(&json);
+    let times = |operation: &str| report["operations"][operation]["all"]["count"].as_u64();
+    assert_eq!(times("start"), Some(12), "{report}");
+    assert_eq!(times("leave"), Some(12), "{report}");
+    assert!(times("deliver") > Some(12), "{report}");
+    assert!(times("deliver") <= times("send"), "{report}");
+    assert!(times("reconnect") > Some(6), "{report}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn checks_the_reports_against_its_books() {
     let cluster = LoadTestCluster::start().await;
 

@@ -3,7 +3,7 @@
 //! The reports of all nodes must equal its books, also after a rebuild from the archive.
 
 use meridian_loadgen::books::{Books, play_day};
-use meridian_loadgen::run::ChannelPool;
+use meridian_loadgen::target::ChannelPool;
 use meridian_proto::livechat::v1::event_service_client::EventServiceClient;
 use meridian_proto::livechat::v1::{Event, ListEventsRequest};
 

@@ -23,7 +23,7 @@ use tonic::transport::Channel;
 use self::player::{Line, TeamPlayer};
 use crate::clients::connection::build_rotation;
 use crate::error::LoadError;
-use crate::run::{ChannelPool, TargetCluster, rejection_error};
+use crate::target::{ChannelPool, TargetCluster, rejection_error};
 
 /// Teams that work at once.
 const TEAMS: u64 = 4;

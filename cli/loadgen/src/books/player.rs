@@ -1,6 +1,5 @@
 //! Plays one team's chats a step at a time, and counts what it does.
 
-use meridian_client::NodeRotation;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
@@ -10,8 +9,9 @@ use tonic::Status;
 
 use super::Counts;
 use super::desk::ScriptedDesk;
+use crate::clients::connection::ClientRotation;
 use crate::error::LoadError;
-use crate::run::rejection_error;
+use crate::target::rejection_error;
 
 /// A queue of a team. Its only agent has the same id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,7 +88,7 @@ struct PlayedChat {
 /// The visitors, agents and supervisor of one team.
 pub(super) struct TeamPlayer {
     team: String,
-    nodes: NodeRotation,
+    nodes: ClientRotation,
     /// In the order of [`Line::ALL`].
     desks: [ScriptedDesk; 4],
     pub counts: Counts,
@@ -96,7 +96,7 @@ pub(super) struct TeamPlayer {
 
 impl TeamPlayer {
     /// Creates a player. `rotate_from` spreads its clients over the nodes.
-    pub fn new(team: String, rotate_from: impl Fn(u64) -> NodeRotation) -> Self {
+    pub fn new(team: String, rotate_from: impl Fn(u64) -> ClientRotation) -> Self {
         Self {
             nodes: rotate_from(0),
             desks: Line::ALL

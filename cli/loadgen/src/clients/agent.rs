@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_client::{ChatParticipant, NodeRotation, SessionClient};
+use meridian_client::{ChatParticipant, SessionClient};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::server_message::Event;
@@ -14,7 +14,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use super::ClientBehavior;
-use super::connection::RunEnd;
+use super::connection::{ClientRotation, RunEnd};
+use super::meter::ConversationMeter;
 use super::recorder::{ClientOperation, ClientRecorder, OperationAck};
 use super::talker::Talker;
 
@@ -30,7 +31,7 @@ pub struct SimulatedAgent<N> {
     /// Shifts, as instants of this process.
     pub shifts: Vec<(Instant, Instant)>,
     /// Connections to the cluster.
-    pub nodes: NodeRotation,
+    pub nodes: ClientRotation,
     /// Signals the end of the run.
     pub run_end: RunEnd,
     /// Timing parameters.
@@ -104,7 +105,7 @@ struct ShiftSession<N> {
     /// True while a session is open.
     connected: bool,
     number: u64,
-    nodes: NodeRotation,
+    nodes: ClientRotation,
     client: SessionClient,
     /// Controls the talker of each active chat. Talkers outlive a broken stream.
     conversations: BTreeMap<String, watch::Sender<Option<u64>>>,
@@ -311,6 +312,7 @@ impl<N: ClientRecorder> ShiftSession<N> {
             ),
             behavior: self.behavior.clone(),
             recorder: self.recorder.clone(),
+            meter: ConversationMeter::new(&self.id, "", self.recorder.clone()),
         };
         self.talkers.spawn(talker.read_and_write());
     }

@@ -1,24 +1,131 @@
-//! The retry settings and the stop signal of the simulated clients.
+//! The connections, the retry settings and the stop signal of the simulated clients.
 
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures::{StreamExt as _, stream};
+use http_body_util::{BodyExt as _, StreamBody};
 use meridian_client::NodeRotation;
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
+use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::http::{Request, Response};
+use tonic::codegen::{BoxFuture, Service};
 use tonic::transport::Channel;
+
+use super::browser::Browser;
 
 /// Time limit for one call. Meanwhile the node itself retries across leader changes.
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 /// Pause before the next node is tried.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
+/// The nodes of a simulated client.
+pub type ClientRotation = NodeRotation<ClientChannel>;
+
+/// A simulated client's way to a node.
+#[derive(Clone)]
+pub struct ClientChannel {
+    route: Route,
+    /// The times at which the client's network drops all calls, in order.
+    cuts: Arc<[Instant]>,
+}
+
+/// The protocol of a simulated client.
+#[derive(Clone)]
+pub enum Route {
+    /// gRPC over a connection that other clients share, as behind a gateway.
+    Grpc(Channel),
+    /// The widget's protocol, over the visitor's own connection.
+    Browser(Arc<Browser>),
+}
+
 /// Returns the rotation of a simulated client over `channels`, nearest first.
+pub fn build_rotation(channels: Vec<Channel>) -> ClientRotation {
+    rotate_routes(channels.into_iter().map(Route::Grpc), &Arc::default())
+}
+
+/// Returns the rotation over `routes` of a client that loses its network at the times `cuts`.
 ///
-/// The pause does not grow, so that latencies measure the cluster and not the backoff.
-pub fn build_rotation(channels: Vec<Channel>) -> NodeRotation {
-    NodeRotation::new(channels)
+/// The pause grows only under overload, so that latencies measure the cluster and not the backoff.
+pub fn rotate_routes(
+    routes: impl IntoIterator<Item = Route>,
+    cuts: &Arc<[Instant]>,
+) -> ClientRotation {
+    let channels = routes.into_iter().map(|route| ClientChannel {
+        route,
+        cuts: cuts.clone(),
+    });
+    NodeRotation::new(channels.collect())
         .with_attempt_timeout(CALL_TIMEOUT)
         .with_backoff(RETRY_DELAY, RETRY_DELAY)
+}
+
+impl ClientChannel {
+    async fn send_call(self, call: Request<Body>) -> Result<Response<Body>, Status> {
+        let now = Instant::now();
+        let past = self.cuts.partition_point(|at| *at <= now);
+        let response = async {
+            match self.route {
+                Route::Grpc(channel) => send_request(channel, call).await,
+                Route::Browser(browser) => browser.send_call(call, past).await,
+            }
+        };
+        let Some(&cut_at) = self.cuts.get(past) else {
+            return response.await;
+        };
+
+        let response = timeout_at(cut_at, response)
+            .await
+            .map_err(|_| cut_error())??;
+        Ok(response.map(|body| cut_body(body, cut_at)))
+    }
+}
+
+impl Service<Request<Body>> for ClientChannel {
+    type Response = Response<Body>;
+    type Error = Status;
+    type Future = BoxFuture<Response<Body>, Status>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Status>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, call: Request<Body>) -> Self::Future {
+        Box::pin(self.clone().send_call(call))
+    }
+}
+
+/// Sends one HTTP/2 request.
+pub(super) async fn send_request(
+    mut channel: Channel,
+    request: Request<Body>,
+) -> Result<Response<Body>, Status> {
+    let response = async {
+        poll_fn(|context| channel.poll_ready(context)).await?;
+        channel.call(request).await
+    };
+    response
+        .await
+        .map_err(|error| Status::from_error(error.into()))
+}
+
+/// Wraps a body so that it fails at `cut_at`.
+fn cut_body(body: Body, cut_at: Instant) -> Body {
+    let frames = stream::try_unfold(body, move |mut body| async move {
+        let frame = timeout_at(cut_at, body.frame())
+            .await
+            .map_err(|_| cut_error())?;
+        Ok::<_, Status>(frame.transpose()?.map(|frame| (frame, body)))
+    });
+    Body::new(StreamBody::new(frames.fuse()))
+}
+
+fn cut_error() -> Status {
+    Status::unavailable("the scenario has cut the connection")
 }
 
 /// Signals the end of a run.

@@ -1,7 +1,9 @@
 //! Simulated visitors and agents that use the public API.
 
 pub mod agent;
+pub mod browser;
 pub mod connection;
+mod meter;
 pub mod recorder;
 mod talker;
 pub mod visitor;
@@ -24,6 +26,8 @@ pub struct ClientBehavior {
     pub wrap_up: LogNormal,
     /// Pause between one person's messages, before speedup. `None` disables conversations.
     pub message_pause: Option<LogNormal>,
+    /// True if visitors use the widget, which allows fewer fields.
+    pub is_browser: bool,
     /// Grace period of a broken session, in ms.
     pub grace_ms: u32,
     /// Percentage of visitors that rate an answered chat.

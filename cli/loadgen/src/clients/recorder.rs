@@ -24,6 +24,10 @@ pub enum ClientOperation {
     Notice,
     /// A visitor or agent sends a message.
     Send,
+    /// From a message's scheduled time until the other side sees it.
+    Deliver,
+    /// From the failure of a conversation's stream until its next update.
+    Reconnect,
     /// An agent ends a conversation.
     End,
     /// An agent finishes wrap-up.
@@ -38,13 +42,15 @@ pub enum ClientOperation {
 
 impl ClientOperation {
     /// All operations with their names.
-    pub const ALL: [(Self, &str); 11] = [
+    pub const ALL: [(Self, &str); 13] = [
         (Self::Start, "start"),
         (Self::Offer, "offer"),
         (Self::Answer, "answer"),
         (Self::Accept, "accept"),
         (Self::Notice, "notice"),
         (Self::Send, "send"),
+        (Self::Deliver, "deliver"),
+        (Self::Reconnect, "reconnect"),
         (Self::End, "end"),
         (Self::WrapUp, "wrap_up"),
         (Self::Leave, "leave"),
@@ -92,6 +98,15 @@ pub struct MessageAck {
     pub text: String,
 }
 
+/// A broken promise about a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MessageFault {
+    /// It was acknowledged, but the conversation lacks it.
+    Lost,
+    /// The conversation holds it twice.
+    Doubled,
+}
+
 /// Receives the observations of simulated clients.
 ///
 /// Durations count from an operation's scheduled time, not its send time, to avoid coordinated
@@ -117,6 +132,10 @@ pub trait ClientRecorder: Send + Sync + 'static {
     fn on_message_sent(&self, _chat: &str, _ack: MessageAck) {}
     /// Records entries that a visitor received.
     fn on_entries_shown(&self, _chat: &str, _entries: Vec<api::ConversationEntry>) {}
+    /// Records a delivery or a reconnect. Either `agent` or the visitor's `region` is empty.
+    fn on_waited(&self, _for: ClientOperation, _agent: &str, _region: &str, _took: Duration) {}
+    /// Records a lost or doubled message.
+    fn on_message_fault(&self, _fault: MessageFault) {}
     /// Records an offer to an agent.
     fn on_offer(&self, _chat: &api::Chat) {}
     /// Records an update of an agent's load.

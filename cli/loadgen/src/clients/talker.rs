@@ -11,6 +11,8 @@ use tokio::time::{Instant, sleep_until};
 use tonic::Code;
 
 use super::ClientBehavior;
+use super::connection::ClientChannel;
+use super::meter::{ConversationMeter, stamp_text};
 use super::recorder::{ClientOperation, ClientRecorder, MessageAck, OperationAck};
 
 const VISITOR_PHRASES: [&str; 4] = [
@@ -29,9 +31,9 @@ const AGENT_PHRASES: [&str; 4] = [
 const RACE_REASONS: [&str; 3] = ["CHAT_CLOSED", "NOT_PARTICIPANT", "SESSION_FENCED"];
 
 /// One side of a conversation.
-pub(super) struct Talker<N> {
-    pub participant: ChatParticipant,
-    /// Unique within the chat. Each text ends with it and a counter, so texts are unique too.
+pub(super) struct Talker<N: ClientRecorder> {
+    pub participant: ChatParticipant<ClientChannel>,
+    /// Unique within the chat. Each text holds it and a counter, so texts are unique too.
     pub sender_id: String,
     /// The visitor's region. Empty for an agent.
     pub region: String,
@@ -40,6 +42,7 @@ pub(super) struct Talker<N> {
     pub draw: Draw,
     pub behavior: Arc<ClientBehavior>,
     pub recorder: Arc<N>,
+    pub meter: Arc<ConversationMeter<N>>,
 }
 
 impl<N: ClientRecorder> Talker<N> {
@@ -71,8 +74,10 @@ impl<N: ClientRecorder> Talker<N> {
             let phrase = phrases[count % phrases.len()];
             count += 1;
             let text = format!("{phrase} ({} #{count})", self.sender_id);
+            let text = stamp_text(&text, scheduled);
             match sender.send_text(EntryList::Public, &text).await {
                 Ok(number) => {
+                    self.meter.expect_message(number, text.clone());
                     let sender_id = self.sender_id.clone();
                     self.recorder.on_message_sent(
                         &chat,
@@ -104,8 +109,9 @@ impl<N: ClientRecorder> Talker<N> {
         let (chat, recorder) = (self.participant.chat_id().to_owned(), self.recorder.clone());
         let mut follower =
             ConversationFollower::new(self.participant.clone(), FollowOptions::default());
+        let meter = self.meter.clone();
         let reading = async {
-            while follower.next_update().await?.is_some() {}
+            while meter.read_update(&mut follower).await?.is_some() {}
             Ok::<_, tonic::Status>(())
         };
         let mut writing = std::pin::pin!(self.write_messages());

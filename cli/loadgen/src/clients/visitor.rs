@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use meridian_client::{
-    ChatParticipant, ChatWatcher, ConversationFollower, FollowOptions, NodeRotation,
-};
+use meridian_client::{ChatParticipant, ChatWatcher, ConversationFollower, FollowOptions};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
+use meridian_proto::time::to_nonzero_duration;
 use meridian_traffic::arrivals::Arrival;
 use meridian_traffic::draw::Draw;
 use tokio::sync::watch;
@@ -15,12 +14,15 @@ use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
 use super::ClientBehavior;
-use super::connection::RunEnd;
+use super::connection::{ClientChannel, ClientRotation, RunEnd};
+use super::meter::ConversationMeter;
 use super::recorder::{ArrivalTime, ClientOperation, ClientRecorder, OperationAck};
 use super::talker::Talker;
 
 /// Separates the visitors' random streams from all others.
 const STREAM: u64 = 1 << 33;
+/// Time for which the widget asks to keep an absent visitor's place, in ms.
+const WIDGET_RECONNECT_MS: u64 = 30_000;
 
 /// A simulated visitor with one chat.
 pub struct SimulatedVisitor<N> {
@@ -31,7 +33,7 @@ pub struct SimulatedVisitor<N> {
     /// The scheduled arrival.
     pub arrives_at: Instant,
     /// Connections to the cluster.
-    pub nodes: NodeRotation,
+    pub nodes: ClientRotation,
     /// Signals the end of the run.
     pub run_end: RunEnd,
     /// Timing parameters.
@@ -41,23 +43,19 @@ pub struct SimulatedVisitor<N> {
 }
 
 /// The one stream of a visitor's page.
-enum VisitorFeed {
-    Chat(Box<ChatWatcher>),
-    Conversation(ConversationFollower),
+enum VisitorFeed<N: ClientRecorder> {
+    Chat(Box<ChatWatcher<ClientChannel>>),
+    Conversation(ConversationFollower, Arc<ConversationMeter<N>>),
 }
 
-impl VisitorFeed {
+impl<N: ClientRecorder> VisitorFeed<N> {
     /// Returns the chat's next state, and records the entries up to it. Cancel safe.
-    async fn read_state(
-        &mut self,
-        chat: &str,
-        recorder: &impl ClientRecorder,
-    ) -> Result<api::VisitorChat, Status> {
-        let follower = match self {
+    async fn read_state(&mut self, chat: &str, recorder: &N) -> Result<api::VisitorChat, Status> {
+        let (follower, meter) = match self {
             Self::Chat(watcher) => return watcher.next_state().await,
-            Self::Conversation(follower) => follower,
+            Self::Conversation(follower, meter) => (follower, meter),
         };
-        while let Some(update) = follower.next_update().await? {
+        while let Some(update) = meter.read_update(follower).await? {
             recorder.on_entries_shown(chat, update.messages.entries);
             if let Some(state) = update.chat {
                 return Ok(state);
@@ -105,13 +103,14 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
     /// Watches an admitted chat, talks while it is active, and may rate it.
     async fn attend_chat(&mut self, chat: String, arrived: ArrivalTime) {
         let participant = ChatParticipant::new(self.nodes.clone(), &chat, None);
-        let feed = match self.behavior.message_pause {
-            Some(_) => VisitorFeed::Conversation(ConversationFollower::new(
-                participant.clone(),
-                FollowOptions::default(),
-            )),
-            None => VisitorFeed::Chat(Box::new(ChatWatcher::new(self.nodes.clone(), &chat))),
+        let meter = ConversationMeter::new("", self.arrival.region.as_str(), self.recorder.clone());
+        let feed = if self.behavior.is_browser || self.behavior.message_pause.is_some() {
+            let follower = ConversationFollower::new(participant.clone(), FollowOptions::default());
+            VisitorFeed::Conversation(follower, meter.clone())
+        } else {
+            VisitorFeed::Chat(Box::new(ChatWatcher::new(self.nodes.clone(), &chat)))
         };
+
         let (active, active_epoch) = watch::channel(None);
         let talker = Talker {
             participant,
@@ -121,6 +120,7 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
             draw: Draw::new(self.behavior.seed, STREAM | self.number),
             behavior: self.behavior.clone(),
             recorder: self.recorder.clone(),
+            meter,
         };
         let watching = self.watch_chat(&chat, feed, arrived, active);
         let closed = match tokio::join!(watching, talker.write_messages()).0 {
@@ -143,16 +143,12 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
     /// Starts the chat. Returns its id if admitted.
     async fn start_chat(&mut self, arrived: ArrivalTime) -> Option<String> {
         let arrival = &self.arrival;
-        let request = api::StartChatRequest {
+        let mut request = api::StartChatRequest {
             request_id: format!("{}-{}", self.behavior.run, self.number),
             queue_id: arrival.queue.clone(),
             languages: arrival.languages.clone(),
             accept_language: String::new(),
             region_id: arrival.region.to_string(),
-            visitor_id: arrival.visitor.clone(),
-            skills: arrival.skills.clone(),
-            priority: arrival.priority,
-            weight: arrival.weight,
             // Without messages, no agent would answer the question.
             topic: match self.behavior.message_pause {
                 Some(_) => arrival.topic.clone(),
@@ -161,6 +157,15 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
             time_zone: arrival.time_zone.clone(),
             ..Default::default()
         };
+        if self.behavior.is_browser {
+            request.reconnect_timeout = to_nonzero_duration(WIDGET_RECONNECT_MS);
+        } else {
+            request.visitor_id.clone_from(&arrival.visitor);
+            request.skills.clone_from(&arrival.skills);
+            request.priority = arrival.priority;
+            request.weight = arrival.weight;
+        }
+
         let started = self.nodes.call(request, |channel, request| async move {
             VisitorServiceClient::new(channel).start_chat(request).await
         });
@@ -195,7 +200,7 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
     async fn watch_chat(
         &mut self,
         chat: &str,
-        mut feed: VisitorFeed,
+        mut feed: VisitorFeed<N>,
         arrived: ArrivalTime,
         active: watch::Sender<Option<u64>>,
     ) -> Result<api::CloseReason, Status> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use meridian_loadgen::books::{BooksDifference, play_day};
-use meridian_loadgen::run::ChannelPool;
+use meridian_loadgen::target::ChannelPool;
 use serde::Serialize;
 
 use crate::error::CliError;

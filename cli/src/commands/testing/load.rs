@@ -9,11 +9,13 @@ use meridian_loadgen::measure::LoadProgress;
 use meridian_loadgen::page::{describe_operation, render_page};
 use meridian_loadgen::plan::{LoadPlan, LoadShare};
 use meridian_loadgen::report::LoadReport;
-use meridian_loadgen::run::{ChannelPool, LoadRunOptions, run as play};
+use meridian_loadgen::run::{LoadRunOptions, run as play};
 use meridian_loadgen::scenario::Scenario;
+use meridian_loadgen::target::ChannelPool;
 use meridian_loadgen::threshold::Percentile;
 use meridian_loadgen::time_scale::TimeScale;
 use meridian_loadgen::{LoadError, scenario};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::books::check_books;
 use crate::commands::{Context, stop_signal};
@@ -26,14 +28,14 @@ const BOOKS_CHATS: u64 = 1_000;
 /// Arguments of `meridian load`.
 #[derive(Clone, Debug, Args)]
 pub struct LoadCommand {
-    /// Scenario file, or a built-in scenario: day, outage, quick, sale, steady
+    /// Scenario file, or a built-in scenario: day, outage, quick, reconnect, sale, steady, surge
     #[arg(long, value_name = "FILE|NAME", required_unless_present_any = ["add", "books"])]
     scenario: Option<String>,
     /// Merge the JSON reports of a distributed run, instead of running a scenario
     #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with = "scenario")]
     add: Vec<PathBuf>,
     /// Play 1,000 scripted chats with transfers and bots, and check each node's report against them
-    #[arg(long, conflicts_with_all = ["scenario", "add", "print", "seed", "messages", "share", "start_at", "html", "json"])]
+    #[arg(long, conflicts_with_all = ["scenario", "add", "print", "seed", "messages", "browser", "share", "start_at", "html", "json"])]
     books: bool,
     /// Print the scenario as a template, instead of running it
     #[arg(long)]
@@ -47,6 +49,9 @@ pub struct LoadCommand {
     /// Exchange messages in answered chats, even if the scenario has none
     #[arg(long)]
     messages: bool,
+    /// Give each visitor a connection of their own, with JSON and server-sent events like the widget
+    #[arg(long)]
+    browser: bool,
     /// Run one share of a distributed run, such as 1/3; requires --start-at
     #[arg(long, value_name = "NUMBER/OF", requires = "start_at")]
     share: Option<LoadShare>,
@@ -128,6 +133,7 @@ impl LoadCommand {
         if self.messages {
             scenario.messages.get_or_insert_default();
         }
+        scenario.visitors.browser |= self.browser;
         scenario.validate()?;
         Ok(scenario)
     }
@@ -137,6 +143,7 @@ impl LoadCommand {
         context: &Context,
         scenario: Scenario,
     ) -> Result<LoadReport, CliError> {
+        raise_file_limit();
         let plan = LoadPlan::new(scenario)?;
         let (load, capacity) = plan.offered_load();
         context.output.print_note(&format!(
@@ -152,6 +159,7 @@ impl LoadCommand {
             share: self.share.unwrap_or(LoadShare::WHOLE),
             start_at_ms: self.start_at.map(Timestamp::as_millisecond),
             on_configured: self.allow_existing_config,
+            browser_connector: context.cluster.browser_connector(),
         };
         let targets = self.connect_nodes(context)?;
         let live = LoadProgressBar::new(&context.output, plan.scenario.time.duration.ms);
@@ -165,6 +173,18 @@ impl LoadCommand {
         live.0.finish_and_clear();
         ended
     }
+}
+
+/// Allows as many connections as the system permits. If that fails, visitors report the errors.
+fn raise_file_limit() {
+    let limit = getrlimit(Resource::Nofile);
+    let _ = setrlimit(
+        Resource::Nofile,
+        Rlimit {
+            current: limit.maximum,
+            ..limit
+        },
+    );
 }
 
 fn merge_reports(paths: &[PathBuf]) -> Result<LoadReport, LoadError> {
@@ -260,6 +280,8 @@ fn render_summary(report: &LoadReport, paint: Painter) -> String {
         figure("abandoned", share(counts.abandoned, counts.admitted)),
         figure("deferred", share(counts.deferred, counts.admitted)),
         figure("sessions broken", counts.sessions_broken.to_string()),
+        figure("messages lost", counts.messages_lost.to_string()),
+        figure("messages doubled", counts.messages_doubled.to_string()),
     ];
     let mut text = render_table(&["visitors", ""], outcomes, paint);
     let why = counts.rejected.iter();

@@ -3,9 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_client::NodeRotation;
 use meridian_loadgen::clients::agent::SimulatedAgent;
-use meridian_loadgen::clients::connection::{RunEnd, build_rotation};
+use meridian_loadgen::clients::connection::{ClientRotation, RunEnd, build_rotation};
 use meridian_loadgen::clients::recorder::ClientRecorder as _;
 use meridian_loadgen::clients::visitor::SimulatedVisitor;
 use meridian_loadgen::time_scale::TimeScale;
@@ -224,7 +223,7 @@ impl DemoRun<'_> {
 }
 
 /// Returns a rotation over all nodes, starting with those in `region`.
-fn rotation_from(nodes: &LocalCluster, region: &str, number: usize) -> NodeRotation {
+fn rotation_from(nodes: &LocalCluster, region: &str, number: usize) -> ClientRotation {
     let (near, far): (Vec<_>, Vec<_>) = nodes.nodes.iter().partition(|n| n.region == region);
     let all = near.into_iter().chain(far);
     build_rotation(all.map(|n| n.channel(number)).collect())

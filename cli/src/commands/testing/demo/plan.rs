@@ -106,6 +106,7 @@ impl DemoPlan {
             talk: TALK,
             wrap_up: lengths(20_000, 0.0),
             message_pause: Some(lengths(45_000, 0.5)),
+            is_browser: false,
             grace_ms: GRACE_MS,
             rate: 100,
             seed,

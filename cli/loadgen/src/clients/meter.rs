@@ -1,0 +1,200 @@
+//! Measures one person's view of a conversation: deliveries, reconnects, lost and doubled messages.
+//!
+//! Each text carries its scheduled time. The other side may thus run in another process.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use meridian_client::{ConversationFollower, FollowEvent, FollowUpdate};
+use meridian_proto::livechat::v1 as api;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+use tonic::Status;
+
+use super::recorder::{ClientOperation, ClientRecorder, MessageFault};
+
+/// Precedes the time in a text.
+const STAMP_MARK: &str = " @";
+
+/// The measurements of a visitor or an agent in one chat.
+pub(super) struct ConversationMeter<N: ClientRecorder> {
+    /// The agent. Empty for the visitor.
+    agent: String,
+    /// The visitor's region. Empty for an agent.
+    region: String,
+    /// Earlier messages belong to the history, for example after a transfer.
+    opened_at: SystemTime,
+    recorder: Arc<N>,
+    state: Mutex<MeterState>,
+}
+
+#[derive(Default)]
+struct MeterState {
+    /// The texts that the stream has shown, by entry number.
+    shown: BTreeMap<u32, String>,
+    /// Own messages that the stream has not reached yet, with their acknowledged numbers.
+    acknowledged: Vec<(u32, String)>,
+    /// True once the stream has shown the closed chat.
+    is_complete: bool,
+    broken_at: Option<Instant>,
+}
+
+/// Appends a message's scheduled time to its text.
+pub(super) fn stamp_text(text: &str, scheduled: Instant) -> String {
+    let at = SystemTime::now() - scheduled.elapsed();
+    let at = at
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap_or_default();
+    // Nodes would mask a long decimal number as a card number.
+    format!(
+        "{text}{STAMP_MARK}{:x}x{:x}",
+        at.as_secs(),
+        at.subsec_micros()
+    )
+}
+
+fn parse_stamp(text: &str) -> Option<SystemTime> {
+    let (seconds, micros) = text.rsplit_once(STAMP_MARK)?.1.split_once('x')?;
+    let seconds = Duration::from_secs(u32::from_str_radix(seconds, 16).ok()?.into());
+    let micros = Duration::from_micros(u32::from_str_radix(micros, 16).ok()?.into());
+    Some(SystemTime::UNIX_EPOCH + seconds + micros)
+}
+
+impl<N: ClientRecorder> ConversationMeter<N> {
+    pub(super) fn new(agent: &str, region: &str, recorder: Arc<N>) -> Arc<Self> {
+        Arc::new(Self {
+            agent: agent.to_owned(),
+            region: region.to_owned(),
+            opened_at: SystemTime::now(),
+            recorder,
+            state: Mutex::default(),
+        })
+    }
+
+    /// Returns the follower's next update, and measures it. Cancel safe.
+    pub(super) async fn read_update(
+        &self,
+        follower: &mut ConversationFollower,
+    ) -> Result<Option<FollowUpdate>, Status> {
+        while let Some(event) = follower.next_event().await? {
+            let FollowEvent::Update(update) = event else {
+                self.state.lock().broken_at.get_or_insert_with(Instant::now);
+                continue;
+            };
+
+            self.record_reconnect();
+            let is_closed = update.chat.as_ref().map(api::VisitorChat::phase);
+            let is_closed = is_closed == Some(api::ChatPhase::Closed);
+            self.report_faults(|state| {
+                state.is_complete |= is_closed;
+                let entries = update.messages.entries.iter();
+                entries.for_each(|entry| self.record_entry(state, entry));
+            });
+            return Ok(Some(*update));
+        }
+        Ok(None)
+    }
+
+    /// Records an own message, which the stream must show under `number`.
+    pub(super) fn expect_message(&self, number: u32, text: String) {
+        self.report_faults(|state| state.acknowledged.push((number, text)));
+    }
+
+    fn record_entry(&self, state: &mut MeterState, entry: &api::ConversationEntry) {
+        let is_visitor = self.agent.is_empty();
+        let by_visitor =
+            entry.author.as_ref().map(api::Author::role) == Some(api::AuthorRole::Visitor);
+
+        if let Some(sent_at) = parse_stamp(&entry.text) {
+            // Only the visitor counts doubles, because both sides see them.
+            if is_visitor && state.shown.values().any(|text| *text == entry.text) {
+                self.recorder.on_message_fault(MessageFault::Doubled);
+            } else if by_visitor != is_visitor && sent_at >= self.opened_at {
+                self.record_wait(
+                    ClientOperation::Deliver,
+                    sent_at.elapsed().unwrap_or_default(),
+                );
+            }
+        }
+        state.shown.insert(entry.number, entry.text.clone());
+    }
+
+    /// Changes the state, then reports the own messages that are known to be lost.
+    fn report_faults(&self, change: impl FnOnce(&mut MeterState)) {
+        let state = &mut *self.state.lock();
+        change(state);
+
+        state.acknowledged.retain(|(number, text)| {
+            let shown = state.shown.get(number);
+            let is_pending = shown.is_none() && !state.is_complete;
+            if !is_pending && shown != Some(text) {
+                self.recorder.on_message_fault(MessageFault::Lost);
+            }
+            is_pending
+        });
+    }
+
+    fn record_reconnect(&self) {
+        if let Some(broken_at) = self.state.lock().broken_at.take() {
+            self.record_wait(ClientOperation::Reconnect, broken_at.elapsed());
+        }
+    }
+
+    fn record_wait(&self, operation: ClientOperation, took: Duration) {
+        self.recorder
+            .on_waited(operation, &self.agent, &self.region, took);
+    }
+}
+
+impl<N: ClientRecorder> Drop for ConversationMeter<N> {
+    /// A stream that never returns must count too.
+    fn drop(&mut self) {
+        self.record_reconnect();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashMap;
+
+    use super::*;
+    use crate::measure::LoadRecorder;
+
+    fn show_agent_message(meter: &ConversationMeter<LoadRecorder>, number: u32, text: &str) {
+        let entry = api::ConversationEntry {
+            number,
+            text: text.to_owned(),
+            ..Default::default()
+        };
+        meter.report_faults(|state| meter.record_entry(state, &entry));
+    }
+
+    #[tokio::test]
+    async fn counts_deliveries_and_lost_and_doubled_messages() {
+        let now = Instant::now();
+        let measured = now..now + Duration::from_secs(3_600);
+        let recorder = Arc::new(LoadRecorder::new(measured, BTreeMap::new(), HashMap::new()));
+        let mut meter = ConversationMeter::new("", "eu", recorder.clone());
+        Arc::get_mut(&mut meter).expect("unshared").opened_at = SystemTime::UNIX_EPOCH;
+
+        let answer = stamp_text("Hello", now + Duration::from_secs(1));
+        show_agent_message(&meter, 1, &answer);
+        show_agent_message(&meter, 2, &answer);
+        meter.expect_message(3, "kept".to_owned());
+        meter.expect_message(4, "replaced".to_owned());
+        meter.expect_message(5, "missing".to_owned());
+        show_agent_message(&meter, 3, "kept");
+        show_agent_message(&meter, 4, "another");
+        assert_eq!(recorder.measurements().counts.messages_lost, 1);
+
+        meter.report_faults(|state| state.is_complete = true);
+        let measured = recorder.measurements();
+        assert_eq!(measured.counts.messages_lost, 2);
+        assert_eq!(measured.counts.messages_doubled, 1);
+        assert_eq!(
+            measured.latencies[&(ClientOperation::Deliver, "eu".into())].len(),
+            1
+        );
+    }
+}

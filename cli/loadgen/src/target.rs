@@ -1,0 +1,242 @@
+//! Finds and configures the cluster under test, and chooses each client's nodes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_traffic::generate::WORKSPACE_NAME;
+use tokio::time::timeout;
+use tonic::transport::Channel;
+
+use crate::clients::browser::{Browser, BrowserConnector, WIDGET};
+use crate::clients::connection::{ClientRotation, Route, rotate_routes};
+use crate::configure::{build_configuration, schedules, spans};
+use crate::error::LoadError;
+use crate::plan::LoadPlan;
+use crate::scenario::Shifts;
+use crate::time_scale::TimeScale;
+
+/// The actor name for configuration changes.
+const ACTOR: &str = "load";
+/// Agents per configuration request.
+const AGENTS_AT_ONCE: usize = 500;
+/// Maximum size of a configuration request, in bytes.
+const MESSAGE_BYTES_MAX: usize = 32 << 20;
+/// Time limit for a response during setup.
+const SETUP_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The connections to one node.
+#[derive(Clone)]
+pub struct ChannelPool {
+    /// The endpoint as the user wrote it.
+    pub endpoint: String,
+    /// The connections, across which clients are spread.
+    pub channels: Vec<Channel>,
+}
+
+/// A node and its region.
+struct TargetNode {
+    endpoint: Arc<str>,
+    channels: Vec<Channel>,
+    region: String,
+}
+
+/// The nodes by region.
+pub(crate) struct TargetCluster {
+    nodes: Vec<TargetNode>,
+    pub(crate) version: String,
+}
+
+impl TargetCluster {
+    /// Queries the region of every node. Skips nodes that do not respond.
+    pub(crate) async fn discover(pools: Vec<ChannelPool>) -> Result<Self, LoadError> {
+        let queries = pools.into_iter().map(|way| async move {
+            let channel = way.channels.first().cloned();
+            let Some(channel) = channel else {
+                return Err((way.endpoint, "no connection".to_owned()));
+            };
+            let mut admin = AdminServiceClient::new(channel);
+            let status = timeout(
+                SETUP_TIMEOUT,
+                admin.cluster_status(api::ClusterStatusRequest::default()),
+            );
+            match status.await {
+                Ok(Ok(status)) => Ok((way, status.into_inner())),
+                Ok(Err(status)) => Err((way.endpoint, status.message().to_owned())),
+                Err(_) => Err((way.endpoint, "no answer within 30 s".to_owned())),
+            }
+        });
+        let (mut nodes, mut silent, mut version) = (Vec::new(), Vec::new(), String::new());
+        for answer in join_all(queries).await {
+            match answer {
+                Ok((way, status)) => {
+                    let own = status.members.iter().find(|m| m.node_id == status.node_id);
+                    let region = own.map(|m| m.region_id.clone()).unwrap_or_default();
+                    version.clone_from(&status.version);
+                    nodes.push(TargetNode {
+                        endpoint: way.endpoint.into(),
+                        channels: way.channels,
+                        region,
+                    });
+                }
+                Err(why) => silent.push(why),
+            }
+        }
+        if nodes.is_empty() {
+            return Err(LoadError::Unreachable { tried: silent });
+        }
+        Ok(Self { nodes, version })
+    }
+
+    fn admin(&self) -> AdminServiceClient<Channel> {
+        let channel = self.nodes[0].channels[0].clone();
+        AdminServiceClient::new(channel)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX)
+            .max_decoding_message_size(MESSAGE_BYTES_MAX * 2)
+    }
+
+    /// Returns the endpoint and the region of each node.
+    pub(crate) fn list_nodes(&self) -> Vec<(String, String)> {
+        let nodes = self.nodes.iter();
+        nodes
+            .map(|node| (node.endpoint.to_string(), node.region.clone()))
+            .collect()
+    }
+
+    /// Returns a rotation over all nodes, without network failures.
+    pub(crate) fn rotation_from(&self, region: &str, number: u64) -> ClientRotation {
+        rotate_routes(self.list_routes(region, number), &Arc::default())
+    }
+
+    /// Returns a gRPC route to each node. `number` spreads clients across the connections.
+    pub(crate) fn list_routes(&self, region: &str, number: u64) -> Vec<Route> {
+        let turn = number as usize / self.nodes.len();
+        let nodes = self.order_nodes(region, number).into_iter();
+        nodes
+            .map(|node| Route::Grpc(node.channels[turn % node.channels.len()].clone()))
+            .collect()
+    }
+
+    /// Returns the route of a visitor's browser, which chooses the node itself.
+    pub(crate) fn open_browser(
+        &self,
+        connector: &BrowserConnector,
+        region: &str,
+        number: u64,
+    ) -> Route {
+        let nodes = self.order_nodes(region, number).into_iter();
+        let endpoints = nodes.map(|node| node.endpoint.clone()).collect();
+        Route::Browser(Browser::new(connector.clone(), endpoints, number))
+    }
+
+    /// Returns all nodes, those in `region` first. `number` spreads clients across them, also after
+    /// their first node has failed.
+    fn order_nodes(&self, region: &str, number: u64) -> Vec<&TargetNode> {
+        let (mut near, mut far): (Vec<_>, Vec<_>) =
+            self.nodes.iter().partition(|node| node.region == region);
+
+        let mut choice = number as usize;
+        for nodes in [&mut near, &mut far] {
+            for place in 0..nodes.len() {
+                let left = nodes.len() - place;
+                nodes.swap(place, place + choice % left);
+                choice /= left;
+            }
+        }
+        near.extend(far);
+        near
+    }
+
+    pub(crate) async fn check_test_cluster(&self, allow_configured: bool) -> Result<(), LoadError> {
+        let request = api::GetConfigurationRequest::default();
+        let answer = self.admin().get_configuration(request).await;
+        let answer =
+            answer.map_err(|status| rejection_error("a request for its configuration", &status))?;
+        let known = answer.into_inner().configuration.unwrap_or_default();
+        let name = known.workspace.map(|w| w.name).unwrap_or_default();
+        let own = name == WORKSPACE_NAME;
+        if own || allow_configured || known.agents.is_empty() && known.queues.is_empty() {
+            return Ok(());
+        }
+        Err(LoadError::Configured(name))
+    }
+
+    pub(crate) async fn apply_configuration(
+        &self,
+        what: &str,
+        put: api::Configuration,
+    ) -> Result<(), LoadError> {
+        let request = api::ApplyRequest {
+            request_id: uuid::Uuid::now_v7().to_string(),
+            actor: ACTOR.to_owned(),
+            put: Some(put),
+            ..Default::default()
+        };
+        let answer = timeout(SETUP_TIMEOUT, self.admin().apply(request)).await;
+        let answer = answer.map_err(|_| LoadError::Rejected {
+            what: what.to_owned(),
+            answer: "no answer within 30 s".to_owned(),
+        })?;
+        answer
+            .map(drop)
+            .map_err(|status| rejection_error(what, &status))
+    }
+
+    /// Configures everything except the shifts, which depend on the start time.
+    pub(crate) async fn configure_organisation(&self, plan: &LoadPlan) -> Result<(), LoadError> {
+        let client_speed = plan.scenario.time.client_speed;
+        let mut all = build_configuration(&plan.organisation, client_speed, |_| Vec::new());
+        if plan.scenario.agents.shifts == Shifts::Always {
+            all.agents
+                .iter_mut()
+                .for_each(|agent| agent.schedule.clear());
+            all.queues
+                .iter_mut()
+                .for_each(|queue| queue.schedule.clear());
+        }
+        if let Some(workspace) = all
+            .workspace
+            .as_mut()
+            .filter(|_| plan.scenario.visitors.browser)
+        {
+            workspace.widgets.push(api::Widget {
+                id: WIDGET.to_owned(),
+                origins: vec!["https://load.example".to_owned()],
+                queues: all.queues.iter().map(|queue| queue.id.clone()).collect(),
+                ..Default::default()
+            });
+        }
+
+        let agents = std::mem::take(&mut all.agents);
+        self.apply_configuration("queues and regions", all).await?;
+        for some in agents.chunks(AGENTS_AT_ONCE) {
+            let put = api::Configuration {
+                agents: some.to_vec(),
+                ..Default::default()
+            };
+            self.apply_configuration("agents", put).await?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn configure_shifts(
+        &self,
+        plan: &LoadPlan,
+        time_scale: &TimeScale,
+    ) -> Result<(), LoadError> {
+        let put = api::Configuration {
+            schedules: schedules(&plan.organisation, |schedule| spans(schedule, time_scale)),
+            ..Default::default()
+        };
+        self.apply_configuration("schedules", put).await
+    }
+}
+
+pub(crate) fn rejection_error(what: &str, status: &tonic::Status) -> LoadError {
+    LoadError::Rejected {
+        what: what.to_owned(),
+        answer: status.message().to_owned(),
+    }
+}
