@@ -164,7 +164,7 @@ sim-mutants: setup ## check that the simulator catches each deliberate bug; RUNS
 chaos: measured ## run 500 rounds of faults on real nodes in network namespaces; about an hour; CHAOS="--rounds 20 --trace"
 	$(TARGET)/release/chaos --out $(TARGET)/chaos $(CHAOS)
 
-bench: bench-build ## benchmark against etcd, RabbitMQ and PostgreSQL; about 40 minutes; BENCH="--only durable,chats"
+bench: bench-build ## benchmark against etcd, RabbitMQ and PostgreSQL; over an hour; BENCH="--only durable,chats"
 	$(TARGET)/release/bench --out target/bench $(BENCH)
 
 bench-quick: bench-build ## run each benchmark briefly, as a smoke test

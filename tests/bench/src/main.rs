@@ -7,6 +7,7 @@ mod measures;
 mod page;
 mod peers;
 mod report;
+mod secure_cluster;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -48,6 +49,8 @@ struct BenchOptions {
     only: Vec<Benchmark>,
     #[command(flatten)]
     contact_sizes: measures::contacts::ContactSizes,
+    #[command(flatten)]
+    browser_sizes: measures::browsers::BrowserSizes,
     #[command(subcommand)]
     role: Option<BenchSubprocess>,
 }
@@ -122,13 +125,15 @@ async fn run_benchmarks(options: BenchOptions) -> anyhow::Result<()> {
     let own = std::env::current_exe().context("cannot locate this executable")?;
     let bench = BenchContext {
         node: own.with_file_name("meridian-node"),
+        cli: own.with_file_name("meridian"),
         sun: own.with_file_name("sun"),
         own,
         data_dir: options.data_dir,
         quick: options.quick,
         contact_sizes: options.contact_sizes,
+        browser_sizes: options.browser_sizes,
     };
-    for program in [&bench.node, &bench.sun] {
+    for program in [&bench.node, &bench.cli, &bench.sun] {
         ensure!(
             program.is_file(),
             "{} is missing: build the whole workspace first, as `make bench` does",

@@ -34,7 +34,7 @@ impl BenchReport {
         }
     }
 
-    /// Writes the report to `to`, first as `.json` and then as `.html`.
+    /// Writes the report to `to`, as `.json`, `.md` and `.html`.
     ///
     /// # Errors
     /// A file cannot be written, or a plot cannot be drawn.
@@ -44,7 +44,24 @@ impl BenchReport {
             std::fs::write(&path, text).with_context(|| path.display().to_string())
         };
         write("json", serde_json::to_string_pretty(self)?)?;
+        write("md", self.render_goals())?;
         write("html", page::render_report(self)?)
+    }
+
+    /// Renders each section's goals as a Markdown table, for docs/operate/performance.md.
+    fn render_goals(&self) -> String {
+        let mut text = format!("Measured at {} on {}.\n", self.began, self.machine);
+        for section in self.sections.iter().filter(|s| !s.reaches.is_empty()) {
+            text += &format!("\n### {}\n\n", section.title);
+            text += "| measurement | result | target | met |\n|---|---|---|---|\n";
+
+            for goal in &section.reaches {
+                let met = if goal.reached() { "yes" } else { "no" };
+                let cells = [&goal.what, &goal.format_result(), &goal.format_goal(), met];
+                text += &format!("| {} |\n", cells.join(" | "));
+            }
+        }
+        text
     }
 }
 
@@ -172,6 +189,27 @@ impl GoalResult {
         }
     }
 
+    fn format_result(&self) -> String {
+        let result = self.format_value(self.measured);
+        match self.spread {
+            Some((lowest, highest)) => {
+                format!("{result} ({} to {})", figure(lowest), figure(highest))
+            }
+            None => result,
+        }
+    }
+
+    fn format_goal(&self) -> String {
+        let sign = if self.at_least { ">=" } else { "<=" };
+        format!("{sign} {}", self.format_value(self.goal))
+    }
+
+    fn format_value(&self, value: f64) -> String {
+        format!("{} {}", figure(value), self.unit)
+            .trim_end()
+            .to_owned()
+    }
+
     /// Returns true if the goal was met.
     pub fn reached(&self) -> bool {
         if self.at_least {
@@ -189,16 +227,13 @@ impl fmt::Display for GoalResult {
         } else {
             "not reached"
         };
-        let sign = if self.at_least { ">=" } else { "<=" };
-        let unit = match self.unit {
-            "" => String::new(),
-            unit => format!(" {unit}"),
-        };
-        write!(f, "{word}: {} {}{unit}", self.what, figure(self.measured))?;
-        if let Some((lowest, highest)) = self.spread {
-            write!(f, " ({} to {})", figure(lowest), figure(highest))?;
-        }
-        write!(f, ", goal {sign} {}{unit}", figure(self.goal))
+        let result = self.format_result();
+        write!(
+            f,
+            "{word}: {} {result}, goal {}",
+            self.what,
+            self.format_goal()
+        )
     }
 }
 

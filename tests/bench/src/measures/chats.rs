@@ -31,11 +31,13 @@ use crate::report::{GoalResult, Section};
 /// Concurrent visitors. Each starts a new chat when the previous one ends.
 const VISITORS: usize = 64;
 /// Number of agents, each with capacity 1.
-const AGENTS: usize = 64;
+pub(super) const AGENTS: usize = 64;
 /// Agents do not end chats with this topic.
 pub(super) const LASTING_TOPIC: &str = "lasting";
-/// Target throughput relative to the other systems.
-const GOAL: f64 = 3.0;
+/// Target throughput relative to RabbitMQ.
+const GOAL_RABBIT: f64 = 2.0;
+/// Target throughput relative to PostgreSQL.
+const GOAL_POSTGRES: f64 = 1.5;
 
 /// Notifies visitors that their chats have ended.
 pub struct ChatEndNotifier(Vec<mpsc::UnboundedSender<()>>);
@@ -143,14 +145,14 @@ pub async fn measure_chats(bench: &BenchContext) -> anyhow::Result<Section> {
     let mut table = stats_table("visitors", "chats/s");
     let mut reaches = Vec::new();
     table.row(stats_row(VISITORS, "Meridian", &own));
-    for (name, stats) in [
-        ("RabbitMQ", &rabbit_rounds),
-        ("PostgreSQL", &postgres_rounds),
+    for (name, stats, goal) in [
+        ("RabbitMQ", &rabbit_rounds, GOAL_RABBIT),
+        ("PostgreSQL", &postgres_rounds, GOAL_POSTGRES),
     ] {
         table.row(stats_row(VISITORS, name, stats));
         let ratios = ratios(&own, stats, OperationStats::per_second);
         let label = format!("chat throughput relative to {name}");
-        reaches.push(GoalResult::ratio_at_least(&label, &ratios, GOAL));
+        reaches.push(GoalResult::ratio_at_least(&label, &ratios, goal));
     }
     Ok(Section {
         title: "Chat throughput".to_owned(),

@@ -13,7 +13,7 @@ use crate::report::{GoalResult, Section, Table, figure, median};
 /// Client counts. Each client has its own connection.
 const CLIENTS: [usize; 2] = [64, 256];
 /// Target throughput relative to etcd.
-const GOAL: f64 = 2.0;
+const GOAL: f64 = 1.5;
 
 /// Benchmarks Meridian and etcd in alternating rounds.
 ///

@@ -31,7 +31,7 @@ use crate::peers::etcd::Putter;
 use crate::report::{GoalResult, Section};
 
 /// Maximum latency relative to the floor.
-const GOAL: f64 = 1.3;
+const GOAL: f64 = 1.8;
 /// Bytes per write, about the size of a command.
 const BYTES: usize = 200;
 

@@ -296,7 +296,7 @@ async fn run_mixed_load(bench: &BenchContext, rate: u32) -> anyhow::Result<Mixed
 /// A node does not start, or a client fails.
 pub async fn measure_messages(bench: &BenchContext) -> anyhow::Result<Section> {
     let mut loads = MESSAGE_RATES.map(|_| Vec::new());
-    for _ in 0..bench.either(1, 3) {
+    for _ in 0..bench.rounds() {
         for (rounds, rate) in loads.iter_mut().zip(MESSAGE_RATES) {
             rounds.push(run_mixed_load(bench, rate).await?);
         }

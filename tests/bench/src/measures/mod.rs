@@ -1,6 +1,7 @@
 //! The benchmarks.
 
 pub mod bots;
+pub mod browsers;
 pub mod chats;
 pub mod contacts;
 pub mod decision;
@@ -30,6 +31,8 @@ use crate::report::Section;
 pub struct BenchContext {
     /// Path of the node binary.
     pub node: PathBuf,
+    /// Path of the command line.
+    pub cli: PathBuf,
     /// Path of the follow-the-sun simulator.
     pub sun: PathBuf,
     /// Path of this binary.
@@ -40,6 +43,8 @@ pub struct BenchContext {
     pub quick: bool,
     /// Sizes of the contacts benchmark.
     pub contact_sizes: contacts::ContactSizes,
+    /// Sizes of the browsers benchmark.
+    pub browser_sizes: browsers::BrowserSizes,
 }
 
 impl BenchContext {
@@ -78,6 +83,8 @@ impl BenchContext {
 /// A benchmark. Each produces one section of the report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Benchmark {
+    /// Open conversations on the browser's path, and the death of a node.
+    Browsers,
     /// Durable write throughput, compared with etcd.
     Durable,
     /// Chat throughput, compared with RabbitMQ and PostgreSQL.
@@ -115,6 +122,7 @@ impl Benchmark {
     /// Returns a short description.
     pub fn description(self) -> &'static str {
         match self {
+            Self::Browsers => "open conversations in browsers",
             Self::Durable => "durable write throughput, compared with etcd",
             Self::Chats => "chat throughput, compared with RabbitMQ and PostgreSQL",
             Self::Messages => "message throughput and cost, beside routing",
@@ -137,6 +145,7 @@ impl Benchmark {
     /// A process does not start, or a measurement fails.
     pub async fn measure(self, bench: &BenchContext) -> anyhow::Result<Section> {
         match self {
+            Self::Browsers => browsers::measure_browsers(bench).await,
             Self::Durable => durable::measure_throughput(bench).await,
             Self::Chats => chats::measure_chats(bench).await,
             Self::Messages => messages::measure_messages(bench).await,

@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 
+use super::chats::{AGENTS, ChatEndNotifier, start_agents};
 use super::messages::{open_conversations, pace_clients};
 use super::visitor::{BenchVisitor, TOPIC_BYTES, failure_reason, start_chat_request};
 use crate::clients::{OperationStats, RESPONSE_TIMEOUT, closed_loop};
@@ -21,14 +22,6 @@ use crate::machine::{AffinityGuard, Half};
 use crate::measures::BenchContext;
 use crate::report::{GoalResult, Section, Table, figure, median};
 
-const HOW: &str = "Capacity is the throughput of 256 closed-loop clients with one connection \
-    each. Visitors then arrive open-loop at fractions of that rate, at three times it for 30 s, \
-    and at 0.8 of it again. The last window begins 2 s after the flood. Each visitor starts a \
-    chat, retries once at once if rejected, and leaves if accepted. Latency counts from the \
-    scheduled send time. A request that is still unsent after 1 s is dropped. A request is \
-    punctual if it completes within 1 s. During the flood, 32 waiting visitors send 100 messages \
-    a second, each timed until a stream on another node delivers it. Nodes and clients use \
-    separate halves of the CPUs, so rejected clients do not starve the nodes.";
 /// Closed-loop clients that measure capacity, and connections of the open loop.
 const CLIENTS: usize = 256;
 /// Load levels as multiples of capacity, in the order of a round.
@@ -41,8 +34,9 @@ const AFTER: usize = 3;
 const RECOVERY: Duration = Duration::from_secs(2);
 /// Time in which a request must be sent, and in which a punctual one completes.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// Conversations beside the flood, and their messages per second in total.
-const CONVERSATIONS: usize = 32;
+/// Length of the flood.
+const FLOOD_SECONDS: u64 = 30;
+/// Messages per second beside the flood, in total.
 const MESSAGE_RATE: u32 = 100;
 /// Timer resolution. Arrivals within it start together.
 const TICK: Duration = Duration::from_millis(1);
@@ -102,11 +96,25 @@ pub async fn measure_overload(bench: &BenchContext) -> anyhow::Result<Section> {
 
     Ok(Section {
         title: "Overload".to_owned(),
-        how: HOW.to_owned(),
+        how: describe_method(),
         tables: vec![tabulate_levels(&rounds), tabulate_rounds(&rounds)],
         reaches: check_goals(&rounds),
         ..Default::default()
     })
+}
+
+fn describe_method() -> String {
+    format!(
+        "Capacity is the throughput of {CLIENTS} closed-loop clients with one connection each. \
+         Visitors then arrive open-loop at each multiple of that rate. The flood lasts \
+         {FLOOD_SECONDS} s, and the last window begins {RECOVERY:?} after it. Each visitor starts a \
+         chat, retries once at once if rejected, and leaves if accepted. Latency counts from the \
+         scheduled send time. A request that is still unsent after {PATIENCE:?} is dropped, and a \
+         punctual one completes in that time. During the flood, {AGENTS} answered chats carry \
+         {MESSAGE_RATE} messages a second, each timed until a stream on another node delivers it. \
+         Nodes and clients use separate halves of the CPUs, so rejected clients do not starve the \
+         nodes."
+    )
 }
 
 fn tabulate_levels(rounds: &[Round]) -> Table {
@@ -177,6 +185,13 @@ fn check_goals(rounds: &[Round]) -> Vec<GoalResult> {
             &each(|r| r.levels[FLOOD].responses.per_second() / r.capacity),
             GOAL_RATE,
         ),
+        GoalResult::ratio_at_least(
+            "throughput with the messages at three times capacity, relative to capacity",
+            &each(|r| {
+                (r.levels[FLOOD].responses.per_second() + r.messages.per_second()) / r.capacity
+            }),
+            GOAL_RATE,
+        ),
         GoalResult::from_rounds(
             "p99 of accepted requests at three times capacity",
             &each(|r| r.levels[FLOOD].responses.percentile_ms(99.0)),
@@ -189,6 +204,13 @@ fn check_goals(rounds: &[Round]) -> Vec<GoalResult> {
             &each(|r| r.messages.percentile_ms(99.0)),
             "ms",
             GOAL_MESSAGE_MS,
+            false,
+        ),
+        GoalResult::from_rounds(
+            "failed messages at three times capacity",
+            &each(|r| r.messages.failures() as f64),
+            "",
+            0.0,
             false,
         ),
         GoalResult::from_rounds(
@@ -211,7 +233,7 @@ async fn play_round(bench: &BenchContext) -> anyhow::Result<Round> {
     let affinity = AffinityGuard::pin_to(Half::Servers)?;
     let cluster = BenchCluster::start_local(bench, 3, &[]).await?;
     affinity.switch_to(Half::Clients)?;
-    cluster.add_agents(1, 1).await?;
+    cluster.add_agents(AGENTS, 1).await?;
 
     let visitors = BenchVisitor::each(cluster.channels(CLIENTS, None).await?, TOPIC_BYTES);
     let closed = closed_loop(visitors, bench.warm_up(), bench.window()).await?;
@@ -224,10 +246,12 @@ async fn play_round(bench: &BenchContext) -> anyhow::Result<Round> {
         levels.push(load.play(&channels, capacity).await?);
     }
 
-    let talkers = open_conversations(&cluster, CONVERSATIONS).await?;
+    // The conversations fill every agent, so the flood's chats still only wait.
+    let mut agents = start_agents(&cluster, 1, &ChatEndNotifier::new(0).0).await?;
+    let talkers = open_conversations(&cluster, AGENTS).await?;
     let talkers = pace_clients(talkers, MESSAGE_RATE);
     let memory_before = read_memory(&cluster)?;
-    let window = Duration::from_secs(bench.either(5, 30));
+    let window = Duration::from_secs(bench.either(8, FLOOD_SECONDS));
     let flood = OpenLoop::new(FLOOD, Instant::now(), bench.warm_up(), window);
     let after = OpenLoop::new(AFTER, flood.window.end, RECOVERY, bench.window());
     let ((flood, memory_after), after, messages) = tokio::try_join!(
@@ -242,6 +266,10 @@ async fn play_round(bench: &BenchContext) -> anyhow::Result<Round> {
     )?;
     levels.extend([flood, after]);
 
+    if let Some(exited) = agents.try_join_next() {
+        eprintln!("  an agent lost its session: {exited:?}");
+    }
+    agents.shutdown().await;
     cluster.stop().await;
     Ok(Round {
         capacity,
