@@ -232,7 +232,7 @@ pub struct VisitorsSection {
     pub patience: DurationSpec,
     /// The percentage of visitors that rate an answered chat. Default: 100.
     pub rate: u32,
-    /// True if each visitor uses the widget's protocol on a connection of their own. Default: false.
+    /// True if each visitor uses the widget's protocol on their own connection. Default: false.
     pub browser: bool,
 }
 

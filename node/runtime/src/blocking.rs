@@ -48,7 +48,7 @@ pub struct ThreadPriority {
 }
 
 impl ThreadPriority {
-    /// Makes the rest of the work yield the processor to clients' calls. Release shared locks first.
+    /// Makes the rest of the work yield to clients' calls. Release shared locks first.
     pub fn lower(self) {
         // Elsewhere, the value applies to the whole process.
         if self.is_own && cfg!(target_os = "linux") {

@@ -49,7 +49,7 @@ pub struct LoadCommand {
     /// Exchange messages in answered chats, even if the scenario has none
     #[arg(long)]
     messages: bool,
-    /// Give each visitor a connection of their own, with JSON and server-sent events like the widget
+    /// Give each visitor their own connection, with JSON and server-sent events like the widget
     #[arg(long)]
     browser: bool,
     /// Run one share of a distributed run, such as 1/3; requires --start-at
