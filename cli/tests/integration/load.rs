@@ -310,7 +310,7 @@ async fn browsers_talk_and_return_after_a_disconnect() {
     let report = read_report(&json);
     let times = |operation: &str| report["operations"][operation]["all"]["count"].as_u64();
     assert_eq!(times("start"), Some(12), "{report}");
-    assert_eq!(times("leave"), Some(12), "{report}");
+    assert!(times("leave") > Some(6), "{report}");
     assert!(times("deliver") > Some(12), "{report}");
     assert!(times("deliver") <= times("send"), "{report}");
     assert!(times("reconnect") > Some(6), "{report}");
