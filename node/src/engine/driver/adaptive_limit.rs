@@ -4,8 +4,8 @@
 //! times latency. So each node sets its limit to its recent throughput times the target latency.
 //! Nodes need no coordination.
 //!
-//! That limit has headroom, which fills the leader's queue. In a flood of new chats, messages would
-//! wait in it. So new chats then get a limit of their own, almost without headroom.
+//! The limit is higher than the measured throughput needs, so that load can grow. In a flood, the
+//! extra writes wait at the leader and delay messages. So new chats then get a lower limit.
 //!
 //! The same law limits the local queue: a write that would wait longer than [`WAIT_MAX`] is
 //! rejected. Throughput shows the cluster's capacity only while writes are queued. So this limit
