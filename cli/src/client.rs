@@ -26,6 +26,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const PING_INTERVAL: Duration = Duration::from_secs(4);
 /// Initial and maximum backoff between rounds of retries, for example during an election.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
+/// Minimum time for another round. A shorter one would hide the node's error behind a timeout.
+const ROUND_TIME_MIN: Duration = Duration::from_millis(100);
 /// Maximum response size. It fits a page of 1000 agents or a large configuration.
 pub const MESSAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
@@ -329,16 +331,19 @@ impl ClusterClient {
             let left = self.timeout.saturating_sub(started.elapsed());
             let wait = last_error.as_ref().and_then(|s| s.retry_after);
             let wait = wait.unwrap_or(pause);
-            match last_error {
-                None if !retryable || left <= wait => {
-                    return Err(CliError::Unreachable { tried });
-                }
-                Some(error) if !retryable || left <= wait => {
-                    return Err(CliError::Server(Box::new(error)));
-                }
-                _ => {}
+            let error = match last_error {
+                None => CliError::Unreachable { tried },
+                Some(error) => CliError::Server(Box::new(error)),
+            };
+            if !retryable || left <= wait + ROUND_TIME_MIN {
+                return Err(error);
             }
+
             tokio::time::sleep(wait).await;
+            // A busy machine wakes the task late.
+            if started.elapsed() + ROUND_TIME_MIN > self.timeout {
+                return Err(error);
+            }
             pause = (pause * 2).min(BACKOFF.1);
         }
     }
@@ -605,6 +610,24 @@ mod tests {
             retry_policy(&Status::unavailable("a proxy")),
             RetryPolicy::Later
         );
+    }
+
+    #[tokio::test]
+    async fn a_retry_at_the_deadline_does_not_hide_the_error() {
+        let node = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", node.local_addr().unwrap());
+        let client = cluster(&url, &CredentialArgs::default()).unwrap();
+        let attempts = std::cell::Cell::new(0);
+
+        let reject = async |_, _| -> Result<Response<()>, Status> {
+            attempts.set(attempts.get() + 1);
+            let delay = ErrorDetails::with_retry_info(Some(Duration::from_millis(950)));
+            Err(Status::with_error_details(Code::Unavailable, "no", delay))
+        };
+        let called = client.call((), reject).await;
+
+        assert!(matches!(called, Err(CliError::Server(_))));
+        assert_eq!(attempts.get(), 1);
     }
 
     #[test]
