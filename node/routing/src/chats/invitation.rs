@@ -4,7 +4,7 @@ use super::Admission;
 use crate::command::NewChat;
 use crate::ids::*;
 use crate::matching::MatchResult;
-use crate::model::eligibility::{ChatGroup, RELATED};
+use crate::model::eligibility::RELATED;
 use crate::model::event::Fact;
 use crate::model::invitation::{InvitationCohort, InvitationCounts};
 use crate::state::{Chat, State};
@@ -31,10 +31,7 @@ impl State {
             people_only: true,
             ..chat
         };
-        let rows = self.build_chat_group_rows(ChatGroup {
-            extra_languages: new.resolved.clone(),
-            ..self.chat_group_key(&chat)
-        });
+        let rows = self.find_rows_for(&chat, new);
 
         let context = self.build_match_context(&chat, &rows, 0);
         let found = self.find_best_agent(&context, &self.sun_order(), &[]);

@@ -24,7 +24,7 @@ use crate::ids::*;
 use crate::limits::ESTIMATE_GROUPS_MAX;
 use crate::matching::MatchResult;
 use crate::model::effect::Reject;
-use crate::model::eligibility::{ChatGroup, TRANSLATED};
+use crate::model::eligibility::TRANSLATED;
 use crate::state::index::{AgentGroupId, ChatGroupRows};
 use crate::state::{Chat, ReturnTime, State};
 
@@ -239,10 +239,7 @@ impl State {
     /// The queue is unknown, or the chat exceeds every agent's capacity.
     pub fn has_agents_for(&self, new: &NewChat) -> Result<bool, Reject> {
         let Admission { chat, .. } = self.admit(new)?;
-        let rows = self.build_chat_group_rows(ChatGroup {
-            extra_languages: new.resolved.clone(),
-            ..self.chat_group_key(&chat)
-        });
+        let rows = self.find_rows_for(&chat, new);
         let mut first = rows.fits.first().into_iter().flatten().filter(|row| {
             let fit = row.entry.fit;
             rows.steps[0].tiers[usize::from(fit.tier)].step == 0 && fit.language < TRANSLATED
@@ -264,10 +261,7 @@ impl State {
             return false;
         }
 
-        let rows = self.build_chat_group_rows(ChatGroup {
-            extra_languages: new.resolved.clone(),
-            ..self.chat_group_key(&chat)
-        });
+        let rows = self.find_rows_for(&chat, new);
         self.is_bot_next(&self.build_match_context(&chat, &rows, 0))
     }
 
@@ -304,10 +298,7 @@ impl State {
         if let Some(Err(_)) = self.queues.get(&chat.queue).map(|q| self.check_full(q)) {
             return Ok(none(Availability::Full));
         }
-        let rows = self.build_chat_group_rows(ChatGroup {
-            extra_languages: new.resolved.clone(),
-            ..self.chat_group_key(&chat)
-        });
+        let rows = self.find_rows_for(&chat, new);
         let context = self.build_match_context(&chat, &rows, 0);
         if let MatchResult::Best(_) = self.find_best_agent(&context, &self.sun_order(), &[]) {
             return Ok(none(Availability::Open));

@@ -1,8 +1,10 @@
 //! Indexes waiting chats by chat group and step, with the agent groups eligible for each.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::command::NewChat;
 use crate::ids::*;
 use crate::limits::CHAT_GROUPS_MAX;
 use crate::model::Phase;
@@ -277,8 +279,21 @@ impl State {
         id
     }
 
+    /// Returns the rows of a chat that is not admitted. Builds them only for a new kind of chat.
+    pub(crate) fn find_rows_for(&self, chat: &Chat, new: &NewChat) -> Cow<'_, ChatGroupRows> {
+        let key = ChatGroup {
+            extra_languages: new.resolved.clone(),
+            ..self.chat_group_key(chat)
+        };
+
+        match self.index.chat_group_ids.get(&key) {
+            Some(id) => Cow::Borrowed(&self.index.chat_groups[*id]),
+            None => Cow::Owned(self.build_chat_group_rows(key)),
+        }
+    }
+
     /// Builds the index rows of an empty chat group.
-    pub(crate) fn build_chat_group_rows(&self, key: ChatGroup) -> ChatGroupRows {
+    fn build_chat_group_rows(&self, key: ChatGroup) -> ChatGroupRows {
         let steps = self.resolve_steps(&key);
         let mut fits = Vec::new();
         for step in &steps {
