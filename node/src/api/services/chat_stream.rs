@@ -17,9 +17,12 @@ use crate::engine::subscriptions::ChangeSignal;
 use crate::features::visitor_presence::VisitorPresence;
 use crate::ops::background::drain::DrainTimer;
 
-/// Polling interval for a waiting chat. Its position, estimated wait and language options change
-/// without a notification.
-pub(super) const POSITION_POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// Polling interval for a chat at the front of its queue.
+const POLL_INTERVAL_MIN: Duration = Duration::from_secs(2);
+/// Polling interval for a chat far back in its queue.
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(14);
+/// Polling interval per place in the queue.
+const POLL_INTERVAL_PER_PLACE: Duration = Duration::from_millis(40);
 
 /// Converts a chat to the message that a service returns.
 pub(super) type ChatViewFn<T> = fn(&State, &Chat) -> T;
@@ -27,7 +30,8 @@ pub(super) type ChatViewFn<T> = fn(&State, &Chat) -> T;
 /// A chat at one moment.
 struct ChatStreamItem<T> {
     view: T,
-    waiting: bool,
+    /// `None` if the chat does not wait.
+    poll_interval: Option<Duration>,
     closed: bool,
     /// True if the visitor's streams decide their presence.
     live: bool,
@@ -35,13 +39,22 @@ struct ChatStreamItem<T> {
 
 impl<T> ChatStreamItem<T> {
     fn new(state: &State, chat: &Chat, show: ChatViewFn<T>) -> Self {
+        let is_waiting = chat.in_line() || chat.language.shift_ended;
         Self {
             view: show(state, chat),
-            waiting: chat.in_line() || chat.language.shift_ended,
+            poll_interval: is_waiting.then(|| choose_poll_interval(state.position(chat))),
             closed: chat.is_closed(),
             live: chat.tracks_presence(),
         }
     }
+}
+
+/// Returns the polling interval for a waiting chat. Its position, estimated wait and language
+/// options change without a notification.
+///
+/// The interval grows with the position. Otherwise a long queue would slow the node that serves it.
+pub(super) fn choose_poll_interval(position: Option<u32>) -> Duration {
+    (POLL_INTERVAL_PER_PLACE * position.unwrap_or(0)).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)
 }
 
 /// Returns a chat that is open or recently closed.
@@ -178,9 +191,10 @@ impl<T: Clone + PartialEq> ChatStream<T> {
         }
 
         while !last.closed {
+            let poll = tokio::time::sleep(last.poll_interval.unwrap_or_default());
             tokio::select! {
                 () = wake.notified() => {}
-                () = tokio::time::sleep(POSITION_POLL_INTERVAL), if last.waiting => {}
+                () = poll, if last.poll_interval.is_some() => {}
                 () = send.closed() => return,
                 () = driver.lifecycle().stopped() => {
                     return redirect_client(send, "the node is stopping").await;
@@ -222,4 +236,16 @@ async fn redirect_client<T>(client: &mpsc::Sender<Box<Result<T, Status>>>, why: 
     let gone = stream_ended(&format!("{why}; watch the chat on another node"));
     // The client may have disconnected.
     let _ = client.send(Box::new(Err(gone))).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn chats_far_back_are_polled_less_often() {
+        let seconds = |position| choose_poll_interval(position).as_secs();
+        assert_eq!([None, Some(1), Some(50)].map(seconds), [2, 2, 2]);
+        assert_eq!([Some(100), Some(u32::MAX)].map(seconds), [4, 14]);
+    }
 }

@@ -14,7 +14,7 @@ use tonic::Status;
 
 use super::list::{PAGE_SIZE, PAGE_SIZE_MAX, PageStart, read_page};
 use crate::admission::access::chats::{ChatCaller, foreign_chat};
-use crate::api::services::chat_stream::POSITION_POLL_INTERVAL;
+use crate::api::services::chat_stream::choose_poll_interval;
 use crate::base::status::not_found;
 use crate::engine::convert::channel::channel_activity_to_api;
 use crate::engine::convert::entry_view::pictured_author_to_api;
@@ -169,7 +169,8 @@ impl ChatFollower {
         let is_visitor = *reader == Person::Visitor;
         self.due = self.heartbeat_at;
         if is_visitor && chat.phase == Phase::Waiting {
-            self.due = self.due.min(Instant::now() + POSITION_POLL_INTERVAL);
+            let interval = choose_poll_interval(state.position(chat));
+            self.due = self.due.min(Instant::now() + interval);
         }
         let (mut typing, mut typing_notes) = (Vec::new(), Vec::new());
         for (notice, until) in driver.subscriptions().typing().notices_of(&chat.id) {
