@@ -139,7 +139,7 @@ async fn sync_presence(
                 continue;
             }
         };
-        if let Err(e) = driver.write_as_node(command).await {
+        if let Err(e) = Box::pin(driver.write_for_visitor(command)).await {
             tracing::debug!(%chat, error = %e, "failed to record visitor presence");
             tokio::select! {
                 () = tokio::time::sleep(RETRY) => {}

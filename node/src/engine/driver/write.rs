@@ -183,12 +183,33 @@ impl Driver {
     /// # Errors
     /// [`WriteError`].
     pub async fn write_as_node(&self, command: Command) -> Result<WriteOutcome, WriteError> {
+        self.write_own(command, WriteOrigin::default()).await
+    }
+
+    /// Like [`Self::write_as_node`], but queues with the conversations. All such writes together
+    /// get the turns of one connection, so a mass reconnect does not delay messages.
+    ///
+    /// # Errors
+    /// [`WriteError`].
+    pub async fn write_for_visitor(&self, command: Command) -> Result<WriteOutcome, WriteError> {
+        let origin = WriteOrigin {
+            source: Some(CallSource::default()),
+            visitor: true,
+            ..WriteOrigin::default()
+        };
+        self.write_own(command, origin).await
+    }
+
+    async fn write_own(
+        &self,
+        command: Command,
+        origin: WriteOrigin,
+    ) -> Result<WriteOutcome, WriteError> {
         let id = self.new_id().into();
         let actor = format!("node:{}", self.node);
         let prepared = prepare_command(&self.replica, command);
 
-        self.write(id, actor, WriteOrigin::default(), prepared)
-            .await
+        self.write(id, actor, origin, prepared).await
     }
 
     /// Prepares and proposes a command without forwarding or retrying. For tasks that only the
