@@ -15,6 +15,7 @@ use meridian_node::base::telemetry::Telemetry;
 use meridian_node::ops::example;
 use rustix::process::{Resource, Rlimit};
 use sd_notify::NotifyState;
+use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Calls make many small allocations, for which jemalloc uses less CPU than the system allocator.
@@ -22,8 +23,8 @@ use tokio::signal::unix::{SignalKind, signal};
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// Time that blocking tasks get to finish after the node has stopped.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time that the blocking tasks of each runtime get to finish after the node has stopped.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(2_500);
 
 /// The web pages. They are embedded here, so that editing one does not recompile the library.
 #[derive(rust_embed::Embed)]
@@ -108,7 +109,7 @@ fn raise_file_limit(settings: &mut NodeSettings) -> anyhow::Result<()> {
 }
 
 fn run_offline(task: OfflineCommand) -> anyhow::Result<()> {
-    let runtime = tokio::runtime::Runtime::new().context("the runtime did not start")?;
+    let runtime = Runtime::new().context("the runtime did not start")?;
     let done = runtime.block_on(async {
         tokio::select! {
             done = task.execute(Environment::real()) => Ok(done?),
@@ -135,24 +136,35 @@ async fn shutdown_signal() -> anyhow::Result<()> {
 }
 
 fn start_runtime(settings: &NodeSettings) -> anyhow::Result<()> {
-    let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        // Use at least two threads, so that a slow command does not stall the network.
-        .worker_threads(processors.max(2))
-        .enable_all()
-        .build()
-        .context("the runtime did not start")?;
+    let runtime = build_runtime("node")?;
+    let client_runtime = build_runtime("clients")?;
+    let environment = Environment {
+        client_runtime: Some(client_runtime.handle().clone()),
+        ..Environment::real()
+    };
+
     // Run on a worker thread. The main thread would be woken and parked on every change.
-    let settings = settings.clone();
-    let ran = runtime.block_on(runtime.spawn(async move { run_node(settings).await }));
+    let ran = runtime.block_on(runtime.spawn(run_node(settings.clone(), environment)));
     let ran = ran.context("the node failed").and_then(|ran| ran);
+
     // An abandoned backup or diagnostic must not delay the exit.
+    client_runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     ran
 }
 
-async fn run_node(mut settings: NodeSettings) -> anyhow::Result<()> {
-    let mut environment = Environment::real();
+fn build_runtime(name: &str) -> anyhow::Result<Runtime> {
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    tokio::runtime::Builder::new_multi_thread()
+        // Use at least two threads, so that a slow command does not stall the network.
+        .worker_threads(processors.max(2))
+        .thread_name(name)
+        .enable_all()
+        .build()
+        .context("the runtime did not start")
+}
+
+async fn run_node(mut settings: NodeSettings, mut environment: Environment) -> anyhow::Result<()> {
     if settings.example_week {
         example::prepare_node(&mut environment, &mut settings)?;
     }

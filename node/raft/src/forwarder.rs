@@ -67,7 +67,8 @@ impl Forwarder {
         let start = || {
             let (send, commands) = mpsc::unbounded_channel();
             let (peers, node) = (self.peers.clone(), node.clone());
-            tokio::spawn(async move { run_forwarder(&peers, id, &node, commands).await });
+            let forwarder = async move { run_forwarder(&peers, id, &node, commands).await };
+            self.peers.runtime().spawn(forwarder);
             send
         };
         let mut senders = self.senders.lock();

@@ -138,7 +138,7 @@ impl RaftGroup {
         // Spawned, so that a cancelled caller's command holds its permit until the outcome is
         // known.
         let raft = self.raft.clone();
-        let write = tokio::spawn(async move {
+        let write = self.peers.runtime().spawn(async move {
             let _permit = permit;
             raft.client_write(Proposal(command.into())).await
         });

@@ -11,6 +11,7 @@ use meridian_proto::peer::v1 as pb;
 use meridian_proto::peer::v1::peer_client::PeerClient;
 use openraft::raft::{StreamAppendError, StreamAppendResult};
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::metadata::{Ascii, MetadataValue};
@@ -123,6 +124,8 @@ struct PeersInner {
     cluster: MetadataValue<Ascii>,
     cluster_uuid: Mutex<Option<MetadataValue<Ascii>>>,
     connector: Arc<dyn Connector>,
+    /// Runs all connections, whichever runtime first needs one.
+    runtime: Handle,
     timing: Timing,
     last_quorum_ack: Mutex<Option<Instant>>,
     addresses: Mutex<BTreeMap<NodeId, RaftNode>>,
@@ -139,7 +142,7 @@ struct PeersInner {
 }
 
 impl Peers {
-    /// Creates the pool without connecting.
+    /// Creates the pool on the current runtime, without connecting.
     ///
     /// # Errors
     /// Fails if `cluster` is not printable ASCII.
@@ -159,6 +162,7 @@ impl Peers {
             cluster,
             cluster_uuid: Mutex::default(),
             connector,
+            runtime: Handle::current(),
             timing,
             last_quorum_ack: Mutex::default(),
             addresses: Mutex::default(),
@@ -271,6 +275,11 @@ impl Peers {
         Ok(PeerClient::new(channel.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX))
+    }
+
+    /// Returns the runtime of the connections.
+    pub(crate) fn runtime(&self) -> &Handle {
+        &self.0.runtime
     }
 
     /// The address at which a member is dialled.
@@ -430,6 +439,7 @@ impl Peers {
             .http2_keep_alive_interval(interval)
             .keep_alive_timeout(timeout)
             .keep_alive_while_idle(true);
+        let _runtime = self.0.runtime.enter();
         Ok(self.0.connector.connect(to, endpoint))
     }
 }

@@ -12,6 +12,7 @@ use meridian_connectors::http::FilteredHttpClient;
 use meridian_raft::{GroupConfig, NodeId, RaftGroup, RaftRole, StartError, Timing, TimingError};
 use meridian_routing::command::Command;
 use meridian_tls::TlsError;
+use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
@@ -244,6 +245,7 @@ impl Node {
         });
         let clock = env.clock.clone();
         let derives_store = env.derives_store;
+        let client_runtime = env.client_runtime.clone().unwrap_or_else(Handle::current);
         let replica = LocalReplica::new(shared);
         let history = HistoryReader::new(replica.clone());
         let driver = Driver::new(
@@ -388,7 +390,7 @@ impl Node {
         );
         let call_limit =
             CallLimitLayer::new(settings.calls_max).with_write_queue(driver.write_queue().clone());
-        tasks.spawn(serve_clients(
+        let client_server = serve_clients(
             driver.clone(),
             history.clone(),
             reporting.clone(),
@@ -427,7 +429,8 @@ impl Node {
             ),
             (connections, response_limit),
             (pages, web, call_limit, access),
-        ));
+        );
+        tasks.spawn_on(&client_runtime, client_server);
         let (readers, metrics_listen) = scrapes.unzip();
         let exporters = exporter::start_exporters(
             &driver,

@@ -17,6 +17,7 @@ use meridian_storage::Storage;
 use meridian_tls::Identity;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpSocket, TcpStream};
+use tokio::runtime::Handle;
 use tonic::transport::server::{Connected, TcpIncoming};
 use tonic::transport::{Channel, Endpoint};
 
@@ -192,6 +193,8 @@ pub struct Environment {
     pub apply_observer: Option<Arc<dyn ApplyObserver>>,
     /// False to derive no store for search and reports, which needs real files.
     pub derives_store: bool,
+    /// Serves the client port, so that no flood can delay Raft. `None` uses the current runtime.
+    pub client_runtime: Option<Handle>,
 }
 
 impl Environment {
@@ -212,6 +215,7 @@ impl Environment {
             http_client: None,
             apply_observer: None,
             derives_store: true,
+            client_runtime: None,
         }
     }
 
@@ -367,6 +371,7 @@ mod tests {
                 http_client: None,
                 apply_observer: None,
                 derives_store: true,
+                client_runtime: None,
             }
             .new_id()
         };

@@ -6,6 +6,7 @@
 use std::panic::AssertUnwindSafe;
 
 use futures::FutureExt as _;
+use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -19,8 +20,13 @@ pub struct Tasks {
 impl Tasks {
     /// Spawns a supervised task.
     pub fn spawn(&mut self, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_on(&Handle::current(), task);
+    }
+
+    /// Spawns a supervised task on the given runtime.
+    pub fn spawn_on(&mut self, runtime: &Handle, task: impl Future<Output = ()> + Send + 'static) {
         let panicked = self.panicked.clone();
-        self.handles.push(tokio::spawn(async move {
+        self.handles.push(runtime.spawn(async move {
             // Unwind safety does not matter: the node stops after a panic.
             if AssertUnwindSafe(task).catch_unwind().await.is_err() {
                 panicked.send_replace(true);

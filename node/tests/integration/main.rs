@@ -31,6 +31,7 @@ mod oidc;
 mod pages;
 mod replay;
 mod reports;
+mod runtimes;
 mod scenarios;
 mod search;
 mod sessions;

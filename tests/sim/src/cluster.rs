@@ -203,6 +203,7 @@ impl SimNode {
             network: Arc::new(self.environment.net.attach_host(self.id, self.region)),
             storage: Arc::new(self.disk.clone()),
             derives_store: false,
+            client_runtime: None,
             mail_server: self.environment.mail_server.clone(),
             http_client: None,
             apply_observer: self

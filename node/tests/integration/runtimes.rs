@@ -1,0 +1,83 @@
+//! Tests that Raft does not depend on the threads that serve clients.
+
+use std::future::poll_fn;
+use std::path::Path;
+use std::time::Duration;
+
+use clap::Parser as _;
+use meridian_node::app::node::Node;
+use meridian_node::base::env::Environment;
+use meridian_node::base::settings::NodeSettings;
+use meridian_raft::RaftNode;
+use meridian_routing::command::Command;
+use tokio::runtime::{Builder, Handle};
+use tokio::time::timeout;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+async fn start_node(id: u64, dir: &Path, client_runtime: &Handle) -> Node {
+    let settings = NodeSettings::parse_from([
+        "meridian-node",
+        &format!("--node-id={id}"),
+        "--listen=127.0.0.1:0",
+        "--peer-listen=127.0.0.1:0",
+        &format!("--data-dir={}/{id}", dir.display()),
+    ]);
+    let environment = Environment {
+        client_runtime: Some(client_runtime.clone()),
+        ..Environment::real()
+    };
+    Node::start(&settings, environment).await.expect("a node")
+}
+
+async fn form_cluster(nodes: &[Node]) {
+    let voters = (1..).zip(nodes).map(|(id, node)| {
+        let member = RaftNode {
+            address: node.peer_listen.to_string(),
+            ..RaftNode::default()
+        };
+        (id, member)
+    });
+    let group = nodes[0].driver().group().expect("a group");
+    let formed = group.initialize(voters.collect(), "uuid").await;
+    formed.expect("a cluster");
+
+    for node in nodes {
+        let mut ready = node.driver().lifecycle().readiness();
+        let joined = timeout(TIMEOUT, ready.wait_for(|ready| *ready)).await;
+        joined.expect("in time").expect("a driver");
+    }
+}
+
+#[test]
+fn writes_commit_while_no_client_task_gets_a_turn() {
+    // No thread drives this runtime, so its tasks never run.
+    let clients = Builder::new_current_thread().enable_all().build();
+    let clients = clients.expect("a runtime");
+    let runtime = Builder::new_multi_thread().enable_all().build();
+    let dir = tempfile::tempdir().expect("a directory");
+
+    runtime.expect("a runtime").block_on(async {
+        let nodes = [
+            start_node(1, dir.path(), clients.handle()).await,
+            start_node(2, dir.path(), clients.handle()).await,
+        ];
+        form_cluster(&nodes).await;
+
+        // One node leads and the other forwards. Both writes start where a client's would.
+        for node in &nodes {
+            let what = "a test".into();
+            let mut write = Box::pin(node.driver().write_as_node(Command::Record { what }));
+            let write = poll_fn(|context| {
+                let _clients = clients.enter();
+                write.as_mut().poll(context)
+            });
+            let written = timeout(TIMEOUT, write).await;
+            written.expect("in time").expect("a commit");
+        }
+
+        let client_servers = clients.metrics().num_alive_tasks();
+        assert_eq!(client_servers, nodes.len());
+        nodes.into_iter().for_each(Node::abandon);
+    });
+}
