@@ -18,6 +18,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::accept_pace::pace_accepts;
 use super::overload::ReadPause;
 use super::proxies::TrustedProxies;
 use super::{CallSource, Caller, LimitExceeded, PerAddressLimit, Permit};
@@ -57,11 +58,13 @@ pub fn accept_clients(
     (listener, tls): (ListenerKind, Option<Arc<Tls>>),
 ) -> BoxStream<'static, ClientConnection> {
     let limit = PerAddressLimit::new(connections_max);
+    let open = limit.clone();
     let mut number = 0;
     let clients = skip_accept_errors(connections).filter_map(move |connection| {
         number += 1;
         ready(admit_client(connection, number, &limit, &proxies))
     });
+    let clients = pace_accepts(clients, open);
 
     let Some(tls) = tls else {
         return clients.boxed();

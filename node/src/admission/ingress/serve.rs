@@ -29,6 +29,7 @@ use tower::{Service, ServiceExt as _, service_fn};
 
 use super::connection_limiter::{ClientConnection, limit_label};
 use super::overload::reject_new_chat;
+use super::pings::{PING_INTERVAL, PingTimer};
 use super::unsent::{SEND_TIMEOUT, SendBudget, StreamExecutor};
 use super::{Caller, PerAddressLimit, unread};
 use crate::base::metrics;
@@ -47,8 +48,6 @@ const UNREAD_BYTES_MAX: u32 = 1 << 20;
 const HEADER_BYTES_MAX: usize = 32 << 10;
 /// Send buffer per response. One message may exceed it.
 const UNSENT_BYTES_MAX: usize = 64 << 10;
-/// Interval and timeout of HTTP/2 keep-alive pings.
-const PING: Duration = Duration::from_secs(10);
 /// The method that streams the state of a backup.
 const BACKUP: &str = "/livechat.v1.AdminService/Backup";
 /// The method whose client stops reading while it uploads to a store.
@@ -90,14 +89,13 @@ pub async fn serve_http<S>(
         .timer(TokioTimer::new())
         .max_buf_size(HEADER_BYTES_MAX);
     http.http2()
-        .timer(TokioTimer::new())
         .max_concurrent_streams(STREAMS_MAX)
         .initial_connection_window_size(UNREAD_BYTES_MAX)
         // A client rejected in mid-message keeps sending briefly, which h2 counts as an error.
         .max_local_error_reset_streams(STREAMS_MAX as usize)
         .max_send_buf_size(UNSENT_BYTES_MAX)
-        .keep_alive_interval(PING)
-        .keep_alive_timeout(PING);
+        .keep_alive_interval(PING_INTERVAL)
+        .keep_alive_timeout(PING_INTERVAL);
 
     let budget = SendBudget::default();
     let _sweeps = AbortOnDropHandle::new(tokio::spawn(budget.clone().run_sweeps()));
@@ -115,7 +113,10 @@ pub async fn serve_http<S>(
             let service = service.clone();
             let caller = client.caller();
             let writes = writes.clone();
+            let pings = PingTimer::default();
+            http.http2().timer(pings.clone());
             let handler = TowerToHyperService::new(service_fn(move |request: Request<_>| {
+                pings.record_request(request.method(), request.uri().path());
                 let caller = caller.for_request(request.headers());
                 if let Some(writes) = &writes
                     && request.headers().get(CONTENT_TYPE) == Some(&GRPC_CONTENT_TYPE)
