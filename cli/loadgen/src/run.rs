@@ -34,6 +34,9 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(25);
 const MEASURE_MAX: Duration = Duration::from_secs(100 * 86_400);
 /// A visitor's task is spawned this long before its arrival.
 const SPAWN_LEAD: Duration = Duration::from_millis(20);
+/// The range of the pages' pauses between attempts. Each attempt may cost a TLS handshake.
+const PAGE_BACKOFF_MIN: Duration = Duration::from_millis(125);
+const PAGE_BACKOFF_MAX: Duration = Duration::from_secs(3);
 /// Time limit for clients to react to the stop signal.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -289,7 +292,11 @@ impl LoadRun<'_> {
             .collect();
         cuts.sort();
 
-        rotate_routes(routes, &cuts.into()).with_seed(number)
+        let rotation = rotate_routes(routes, &cuts.into()).with_seed(number);
+        if !self.behavior.is_browser {
+            return rotation;
+        }
+        rotation.with_backoff(PAGE_BACKOFF_MIN, PAGE_BACKOFF_MAX)
     }
 
     fn record_task_result(&self, who: &str, ended: Result<(), JoinError>) {

@@ -23,7 +23,7 @@ const STAFFING_PERCENT: u64 = 140;
 /// The smallest team that serves every language.
 const AGENTS_MIN: u64 = 140;
 /// Additional visitors, as a divisor. Some find no agent with their language.
-const SURPLUS: u64 = 20;
+const SURPLUS: u64 = 10;
 /// The factor by which people act faster, so that routing widens its search soon.
 const CLIENT_SPEED: u64 = 4;
 /// Seconds between two messages of a conversation. Each side writes half of them.
@@ -48,8 +48,8 @@ pub struct BrowserSizes {
     /// Concurrent chats of each agent in that benchmark
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u64).range(1..=100))]
     agent_capacity: u64,
-    /// Visitors per second who arrive before that benchmark measures
-    #[arg(long, default_value_t = 150, value_parser = clap::value_parser!(u64).range(1..))]
+    /// Most visitors per second who arrive before that benchmark measures
+    #[arg(long, default_value_t = 75, value_parser = clap::value_parser!(u64).range(1..))]
     arrival_rate: u64,
 }
 
@@ -203,7 +203,9 @@ async fn play_round(bench: &BenchContext) -> anyhow::Result<Round> {
     } = bench.browser_sizes;
     let visitors = conversations + conversations / SURPLUS;
     let agents = (visitors * STAFFING_PERCENT / 100 / agent_capacity).max(AGENTS_MIN);
-    let ramp = visitors.div_ceil(arrival_rate);
+    // Each side writes at a fixed interval, so only whole intervals spread the messages evenly.
+    let interval = bench.either(1, 2 * MESSAGE_SECONDS);
+    let ramp = visitors.div_ceil(arrival_rate).next_multiple_of(interval);
     let measure = bench.either(15, MESSAGE_SECONDS);
     let warm_up = ramp + SETTLE_SECONDS;
     let killed = warm_up + measure + 1;
