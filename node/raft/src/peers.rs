@@ -124,7 +124,7 @@ struct PeersInner {
     cluster: MetadataValue<Ascii>,
     cluster_uuid: Mutex<Option<MetadataValue<Ascii>>>,
     connector: Arc<dyn Connector>,
-    /// Runs all connections, whichever runtime first needs one.
+    /// Runs connections and proposals, even if a task of another runtime starts them.
     runtime: Handle,
     timing: Timing,
     last_quorum_ack: Mutex<Option<Instant>>,
@@ -277,7 +277,7 @@ impl Peers {
             .max_encoding_message_size(MESSAGE_BYTES_MAX))
     }
 
-    /// Returns the runtime of the connections.
+    /// Returns the runtime for connections and proposals.
     pub(crate) fn runtime(&self) -> &Handle {
         &self.0.runtime
     }

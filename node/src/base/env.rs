@@ -193,7 +193,7 @@ pub struct Environment {
     pub apply_observer: Option<Arc<dyn ApplyObserver>>,
     /// False to derive no store for search and reports, which needs real files.
     pub derives_store: bool,
-    /// Serves the client port, so that no flood can delay Raft. `None` uses the current runtime.
+    /// Serves the client port on other threads than Raft's. `None` uses the current runtime.
     pub client_runtime: Option<Handle>,
 }
 

@@ -14,7 +14,7 @@ use tonic::codegen::http::Method;
 
 /// Interval and timeout of pings.
 pub(super) const PING_INTERVAL: Duration = Duration::from_secs(10);
-/// Added to both on the connection of a widget.
+/// Added to the interval and the timeout on the connection of a widget.
 const WIDGET_DELAY: Duration = Duration::from_secs(110);
 /// The start of every path of a widget.
 const WIDGET_PREFIX: &str = "/embed/";

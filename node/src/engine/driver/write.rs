@@ -186,8 +186,8 @@ impl Driver {
         self.write_own(command, WriteOrigin::default()).await
     }
 
-    /// Like [`Self::write_as_node`], but queues with the conversations. All such writes together
-    /// get the turns of one connection, so a mass reconnect does not delay messages.
+    /// Writes a command as this node, at the priority of conversations. All such writes share one
+    /// queue, so a mass reconnect does not delay messages.
     ///
     /// # Errors
     /// [`WriteError`].
