@@ -12,6 +12,7 @@ use meridian_routing::invariants;
 use meridian_routing::model::{Phase, Presence};
 use meridian_routing::state::{EntityKey, State};
 use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
 use support::Play;
 
 const CONFIG: &str = "\
@@ -345,18 +346,61 @@ fn assert_invariant(check: Result<(), String>, after: &str) {
     }
 }
 
-/// Returns `PROPTEST_CASES`, or a default small enough for every run. A case has about 230
-/// commands.
+/// Disconnects all agents, sends all deliveries, and asserts that every chat leaves the state.
+fn assert_all_chats_leave(play: &mut Play) {
+    for node in 1..4 {
+        play.line(&format!("nodelost {node}"));
+    }
+
+    for _ in 0..100_000 {
+        send_deliveries(play);
+        let deadline = play.next_deadline();
+        let Some(at) = deadline.filter(|_| !play.state.chats().is_empty()) else {
+            break;
+        };
+        play.now = play.now.max(at);
+        tick(play);
+    }
+
+    assert_invariant(invariants::check(&play.state), "everybody left");
+    let remaining = play.state.chats().values().next();
+    assert!(remaining.is_none(), "still here: {remaining:?}");
+    let t = play.state.meta().totals;
+    assert_eq!(
+        t.received,
+        t.answered + t.abandoned + t.unanswered + t.dismissed
+    );
+}
+
+/// Sends the queued deliveries, as a node does. A closed chat stays until its emails are sent.
+fn send_deliveries(play: &mut Play) {
+    let deliveries = play.state.outbox().deliveries().values();
+    let Some(ready_at) = deliveries.map(|delivery| delivery.ready_at).max() else {
+        return;
+    };
+
+    play.now = play.now.max(play.state.meta().stamp_of(ready_at));
+    play.line("claim");
+    play.line("report sent");
+}
+
+/// Runs the same few cases every time, so that a failure can be repeated. `PROPTEST_CASES` asks for
+/// that many new cases instead. A case has about 230 commands.
 #[allow(clippy::disallowed_methods)] // Tests may read the environment; the core does not.
-fn cases() -> u32 {
-    let value = std::env::var("PROPTEST_CASES").ok();
-    value.map_or(96, |cases| {
-        cases.parse().expect("PROPTEST_CASES is a number")
-    })
+fn choose_cases() -> ProptestConfig {
+    if std::env::var_os("PROPTEST_CASES").is_some() {
+        return ProptestConfig::default();
+    }
+
+    ProptestConfig {
+        cases: 96,
+        rng_seed: RngSeed::Fixed(1),
+        ..ProptestConfig::default()
+    }
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: cases(), ..ProptestConfig::default() })]
+    #![proptest_config(choose_cases())]
     #[test]
     fn random_commands_preserve_invariants(steps in prop::collection::vec(arbitrary_step(), 1..400)) {
         let (mut one, mut two) = (configured_runner(), configured_runner());
@@ -403,20 +447,7 @@ proptest! {
                 play.line(&line);
             }
         }
-        for node in 1..4 {
-            play.line(&format!("nodelost {node}"));
-        }
-        let mut turns = 0;
-        let open = |play: &Play| !play.state.chats().is_empty();
-        while let Some(at) = play.next_deadline().filter(|_| open(&play) && turns < 100_000) {
-            play.now = play.now.max(at);
-            tick(&mut play);
-            turns += 1;
-        }
-        assert_invariant(invariants::check(&play.state), "everybody left");
-        prop_assert!(play.state.chats().is_empty(), "still here: {:?}", play.state.chats().values().next());
-        let t = play.state.meta().totals;
-        prop_assert_eq!(t.received, t.answered + t.abandoned + t.unanswered + t.dismissed);
+        assert_all_chats_leave(&mut play);
     }
 }
 
@@ -434,7 +465,7 @@ fn dump_without_meta(state: &State) -> Vec<String> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: cases(), ..ProptestConfig::default() })]
+    #![proptest_config(choose_cases())]
     /// Two clusters apply the same commands, one with a clock 8 hours ahead. After the time is
     /// corrected, their states are identical.
     #[test]
