@@ -139,10 +139,14 @@ impl State {
             return LanguageChoice::default();
         }
 
-        let all = self.list_speakers(chat, &[]);
         let shift_ended = chat.language.shift_ended;
         let served = chat.language.served.as_ref().filter(|_| shift_ended);
         let kept = served.or(chat.fixed_language());
+        if kept.is_none() && !self.has_absent_speakers(chat) {
+            return LanguageChoice::default();
+        }
+
+        let all = self.list_speakers(chat, &[]);
         let own = match kept {
             Some(language) => self.find_speakers(&all, &[], language),
             None => all.first().filter(|s| s.rank.is_some_and(|r| r < RELATED)),
@@ -188,6 +192,18 @@ impl State {
             Phase::Deferred { .. } => chat.language.awaited.is_some(),
             _ => false,
         }
+    }
+
+    /// Returns true if a form of one of the visitor's languages has speakers, but none at work.
+    /// This costs much less than [`Self::list_speakers`].
+    fn has_absent_speakers(&self, chat: &Chat) -> bool {
+        let key = self.visitor_key(chat, &[]);
+        let forms = self.collect_forms(&key);
+
+        let absent = forms.iter().filter(|form| !form.at_work);
+        absent
+            .filter_map(|form| self.rank_tag(&key, widest_step(), None, form.language))
+            .any(|rank| rank < RELATED)
     }
 
     /// Returns true if an agent at work could take the chat in a language.
@@ -257,14 +273,28 @@ impl State {
     /// Returns the speakers of each language who could take a chat, best language first. The forms
     /// of one language share an entry.
     fn list_speakers(&self, chat: &Chat, extra: &[ResolvedLanguage]) -> Vec<Speakers<'_>> {
-        let Some(queue) = self.queues.get(&chat.queue) else {
-            return Vec::new();
-        };
         let key = self.visitor_key(chat, extra);
         let default = self.default_language(&key);
+
+        let mut forms = self.collect_forms(&key);
+        for form in &mut forms {
+            form.rank = self.rank_tag(&key, widest_step(), default.as_ref(), form.language);
+        }
+        forms.sort_by_key(|form| {
+            let is_default = Some(form.language) == default.as_ref();
+            (form.rank.unwrap_or(u32::MAX), !is_default)
+        });
+        self.merge_forms(forms)
+    }
+
+    /// Returns the speakers of each tag who could take a group's chats, without ranks.
+    fn collect_forms(&self, key: &ChatGroup) -> Vec<Speakers<'_>> {
+        let Some(queue) = self.queues.get(&key.queue) else {
+            return Vec::new();
+        };
         let level = queue.last_step().language_level.max(Level::Working);
         let is_open = self.nearest_open_queue(queue).is_some();
-        let groups = self.groups_apart_from_language(&key, |reach| {
+        let groups = self.groups_apart_from_language(key, |reach| {
             reach.conditions.iter().all(|c| self.condition_holds(c))
         });
 
@@ -273,7 +303,7 @@ impl State {
             for language in spoken_at(group, level) {
                 let speakers = by_tag.entry(language).or_insert_with(|| Speakers {
                     language,
-                    rank: self.rank_tag(&key, widest_step(), default.as_ref(), language),
+                    rank: None,
                     at_work: false,
                     shifts: BTreeSet::new(),
                 });
@@ -281,13 +311,7 @@ impl State {
                 speakers.shifts.extend(group.shifts());
             }
         }
-
-        let mut forms: Vec<Speakers> = by_tag.into_values().collect();
-        forms.sort_by_key(|form| {
-            let is_default = Some(form.language) == default.as_ref();
-            (form.rank.unwrap_or(u32::MAX), !is_default)
-        });
-        self.merge_forms(forms)
+        by_tag.into_values().collect()
     }
 
     /// Merges each entry into the first one that has a form of the same language.
