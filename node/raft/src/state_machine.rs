@@ -38,7 +38,8 @@ use crate::types::{
 
 /// Limits on the lag of the state on disk, in entries and in bytes of commands and history. A key
 /// that changes repeatedly within them is written once. A restart reapplies the unflushed entries.
-const UNFLUSHED_ENTRIES_MAX: usize = 512;
+/// No entry is applied during a flush, so a larger one would delay messages.
+const UNFLUSHED_ENTRIES_MAX: usize = 128;
 const UNFLUSHED_BYTES_MAX: usize = 1 << 20;
 
 /// Approximate size limit of an apply batch. The thread may do other work between batches.
