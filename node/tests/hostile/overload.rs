@@ -1,5 +1,7 @@
 //! Tests a flood of new chats over the wire.
 
+use meridian_proto::livechat::v1::history_service_client::HistoryServiceClient;
+
 use super::*;
 
 /// More starts than can complete in half a second.
@@ -56,6 +58,18 @@ async fn rejects_a_flood_of_new_chats_unread_and_serves_open_ones() {
         .expect("served in the flood");
     let left = left.into_inner().chat.expect("the chat");
     assert_eq!(left.phase(), ChatPhase::Closed);
+
+    // The indexer pauses in a flood, but not while a query waits.
+    let mut history = HistoryServiceClient::new(gateway[0].clone());
+    let search = async {
+        loop {
+            let page = history.search_chats(SearchChatsRequest::default()).await;
+            if page.is_ok_and(|page| !page.into_inner().chats.is_empty()) {
+                break;
+            }
+        }
+    };
+    timeout(TIMEOUT, search).await.expect("the closed chat");
 
     // Cancelled starts must return their permits.
     flood.shutdown().await;

@@ -25,17 +25,28 @@ const GROWTH: f64 = 500.0;
 const WINDOW: u32 = 4;
 /// Time in which a past peak of throughput loses half its weight.
 const PEAK_HALF_LIFE: Duration = Duration::from_secs(1);
-/// Time for which a flood counts after its last rejections, which come in bursts.
-const FLOOD_LINGER: Duration = Duration::from_secs(1);
+/// Time for which a flood or a slow write counts. Both come in bursts.
+const PRESSURE_LINGER: Duration = Duration::from_secs(1);
 /// Headroom for new chats in flight during a flood.
 const FLOOD_HEADROOM: usize = 2;
 /// Target latency in a flood, relative to the usual target. Batches need a short queue.
-const FLOOD_LATENCY_FACTOR: f64 = 1.5;
+const FLOOD_LATENCY_FACTOR: f64 = 1.25;
 /// Lowest target latency in a flood, relative to the base latency. A slow link or disk must not
 /// look like a queue.
 const BASE_FACTOR: f64 = 1.25;
 /// Time after which the base latency is measured again, as in TCP BBR.
 const BASE_LIFETIME: Duration = Duration::from_secs(10);
+
+/// The recent load on a node's writes. Background work yields to them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WritePressure {
+    /// Writes meet their target latency.
+    Calm,
+    /// A write has missed its target latency.
+    Slow,
+    /// Many new chats were rejected.
+    Flooded,
+}
 
 /// The current write limits of a node.
 pub struct AdaptiveLimit {
@@ -48,6 +59,8 @@ pub struct AdaptiveLimit {
     /// The shortest recent time of a new chat, and when it was measured.
     base_latency: Option<(Duration, Instant)>,
     flooded_at: Option<Instant>,
+    /// The last time at which a write missed its target latency.
+    slow_at: Option<Instant>,
     /// True if the last window had a backlog throughout.
     is_saturated: bool,
     peak_rate: PeakRate,
@@ -81,6 +94,7 @@ impl AdaptiveLimit {
             new_chats_in_flight_max: usize::MAX,
             base_latency: None,
             flooded_at: None,
+            slow_at: None,
             is_saturated: false,
             peak_rate: PeakRate::default(),
             peak_new_chat_rate: PeakRate::default(),
@@ -114,6 +128,25 @@ impl AdaptiveLimit {
         }
     }
 
+    /// Returns the recent load.
+    pub fn pressure(&self) -> WritePressure {
+        let is_recent = |at: Instant| at.elapsed() <= PRESSURE_LINGER;
+        if self.flooded_at.is_some_and(is_recent) {
+            WritePressure::Flooded
+        } else if self.slow_at.is_some_and(is_recent) {
+            WritePressure::Slow
+        } else {
+            WritePressure::Calm
+        }
+    }
+
+    /// Records the time that any write was in flight.
+    pub fn record_latency(&mut self, took: Duration) {
+        if took > self.write_time {
+            self.slow_at = Some(Instant::now());
+        }
+    }
+
     /// Records that a new chat has found the queue full.
     pub fn record_rejected_chat(&mut self) {
         self.window.rejected_chats += 1;
@@ -140,7 +173,7 @@ impl AdaptiveLimit {
         let rate = window.writes as f64 / length.as_secs_f64();
         let new_chat_rate = window.new_chats as f64 / length.as_secs_f64();
 
-        self.flooded_at.take_if(|at| at.elapsed() > FLOOD_LINGER);
+        self.flooded_at.take_if(|at| at.elapsed() > PRESSURE_LINGER);
         if window.is_flood() && window.is_saturated {
             self.flooded_at = Some(Instant::now());
         }

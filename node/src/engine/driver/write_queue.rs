@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::CallSource;
 use super::adaptive_limit::AdaptiveLimit;
+pub use super::adaptive_limit::WritePressure;
 use super::round_robin::RoundRobinQueues;
 
 /// Conversations and new chats each get at least one in this many permits and queue slots.
@@ -128,9 +129,11 @@ impl WriteBacklog {
 
     /// Records a completed write, and rejects writes that would wait too long.
     fn record_completion(&mut self, permit: &WritePermit, waiting_max: usize) {
+        let took = permit.granted_at.elapsed();
+        self.limit.record_latency(took);
         if permit.priority == WritePriority::NewChat {
             self.new_chats_in_flight -= 1;
-            self.limit.record_new_chat(permit.granted_at.elapsed());
+            self.limit.record_new_chat(took);
         }
         if !self.limit.record_completion(self.count()) {
             return;
@@ -226,6 +229,11 @@ impl FairWriteQueue {
     /// Returns the number of queued writes.
     pub fn waiting(&self) -> usize {
         self.0.waiting.lock().count()
+    }
+
+    /// Returns the recent load.
+    pub fn pressure(&self) -> WritePressure {
+        self.0.waiting.lock().limit.pressure()
     }
 
     /// Waits until no write is in flight or queued.

@@ -1,4 +1,5 @@
 //! Fills the store from the history. It only reads the replica, so applying never waits for it.
+//! It pauses during a flood of new chats.
 //!
 //! A new store first scans all closed chats, because a chat can outlive its events. It then
 //! follows the events. Each archive run purges it.
@@ -18,10 +19,15 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{Reporting, build_document};
 use crate::engine::driver::WriteError;
+use crate::engine::driver::write_queue::WritePressure;
 use crate::engine::history::HistoryError;
 
 /// The pause between passes, unless a query waits. Larger transactions cost less per chat.
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause between batches after a flood, while writes are fast.
+const CALM_BATCH_PAUSE: Duration = Duration::from_millis(50);
+/// The pause between batches after a flood, while writes are slow.
+const SLOW_BATCH_PAUSE: Duration = Duration::from_secs(5);
 /// The pause after a failure doubles up to this length.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// Events per transaction.
@@ -115,8 +121,39 @@ impl Reporting {
 
             self.progress
                 .send_if_modified(|progress| progress.failure.take().is_some());
-            let _ = timeout(PASS_INTERVAL, self.wake.notified()).await;
+            let is_awaited = timeout(PASS_INTERVAL, self.wake.notified()).await.is_ok();
+            if !is_awaited && self.read_pressure() == WritePressure::Flooded {
+                self.yield_to_writes().await?;
+            }
         }
+    }
+
+    /// Pauses during a flood, and then catches up without slowing writes. Returns once the store is
+    /// nearly current, a query waits or a purge is due.
+    async fn yield_to_writes(&self) -> Result<(), IndexError> {
+        while self.find_due_plan().is_none() {
+            let pause = match self.read_pressure() {
+                WritePressure::Calm => CALM_BATCH_PAUSE,
+                WritePressure::Slow | WritePressure::Flooded => SLOW_BATCH_PAUSE,
+            };
+            if timeout(pause, self.wake.notified()).await.is_ok() {
+                break;
+            }
+            if self.read_pressure() == WritePressure::Flooded {
+                continue;
+            }
+
+            let last_event = self.history.last_event();
+            if last_event <= self.read_cursor().event + BATCH_EVENTS as u64 {
+                break;
+            }
+            self.record_batch(last_event).await?;
+        }
+        Ok(())
+    }
+
+    fn read_pressure(&self) -> WritePressure {
+        self.driver.write_queue().pressure()
     }
 
     fn read_cursor(&self) -> Cursor {

@@ -290,6 +290,7 @@ fn rejects_nothing_while_no_write_completes() {
 
 /// The last five seconds of a simulated flood.
 struct FloodResult {
+    queue: FairWriteQueue,
     chats_per_second: usize,
     slowest_message: Duration,
 }
@@ -331,6 +332,7 @@ async fn simulate_flood(write_ms: usize, delay: Duration) -> FloodResult {
     }
 
     FloodResult {
+        queue,
         chats_per_second: chats / 5,
         slowest_message,
     }
@@ -354,4 +356,30 @@ async fn throughput_returns_if_the_link_slows_down_in_a_flood() {
     let flood = simulate_flood(5, WRITE_TIME * 4).await;
 
     assert!(flood.chats_per_second >= 150, "{}", flood.chats_per_second);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_write_counts_as_pressure_for_a_while() {
+    let queue = FairWriteQueue::new(WRITE_TIME, (1, 1), 0);
+    for (took, pressure) in [
+        (WRITE_TIME, WritePressure::Calm),
+        (WRITE_TIME * 2, WritePressure::Slow),
+    ] {
+        let permit = try_acquire(&queue, from(1, 1));
+        advance(took).await;
+        drop(permit);
+        assert_eq!(queue.pressure(), pressure);
+    }
+
+    advance(Duration::from_secs(2)).await;
+    assert_eq!(queue.pressure(), WritePressure::Calm);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_flood_ends_without_further_writes() {
+    let queue = simulate_flood(5, Duration::ZERO).await.queue;
+    assert_eq!(queue.pressure(), WritePressure::Flooded);
+
+    advance(Duration::from_secs(2)).await;
+    assert_eq!(queue.pressure(), WritePressure::Calm);
 }
