@@ -4,7 +4,7 @@
 use meridian_proto::livechat::v1::{ChatPhase, VisitorChat};
 use meridian_routing::command::Command;
 use meridian_routing::model::Phase;
-use meridian_routing::state::Chat;
+use meridian_routing::state::{Chat, State};
 use stateright::semantics::SequentialSpec;
 
 /// An operation on a chat.
@@ -92,11 +92,14 @@ pub(crate) struct ChatModel {
     /// The owner and the number of the accepted offer, or 0 if there was no offer.
     owner: Option<(String, u64)>,
     over: bool,
+    /// The bot that has the chat in wrap-up.
+    closing_bot: Option<String>,
 }
 
 impl ChatModel {
-    pub(crate) fn from_chat(chat: &Chat) -> Self {
+    pub(crate) fn from_chat(state: &State, chat: &Chat) -> Self {
         let name = ToString::to_string;
+        let is_bot = |id| state.agents().get(id).is_some_and(|agent| agent.config.bot);
         Self {
             offer: match &chat.phase {
                 Phase::Offered { to, .. } => Some((to.iter().map(name).collect(), chat.assignment)),
@@ -107,6 +110,10 @@ impl ChatModel {
                 _ => None,
             },
             over: matches!(chat.phase, Phase::WrapUp { .. } | Phase::Closed(_)),
+            closing_bot: match &chat.phase {
+                Phase::WrapUp { agent, .. } if is_bot(agent) => Some(agent.to_string()),
+                _ => None,
+            },
         }
     }
 
@@ -126,6 +133,14 @@ impl ChatModel {
             if !self.over {
                 ops.push(ChatOp::Ended);
             }
+            return ops;
+        }
+        // A request for a person resumes a bot's chat and takes it away, in one command.
+        if let Some(bot) = &self.closing_bot
+            && owner(there).as_ref() != Some(bot)
+        {
+            ops.extend([ChatOp::Resumed(bot.clone(), 0), ChatOp::Requeued]);
+            ops.extend(Self::default().ops_to_reach(there));
             return ops;
         }
         if self.over
@@ -209,5 +224,29 @@ impl SequentialSpec for ChatModel {
             ChatOp::Finish(_) | ChatOp::Read { .. } => {}
         }
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns true if the model allows its own way from a wrap-up to an offer.
+    fn is_offered_again(closing_bot: Option<&str>) -> bool {
+        let mut chat = ChatModel {
+            closing_bot: closing_bot.map(str::to_owned),
+            ..ChatModel::ended()
+        };
+        let offered = ChatModel {
+            offer: Some((vec!["a0".to_owned()], 2)),
+            ..ChatModel::default()
+        };
+        chat.ops_to_reach(&offered).iter().all(|op| chat.invoke(op))
+    }
+
+    #[test]
+    fn only_the_wrap_up_of_a_bot_returns_to_the_line() {
+        assert!(is_offered_again(Some("b1")));
+        assert!(!is_offered_again(None));
     }
 }

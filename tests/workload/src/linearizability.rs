@@ -135,7 +135,7 @@ impl LinearizabilityChecker {
             }
             let id = chat.id.to_string();
             let asked = asked.as_ref().filter(|(of, _)| *of == id);
-            let there = ChatModel::from_chat(chat);
+            let there = ChatModel::from_chat(state, chat);
             self.update_chat(&id, command.index, asked.map(|(_, op)| op), there);
             if let Phase::Active { agent } | Phase::WrapUp { agent, .. } = &chat.phase {
                 carried.insert(id, agent.to_string());
