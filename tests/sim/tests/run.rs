@@ -52,9 +52,10 @@ fn formerly_failing_seeds_pass() {
     }
 }
 
+/// Runs the same seeds every time, so that a failure can be repeated. `make sim` tries new ones.
 #[test]
-fn random_seeds_pass() {
-    let outcome = sim(&["--seeds", "200"]);
+fn first_seeds_pass() {
+    let outcome = sim(&["--seed", "1", "--seeds", "200"]);
     assert!(
         outcome.status.success(),
         "{}{}",
