@@ -628,3 +628,6 @@ async fn announce_start(driver: Arc<Driver>) {
         tokio::time::sleep(ANNOUNCE_RETRY).await;
     }
 }
+
+#[cfg(test)]
+pub(crate) mod tests;

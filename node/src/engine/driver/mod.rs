@@ -14,20 +14,25 @@ mod read;
 mod readiness;
 mod round_robin;
 mod storage;
+#[cfg(test)]
+mod tests;
+pub mod ticks;
 mod time;
 mod typing;
 mod write;
 pub mod write_queue;
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use meridian_raft::{NodeId, RaftGroup, RaftRole, Timing};
 use meridian_routing::state::State;
 use meridian_runtime::log_throttle::LogThrottle;
 use parking_lot::RwLockReadGuard;
+use tokio::runtime::Handle;
 use tokio::sync::watch;
 
+use self::ticks::WriteGatherer;
 use crate::base::env::Environment;
 use crate::base::tls::challenges::ChallengeBoard;
 use crate::engine::cluster_time::ClusterTime;
@@ -57,6 +62,10 @@ const WAITING_MAX: usize = 4_096;
 
 /// Executes the writes and linearizable reads of one group on one node.
 pub struct Driver {
+    /// Lets a write's task own the driver.
+    this: Weak<Self>,
+    /// Raft's runtime, which runs the writes.
+    runtime: Handle,
     node: NodeId,
     env: Environment,
     replica: Arc<LocalReplica>,
@@ -64,6 +73,7 @@ pub struct Driver {
     progress: watch::Receiver<ReplicaProgress>,
     subscriptions: Arc<Subscriptions>,
     writes: FairWriteQueue,
+    gatherer: WriteGatherer,
     storage: StorageBudget,
     /// Bytes of each disk that visitors must leave free. Unset = the default.
     disk_reserve: OnceLock<u64>,
@@ -75,7 +85,7 @@ pub struct Driver {
 }
 
 impl Driver {
-    /// Creates a driver. It fails all writes until the replica has its group.
+    /// Creates a driver on the current runtime. Writes fail until the replica has its group.
     pub fn new(
         node: NodeId,
         env: Environment,
@@ -85,10 +95,11 @@ impl Driver {
         leadership: LeadershipTracker,
         timing: &Timing,
     ) -> Arc<Self> {
-        Arc::new(Self {
+        Arc::new_cyclic(|this| Self {
+            this: this.clone(),
+            runtime: Handle::current(),
             node,
             env,
-
             replica,
             lifecycle: Lifecycle::default(),
             progress,
@@ -98,6 +109,7 @@ impl Driver {
                 IN_FLIGHT_BOUNDS,
                 WAITING_MAX,
             ),
+            gatherer: WriteGatherer::default(),
             storage: StorageBudget::default(),
             disk_reserve: OnceLock::new(),
             log_throttle: LogThrottle::default(),
@@ -135,7 +147,7 @@ impl Driver {
     }
 
     /// Returns this node's replica.
-    pub fn replica(&self) -> &LocalReplica {
+    pub fn replica(&self) -> &Arc<LocalReplica> {
         &self.replica
     }
 

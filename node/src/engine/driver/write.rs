@@ -6,7 +6,8 @@ use std::sync::Arc;
 use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
 use meridian_routing::command::Command;
 use meridian_routing::model::effect::Answer;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
 use tracing::{Instrument as _, Span};
 
 use super::error::WriteError;
@@ -73,18 +74,31 @@ impl Driver {
         prepared: PreparedCommand,
     ) -> Result<WriteOutcome, WriteError> {
         request.digest = prepared.request_digest(&request);
-        let command = prepared.command();
+        let name = prepared.command().name();
 
-        let span = open_write_span(&request, &actor, command);
+        let span = open_write_span(&request, &actor, prepared.command());
         telemetry::set_parent(&span, &origin.traceparent);
 
         let reservation = origin.reservation.as_ref();
         let began = reservation.map_or_else(Instant::now, |held| held.requested_at);
-        // Boxed to keep the caller's future small: there is one per stream.
-        let write = Box::pin(self.write_traced(&request, &actor, &origin, command));
-        let written = write.instrument(span).await;
 
-        metrics::observe_write(command.name(), label_result(&written), began.elapsed());
+        // The clients' runtime may lag. A write there would hold its permit longer, so others would
+        // be rejected, and their retries would add to the lag.
+        let driver = self.this.upgrade().ok_or(WriteError::Stopping)?;
+        let write = async move {
+            let command = prepared.command();
+            driver
+                .write_traced(&request, &actor, &origin, command)
+                .await
+        };
+        let task = AbortOnDropHandle::new(self.runtime.spawn(write.instrument(span)));
+        let written = match task.await {
+            Ok(written) => written,
+            Err(ended) if ended.is_cancelled() => Err(WriteError::Stopping),
+            Err(ended) => Err(WriteError::internal(ended)),
+        };
+
+        metrics::observe_write(name, label_result(&written), began.elapsed());
         written
     }
 
@@ -97,6 +111,10 @@ impl Driver {
     ) -> Result<WriteOutcome, WriteError> {
         command.validate().map_err(WriteError::Rejected)?;
         let mut charge = self.admit_text(request, actor, origin, command)?;
+
+        if let Some(delay) = self.gatherer.choose_delay(command, self.wall_clock()) {
+            sleep(delay).await;
+        }
         let _permit = match origin.reservation {
             Some(_) => None,
             None => Some(

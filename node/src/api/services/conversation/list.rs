@@ -78,6 +78,9 @@ pub(super) fn read_newest_number(driver: &Driver, chat: &Chat, list: EntryList) 
 }
 
 /// Returns a list's newest number. Catches up with the leader first if this replica lacks `wanted`.
+///
+/// # Errors
+/// NOT_FOUND if the chat was erased meanwhile.
 pub(super) async fn catch_up(
     driver: &Driver,
     history: &HistoryReader,
@@ -91,7 +94,8 @@ pub(super) async fn catch_up(
     }
     driver.wait_linearizable().await?;
     let current = history.find_chat(&chat.id).await?;
-    Ok(current.map_or(newest, |chat| chat.conversation.newest_number(list)))
+    let current = current.ok_or_else(|| not_found("chat_id", "chat", chat.id.as_str()))?;
+    Ok(current.conversation.newest_number(list))
 }
 
 /// Reads as many of `numbers` as fit a page, and returns them oldest first.

@@ -6,6 +6,8 @@ mod follow;
 mod list;
 mod rate_limit;
 mod send;
+#[cfg(test)]
+mod tests;
 mod translate;
 mod watch;
 

@@ -13,7 +13,7 @@ use super::list::{catch_up, read_newest_number};
 use crate::admission::access::chats::ChatCaller;
 use crate::api::services::format_actor;
 use crate::base::metrics;
-use crate::base::status::{invalid, rate_limited, reject_status};
+use crate::base::status::{invalid, not_found, rate_limited, reject_status};
 use crate::engine::convert::command::RequestKey;
 use crate::engine::driver::{Driver, WriteOrigin};
 use crate::engine::grants::UploadScope;
@@ -106,12 +106,15 @@ impl ConversationHandler {
         let number = request.number;
         let list = EntryList::from_internal(request.internal);
         let chat = caller.authorize_read(driver, history, &id, list).await?;
-        catch_up(driver, history, &chat, list, number).await?;
-        let mut stored = history.read_entries(&id, list, number..=number).await?;
-        let Some(mut entry) = stored.pop() else {
+        let newest = catch_up(driver, history, &chat, list, number).await?;
+        if !(1..=newest).contains(&number) {
             let problem = format!("entry {number} does not exist; give the number of a message");
             return Err(invalid("number", &problem));
-        };
+        }
+
+        let mut stored = history.read_entries(&id, list, number..=number).await?;
+        let erased = || not_found("chat_id", "chat", id.as_str());
+        let mut entry = stored.pop().ok_or_else(erased)?;
         if !entry.is_removed() {
             if chat.is_closed() {
                 return Err(reject_status(&Reject::chat_closed(&id)));

@@ -1,0 +1,61 @@
+//! Aligns frequent small jobs to ticks of the wall clock.
+//!
+//! A wake-up, a packet and an fsync each cost more than a message. Jobs that wait for the same tick
+//! share them, also across nodes.
+
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use meridian_routing::command::Command;
+use meridian_routing::ids::Millis;
+
+/// The period in which a busy node gathers messages, in ms. No reader notices this delay.
+const WRITE_TICK_MS: u64 = 25;
+
+/// Gathers messages and changes of visitors' presence while they are frequent.
+#[derive(Default)]
+pub(super) struct WriteGatherer {
+    last_arrival: AtomicI64,
+}
+
+impl WriteGatherer {
+    /// Records a write's arrival. Returns its delay if it follows another one within a tick.
+    pub(super) fn choose_delay(&self, command: &Command, now: Millis) -> Option<Duration> {
+        let may_wait = matches!(
+            command,
+            Command::SendMessages(_) | Command::VisitorSeen { .. } | Command::VisitorGone { .. }
+        );
+        if !may_wait {
+            return None;
+        }
+
+        let previous = self.last_arrival.swap(now, Ordering::Relaxed);
+        (now.abs_diff(previous) < WRITE_TICK_MS).then(|| time_to_tick(now, WRITE_TICK_MS))
+    }
+}
+
+/// Returns the time from `now` until the next multiple of `period_ms`, which must be positive.
+pub fn time_to_tick(now: Millis, period_ms: u64) -> Duration {
+    Duration::from_millis(period_ms - now.unsigned_abs() % period_ms)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_frequent_writes_of_conversations_wait_for_the_tick() {
+        let gatherer = WriteGatherer::default();
+        let seen = Command::VisitorSeen {
+            chat: "c1".into(),
+            node: 1,
+        };
+        let delay_ms = |command, now| Some(gatherer.choose_delay(command, now)?.as_millis());
+
+        assert_eq!(delay_ms(&seen, 1_001), None);
+        assert_eq!(delay_ms(&seen, 1_005), Some(20));
+        assert_eq!(delay_ms(&Command::Tick, 1_006), None);
+        assert_eq!(delay_ms(&seen, 1_024), Some(1));
+        assert_eq!(delay_ms(&seen, 1_060), None);
+    }
+}
