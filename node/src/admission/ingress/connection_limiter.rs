@@ -18,7 +18,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::accept_pace::pace_accepts;
+use super::arrival_pace::pace_accepts;
 use super::overload::ReadPause;
 use super::proxies::TrustedProxies;
 use super::{CallSource, Caller, LimitExceeded, PerAddressLimit, Permit};

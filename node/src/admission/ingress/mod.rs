@@ -3,7 +3,7 @@
 //! - [`connection_limiter`] limits connections, and [`serve`] the memory of each.
 //! - [`calls`] limits concurrent calls and partly received requests, and [`lists`] their entries.
 //! - [`overload`] rejects a flood of new chats before it costs much.
-//! - [`accept_pace`] makes new connections wait while the node lags.
+//! - [`arrival_pace`] makes new clients wait while the node lags.
 //! - [`pings`] detects dead clients.
 //! - [`unsent`] limits responses that clients do not read.
 //! - [`transfers`] shares the slots for uploads and downloads.
@@ -12,7 +12,7 @@
 //! ([`proxies`]). One address gets at most half of each limit. Clients behind other proxies share
 //! an address, so writes are also queued per connection ([`crate::engine::driver::write_queue`]).
 
-mod accept_pace;
+mod arrival_pace;
 pub mod calls;
 pub mod connection_limiter;
 pub mod lists;

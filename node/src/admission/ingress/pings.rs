@@ -17,7 +17,7 @@ pub(super) const PING_INTERVAL: Duration = Duration::from_secs(10);
 /// Added to the interval and the timeout on the connection of a widget.
 const WIDGET_DELAY: Duration = Duration::from_secs(110);
 /// The start of every path of a widget.
-const WIDGET_PREFIX: &str = "/embed/";
+pub(super) const WIDGET_PREFIX: &str = "/embed/";
 
 /// The timer of one HTTP/2 connection. hyper uses it only for pings, and fixes their interval
 /// before the first request.

@@ -27,6 +27,7 @@ use tonic::codegen::{Bytes, StdError};
 use tonic::metadata::GRPC_CONTENT_TYPE;
 use tower::{Service, ServiceExt as _, service_fn};
 
+use super::arrival_pace::{ArrivalPace, WidgetGate};
 use super::connection_limiter::{ClientConnection, limit_label};
 use super::overload::reject_new_chat;
 use super::pings::{PING_INTERVAL, PingTimer};
@@ -65,6 +66,7 @@ struct ResponseLimits {
     count: PerAddressLimit,
     bytes: SendBudget,
     connection: AbortHandle,
+    widgets: WidgetGate,
 }
 
 /// Serves `clients` until `stopped`, then waits for their connections to close.
@@ -99,6 +101,7 @@ pub async fn serve_http<S>(
 
     let budget = SendBudget::default();
     let _sweeps = AbortOnDropHandle::new(tokio::spawn(budget.clone().run_sweeps()));
+    let widgets = ArrivalPace::for_widgets(response_limit.clone());
     let connections = GracefulShutdown::new();
     {
         // Dropped at the end of this block, which closes the listener.
@@ -109,6 +112,7 @@ pub async fn serve_http<S>(
                 count: response_limit.clone(),
                 bytes: budget.clone(),
                 connection: abort,
+                widgets: widgets.create_gate(),
             };
             let service = service.clone();
             let caller = client.caller();
@@ -163,6 +167,10 @@ where
             return Ok(response);
         }
     };
+    if limits.widgets.applies_to(&request) {
+        // Boxed to keep the future of every other request small.
+        Box::pin(limits.widgets.wait_turn()).await;
+    }
 
     let timeout = match request.uri().path() {
         BACKUP | READ_BACKUP_PART => BACKUP_SEND_TIMEOUT,
