@@ -1,16 +1,17 @@
 //! Compares an agent's part of the state with the part that the client has received.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::{
     AgentState, Chat, ChatPhase, CloseReason, Offer, OfferWithdrawn, Welcome,
 };
 use meridian_proto::time::to_timestamp;
-use meridian_routing::ids::{AgentId, ChatId, Epoch};
+use meridian_routing::ids::{AgentId, ChatId, Epoch, Millis};
 use meridian_routing::model::Phase;
-use meridian_routing::state::State;
+use meridian_routing::state::{self, State};
 
+use crate::engine::convert::outbox::answer_delivery_to_api;
 use crate::engine::convert::view;
 
 /// The state last sent to the client.
@@ -21,6 +22,8 @@ pub(super) struct SentState {
     /// The assignment number of each open offer.
     offers: BTreeMap<ChatId, u64>,
     chats: BTreeMap<ChatId, Chat>,
+    /// The configuration's version and the time's correction. Both affect the view of every chat.
+    basis: (u64, Millis),
 }
 
 impl SentState {
@@ -72,7 +75,7 @@ impl SentState {
         }
 
         let mut offers = BTreeMap::new();
-        let mut chats = BTreeMap::new();
+        let mut held = BTreeSet::new();
         let mut new_offers = Vec::new();
         for chat in state.held_chats(agent) {
             if let Phase::Offered { until, .. } = chat.phase {
@@ -85,16 +88,14 @@ impl SentState {
                     }));
                 }
             } else {
-                let now = view::agent_chat_to_api(state, chat, agent);
-                if self.chats.get(&chat.id) != Some(&now) {
-                    events.push(Event::Chat(now.clone()));
-                }
-                chats.insert(chat.id.clone(), now);
+                held.insert(&chat.id);
+                events.extend(self.update_chat(state, chat, agent).map(Event::Chat));
             }
         }
+        self.basis = read_basis(state);
 
         for (id, &assignment) in &self.offers {
-            if offers.get(id) == Some(&assignment) || chats.contains_key(id) {
+            if offers.get(id) == Some(&assignment) || held.contains(id) {
                 continue;
             }
             match describe_ended_offer(state, agent, id, assignment) {
@@ -103,18 +104,45 @@ impl SentState {
             }
         }
 
-        for (id, sent) in &self.chats {
-            if !chats.contains_key(id) {
-                events.push(Event::Chat(describe_released_chat(state, agent, id, sent)));
-            }
+        for (id, sent) in self.chats.extract_if(.., |id, _| !held.contains(id)) {
+            events.push(Event::Chat(describe_released_chat(state, agent, &id, sent)));
         }
 
         self.offers = offers;
-        self.chats = chats;
         // Offers come last, because a chat that the agent transferred may be offered back at once.
         events.extend(new_offers);
         events
     }
+
+    /// Returns a held chat's view if it has changed, and records it as sent.
+    fn update_chat(&mut self, state: &State, chat: &state::Chat, agent: &AgentId) -> Option<Chat> {
+        let sent = self.chats.get(&chat.id);
+        // Each message wakes the agent's stream, and a bot may hold hundreds of chats.
+        if self.basis == read_basis(state) && sent.is_some_and(|sent| is_current(sent, state, chat))
+        {
+            debug_assert_eq!(sent, Some(&view::agent_chat_to_api(state, chat, agent)));
+            return None;
+        }
+
+        let now = view::agent_chat_to_api(state, chat, agent);
+        if sent == Some(&now) {
+            return None;
+        }
+        self.chats.insert(chat.id.clone(), now.clone());
+        Some(now)
+    }
+}
+
+fn read_basis(state: &State) -> (u64, Millis) {
+    (state.meta().version, state.meta().correction)
+}
+
+/// Returns true if a view is certainly current. Assists and deliveries change apart from the chat.
+fn is_current(sent: &Chat, state: &State, chat: &state::Chat) -> bool {
+    sent.log_index == chat.index
+        && sent.assists.is_empty()
+        && state.assists_of(&chat.id).next().is_none()
+        && sent.answer_delivery() == answer_delivery_to_api(state, chat)
 }
 
 /// Returns a withdrawal, or the chat if the agent accepted and ended it between two updates.
@@ -134,7 +162,7 @@ fn describe_ended_offer(state: &State, agent: &AgentId, id: &ChatId, assignment:
 }
 
 /// Returns the last view of a chat that the agent no longer holds.
-fn describe_released_chat(state: &State, agent: &AgentId, id: &ChatId, sent: &Chat) -> Chat {
+fn describe_released_chat(state: &State, agent: &AgentId, id: &ChatId, sent: Chat) -> Chat {
     match state.chats().get(id) {
         Some(chat) => view::agent_chat_to_api(state, chat, agent),
         // An assist leaves the state as soon as it ends.
@@ -143,7 +171,7 @@ fn describe_released_chat(state: &State, agent: &AgentId, id: &ChatId, sent: &Ch
             close_reason: CloseReason::Answered.into(),
             agent_id: String::new(),
             log_index: state.meta().index,
-            ..sent.clone()
+            ..sent
         },
     }
 }

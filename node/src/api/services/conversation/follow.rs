@@ -21,10 +21,13 @@ use crate::engine::convert::entry_view::pictured_author_to_api;
 use crate::engine::convert::outbox::answer_delivery_to_api;
 use crate::engine::convert::view;
 use crate::engine::driver::Driver;
+use crate::engine::driver::ticks::time_to_tick;
 use crate::engine::history::HistoryReader;
 
-/// Longest time between two updates of a chat. Clients expect one within 15 s.
+/// Time after which an idle chat gets an update. Clients expect one within 15 s.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(14);
+/// Heartbeats wait for a tick of this period, in ms. They then share wake-ups and packets.
+const HEARTBEAT_TICK_MS: u64 = 100;
 
 /// Everything that one reader may know about a chat, except its entries.
 #[derive(Default, PartialEq)]
@@ -54,7 +57,7 @@ pub(super) struct ChatFollower {
     pub(super) id: ChatId,
     sent: ReaderView,
     heartbeat_at: Instant,
-    /// The time by which the chat needs another comparison, even without a signal.
+    /// The time by which the chat needs another comparison.
     pub(super) due: Instant,
     /// True after the last update.
     pub(super) finished: bool,
@@ -83,16 +86,22 @@ impl ChatFollower {
         caller: &ChatCaller,
         cursor: &mut ConversationCursor,
     ) -> Result<Option<ChatDelta>, Status> {
-        let mut view = self.load_view(driver, history, caller).await?;
+        let (mut view, expiry) = self.load_view(driver, history, caller).await?;
         let (newest_message, newest_note) = (view.newest_message, view.newest_note);
         let is_behind = |cursor: &ConversationCursor| {
             cursor.after_number < newest_message || Some(cursor.after_note_number) < newest_note
         };
         let now = Instant::now();
-        if view == self.sent && !is_behind(cursor) && now < self.heartbeat_at {
+        let is_current = view == self.sent && !is_behind(cursor) && now < self.heartbeat_at;
+        if !is_current {
+            let to_tick = time_to_tick(driver.wall_clock(), HEARTBEAT_TICK_MS);
+            self.heartbeat_at = now + HEARTBEAT_INTERVAL + to_tick;
+        }
+        self.due = expiry.map_or(self.heartbeat_at, |at| at.min(self.heartbeat_at));
+        if is_current {
             return Ok(None);
         }
-        self.heartbeat_at = now + HEARTBEAT_INTERVAL;
+
         let reader = &caller.participant.person;
         let messages = read_batch(
             history,
@@ -115,6 +124,10 @@ impl ChatFollower {
             ),
             None => None,
         };
+        if is_behind(cursor) {
+            self.due = now;
+        }
+
         self.finished = view.closed && !is_behind(cursor);
         if view.closed && !self.finished {
             // A client may stop reading once it sees the closed chat.
@@ -136,42 +149,40 @@ impl ChatFollower {
     }
 
     async fn load_view(
-        &mut self,
+        &self,
         driver: &Driver,
         history: &HistoryReader,
         caller: &ChatCaller,
-    ) -> Result<ReaderView, Status> {
+    ) -> Result<(ReaderView, Option<Instant>), Status> {
         {
             let state = driver.state();
             if let Some(chat) = state.chats().get(&self.id) {
-                return self.build_view(driver, caller, &state, chat);
+                return Self::build_view(driver, caller, &state, chat);
             }
         }
         // Boxed to keep every stream's future small.
         let closed = Box::pin(history.find_chat(&self.id)).await?;
         let chat = closed.ok_or_else(|| not_found("chat_id", "chat", self.id.as_str()))?;
-        self.build_view(driver, caller, &driver.state(), &chat)
+        Self::build_view(driver, caller, &driver.state(), &chat)
     }
 
-    /// Builds the reader's view, and sets `due` to the time at which it expires.
+    /// Returns the reader's view, and the time at which it may change without a signal.
     fn build_view(
-        &mut self,
         driver: &Driver,
         caller: &ChatCaller,
         state: &State,
         chat: &Chat,
-    ) -> Result<ReaderView, Status> {
+    ) -> Result<(ReaderView, Option<Instant>), Status> {
         let reads_notes = caller.may_read(state, chat, EntryList::Internal);
         if !reads_notes && !caller.may_read(state, chat, EntryList::Public) {
             return Err(foreign_chat());
         }
         let (reader, conversation) = (&caller.participant.person, &chat.conversation);
         let is_visitor = *reader == Person::Visitor;
-        self.due = self.heartbeat_at;
-        if is_visitor && chat.phase == Phase::Waiting {
-            let interval = choose_poll_interval(state.position(chat));
-            self.due = self.due.min(Instant::now() + interval);
-        }
+        let is_polled = is_visitor && chat.phase == Phase::Waiting;
+        let mut expiry =
+            is_polled.then(|| Instant::now() + choose_poll_interval(state.position(chat)));
+
         let (mut typing, mut typing_notes) = (Vec::new(), Vec::new());
         for (notice, until) in driver.subscriptions().typing().notices_of(&chat.id) {
             let authors = match notice.list {
@@ -182,11 +193,12 @@ impl ChatFollower {
             if notice.by.person != *reader && notice.is_pending(state, chat) {
                 let author = state.author_of(&notice.by.person);
                 authors.push(pictured_author_to_api(state, author, reader));
-                self.due = self.due.min(until);
+                expiry = Some(expiry.map_or(until, |at| at.min(until)));
             }
         }
+
         let answer_delivery = (!is_visitor).then(|| answer_delivery_to_api(state, chat));
-        Ok(ReaderView {
+        let view = ReaderView {
             newest_message: conversation.public_count,
             newest_note: reads_notes.then_some(conversation.internal_count),
             activity: ConversationActivity {
@@ -199,7 +211,8 @@ impl ChatFollower {
             typing_notes,
             chat: is_visitor.then(|| view::visitor_chat_to_api(state, chat)),
             closed: chat.is_closed(),
-        })
+        };
+        Ok((view, expiry))
     }
 }
 

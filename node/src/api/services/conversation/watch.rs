@@ -196,12 +196,18 @@ impl ConversationWatch {
     /// Waits for an update or an error of any chat, and returns it with that chat's index. Returns
     /// `None` once all chats are finished.
     async fn next_delta(&mut self) -> Result<Option<(usize, Result<ChatDelta, Status>)>, Status> {
+        // A chat that is far behind must not hide the changes of the others.
+        if self.followers.len() > 1 && self.signal.notified().now_or_never().is_some() {
+            self.mark_due();
+        }
+
         loop {
+            let now = Instant::now();
             for _ in 0..self.followers.len() {
                 let i = self.turn;
                 self.turn = (i + 1) % self.followers.len();
                 let follower = &mut self.followers[i];
-                if follower.finished {
+                if follower.finished || follower.due > now {
                     continue;
                 }
                 let delta = follower
@@ -225,9 +231,17 @@ impl ConversationWatch {
             tokio::select! {
                 biased;
                 status = &mut self.redirect => return Err(status),
-                () = self.signal.notified() => {}
+                () = self.signal.notified() => self.mark_due(),
                 () = &mut self.timer => {}
             }
+        }
+    }
+
+    /// Schedules a comparison of every chat. A signal does not say which one has changed.
+    fn mark_due(&mut self) {
+        let now = Instant::now();
+        for follower in &mut self.followers {
+            follower.due = now;
         }
     }
 }
