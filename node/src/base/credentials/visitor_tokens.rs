@@ -14,11 +14,14 @@ use meridian_routing::state::State;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use sha2::{Digest as _, Sha256};
 
 use super::tokens::{decode_payload, derive_key, encode_payload};
 
 /// The longest lifetime of a visitor's cookie or link.
 pub const VISITOR_TOKEN_MS_MAX: Millis = 30 * 86_400_000;
+/// Length of an Ed25519 signature.
+const SIGNATURE_BYTES: usize = 64;
 
 /// Returns the key that verifies the visitors' tokens of a signing secret.
 pub fn derive_public_key(secret: Secret) -> Option<PublicKey> {
@@ -49,17 +52,33 @@ pub(super) fn sign_payload(prefix: &str, payload: &str, state: &State) -> Option
 /// Returns the payload of a token that this cluster signed, or one from which it was restored.
 pub(super) fn verify_payload<'a>(prefix: &str, token: &'a str, state: &State) -> Option<&'a str> {
     let (payload, signature) = token.strip_prefix(prefix)?.rsplit_once('.')?;
-    let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
+    let signature = URL_SAFE_NO_PAD.decode(signature).ok()?.try_into().ok()?;
     let message = format!("{prefix}\0{payload}");
 
     let keyring = state.keyring();
     let own = keyring.token_secret().and_then(derive_public_key);
     let mut keys = own.iter().chain(keyring.restored_keys());
-    let is_signed = keys.any(|key| {
-        let key = UnparsedPublicKey::new(&ED25519, key);
-        key.verify(message.as_bytes(), &signature).is_ok()
-    });
-    is_signed.then_some(payload)
+    keys.any(|key| verify_signature(key, &signature, message.as_bytes()))
+        .then_some(payload)
+}
+
+/// Returns true if a signature is valid. Remembers it, because each call of a widget repeats it.
+fn verify_signature(key: &PublicKey, signature: &[u8; SIGNATURE_BYTES], message: &[u8]) -> bool {
+    /// The digests of valid signatures. Each has one slot, chosen by its first two bytes.
+    static VALID: Mutex<[[u8; 32]; 1 << 16]> = Mutex::new([[0; 32]; 1 << 16]);
+
+    let digest: [u8; 32] = Sha256::digest([&key[..], signature, message].concat()).into();
+    let slot = usize::from(u16::from_le_bytes([digest[0], digest[1]]));
+    if VALID.lock()[slot] == digest {
+        return true;
+    }
+
+    let key = UnparsedPublicKey::new(&ED25519, key);
+    let is_valid = key.verify(message, signature).is_ok();
+    if is_valid {
+        VALID.lock()[slot] = digest;
+    }
+    is_valid
 }
 
 /// Signs a value, or returns `None` if there is no signing secret yet. The value stays readable.
@@ -112,6 +131,9 @@ mod tests {
             verify_payload("b.", &token.replacen('a', "b", 1), &live),
             None
         );
+        let forged = token.replacen("a.", "a.e", 1);
+        assert_eq!(verify_payload("a.", &forged, &live), None);
+        assert_eq!(verify_payload("a.", &forged, &live), None, "not remembered");
         assert_eq!(sign_visitor_value("a.", &7, &backup, until), None);
     }
 }
