@@ -7,6 +7,7 @@ use meridian_raft::RaftGroup;
 use meridian_routing::state::State;
 use meridian_runtime::blocking::block_in_place;
 use parking_lot::RwLockReadGuard;
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tonic::Status;
 
@@ -17,6 +18,8 @@ use crate::engine::replica::SharedState;
 const STATE_LOCK_WAIT: Duration = Duration::from_millis(1);
 /// Time to wait for this replica to apply a committed entry.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(15);
+/// History reads that run at once. Each needs a thread, and a mass reconnect asks for thousands.
+const READS_MAX: usize = 64;
 
 /// The reason that this replica cannot serve a request now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -48,6 +51,8 @@ pub struct LocalReplica {
     state: SharedState,
     /// Empty until the group has started.
     group: OnceLock<RaftGroup>,
+    /// Limits the reads of the history.
+    pub(super) reads: Arc<Semaphore>,
 }
 
 impl LocalReplica {
@@ -56,6 +61,7 @@ impl LocalReplica {
         Arc::new(Self {
             state,
             group: OnceLock::new(),
+            reads: Arc::new(Semaphore::new(READS_MAX)),
         })
     }
 

@@ -20,7 +20,6 @@ use meridian_routing::model::audit::AuditEntry;
 use meridian_routing::model::conversation::{ConversationEntry, Person};
 use meridian_routing::state::{Chat, State};
 use meridian_runtime::blocking::spawn_blocking;
-use tokio::sync::Semaphore;
 
 pub use self::conversations::ClosedConversation;
 pub use self::error::HistoryError;
@@ -28,23 +27,16 @@ use crate::engine::convert::entry_view::pictured_entry_to_api;
 use crate::engine::convert::history;
 use crate::engine::local_replica::LocalReplica;
 
-/// Reads that run at once. Each needs a thread, and a mass reconnect asks for thousands.
-const READS_MAX: usize = 64;
-
 /// Reads this replica's closed chats, messages, configuration versions and audit records.
 #[derive(Clone)]
 pub struct HistoryReader {
     replica: Arc<LocalReplica>,
-    reads: Arc<Semaphore>,
 }
 
 impl HistoryReader {
     /// Creates a reader. It fails until the replica has its group.
     pub fn new(replica: Arc<LocalReplica>) -> Self {
-        Self {
-            replica,
-            reads: Arc::new(Semaphore::new(READS_MAX)),
-        }
+        Self { replica }
     }
 
     /// Converts entries for `reader`, with the authors' current pictures.
@@ -181,7 +173,7 @@ impl HistoryReader {
         read: impl FnOnce(&StateReader) -> Result<T, HistoryError> + Send + 'static,
     ) -> Result<T, HistoryError> {
         let reader = self.replica.group()?.state_reader().clone();
-        let permit = self.reads.clone().acquire_owned().await;
+        let permit = self.replica.reads.clone().acquire_owned().await;
 
         spawn_blocking(move || {
             let _permit = permit;

@@ -123,23 +123,26 @@ impl Reporting {
                 .send_if_modified(|progress| progress.failure.take().is_some());
             let is_awaited = timeout(PASS_INTERVAL, self.wake.notified()).await.is_ok();
             if !is_awaited && self.read_pressure() == WritePressure::Flooded {
-                self.yield_to_writes().await?;
+                self.yield_to_writes(|| self.read_pressure()).await?;
             }
         }
     }
 
     /// Pauses during a flood, and then catches up without slowing writes. Returns once the store is
     /// nearly current, a query waits or a purge is due.
-    async fn yield_to_writes(&self) -> Result<(), IndexError> {
+    async fn yield_to_writes(
+        &self,
+        read_pressure: impl Fn() -> WritePressure,
+    ) -> Result<(), IndexError> {
         while self.find_due_plan().is_none() {
-            let pause = match self.read_pressure() {
+            let pause = match read_pressure() {
                 WritePressure::Calm => CALM_BATCH_PAUSE,
                 WritePressure::Slow | WritePressure::Flooded => SLOW_BATCH_PAUSE,
             };
             if timeout(pause, self.wake.notified()).await.is_ok() {
                 break;
             }
-            if self.read_pressure() == WritePressure::Flooded {
+            if read_pressure() == WritePressure::Flooded {
                 continue;
             }
 
@@ -373,3 +376,6 @@ fn changes_closed_chat(event: &Event) -> bool {
         )
     )
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,43 @@
+//! Tests how the indexer yields to writes.
+
+use futures::future::try_join_all;
+
+use super::*;
+use crate::app::node::tests::TestNode;
+use crate::engine::history::HistoryReader;
+use crate::ops::replay::tests::{put_queue, start_chat};
+
+#[tokio::test]
+async fn pauses_in_a_flood_and_then_catches_up() {
+    let node = TestNode::start().await;
+    let driver = &node.driver;
+    driver.write_as_node(put_queue("q")).await.unwrap();
+
+    let dir = tempfile::tempdir().unwrap();
+    let history = HistoryReader::new(driver.replica().clone());
+    let reporting = Reporting::new(driver.clone(), history.clone(), dir.path());
+    reporting.open_store().await.unwrap();
+
+    let ids = (0..=BATCH_EVENTS).map(|number| format!("c{number}"));
+    let starts = ids.map(|id| driver.write_as_node(start_chat(&id)));
+    try_join_all(starts).await.unwrap();
+    if let Some(plan) = reporting.find_due_plan() {
+        reporting.purge_store(plan).await.unwrap();
+    }
+
+    tokio::time::pause();
+    let flooded = reporting.yield_to_writes(|| WritePressure::Flooded);
+    assert!(timeout(3 * SLOW_BATCH_PAUSE, flooded).await.is_err());
+    tokio::time::resume();
+
+    // A query ends the pause at once.
+    reporting.wake.notify_one();
+    let flooded = reporting.yield_to_writes(|| WritePressure::Flooded);
+    flooded.await.unwrap();
+    assert_eq!(reporting.read_cursor().event, 0);
+
+    let calm = reporting.yield_to_writes(|| WritePressure::Calm);
+    calm.await.unwrap();
+    assert!(history.last_event() - reporting.read_cursor().event <= BATCH_EVENTS as u64);
+    node.stop().await;
+}
