@@ -194,15 +194,24 @@ impl State {
         }
     }
 
-    /// Returns true if a form of one of the visitor's languages has speakers, but none at work.
-    /// This costs much less than [`Self::list_speakers`].
+    /// Returns true if an agent who is not at work speaks a form of one of the visitor's languages.
+    /// This costs much less than [`Self::list_speakers`], because it ignores other requirements.
     fn has_absent_speakers(&self, chat: &Chat) -> bool {
         let key = self.visitor_key(chat, &[]);
-        let forms = self.collect_forms(&key);
+        let Some(queue) = self.queues.get(&key.queue) else {
+            return false;
+        };
+        let is_open = self.nearest_open_queue(queue).is_some();
 
-        let absent = forms.iter().filter(|form| !form.at_work);
-        absent
-            .filter_map(|form| self.rank_tag(&key, widest_step(), None, form.language))
+        let reach = self.reachable_queues(queue);
+        let tags: BTreeSet<_> = reach
+            .iter()
+            .flat_map(|via| self.agent_groups_of(&via.queue))
+            .filter(|group| !is_open || group.at_work == 0)
+            .flat_map(|group| spoken_at(group, Level::Working))
+            .collect();
+        tags.into_iter()
+            .filter_map(|tag| self.rank_tag(&key, widest_step(), None, tag))
             .any(|rank| rank < RELATED)
     }
 
