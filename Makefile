@@ -182,7 +182,7 @@ measured: release
 	$(RELEASE) -p meridian-bench -p meridian-chaos -p meridian-sim --bin bench --bin chaos --bin sun
 
 release: setup ## build the release binaries
-	$(RELEASE) -p meridian-node -p meridian-cli --features meridian-node/jemalloc
+	$(RELEASE) -p meridian-node -p meridian-cli --features jemalloc
 
 million: setup ## check the routing invariants after each of a million random commands; about 30 minutes
 	PROPTEST_CASES=5000 cargo test --locked --workspace --test random
