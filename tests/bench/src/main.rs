@@ -44,6 +44,9 @@ struct BenchOptions {
     /// Smoke test: run each benchmark once, briefly
     #[arg(long)]
     quick: bool,
+    /// Rounds of each comparison
+    #[arg(long, default_value_t = 5, conflicts_with = "quick", value_parser = clap::value_parser!(u8).range(1..))]
+    rounds: u8,
     /// Run only these benchmarks
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Benchmark>,
@@ -130,6 +133,7 @@ async fn run_benchmarks(options: BenchOptions) -> anyhow::Result<()> {
         own,
         data_dir: options.data_dir,
         quick: options.quick,
+        rounds: options.rounds.into(),
         contact_sizes: options.contact_sizes,
         browser_sizes: options.browser_sizes,
     };

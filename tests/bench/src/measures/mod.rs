@@ -41,6 +41,8 @@ pub struct BenchContext {
     pub data_dir: PathBuf,
     /// True for a short smoke test.
     pub quick: bool,
+    /// Rounds per comparison, except in a smoke test.
+    pub rounds: usize,
     /// Sizes of the contacts benchmark.
     pub contact_sizes: contacts::ContactSizes,
     /// Sizes of the browsers benchmark.
@@ -61,7 +63,7 @@ impl BenchContext {
 
     /// Returns the number of rounds per comparison.
     pub fn rounds(&self) -> usize {
-        if self.quick { 1 } else { 5 }
+        self.either(1, self.rounds)
     }
 
     /// Returns the warm-up time.
