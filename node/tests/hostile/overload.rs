@@ -75,3 +75,45 @@ async fn rejects_a_flood_of_new_chats_unread_and_serves_open_ones() {
     flood.shutdown().await;
     cluster::desktop::start_chat(&nodes[0], "after").await;
 }
+
+/// Encodes a small HTTP/2 frame: RFC 9113, section 4.1.
+fn encode_frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
+    let length = u8::try_from(payload.len()).expect("a short payload");
+    [
+        &[0, 0, length, kind, flags][..],
+        &stream.to_be_bytes(),
+        payload,
+    ]
+    .concat()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_gateway_may_cancel_a_burst_of_calls() {
+    const HEADERS: u8 = 1;
+    const RESET: u8 = 3;
+    const PING: u8 = 6;
+    const END_HEADERS: u8 = 4;
+    /// `GET http://a/`, in HPACK.
+    const REQUEST: &[u8] = b"\x82\x86\x84\x01\x01a";
+    const CANCEL: &[u8] = &[0, 0, 0, 8];
+    const ECHO: &[u8] = b"still up";
+
+    let dir = tempfile::tempdir().expect("a directory");
+    let nodes = start_cluster(dir.path()).await;
+    let mut gateway = tcp_from(2, nodes[0].listen).await;
+    assert!(is_accepted(&mut gateway).await);
+
+    let mut burst = Vec::new();
+    for stream in (1..400).step_by(2) {
+        burst.extend(encode_frame(HEADERS, END_HEADERS, stream, REQUEST));
+        burst.extend(encode_frame(RESET, 0, stream, CANCEL));
+    }
+    burst.extend(encode_frame(PING, 0, 0, ECHO));
+    gateway.write_all(&burst).await.expect("sent");
+
+    let mut received = Vec::new();
+    while !received.ends_with(ECHO) {
+        let byte = timeout(TIMEOUT, gateway.read_u8()).await.expect("in time");
+        received.push(byte.expect("the connection stays open"));
+    }
+}

@@ -39,6 +39,9 @@ use crate::engine::driver::write_queue::FairWriteQueue;
 /// Maximum concurrent streams per HTTP/2 connection. A gateway may multiplex many agents and
 /// visitors.
 const STREAMS_MAX: u32 = 10_000;
+/// Calls of one connection that may be cancelled before the node has begun them. More close it, as
+/// a defence against rapid resets. h2's default of 20 would disconnect the gateways of a busy node.
+const CANCELLED_STREAMS_MAX: usize = 1_000;
 /// The HTTP/2 connection window. Unauthenticated requests do not fill it: they are read or rejected
 /// immediately.
 ///
@@ -95,6 +98,7 @@ pub async fn serve_http<S>(
         .initial_connection_window_size(UNREAD_BYTES_MAX)
         // A client rejected in mid-message keeps sending briefly, which h2 counts as an error.
         .max_local_error_reset_streams(STREAMS_MAX as usize)
+        .max_pending_accept_reset_streams(CANCELLED_STREAMS_MAX)
         .max_send_buf_size(UNSENT_BYTES_MAX)
         .keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_INTERVAL);
