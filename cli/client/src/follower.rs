@@ -109,7 +109,8 @@ struct FollowState<C> {
     updates: Option<NodeUpdates>,
     /// The time by which a stream that is behind must advance.
     lag_deadline: Option<Instant>,
-    failed: bool,
+    /// The error of the last stream, until the follower has left its node.
+    failure: Option<Status>,
     finished: bool,
 }
 
@@ -121,7 +122,7 @@ impl<C: Transport> FollowState<C> {
             position: [options.after_number, options.after_note_number],
             updates: None,
             lag_deadline: None,
-            failed: false,
+            failure: None,
             finished: false,
         }
     }
@@ -130,13 +131,14 @@ impl<C: Transport> FollowState<C> {
         if self.finished {
             return Ok(None);
         }
-        if std::mem::take(&mut self.failed) {
-            self.participant.nodes.fail_over().await;
+        if let Some(status) = self.failure.take() {
+            self.participant.nodes.leave_node(&status).await;
         }
         match self.read_update().await {
             Ok(update) => Ok(Some(FollowEvent::Update(Box::new(update)))),
             Err(status) if is_transient(&status) => {
-                (self.failed, self.lag_deadline) = (true, None);
+                self.failure = Some(status.clone());
+                self.lag_deadline = None;
                 Ok(Some(FollowEvent::Reconnecting(status)))
             }
             Err(status) => Err(status),
@@ -291,6 +293,7 @@ mod tests {
     use tokio::time::sleep;
     use tonic::Code;
     use tonic::transport::{Channel, Endpoint};
+    use tonic_types::{ErrorDetails, StatusExt as _};
 
     use super::*;
     use crate::rotation::NodeRotation;
@@ -333,6 +336,19 @@ mod tests {
         let state = follow_batches(vec![Vec::new(); 60]);
         state.participant.record_newest(EntryList::Public, 1);
         assert_eq!(seconds_until_reconnect(state).await, 5);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn waits_as_long_as_an_overloaded_node_asks() {
+        let delay = Duration::from_secs(60);
+        let mut details = ErrorDetails::with_retry_info(Some(delay));
+        details.set_error_info("OVERLOADED", "", []);
+        let busy = Status::with_error_details(Code::Unavailable, "busy", details);
+        let mut state = follow_batches(Vec::new());
+        state.updates = Some(stream::iter([Err(busy)]).boxed());
+
+        state.read_event().await.unwrap();
+        assert!(seconds_until_reconnect(state).await >= delay.as_secs());
     }
 
     #[tokio::test(start_paused = true)]

@@ -108,6 +108,15 @@ impl<C: Transport> NodeRotation<C> {
         self.rotate();
     }
 
+    /// Moves to the next node, after the pause that the error calls for.
+    pub(crate) async fn leave_node(&mut self, status: &Status) {
+        if error_reason(status) == "OVERLOADED" {
+            self.yield_to_overload(status).await;
+        } else {
+            self.fail_over().await;
+        }
+    }
+
     async fn back_off(&mut self) {
         let (shortest, longest) = self.backoff;
         self.pauses = self.pauses.saturating_add(1);
@@ -180,8 +189,7 @@ impl<C: Transport> NodeRotation<C> {
             match error_reason(&status).as_str() {
                 // The limit applies to the caller, and the node is healthy.
                 "LIMIT_EXCEEDED" => self.back_off().await,
-                "OVERLOADED" => self.yield_to_overload(&status).await,
-                _ => self.fail_over().await,
+                _ => self.leave_node(&status).await,
             }
         }
     }

@@ -15,6 +15,8 @@ use crate::time_scale::TimeScale;
 
 /// Grace period of a broken session, in ms.
 const GRACE_MS: u32 = 8_000;
+/// The grace period that the desk asks for, in ms. It applies to runs with browsers.
+const DESK_GRACE_MS: u32 = 60_000;
 
 /// The agents and visitors of a run.
 pub struct LoadPlan {
@@ -183,7 +185,11 @@ impl LoadPlan {
                 .messages
                 .map(|messages| messages.pause.log_normal()),
             is_browser: visitors.browser,
-            grace_ms: GRACE_MS,
+            grace_ms: if visitors.browser {
+                DESK_GRACE_MS
+            } else {
+                GRACE_MS
+            },
             rate: visitors.rate,
             seed: self.scenario.seed,
             run,

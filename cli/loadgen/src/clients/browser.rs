@@ -22,6 +22,7 @@ use tonic::codegen::Bytes;
 use tonic::codegen::http::{HeaderMap, Request, Response, Uri, header};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
+use tonic_types::{ErrorDetails, StatusExt as _};
 
 use super::connection::send_request;
 
@@ -241,11 +242,27 @@ impl EventReader {
 
             let frame = timeout(self.interval + LATENESS_MAX, self.body.frame()).await;
             let frame = frame.map_err(|_| Status::unavailable("the stream is silent"))?;
-            let frame = frame.ok_or_else(|| Status::unavailable("the stream broke"))?;
-            let frame = frame.map_err(|status| Status::unavailable(status.message()))?;
+            let Some(Ok(frame)) = frame else {
+                return Err(describe_break(self.interval, self.guard.browser.number));
+            };
             self.unread.extend(frame.into_data().unwrap_or_default());
         }
     }
+}
+
+/// Returns the error of a visitor's broken stream. Widgets of a crowded node return at random times
+/// within its announced `interval`. The error asks for that delay, so it counts as reconnect time.
+fn describe_break(interval: Duration, visitor: u64) -> Status {
+    let spread = interval.saturating_sub(ALIVE_INTERVAL);
+    let mut details = ErrorDetails::new();
+    if !spread.is_zero() {
+        // Multiples of the golden ratio spread evenly, and are the same in every run.
+        let share = (visitor as f64 * 0.618_034).fract();
+        details.set_retry_info(Some(spread.mul_f64(share)));
+        details.set_error_info("OVERLOADED", "", []);
+    }
+
+    Status::with_error_details(Code::Unavailable, "the stream broke", details)
 }
 
 fn is_node_failure(status: &Status) -> bool {
@@ -334,9 +351,22 @@ fn malformed(error: impl std::fmt::Display) -> Status {
 
 #[cfg(test)]
 mod tests {
-    use tonic_types::{RetryInfo, StatusExt as _};
+    use tonic_types::RetryInfo;
 
     use super::*;
+
+    #[test]
+    fn only_a_crowd_spreads_its_return() {
+        let calm = describe_break(ALIVE_INTERVAL, 1);
+        assert!(calm.get_details_retry_info().is_none());
+
+        let mut per_second = [0; 14];
+        for visitor in 0..1_400 {
+            let retry = describe_break(Duration::from_secs(15), visitor).get_details_retry_info();
+            per_second[retry.unwrap().retry_delay.unwrap().as_secs() as usize] += 1;
+        }
+        assert!(per_second.iter().all(|count| (90..110).contains(count)));
+    }
 
     #[test]
     fn errors_keep_their_code_and_retry_delay() {
