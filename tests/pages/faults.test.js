@@ -65,6 +65,32 @@ describe("the widget on a bad network", () => {
     await visitor.waitForThread(listNumbers(2));
   });
 
+  it("delays its return from a crowded node until the visitor writes", async (test) => {
+    await shop.openQueue();
+    const visitor = await shop.visit(test, faulty);
+    await visitor.frame.evaluate(() => {
+      const original = fetch;
+      const event = new TextEncoder().encode('event: alive\ndata: {"intervalMs":600000}\n\n');
+      const start = (stream) => (window.crowded = stream).enqueue(event);
+      Math.random = () => 0.5;
+      window.streams = 0;
+      window.fetch = (url, options) =>
+        url.endsWith("WatchConversation") && !window.streams++
+          ? new Response(new ReadableStream({ start }))
+          : original(url, options);
+    });
+    await visitor.say("0");
+    await eventually(async () => assert.ok(await visitor.frame.evaluate(() => window.streams)));
+
+    await visitor.frame.evaluate(() => window.crowded.close());
+    // An ordinary retry would follow within 250 ms.
+    await sleep(1000);
+    assert.equal(await visitor.frame.evaluate(() => window.streams), 1);
+
+    await visitor.say("1");
+    await visitor.waitForThread(listNumbers(2));
+  });
+
   it("keeps a stream whose node has announced a longer silence", async (test) => {
     await shop.openQueue();
     const visitor = await shop.visit(test, faulty);

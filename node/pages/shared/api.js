@@ -33,6 +33,8 @@ const SILENCE_MS = 4000;
 /** New streams poll for this long after one was held back. */
 const POLLING_MS = 600_000;
 let pollUntil = 0;
+/** Fires "success" after each successful call. */
+const calls = new EventTarget();
 
 const TOO_LARGE = { code: "out_of_range", details: [{ debug: { reason: "FILE_TOO_LARGE" } }] };
 
@@ -63,6 +65,20 @@ function backOff(attempt, error, wakeUp) {
   return new Promise((resolve) => {
     setTimeout(resolve, Math.max(ms, error.retryMs));
     if (error.code !== "resource_exhausted") wakeUp?.then(resolve);
+  });
+}
+
+/**
+ * Spreads the return of a crowded node's widgets. A successful call or `signal` ends the wait.
+ * @param {number} spreadMs
+ * @param {AbortSignal} signal
+ */
+function waitTurn(spreadMs, signal) {
+  nodes?.hear();
+  return new Promise((resolve) => {
+    setTimeout(resolve, Math.random() * spreadMs);
+    signal.addEventListener("abort", resolve);
+    calls.addEventListener("success", resolve, { once: true });
   });
 }
 
@@ -121,7 +137,9 @@ function post(method, request, signal, extraHeaders) {
  */
 export async function call(method, request) {
   try {
-    return await (await post(method, request, AbortSignal.timeout(10_000))).json();
+    const response = await post(method, request, AbortSignal.timeout(10_000));
+    calls.dispatchEvent(new Event("success"));
+    return await response.json();
   } catch (error) {
     throw ApiError.from(error);
   }
@@ -225,6 +243,9 @@ export function watch(method, buildRequest, onMessage, { onEnd, silenceMs = 20_0
 
       if (isBuffered) pollUntil = performance.now() + POLLING_MS;
       if (isBuffered || ticket) continue;
+      if (slackMs && !connection.signal.aborted) await waitTurn(slackMs, connection.signal);
+      if (isEnded()) return;
+
       state.value = "broken";
       await backOff(attempt, error, wakeUp);
     }
