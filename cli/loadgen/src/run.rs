@@ -9,6 +9,7 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout};
+use tonic::metadata::AsciiMetadataValue;
 
 use crate::clients::ClientBehavior;
 use crate::clients::agent::SimulatedAgent;
@@ -22,7 +23,7 @@ use crate::measure::{LoadProgress, LoadRecorder};
 use crate::plan::{LoadPlan, LoadShare};
 use crate::report::{LoadReport, RunMetadata};
 use crate::scenario::Shifts;
-use crate::target::{ChannelPool, TargetCluster};
+use crate::target::{ChannelPool, KeySecret, TargetCluster};
 use crate::time_scale::TimeScale;
 
 /// The rate of sign-ons before the run, and the minimum length of that phase in ms.
@@ -51,6 +52,8 @@ pub struct LoadRunOptions {
     pub on_configured: bool,
     /// Connects the visitors, if the scenario gives them browsers.
     pub browser_connector: BrowserConnector,
+    /// The secret of the agents' key, if the scenario has browsers.
+    pub agent_secret: KeySecret,
 }
 
 /// Runs the plan and reports progress once per second.
@@ -80,6 +83,15 @@ pub async fn run(
     if first {
         cluster.configure_shifts(plan, &time_scale).await?;
     }
+
+    let mut agent_key = None;
+    if plan.scenario.visitors.browser {
+        let cooldown = plan.scenario.time.cooldown.ms;
+        let ends = time_scale.end_ms().saturating_add_unsigned(cooldown);
+        let key = cluster.replace_agent_key(options.share, &options.agent_secret, ends);
+        agent_key = Some(key.await?);
+    }
+
     let ahead = began - Timestamp::now().as_millisecond();
     let begins = Instant::now() + Duration::from_millis(ahead.max(0).unsigned_abs());
     let warm = begins + Duration::from_millis(plan.scenario.time.warm_up.ms);
@@ -103,6 +115,7 @@ pub async fn run(
         begins,
         cluster: &cluster,
         browser_connector: &options.browser_connector,
+        agent_key,
         behavior: Arc::new(plan.client_behavior(run)),
         recorder: recorder.clone(),
     };
@@ -125,6 +138,8 @@ struct LoadRun<'a> {
     begins: Instant,
     cluster: &'a TargetCluster,
     browser_connector: &'a BrowserConnector,
+    /// The agents' `authorization` header. Without it, they use the operator's certificate.
+    agent_key: Option<AsciiMetadataValue>,
     behavior: Arc<ClientBehavior>,
     recorder: Arc<LoadRecorder>,
 }
@@ -256,14 +271,18 @@ impl LoadRun<'_> {
             number,
             id: agent.id.clone(),
             shifts,
-            nodes: self.build_rotation(
-                self.cluster.list_routes(&agent.region, number),
-                &agent.region,
-                number,
-            ),
+            nodes: self.connect_agent(&agent.region, number),
             run_end: run_end.clone(),
             behavior: self.behavior.clone(),
             recorder: self.recorder.clone(),
+        }
+    }
+
+    fn connect_agent(&self, region: &str, number: u64) -> ClientRotation {
+        let nodes = self.build_rotation(self.cluster.list_routes(region, number), region, number);
+        match self.agent_key.clone() {
+            Some(header) => nodes.with_authorization(header),
+            None => nodes,
         }
     }
 

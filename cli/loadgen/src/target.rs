@@ -5,16 +5,20 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::time::to_timestamp;
 use meridian_traffic::generate::WORKSPACE_NAME;
 use tokio::time::timeout;
+use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Channel;
+use tonic::{Code, Status};
 
 use crate::clients::browser::{Browser, BrowserConnector, WIDGET};
 use crate::clients::connection::{ClientRotation, Route, rotate_routes};
 use crate::configure::{build_configuration, schedules, spans};
 use crate::error::LoadError;
-use crate::plan::LoadPlan;
+use crate::plan::{LoadPlan, LoadShare};
 use crate::scenario::Shifts;
 use crate::time_scale::TimeScale;
 
@@ -26,6 +30,17 @@ const AGENTS_AT_ONCE: usize = 500;
 const MESSAGE_BYTES_MAX: usize = 32 << 20;
 /// Time limit for a response during setup.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time for which the agents' key outlasts the run, in ms.
+const KEY_MARGIN_MS: i64 = 600_000;
+
+/// The random secret of an API key.
+#[derive(Clone)]
+pub struct KeySecret {
+    /// The secret as ASCII text without a dot.
+    pub text: String,
+    /// The digest of the text, which the cluster stores.
+    pub sha256: Vec<u8>,
+}
 
 /// The connections to one node.
 #[derive(Clone)]
@@ -174,14 +189,9 @@ impl TargetCluster {
             put: Some(put),
             ..Default::default()
         };
-        let answer = timeout(SETUP_TIMEOUT, self.admin().apply(request)).await;
-        let answer = answer.map_err(|_| LoadError::Rejected {
-            what: what.to_owned(),
-            answer: "no answer within 30 s".to_owned(),
-        })?;
-        answer
+        finish_setup(what, self.admin().apply(request))
+            .await
             .map(drop)
-            .map_err(|status| rejection_error(what, &status))
     }
 
     /// Configures everything except the shifts, which depend on the start time.
@@ -221,6 +231,48 @@ impl TargetCluster {
         Ok(())
     }
 
+    /// Replaces the API key of a share's agents, and returns their `authorization` header.
+    ///
+    /// Nodes audit an operator who reads a widget's chat. Real agents cause no such writes.
+    pub(crate) async fn replace_agent_key(
+        &self,
+        share: LoadShare,
+        secret: &KeySecret,
+        ends_ms: i64,
+    ) -> Result<AsciiMetadataValue, LoadError> {
+        let id = format!("{ACTOR}-{}", share.number);
+        let delete = api::DeleteApiKeyRequest {
+            request_id: uuid::Uuid::now_v7().to_string(),
+            api_key_id: id.clone(),
+            actor: ACTOR.to_owned(),
+        };
+        let create = api::CreateApiKeyRequest {
+            request_id: uuid::Uuid::now_v7().to_string(),
+            api_key: Some(api::ApiKey {
+                api_key_id: id.clone(),
+                role: "agent".to_owned(),
+                expires_at: to_timestamp(ends_ms + KEY_MARGIN_MS),
+                ..Default::default()
+            }),
+            secret_sha256: secret.sha256.clone(),
+            actor: ACTOR.to_owned(),
+        };
+
+        let mut access = AccessServiceClient::new(self.nodes[0].channels[0].clone());
+        let replaced = async {
+            if let Err(status) = access.delete_api_key(delete).await
+                && status.code() != Code::NotFound
+            {
+                return Err(status);
+            }
+            access.create_api_key(create).await?;
+
+            let header = format!("Bearer mkey.{id}.{}", secret.text).parse();
+            header.map_err(|_| Status::invalid_argument("the secret is not ASCII"))
+        };
+        finish_setup("the agents' key", replaced).await
+    }
+
     pub(crate) async fn configure_shifts(
         &self,
         plan: &LoadPlan,
@@ -234,7 +286,20 @@ impl TargetCluster {
     }
 }
 
-pub(crate) fn rejection_error(what: &str, status: &tonic::Status) -> LoadError {
+/// Waits for a step of the setup, within its time limit.
+async fn finish_setup<T>(
+    what: &str,
+    step: impl Future<Output = Result<T, Status>>,
+) -> Result<T, LoadError> {
+    let answer = timeout(SETUP_TIMEOUT, step).await;
+    let answer = answer.map_err(|_| LoadError::Rejected {
+        what: what.to_owned(),
+        answer: "no answer within 30 s".to_owned(),
+    })?;
+    answer.map_err(|status| rejection_error(what, &status))
+}
+
+pub(crate) fn rejection_error(what: &str, status: &Status) -> LoadError {
     LoadError::Rejected {
         what: what.to_owned(),
         answer: status.message().to_owned(),
