@@ -314,6 +314,9 @@ async fn browsers_talk_and_return_after_a_disconnect() {
     assert!(times("deliver") > Some(12), "{report}");
     assert!(times("deliver") <= times("send"), "{report}");
     assert!(times("reconnect") > Some(6), "{report}");
+
+    let keys = out(&meridian(&["keys", "list", &cluster.endpoints]).await);
+    assert!(keys.contains("load-1"), "{keys}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
