@@ -108,6 +108,10 @@ pub fn raft(data: &[u8]) {
 thread_local! {
     /// A starting node, which decodes forwarded requests but cannot execute them yet.
     static STARTING: ForwardHandler = {
+        // A driver needs a runtime for its writes. This one never writes.
+        let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
+        let _entered = runtime.enter();
+
         let delivery = Arc::new(Subscriptions::default());
         let (_, state, progress) = RoutingStateMachine::new((1, feature_level::SUPPORTED), delivery.clone(), None);
         let env = Environment::with_storage(Arc::new(MemoryStorage::new()));
