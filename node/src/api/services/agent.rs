@@ -187,6 +187,7 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
     } = opening.hello;
     let agent = AgentId::from(agent_id);
     let wake = driver.subscriptions().subscribe_agent(agent.clone());
+    let placeholder = driver.sessions().register_opening(agent.clone());
 
     let command = Command::OpenSession {
         agent: agent.clone(),
@@ -211,6 +212,7 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
     };
 
     let registration = driver.sessions().register(agent.clone(), epoch);
+    drop(placeholder);
     // If the client has disconnected, the session finds its stream closed.
     let _ = opening.opened.send(Ok(()));
 
