@@ -64,7 +64,7 @@ const WAITING_MAX: usize = 4_096;
 pub struct Driver {
     /// Lets a write's task own the driver.
     this: Weak<Self>,
-    /// Raft's runtime, which runs the writes.
+    /// Raft's runtime, which runs the writes of conversations.
     runtime: Handle,
     node: NodeId,
     env: Environment,

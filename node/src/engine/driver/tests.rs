@@ -3,6 +3,7 @@
 use std::pin::pin;
 
 use futures::poll;
+use meridian_routing::command::Command;
 use tokio::time::timeout;
 
 use super::WRITE_TIMEOUT;
@@ -10,22 +11,24 @@ use crate::app::node::tests::TestNode;
 use crate::ops::replay::tests::put_queue;
 
 #[tokio::test]
-async fn a_write_completes_while_its_caller_is_not_polled() {
+async fn only_a_conversation_releases_its_permit_while_the_caller_lags() {
     let node = TestNode::start().await;
     let driver = node.driver.clone();
+    let writes = driver.write_queue();
 
-    let mut write = pin!(driver.write_as_node(put_queue("q")));
-    assert!(poll!(&mut write).is_pending());
+    let mut seen = pin!(driver.write_as_node(Command::VisitorSeen {
+        chat: "c1".into(),
+        node: 1,
+    }));
+    assert!(poll!(&mut seen).is_pending());
+    driver.write_as_node(put_queue("a")).await.unwrap();
+    timeout(WRITE_TIMEOUT, writes.wait_idle()).await.unwrap();
 
-    let mut progress = driver.progress();
-    let completed = async {
-        while driver.state().queues().is_empty() {
-            progress.changed().await.unwrap();
-        }
-        driver.write_queue().wait_idle().await;
-    };
-    timeout(WRITE_TIMEOUT, completed).await.unwrap();
+    let mut other = pin!(driver.write_as_node(put_queue("b")));
+    assert!(poll!(&mut other).is_pending());
+    driver.write_as_node(put_queue("c")).await.unwrap();
+    assert!(writes.in_flight() > 0);
 
-    write.await.unwrap();
+    other.await.unwrap();
     node.stop().await;
 }

@@ -21,17 +21,21 @@ pub(super) struct WriteGatherer {
 impl WriteGatherer {
     /// Records a write's arrival. Returns its delay if it follows another one within a tick.
     pub(super) fn choose_delay(&self, command: &Command, now: Millis) -> Option<Duration> {
-        let may_wait = matches!(
-            command,
-            Command::SendMessages(_) | Command::VisitorSeen { .. } | Command::VisitorGone { .. }
-        );
-        if !may_wait {
+        if !is_conversation_write(command) {
             return None;
         }
 
         let previous = self.last_arrival.swap(now, Ordering::Relaxed);
         (now.abs_diff(previous) < WRITE_TICK_MS).then(|| time_to_tick(now, WRITE_TICK_MS))
     }
+}
+
+/// Returns true for a message or a change of a visitor's presence.
+pub(super) fn is_conversation_write(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::SendMessages(_) | Command::VisitorSeen { .. } | Command::VisitorGone { .. }
+    )
 }
 
 /// Returns the time from `now` until the next multiple of `period_ms`, which must be positive.

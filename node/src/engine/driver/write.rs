@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
 use meridian_routing::command::Command;
 use meridian_routing::model::effect::Answer;
@@ -11,6 +12,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::{Instrument as _, Span};
 
 use super::error::WriteError;
+use super::ticks::is_conversation_write;
 use super::{Driver, WRITE_TIMEOUT};
 use crate::base::metrics;
 use crate::base::telemetry;
@@ -82,8 +84,7 @@ impl Driver {
         let reservation = origin.reservation.as_ref();
         let began = reservation.map_or_else(Instant::now, |held| held.requested_at);
 
-        // The clients' runtime may lag. A write there would hold its permit longer, so others would
-        // be rejected, and their retries would add to the lag.
+        let is_detached = is_conversation_write(prepared.command());
         let driver = self.this.upgrade().ok_or(WriteError::Stopping)?;
         let write = async move {
             let command = prepared.command();
@@ -91,15 +92,31 @@ impl Driver {
                 .write_traced(&request, &actor, &origin, command)
                 .await
         };
-        let task = AbortOnDropHandle::new(self.runtime.spawn(write.instrument(span)));
-        let written = match task.await {
-            Ok(written) => written,
-            Err(ended) if ended.is_cancelled() => Err(WriteError::Stopping),
-            Err(ended) => Err(WriteError::internal(ended)),
+        // Boxed to keep the caller's future small: there is one per stream.
+        let write = Box::pin(write.instrument(span));
+
+        // Other writes hold their permits longer while the clients' runtime lags. That keeps a
+        // flood in the fair queue, and out of the runtime's own queue.
+        let written = if is_detached {
+            self.spawn_write(write).await
+        } else {
+            write.await
         };
 
         metrics::observe_write(name, label_result(&written), began.elapsed());
         written
+    }
+
+    /// Runs a write on Raft's runtime, so that a lagging caller does not hold its permit.
+    async fn spawn_write(
+        &self,
+        write: BoxFuture<'static, Result<WriteOutcome, WriteError>>,
+    ) -> Result<WriteOutcome, WriteError> {
+        match AbortOnDropHandle::new(self.runtime.spawn(write)).await {
+            Ok(written) => written,
+            Err(ended) if ended.is_cancelled() => Err(WriteError::Stopping),
+            Err(ended) => Err(WriteError::internal(ended)),
+        }
     }
 
     async fn write_traced(
