@@ -70,22 +70,25 @@ describe("the widget on a bad network", () => {
     const visitor = await shop.visit(test, faulty);
     await visitor.frame.evaluate(() => {
       const original = fetch;
-      const event = new TextEncoder().encode('event: alive\ndata: {"intervalMs":600000}\n\n');
-      const start = (stream) => (window.crowded = stream).enqueue(event);
+      let streams = 0;
       Math.random = () => 0.5;
-      window.streams = 0;
-      window.fetch = (url, options) =>
-        url.endsWith("WatchConversation") && !window.streams++
-          ? new Response(new ReadableStream({ start }))
-          : original(url, options);
+      window.earlyStreams = new Promise((resolve) => {
+        window.fetch = async (url, options) => {
+          if (url.endsWith("WatchConversation") && !streams++) {
+            // An ordinary retry would follow within 250 ms.
+            setTimeout(() => resolve(streams), 1000);
+            return new Response('event: alive\ndata: {"intervalMs":600000}\n\n');
+          }
+
+          const response = await original(url, options);
+          // A call that succeeds meanwhile would end the wait.
+          if (streams) await window.earlyStreams;
+          return response;
+        };
+      });
     });
     await visitor.say("0");
-    await eventually(async () => assert.ok(await visitor.frame.evaluate(() => window.streams)));
-
-    await visitor.frame.evaluate(() => window.crowded.close());
-    // An ordinary retry would follow within 250 ms.
-    await sleep(1000);
-    assert.equal(await visitor.frame.evaluate(() => window.streams), 1);
+    assert.equal(await visitor.frame.evaluate(() => window.earlyStreams), 1);
 
     await visitor.say("1");
     await visitor.waitForThread(listNumbers(2));
