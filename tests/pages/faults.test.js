@@ -94,6 +94,29 @@ describe("the widget on a bad network", () => {
     await visitor.waitForThread(listNumbers(2));
   });
 
+  it("does not take a crowded node's slow start for a buffering proxy", async (test) => {
+    await shop.openQueue();
+    const visitor = await shop.visit(test, faulty);
+    await visitor.frame.evaluate(() => {
+      const original = fetch;
+      let streams = 0;
+      Math.random = () => 0;
+      window.fetch = async (url, options) => {
+        if (!url.endsWith("WatchConversation")) return original(url, options);
+        if (!streams++) return new Response('event: alive\ndata: {"intervalMs":15000}\n\n');
+
+        // Without the announcement, the widget would poll after 5 s.
+        if (streams === 2) await new Promise((resolve) => setTimeout(resolve, 5500));
+        return original(url, options);
+      };
+    });
+
+    const returned = visitor.page.waitForResponse(/WatchConversation$/);
+    await visitor.say("Hello");
+    assert.equal((await returned).request().headers()["meridian-poll"], undefined);
+    await visitor.waitForThread(["Hello"]);
+  });
+
   it("keeps a stream whose node has announced a longer silence", async (test) => {
     await shop.openQueue();
     const visitor = await shop.visit(test, faulty);

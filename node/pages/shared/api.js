@@ -200,6 +200,9 @@ export function watch(method, buildRequest, onMessage, { onEnd, silenceMs = 20_0
   }
 
   async function follow() {
+    // Crowded nodes make returning widgets wait.
+    let patienceMs = 0;
+
     for (let attempt = 0, ticket = ""; !isEnded(); attempt++) {
       const poll = ticket || (performance.now() < pollUntil ? "1" : "");
       const wakeUp = nodes?.move.next;
@@ -211,7 +214,7 @@ export function watch(method, buildRequest, onMessage, { onEnd, silenceMs = 20_0
           isBuffered = !poll;
           connection.abort();
         },
-        poll ? silenceMs : Math.min(silenceMs, FIRST_EVENT_MS),
+        poll ? silenceMs : Math.min(silenceMs, FIRST_EVENT_MS + patienceMs),
       );
       connection = new AbortController();
       ticket = "";
@@ -224,7 +227,7 @@ export function watch(method, buildRequest, onMessage, { onEnd, silenceMs = 20_0
           clearTimeout(watchdog);
           // The second timer lets a page that was busy read its events first.
           const expire = () => (watchdog = setTimeout(reconnect, 500));
-          if (type === "alive" && !poll) slackMs = (data.intervalMs ?? 1000) - 1000;
+          if (type === "alive" && !poll) patienceMs = slackMs = (data.intervalMs ?? 1000) - 1000;
           const limitMs = Math.min(silenceMs, SILENCE_MS + slackMs);
           watchdog = setTimeout(expire, poll ? silenceMs : limitMs);
           nodes?.hear(slackMs);
