@@ -25,8 +25,6 @@ pub fn spawn_blocking<T: Send + 'static>(
 }
 
 /// Runs `work` like [`spawn_blocking`], and lets it lower its priority.
-///
-/// It gets a new thread, because a thread cannot raise its priority again.
 pub fn spawn_background<T: Send + 'static>(
     work: impl FnOnce(ThreadPriority) -> T + Send + 'static,
 ) -> JoinHandle<T> {
@@ -34,15 +32,22 @@ pub fn spawn_background<T: Send + 'static>(
         return spawn_blocking(|| work(ThreadPriority { is_own: false }));
     }
 
-    spawn_blocking(|| {
-        let thread = std::thread::spawn(|| work(ThreadPriority { is_own: true }));
-        thread
-            .join()
-            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-    })
+    spawn_blocking(|| run_background(work))
 }
 
-/// The priority of the thread that runs the work of [`spawn_background`].
+/// Runs `work`, lets it lower its priority, and blocks until it is done.
+///
+/// It gets a new thread, because a thread cannot raise its priority again.
+pub fn run_background<T: Send + 'static>(
+    work: impl FnOnce(ThreadPriority) -> T + Send + 'static,
+) -> T {
+    let thread = std::thread::spawn(|| work(ThreadPriority { is_own: true }));
+    thread
+        .join()
+        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+/// The priority of the thread that runs background work.
 pub struct ThreadPriority {
     is_own: bool,
 }

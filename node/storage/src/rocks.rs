@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
+use meridian_runtime::blocking::run_background;
 use rocksdb::properties::{
     CUR_SIZE_ALL_MEM_TABLES, ESTIMATE_PENDING_COMPACTION_BYTES, TOTAL_SST_FILES_SIZE,
 };
 use rocksdb::{
-    ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType, DBRecoveryMode, Direction,
+    ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType, DBRecoveryMode, Direction, Env,
     IteratorMode, Options, ReadOptions, Snapshot, WriteBatch,
 };
 
@@ -35,6 +36,8 @@ pub struct RocksStorage;
 
 impl Storage for RocksStorage {
     fn open(&self, dir: &Path, create: bool) -> Result<Arc<dyn Engine>, StorageError> {
+        start_background_threads();
+
         let families = keys::FAMILIES.map(|name| {
             let mut options = Options::default();
             options.set_write_buffer_size(MEMTABLE_BYTES);
@@ -90,6 +93,21 @@ impl Storage for RocksStorage {
         names.sort();
         Ok(names)
     }
+}
+
+/// Starts the process's threads for flushes and compactions, unless they run already.
+///
+/// All nodes flush together, so this work must yield to clients' calls. The threads
+/// inherit their priority. RocksDB itself offers only the lowest, which could starve them.
+fn start_background_threads() {
+    run_background(|priority| {
+        priority.lower();
+        // At worst RocksDB starts them itself, at the normal priority.
+        if let Ok(mut env) = Env::new() {
+            env.set_high_priority_background_threads(1);
+            env.set_low_priority_background_threads(1);
+        }
+    });
 }
 
 fn options(create: bool) -> Options {

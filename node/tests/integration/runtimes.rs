@@ -1,4 +1,4 @@
-//! Tests that Raft does not depend on the threads that serve clients.
+//! Tests that neither clients nor background work take the threads or the time of Raft.
 
 use std::future::poll_fn;
 use std::path::Path;
@@ -80,4 +80,25 @@ fn writes_commit_while_no_client_task_gets_a_turn() {
         assert_eq!(client_servers, nodes.len());
         nodes.into_iter().for_each(Node::abandon);
     });
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread")]
+async fn flushes_and_compactions_yield_to_other_threads() {
+    use rustix::process::{Pid, getpriority_process};
+
+    let dir = tempfile::tempdir().expect("a directory");
+    let node = start_node(1, dir.path(), &Handle::current()).await;
+
+    let threads = std::fs::read_dir("/proc/self/task").expect("the threads");
+    let niceness = threads.flatten().filter_map(|thread| {
+        let name = std::fs::read_to_string(thread.path().join("comm")).ok()?;
+        let id = Pid::from_raw(thread.file_name().to_str()?.parse().ok()?);
+        matches!(name.trim(), "rocksdb:high" | "rocksdb:low")
+            .then(|| getpriority_process(id).expect("a priority"))
+    });
+
+    let own = getpriority_process(None).expect("a priority");
+    assert_eq!(Vec::from_iter(niceness), [(own + 10).min(19); 2]);
+    node.abandon();
 }
