@@ -9,7 +9,7 @@ use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures::stream::BoxStream;
@@ -238,6 +238,7 @@ impl AsyncWrite for ClientConnection {
         cx: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
+        ready!(self.pause.poll_write_turn(cx));
         Pin::new(&mut self.connection).poll_write(cx, buf)
     }
 
@@ -254,6 +255,7 @@ impl AsyncWrite for ClientConnection {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        ready!(self.pause.poll_write_turn(cx));
         Pin::new(&mut self.connection).poll_write_vectored(cx, bufs)
     }
 

@@ -66,7 +66,7 @@ pub(super) struct PauseSignal {
     is_talking: AtomicBool,
 }
 
-/// Pauses the reads of one connection on request.
+/// Pauses the reads of one connection on request, and gathers its rejections.
 #[derive(Default)]
 pub(super) struct ReadPause {
     pub(super) signal: Arc<PauseSignal>,
@@ -74,6 +74,8 @@ pub(super) struct ReadPause {
     step: u32,
     /// True if the last read found no data. A pause begins only then, so no backlog can build up.
     is_drained: bool,
+    /// True if a pause has ended, and no write has yielded since.
+    has_burst: bool,
     timer: Option<Pin<Box<Sleep>>>,
 }
 
@@ -99,12 +101,25 @@ impl ReadPause {
         if let Some(timer) = &mut self.timer {
             ready!(timer.as_mut().poll(cx));
             self.timer = None;
+            self.has_burst = true;
             self.signal.is_requested.store(false, Ordering::Relaxed);
         }
 
         let result = read(cx);
         self.is_drained = result.is_pending();
         result
+    }
+
+    /// Yields once before the first rejection after a pause is written. Otherwise tokio runs the
+    /// connection after each rejected call, and each gets its own packet.
+    pub(super) fn poll_write_turn(&mut self, cx: &Context<'_>) -> Poll<()> {
+        if !self.has_burst || !self.signal.is_requested.load(Ordering::Relaxed) {
+            return Poll::Ready(());
+        }
+
+        self.has_burst = false;
+        cx.waker().wake_by_ref();
+        Poll::Pending
     }
 
     fn choose_length(&mut self) -> Duration {
@@ -147,6 +162,25 @@ mod tests {
 
         read_nothing(&mut pause);
         assert_eq!(time_read(&mut pause).await, Duration::ZERO);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_the_first_rejection_after_a_pause_yields() {
+        let yields = |pause: &mut ReadPause| {
+            let turn = poll_fn(|cx| pause.poll_write_turn(cx));
+            turn.now_or_never().is_none()
+        };
+        let mut pause = ReadPause::new(0);
+        pause.signal.is_requested.store(true, Ordering::Relaxed);
+        assert!(!yields(&mut pause));
+
+        read_nothing(&mut pause);
+        time_read(&mut pause).await;
+        assert!(!yields(&mut pause));
+
+        pause.signal.is_requested.store(true, Ordering::Relaxed);
+        assert!(yields(&mut pause));
+        assert!(!yields(&mut pause));
     }
 
     #[tokio::test(start_paused = true)]
