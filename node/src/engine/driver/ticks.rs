@@ -9,6 +9,8 @@ use std::time::Duration;
 use meridian_routing::command::Command;
 use meridian_routing::ids::Millis;
 
+use super::adaptive_limit::WritePressure;
+
 /// The period in which a busy node gathers messages, in ms. No reader notices this delay.
 const WRITE_TICK_MS: u64 = 25;
 
@@ -20,8 +22,14 @@ pub(super) struct WriteGatherer {
 
 impl WriteGatherer {
     /// Records a write's arrival. Returns its delay if it follows another one within a tick.
-    pub(super) fn choose_delay(&self, command: &Command, now: Millis) -> Option<Duration> {
-        if !is_conversation_write(command) {
+    pub(super) fn choose_delay(
+        &self,
+        command: &Command,
+        pressure: WritePressure,
+        now: Millis,
+    ) -> Option<Duration> {
+        // In a flood, new chats fill the batches anyway.
+        if !is_conversation_write(command) || pressure == WritePressure::Flooded {
             return None;
         }
 
@@ -45,6 +53,7 @@ pub fn time_to_tick(now: Millis, period_ms: u64) -> Duration {
 
 #[cfg(test)]
 mod tests {
+    use super::WritePressure::{Flooded, Slow};
     use super::*;
 
     #[test]
@@ -54,12 +63,13 @@ mod tests {
             chat: "c1".into(),
             node: 1,
         };
-        let delay_ms = |command, now| Some(gatherer.choose_delay(command, now)?.as_millis());
+        let delay_ms = |command, now| Some(gatherer.choose_delay(command, Slow, now)?.as_millis());
 
         assert_eq!(delay_ms(&seen, 1_001), None);
         assert_eq!(delay_ms(&seen, 1_005), Some(20));
         assert_eq!(delay_ms(&Command::Tick, 1_006), None);
         assert_eq!(delay_ms(&seen, 1_024), Some(1));
         assert_eq!(delay_ms(&seen, 1_060), None);
+        assert_eq!(gatherer.choose_delay(&seen, Flooded, 1_061), None);
     }
 }

@@ -129,7 +129,8 @@ impl Driver {
         command.validate().map_err(WriteError::Rejected)?;
         let mut charge = self.admit_text(request, actor, origin, command)?;
 
-        if let Some(delay) = self.gatherer.choose_delay(command, self.wall_clock()) {
+        let (pressure, now) = (self.writes.pressure(), self.wall_clock());
+        if let Some(delay) = self.gatherer.choose_delay(command, pressure, now) {
             sleep(delay).await;
         }
         let _permit = match origin.reservation {
