@@ -7,6 +7,9 @@
 //! The limit is higher than the measured throughput needs, so that load can grow. In a flood, the
 //! extra writes wait at the leader and delay messages. So new chats then get a lower limit.
 //!
+//! That limit must not prolong the flood. The first nodes that lift it slow the others, which would
+//! then lower theirs and reject more. So only a heavy flood follows each dip in throughput.
+//!
 //! The same law limits the local queue: a write that would wait longer than [`WAIT_MAX`] is
 //! rejected. Throughput shows the cluster's capacity only while writes are queued. So this limit
 //! applies only after a whole window with a backlog. It rejects nothing new while no write
@@ -27,6 +30,11 @@ const WINDOW: u32 = 4;
 const PEAK_HALF_LIFE: Duration = Duration::from_secs(1);
 /// Time for which a flood or a slow write counts. Both come in bursts.
 const PRESSURE_LINGER: Duration = Duration::from_secs(1);
+/// Rejections that make a flood, relative to the peak rate of new chats. A few must not count:
+/// smaller batches cost throughput, which would cause more rejections.
+const FLOOD_REJECTIONS: f64 = 0.5;
+/// Rejections that make a heavy flood, relative to the same rate.
+const HEAVY_FLOOD_REJECTIONS: f64 = 2.0;
 /// Headroom for new chats in flight during a flood.
 const FLOOD_HEADROOM: usize = 2;
 /// Target latency in a flood, relative to the usual target. Batches need a short queue.
@@ -59,6 +67,8 @@ pub struct AdaptiveLimit {
     /// The shortest recent time of a new chat, and when it was measured.
     base_latency: Option<(Duration, Instant)>,
     flooded_at: Option<Instant>,
+    /// True if the last window had a heavy flood.
+    is_flood_heavy: bool,
     /// The last time at which a write missed its target latency.
     slow_at: Option<Instant>,
     /// True if the last window had a backlog throughout.
@@ -94,6 +104,7 @@ impl AdaptiveLimit {
             new_chats_in_flight_max: usize::MAX,
             base_latency: None,
             flooded_at: None,
+            is_flood_heavy: false,
             slow_at: None,
             is_saturated: false,
             peak_rate: PeakRate::default(),
@@ -120,12 +131,8 @@ impl AdaptiveLimit {
     /// Returns the most new chats that may wait. They get only what other writes leave over.
     pub fn new_chats_waiting_max(&self) -> usize {
         let most = self.limit_queue(&self.peak_new_chat_rate);
-        // A flood refills the queue at once, so its length only adds delay.
-        if self.flooded_at.is_some() {
-            most / 2
-        } else {
-            most
-        }
+        // A heavy flood refills the queue at once, so its length only adds delay.
+        if self.is_flood_heavy { most / 2 } else { most }
     }
 
     /// Returns the recent load.
@@ -172,18 +179,25 @@ impl AdaptiveLimit {
         let window = std::mem::replace(&mut self.window, Window::new(waiting > 0));
         let rate = window.writes as f64 / length.as_secs_f64();
         let new_chat_rate = window.new_chats as f64 / length.as_secs_f64();
-
-        self.flooded_at.take_if(|at| at.elapsed() > PRESSURE_LINGER);
-        if window.is_flood() && window.is_saturated {
-            self.flooded_at = Some(Instant::now());
-        }
+        self.peak_rate.record(rate, length);
+        self.peak_new_chat_rate.record(new_chat_rate, length);
+        self.is_saturated = window.is_saturated;
+        self.detect_flood(window.rejected_chats as f64 / length.as_secs_f64());
 
         self.in_flight_max = in_flight_limit(rate, self.write_time, self.bounds);
         self.new_chats_in_flight_max = self.limit_new_chats(&window, new_chat_rate);
-        self.is_saturated = window.is_saturated;
-        self.peak_rate.record(rate, length);
-        self.peak_new_chat_rate.record(new_chat_rate, length);
         true
+    }
+
+    /// Updates the state of the flood from a window's rejected chats per second.
+    fn detect_flood(&mut self, rejection_rate: f64) {
+        let exceeds = |factor| rejection_rate > self.peak_new_chat_rate.0 * factor;
+
+        self.flooded_at.take_if(|at| at.elapsed() > PRESSURE_LINGER);
+        if self.is_saturated && exceeds(FLOOD_REJECTIONS) {
+            self.flooded_at = Some(Instant::now());
+        }
+        self.is_flood_heavy = self.flooded_at.is_some() && exceeds(HEAVY_FLOOD_REJECTIONS);
     }
 
     /// Returns the limit on new chats in flight after a window, and updates the base latency.
@@ -209,6 +223,8 @@ impl AdaptiveLimit {
             return usize::MAX;
         }
 
+        let peak = self.peak_new_chat_rate.0;
+        let rate = if self.is_flood_heavy { rate } else { peak };
         // The next base latency must not include this node's own queue.
         let share = if expired.is_some() { 0.5 } else { 1.0 };
         (rate * target.as_secs_f64() * share) as usize + FLOOD_HEADROOM
@@ -232,12 +248,6 @@ impl Window {
             fastest_chat: None,
             is_saturated,
         }
-    }
-
-    /// Returns true if many new chats were rejected. A few must not count: smaller batches cost
-    /// throughput, which would cause more rejections.
-    fn is_flood(&self) -> bool {
-        self.rejected_chats * 2 > self.new_chats
     }
 }
 

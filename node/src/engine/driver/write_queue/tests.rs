@@ -383,3 +383,45 @@ async fn a_flood_ends_without_further_writes() {
     advance(Duration::from_secs(2)).await;
     assert_eq!(queue.pressure(), WritePressure::Calm);
 }
+
+/// Floods three nodes for 5 s, and then offers 0.95 of the capacity. Clients retry once, and the
+/// leader stalls for 100 ms at `stall_ms` after the flood. Returns the time of the last rejection.
+async fn time_recovery(stall_ms: usize) -> usize {
+    const FLOOD_MS: usize = 5_000;
+
+    let nodes = [(); 3].map(|()| FairWriteQueue::new(WRITE_TIME, (64, 1_000), 10_000));
+    let start = |node| start_acquire(node, from(1, 1), WritePriority::NewChat);
+    let stall = FLOOD_MS + stall_ms..FLOOD_MS + stall_ms + 100;
+    let (mut line, mut leader) = (Vec::new(), VecDeque::new());
+    let mut rejected_at = 0;
+
+    for ms in 0..2 * FLOOD_MS {
+        let per_second = if ms < FLOOD_MS { 500 } else { 158 };
+        if ms * per_second % 1_000 < per_second {
+            line.extend(nodes.iter().map(|node| (start(node), Some(node))));
+        }
+
+        for (mut waits, retry) in std::mem::take(&mut line) {
+            match waits.as_mut().now_or_never() {
+                Some(Ok(permit)) => leader.push_back(permit),
+                Some(Err(QueueFull)) => {
+                    rejected_at = ms;
+                    line.extend(retry.map(|node| (start(node), None)));
+                }
+                None => line.push((waits, retry)),
+            }
+        }
+
+        leader.pop_front_if(|_| ms % 2 == 0 && !stall.contains(&ms));
+        advance(Duration::from_millis(1)).await;
+    }
+    rejected_at.saturating_sub(FLOOD_MS)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_short_stall_after_a_flood_rejects_nothing() {
+    for stall_ms in [400, 600, 800] {
+        let rejected_at = time_recovery(stall_ms).await;
+        assert!(rejected_at < stall_ms, "{rejected_at} ms");
+    }
+}
