@@ -14,6 +14,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::Status;
 
+use crate::batcher::Batcher;
 use crate::peers::{Lane, Peers};
 use crate::response_stream::ResponseStream;
 use crate::types::{NodeId, RaftNode};
@@ -66,6 +67,7 @@ impl Forwarder {
     fn sender_for(&self, id: NodeId, node: &RaftNode) -> mpsc::UnboundedSender<ForwardedCommand> {
         let start = || {
             let (send, commands) = mpsc::unbounded_channel();
+            let commands = Batcher::new(commands);
             let (peers, node) = (self.peers.clone(), node.clone());
             let forwarder = async move { run_forwarder(&peers, id, &node, commands).await };
             self.peers.runtime().spawn(forwarder);
@@ -83,14 +85,16 @@ async fn run_forwarder(
     peers: &Peers,
     to: NodeId,
     node: &RaftNode,
-    mut commands: mpsc::UnboundedReceiver<ForwardedCommand>,
+    mut commands: Batcher<ForwardedCommand>,
 ) {
-    while let Some(first) = commands.recv().await {
+    while let Some(batch) = commands.receive_batch(0).await {
         let mut client = match peers.client(to, node, Lane::Control) {
             Ok(client) => client,
             Err(why) => {
-                // The caller may have stopped waiting.
-                let _ = first.answer.send(Err(Status::unavailable(why)));
+                for forwarded in batch {
+                    // The caller may have stopped waiting.
+                    let _ = forwarded.answer.send(Err(Status::unavailable(&why)));
+                }
                 continue;
             }
         };
@@ -104,7 +108,7 @@ async fn run_forwarder(
             waiting: BTreeMap::new(),
             last_number: 0,
         };
-        stream.send(first);
+        stream.send_batch(batch);
         let broken = stream.run_until_closed(&mut commands).await;
         let Some(status) = broken else { return };
         for answer in stream.waiting.into_values() {
@@ -123,22 +127,24 @@ struct ForwardStream {
 }
 
 impl ForwardStream {
-    fn send(&mut self, forwarded: ForwardedCommand) {
-        self.last_number += 1;
-        let part = pb::ForwardManyRequest {
-            route: self.route,
-            number: self.last_number,
-            command: forwarded.command,
-        };
-        self.waiting.insert(self.last_number, forwarded.answer);
-        // If the call has ended, the response stream reports the error.
-        let _ = self.send.send(part);
+    fn send_batch(&mut self, batch: Vec<ForwardedCommand>) {
+        for forwarded in batch {
+            self.last_number += 1;
+            let part = pb::ForwardManyRequest {
+                route: self.route,
+                number: self.last_number,
+                command: forwarded.command,
+            };
+            self.waiting.insert(self.last_number, forwarded.answer);
+            // If the call has ended, the response stream reports the error.
+            let _ = self.send.send(part);
+        }
     }
 
     /// Drives the stream. Returns its error, or `None` once all senders are dropped.
     async fn run_until_closed(
         &mut self,
-        commands: &mut mpsc::UnboundedReceiver<ForwardedCommand>,
+        commands: &mut Batcher<ForwardedCommand>,
     ) -> Option<Status> {
         loop {
             tokio::select! {
@@ -148,7 +154,7 @@ impl ForwardStream {
                     Some(Err(status)) => return Some(status),
                     None => return Some(Status::unavailable("the stream to the leader ended")),
                 },
-                forwarded = commands.recv() => self.send(forwarded?),
+                batch = commands.receive_batch(self.waiting.len()) => self.send_batch(batch?),
             }
         }
     }

@@ -20,7 +20,6 @@ use meridian_runtime::clock::Clock;
 use meridian_storage::snapshot::SnapshotFile;
 use meridian_storage::{EngineStats, StorageError};
 use openraft::errors::{InitializeError, RaftError};
-use openraft::raft::ClientWriteResponse;
 use openraft::{Raft, ReadPolicy};
 use rustix::fs::StatVfs;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -32,6 +31,7 @@ use crate::clocks::{self, CLOCK_OFFSET_MAX, ClockReading};
 use crate::error::{MemberError, ProposeError, ReadError};
 use crate::forwarder::Forwarder;
 use crate::peers::{Lane, MESSAGE_BYTES_MAX, Peers, PingFailure};
+use crate::proposer::Proposer;
 use crate::replay::{ReplayError, ReplayLog};
 use crate::service::{PeerHandler, PeerService};
 use crate::state_machine::{StateMachineStore, StateReader};
@@ -56,6 +56,7 @@ pub struct RaftGroup {
     pub(crate) raft: Raft<Config, StateMachineStore>,
     pub(crate) timing: Timing,
     pub(crate) peers: Peers,
+    proposer: Proposer,
     forwarder: Forwarder,
     /// Serializes membership changes.
     pub(crate) membership_lock: Arc<tokio::sync::Mutex<()>>,
@@ -135,19 +136,8 @@ impl RaftGroup {
         }
         let permit = self.acquire_proposal_permit()?;
 
-        // Spawned, so that a cancelled caller's command holds its permit until the outcome is
-        // known.
-        let raft = self.raft.clone();
-        let write = self.peers.runtime().spawn(async move {
-            let _permit = permit;
-            raft.client_write(Proposal(command.into())).await
-        });
-
-        let written = write
-            .await
-            .map_err(|ended| ProposeError::Stopped(ended.to_string()))?;
-        let ClientWriteResponse { log_id, data, .. } = written?;
-        Ok((log_id.index, data.0))
+        let command = Proposal(command.into());
+        self.proposer.propose_command(command, permit).await
     }
 
     /// Commits small commands in their order, and waits until all are applied. Drops their replies.

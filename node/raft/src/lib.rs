@@ -6,6 +6,7 @@
 
 mod applied_index;
 pub mod backup;
+mod batcher;
 mod campaign;
 pub mod chunks;
 pub mod clocks;
@@ -20,6 +21,7 @@ pub mod network;
 pub mod peers;
 mod probe;
 mod progress;
+mod proposer;
 pub mod replay;
 mod response_stream;
 pub mod service;

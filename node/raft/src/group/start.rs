@@ -20,6 +20,7 @@ use crate::machine::StateMachine;
 use crate::network::PeerNetwork;
 use crate::peers::{Connector, Peers};
 use crate::probe::probe_members;
+use crate::proposer::Proposer;
 use crate::state_machine::StateMachineStore;
 use crate::status;
 use crate::timing::Timing;
@@ -158,6 +159,7 @@ impl RaftGroup {
         let snapshots = snapshot::trigger_snapshots(raft.clone(), reader.pacer().clone());
 
         Ok(Self {
+            proposer: Proposer::start(raft.clone()),
             raft,
             membership_lock,
             _membership_task: Arc::new(AbortOnDropHandle::new(tokio::spawn(finisher))),
