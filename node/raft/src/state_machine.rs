@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures::{FutureExt, Stream, StreamExt};
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_proto::log::v1 as pb;
-use meridian_runtime::blocking::{block_in_place, spawn_background, spawn_blocking};
+use meridian_runtime::blocking::{spawn_background, spawn_blocking};
 use meridian_storage::archive::{ArchiveDir, HistoryBuffer};
 use meridian_storage::keys::{self, MetaKey};
 use meridian_storage::snapshot::{SnapshotFile, TempFile};
@@ -26,6 +26,7 @@ pub use self::archive::ArchiveEditor;
 use crate::applied_index::AppliedIndex;
 use crate::backup::{self, BackupView, ReplayedState, StateFilter};
 use crate::convert::{self, MalformedMessage};
+use crate::inline_runner::InlineRunner;
 use crate::log_cache::command_bytes;
 use crate::log_store::LogStore;
 use crate::machine::{StateMachine, WriteSet};
@@ -100,6 +101,7 @@ struct StoreInner {
 /// The state of one group, as openraft drives it.
 pub struct StateMachineStore {
     shared: Arc<StoreInner>,
+    runner: InlineRunner,
 }
 
 /// A view into the state for reading; holds neither Raft nor the database open for writing.
@@ -304,7 +306,10 @@ impl StateMachineStore {
         snapshots::delete_other_generations(&shared.db, group, generation)?;
         shared.restore_generation(generation, last_applied, membership)?;
         shared.check_state(summary.last_command)?;
-        Ok(Self { shared })
+        Ok(Self {
+            shared,
+            runner: InlineRunner::start(),
+        })
     }
 
     /// Retains up to `bytes_max` of checkpoints and purged entries for replay. 0 retains nothing.
@@ -599,7 +604,7 @@ impl RaftStateMachine<Config> for StateMachineStore {
                 bytes += command_bytes(&next.0);
                 batch.push(next);
             }
-            block_in_place(|| self.apply_batch(batch))?;
+            self.runner.run_work(|| self.apply_batch(batch))?;
             self.shared.pacer.count_applied(bytes);
         }
         Ok(())
