@@ -23,6 +23,8 @@ const RECORD_OVERHEAD_BYTES: usize = 16;
 const WAL_BYTES_MAX: u64 = 512 << 20;
 /// Memory of one family's memtable before it is written out.
 const MEMTABLE_BYTES: usize = 32 << 20;
+/// Tables go to the disk in steps of this size. A whole table at once would delay the log's fsyncs.
+const WRITEBACK_BYTES: u64 = 1 << 20;
 /// The file that says which files make up the database.
 const CURRENT: &str = "CURRENT";
 /// The property that reports a family's write slowdowns and stops, as text.
@@ -121,6 +123,7 @@ fn options(create: bool) -> Options {
     // A log that was complete and is needed must be there, at its full length.
     options.set_track_and_verify_wals_in_manifest(true);
     options.set_max_total_wal_size(WAL_BYTES_MAX);
+    options.set_bytes_per_sync(WRITEBACK_BYTES);
     options.set_paranoid_checks(true);
     options.set_keep_log_file_num(4);
     options
