@@ -18,11 +18,12 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::server::graceful::GracefulShutdown;
 use hyper_util::service::TowerToHyperService;
+use jiff::Timestamp;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 use tonic::body::Body;
-use tonic::codegen::http::header::CONTENT_TYPE;
-use tonic::codegen::http::{HeaderMap, Request, Response, StatusCode};
+use tonic::codegen::http::header::{CONTENT_TYPE, DATE};
+use tonic::codegen::http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
 use tonic::codegen::{Bytes, StdError};
 use tonic::metadata::GRPC_CONTENT_TYPE;
 use tower::{Service, ServiceExt as _, service_fn};
@@ -94,6 +95,8 @@ pub async fn serve_http<S>(
         .timer(TokioTimer::new())
         .max_buf_size(HEADER_BYTES_MAX);
     http.http2()
+        // `add_date` does this at a lower cost.
+        .auto_date_header(false)
         .max_concurrent_streams(STREAMS_MAX)
         .initial_connection_window_size(UNREAD_BYTES_MAX)
         // A client rejected in mid-message keeps sending briefly, which h2 counts as an error.
@@ -192,7 +195,24 @@ where
     let mut response = service.oneshot(request).await?;
     unread.discard_rest().await;
     shorten_error(response.headers_mut());
+    add_date(response.headers_mut());
     Ok(response.map(|body| exchange.meter_body(hold_until_sent(permit, body))))
+}
+
+/// Adds the `Date` header that caches need, unless the response is gRPC.
+///
+/// hyper's own dates fill a connection's HPACK table, and h2 searches them all for each response.
+fn add_date(headers: &mut HeaderMap) {
+    if headers.get(CONTENT_TYPE) == Some(&GRPC_CONTENT_TYPE) {
+        return;
+    }
+
+    let now = Timestamp::now().strftime("%a, %d %b %Y %H:%M:%S GMT");
+    if let Ok(mut date) = HeaderValue::try_from(now.to_string()) {
+        // A sensitive value stays out of that table.
+        date.set_sensitive(true);
+        headers.insert(DATE, date);
+    }
 }
 
 /// Cuts an overlong error and drops its details. Headers do not count towards the [`SendBudget`].
@@ -260,5 +280,26 @@ impl http_body::Body for PermitBody {
 
     fn size_hint(&self) -> SizeHint {
         self.body.size_hint()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dates_pages_but_not_grpc() {
+        let mut grpc = HeaderMap::from_iter([(CONTENT_TYPE, GRPC_CONTENT_TYPE)]);
+        add_date(&mut grpc);
+        assert!(!grpc.contains_key(DATE));
+
+        let mut page = HeaderMap::new();
+        add_date(&mut page);
+        let date = jiff::fmt::rfc2822::parse(page[DATE].to_str().unwrap()).unwrap();
+        assert_eq!(
+            Timestamp::now().duration_since(date.timestamp()).as_mins(),
+            0
+        );
+        assert!(page[DATE].is_sensitive());
     }
 }
