@@ -122,10 +122,26 @@ impl Reporting {
             self.progress
                 .send_if_modified(|progress| progress.failure.take().is_some());
             let is_awaited = timeout(PASS_INTERVAL, self.wake.notified()).await.is_ok();
-            if !is_awaited && self.read_pressure() == WritePressure::Flooded {
-                self.yield_to_writes(|| self.read_pressure()).await?;
+            if !is_awaited {
+                self.record_backlog(|| self.read_pressure()).await?;
             }
         }
+    }
+
+    /// Records the waiting events except for their last batch. Yields to a flood before each batch.
+    async fn record_backlog(
+        &self,
+        read_pressure: impl Fn() -> WritePressure,
+    ) -> Result<(), IndexError> {
+        let last_event = self.history.last_event();
+
+        while read_pressure() != WritePressure::Flooded {
+            if self.is_within_batch(last_event) {
+                return Ok(());
+            }
+            self.record_batch(last_event).await?;
+        }
+        self.yield_to_writes(read_pressure).await
     }
 
     /// Pauses during a flood, and then catches up without slowing writes. Returns once the store is
@@ -147,12 +163,17 @@ impl Reporting {
             }
 
             let last_event = self.history.last_event();
-            if last_event <= self.read_cursor().event + BATCH_EVENTS as u64 {
+            if self.is_within_batch(last_event) {
                 break;
             }
             self.record_batch(last_event).await?;
         }
         Ok(())
+    }
+
+    /// Returns true if one batch brings the store up to `event`.
+    fn is_within_batch(&self, event: u64) -> bool {
+        event <= self.read_cursor().event + BATCH_EVENTS as u64
     }
 
     fn read_pressure(&self) -> WritePressure {

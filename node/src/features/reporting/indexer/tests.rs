@@ -18,7 +18,7 @@ async fn pauses_in_a_flood_and_then_catches_up() {
     let reporting = Reporting::new(driver.clone(), history.clone(), dir.path());
     reporting.open_store().await.unwrap();
 
-    let ids = (0..=BATCH_EVENTS).map(|number| format!("c{number}"));
+    let ids = (0..=2 * BATCH_EVENTS).map(|number| format!("c{number}"));
     let starts = ids.map(|id| driver.write_as_node(start_chat(&id)));
     try_join_all(starts).await.unwrap();
     if let Some(plan) = reporting.find_due_plan() {
@@ -35,6 +35,15 @@ async fn pauses_in_a_flood_and_then_catches_up() {
     let flooded = reporting.yield_to_writes(|| WritePressure::Flooded);
     flooded.await.unwrap();
     assert_eq!(reporting.read_cursor().event, 0);
+
+    // A flood also interrupts a pass that has begun.
+    reporting.wake.notify_one();
+    let interrupted = reporting.record_backlog(|| match reporting.read_cursor().event {
+        0 => WritePressure::Calm,
+        _ => WritePressure::Flooded,
+    });
+    interrupted.await.unwrap();
+    assert_eq!(reporting.read_cursor().event, BATCH_EVENTS as u64);
 
     let calm = reporting.yield_to_writes(|| WritePressure::Calm);
     calm.await.unwrap();
