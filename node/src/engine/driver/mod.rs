@@ -56,7 +56,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
 pub(crate) const ISOLATED_TIMEOUT: Duration = Duration::from_millis(500);
 /// Bounds for the limit on writes in flight. The minimum allows for a busy machine; the maximum
 /// bounds memory.
-const IN_FLIGHT_BOUNDS: (usize, usize) = (64, 2_048);
+const IN_FLIGHT_BOUNDS: (usize, usize) = (32, 2_048);
 /// Maximum queued writes of each priority.
 const WAITING_MAX: usize = 4_096;
 

@@ -298,7 +298,7 @@ struct FloodResult {
 /// Simulates 30 s with three new chats every `write_ms`, and a message every 100 ms. The leader
 /// completes one write every `write_ms`, in order. From the third second on, each takes `delay`.
 async fn simulate_flood(write_ms: usize, delay: Duration) -> FloodResult {
-    let queue = FairWriteQueue::new(WRITE_TIME, (64, 1_000), 10_000);
+    let queue = FairWriteQueue::new(WRITE_TIME, (32, 1_000), 10_000);
     let mut line = Vec::new();
     let mut in_flight = VecDeque::<(Instant, WritePermit)>::new();
     let mut chats = 0;
@@ -340,7 +340,7 @@ async fn simulate_flood(write_ms: usize, delay: Duration) -> FloodResult {
 
 #[tokio::test(start_paused = true)]
 async fn messages_stay_fast_in_a_flood_of_new_chats() {
-    // 64 writes in flight would take 320 ms.
+    // The general limit on writes in flight would allow 175 ms.
     let flood = simulate_flood(5, Duration::ZERO).await;
 
     assert!(
@@ -389,7 +389,7 @@ async fn a_flood_ends_without_further_writes() {
 async fn time_recovery(stall_ms: usize) -> usize {
     const FLOOD_MS: usize = 5_000;
 
-    let nodes = [(); 3].map(|()| FairWriteQueue::new(WRITE_TIME, (64, 1_000), 10_000));
+    let nodes = [(); 3].map(|()| FairWriteQueue::new(WRITE_TIME, (32, 1_000), 10_000));
     let start = |node| start_acquire(node, from(1, 1), WritePriority::NewChat);
     let stall = FLOOD_MS + stall_ms..FLOOD_MS + stall_ms + 100;
     let (mut line, mut leader) = (Vec::new(), VecDeque::new());
