@@ -16,7 +16,7 @@ use tonic::{Response, Status};
 use super::chats::{AGENTS, ChatEndNotifier, start_agents};
 use super::messages::{open_conversations, pace_clients};
 use super::visitor::{BenchVisitor, TOPIC_BYTES, failure_reason, start_chat_request};
-use crate::clients::{OperationStats, RESPONSE_TIMEOUT, closed_loop};
+use crate::clients::{BenchClient, OperationStats, RESPONSE_TIMEOUT, closed_loop};
 use crate::cluster::BenchCluster;
 use crate::machine::{AffinityGuard, Half};
 use crate::measures::BenchContext;
@@ -55,8 +55,10 @@ const GOAL_MEMORY: f64 = 1.5;
 struct Round {
     capacity: f64,
     levels: Vec<LevelStats>,
-    /// Messages during the flood.
+    /// Messages during the flood's window.
     messages: OperationStats,
+    /// Messages from the flood's first moment on.
+    all_messages: OperationStats,
     /// Memory of the largest node before and after the flood, in MiB.
     memory: [f64; 2],
 }
@@ -161,7 +163,7 @@ fn tabulate_rounds(rounds: &[Round]) -> Table {
         let values = [
             round.capacity,
             round.messages.per_second(),
-            round.messages.failures() as f64,
+            round.all_messages.failures() as f64,
             round.memory[0],
             round.memory[1],
         ];
@@ -207,8 +209,15 @@ fn check_goals(rounds: &[Round]) -> Vec<GoalResult> {
             false,
         ),
         GoalResult::from_rounds(
+            "p99 of messages at three times capacity, with the flood's onset",
+            &each(|r| r.all_messages.percentile_ms(99.0)),
+            "ms",
+            GOAL_MESSAGE_MS,
+            false,
+        ),
+        GoalResult::from_rounds(
             "failed messages at three times capacity",
-            &each(|r| r.messages.failures() as f64),
+            &each(|r| r.all_messages.failures() as f64),
             "",
             0.0,
             false,
@@ -249,9 +258,14 @@ async fn play_round(bench: &BenchContext) -> anyhow::Result<Round> {
     // The conversations fill every agent, so the flood's chats still only wait.
     let mut agents = start_agents(&cluster, 1, &ChatEndNotifier::new(0).0).await?;
     let talkers = open_conversations(&cluster, AGENTS).await?;
-    let talkers = pace_clients(talkers, MESSAGE_RATE);
-    let memory_before = read_memory(&cluster)?;
     let window = Duration::from_secs(bench.either(8, FLOOD_SECONDS));
+    let all_messages = Arc::new(Mutex::new(OperationStats::new(bench.warm_up() + window)));
+    let talkers = talkers
+        .into_iter()
+        .map(|talker| RecordingClient(talker, all_messages.clone()));
+    let talkers = pace_clients(talkers.collect(), MESSAGE_RATE);
+
+    let memory_before = read_memory(&cluster)?;
     let flood = OpenLoop::new(FLOOD, Instant::now(), bench.warm_up(), window);
     let after = OpenLoop::new(AFTER, flood.window.end, RECOVERY, bench.window());
     let ((flood, memory_after), after, messages) = tokio::try_join!(
@@ -275,6 +289,7 @@ async fn play_round(bench: &BenchContext) -> anyhow::Result<Round> {
         capacity,
         levels,
         messages,
+        all_messages: all_messages.lock().clone(),
         memory: [memory_before, memory_after],
     })
 }
@@ -286,6 +301,18 @@ fn read_memory(cluster: &BenchCluster) -> anyhow::Result<f64> {
         largest = f64::max(largest, crate::machine::resident_mib(pid)?);
     }
     Ok(largest)
+}
+
+/// Records all operations of a client, including those of the warm-up.
+struct RecordingClient<C>(C, Arc<Mutex<OperationStats>>);
+
+impl<C: BenchClient> BenchClient for RecordingClient<C> {
+    async fn run_operation(&mut self) -> Result<(), String> {
+        let began = Instant::now();
+        let result = self.0.run_operation().await;
+        self.1.lock().record_operation(began, result.clone());
+        result
+    }
 }
 
 /// Visitors who arrive at a fixed rate, regardless of responses.
