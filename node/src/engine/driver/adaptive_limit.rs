@@ -37,8 +37,8 @@ const FLOOD_REJECTIONS: f64 = 0.5;
 const HEAVY_FLOOD_REJECTIONS: f64 = 2.0;
 /// Headroom for new chats in flight during a flood.
 const FLOOD_HEADROOM: usize = 2;
-/// Target latency in a flood, relative to the usual target. Batches need a short queue.
-const FLOOD_LATENCY_FACTOR: f64 = 1.25;
+/// Target latency in a light flood, relative to the usual target. Larger batches end it sooner.
+const LIGHT_FLOOD_LATENCY_FACTOR: f64 = 1.5;
 /// Lowest target latency in a flood, relative to the base latency. A slow link or disk must not
 /// look like a queue.
 const BASE_FACTOR: f64 = 1.25;
@@ -213,9 +213,6 @@ impl AdaptiveLimit {
         }
 
         let base = self.base_latency.map(|(base, _)| base.mul_f64(BASE_FACTOR));
-        let target = base
-            .unwrap_or(self.write_time)
-            .max(self.write_time.mul_f64(FLOOD_LATENCY_FACTOR));
         let expired = self
             .base_latency
             .take_if(|(_, at)| at.elapsed() > BASE_LIFETIME);
@@ -223,8 +220,14 @@ impl AdaptiveLimit {
             return usize::MAX;
         }
 
-        let peak = self.peak_new_chat_rate.0;
-        let rate = if self.is_flood_heavy { rate } else { peak };
+        let (rate, factor) = if self.is_flood_heavy {
+            (rate, 1.0)
+        } else {
+            (self.peak_new_chat_rate.0, LIGHT_FLOOD_LATENCY_FACTOR)
+        };
+        let target = base
+            .unwrap_or_default()
+            .max(self.write_time.mul_f64(factor));
         // The next base latency must not include this node's own queue.
         let share = if expired.is_some() { 0.5 } else { 1.0 };
         (rate * target.as_secs_f64() * share) as usize + FLOOD_HEADROOM
