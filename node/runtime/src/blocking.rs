@@ -3,8 +3,9 @@
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::JoinHandle;
 
-/// The nice value of background work. It then gets a tenth of a busy thread's processor time.
-const BACKGROUND_NICENESS: i32 = 10;
+/// The nice value of background work. It then gets a fifth of a busy thread's processor time.
+/// With less, it would wait too long for its turn while it holds a lock, such as the allocator's.
+const BACKGROUND_NICENESS: i32 = 7;
 
 /// Returns true on a current-thread runtime, as in tests and the simulation. A helper thread would
 /// make those nondeterministic.

@@ -99,6 +99,6 @@ async fn flushes_and_compactions_yield_to_other_threads() {
     });
 
     let own = getpriority_process(None).expect("a priority");
-    assert_eq!(Vec::from_iter(niceness), [(own + 10).min(19); 2]);
+    assert_eq!(Vec::from_iter(niceness), [(own + 7).min(19); 2]);
     node.abandon();
 }
