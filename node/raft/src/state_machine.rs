@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures::{FutureExt, Stream, StreamExt};
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_proto::log::v1 as pb;
-use meridian_runtime::blocking::{spawn_background, spawn_blocking};
+use meridian_runtime::blocking::{block_in_place, spawn_background, spawn_blocking};
 use meridian_storage::archive::{ArchiveDir, HistoryBuffer};
 use meridian_storage::keys::{self, MetaKey};
 use meridian_storage::snapshot::{SnapshotFile, TempFile};
@@ -45,6 +45,8 @@ const UNFLUSHED_BYTES_MAX: usize = 1 << 20;
 
 /// Approximate size limit of an apply batch. The thread may do other work between batches.
 const BATCH_BYTES_MAX: usize = 256 << 10;
+/// A larger batch is slow, so the worker's other tasks first move to another thread.
+const INLINE_BYTES_MAX: usize = 64 << 10;
 
 /// The state machine and its position. Its lock is held throughout an apply or restore, so ordinary
 /// reads must avoid it.
@@ -604,7 +606,12 @@ impl RaftStateMachine<Config> for StateMachineStore {
                 bytes += command_bytes(&next.0);
                 batch.push(next);
             }
-            self.runner.run_work(|| self.apply_batch(batch))?;
+
+            if bytes <= INLINE_BYTES_MAX {
+                self.runner.run_work(|| self.apply_batch(batch))?;
+            } else {
+                block_in_place(|| self.apply_batch(batch))?;
+            }
             self.shared.pacer.count_applied(bytes);
         }
         Ok(())
