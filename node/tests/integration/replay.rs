@@ -49,7 +49,8 @@ async fn generate_traffic(node: &Process, chats: usize) {
         });
         left.await.expect("the visitor leaves");
     });
-    visits.buffer_unordered(50).collect::<Vec<()>>().await;
+    // A slow node may reject writes beyond its lowest limit of 32 in flight.
+    visits.buffer_unordered(24).collect::<Vec<()>>().await;
 }
 
 #[tokio::test]
