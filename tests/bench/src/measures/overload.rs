@@ -163,7 +163,7 @@ fn tabulate_rounds(rounds: &[Round]) -> Table {
         let values = [
             round.capacity,
             round.messages.per_second(),
-            round.all_messages.failures() as f64,
+            round.messages.failures() as f64,
             round.memory[0],
             round.memory[1],
         ];
@@ -217,6 +217,13 @@ fn check_goals(rounds: &[Round]) -> Vec<GoalResult> {
         ),
         GoalResult::from_rounds(
             "failed messages at three times capacity",
+            &each(|r| r.messages.failures() as f64),
+            "",
+            0.0,
+            false,
+        ),
+        GoalResult::from_rounds(
+            "failed messages at three times capacity, with the flood's onset",
             &each(|r| r.all_messages.failures() as f64),
             "",
             0.0,
