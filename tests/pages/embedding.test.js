@@ -87,6 +87,7 @@ describe("the widget on a website", () => {
     const { visitor, agent } = await shop.startChat(test);
     const { page, launcher } = visitor;
     await visitor.click("Minimise");
+    await launcher.waitFor();
     await agent.say("Still there?");
     await launcher.getByText("1").waitFor();
     assert.equal(await page.title(), "(1) Shop");
@@ -95,6 +96,17 @@ describe("the widget on a website", () => {
     await (await Visitor.openWidget(page)).waitForThread(["Hello", "Still there?"]);
     await launcher.getByText("1").waitFor({ state: "detached" });
     assert.equal(await page.title(), "Shop");
+  });
+
+  it("counts a message that arrives while a busy website minimises the panel", async (test) => {
+    const { visitor, agent } = await shop.startChat(test);
+    await visitor.page.evaluate(() => {
+      const dropClose = (event) => event.data.type === "close" && event.stopImmediatePropagation();
+      addEventListener("message", dropClose, { capture: true });
+    });
+    await visitor.click("Minimise");
+    await agent.say("Still there?");
+    await visitor.page.waitForFunction(() => document.title === "(1) Shop");
   });
 
   it("shows a badge for an answer in a chat that closed while the visitor was away", async (test) => {

@@ -36,8 +36,14 @@ const { bdi, button, div, footer, h1, header, main, p } = tags;
 /** The panel opens without its settings if they take longer than this. */
 const SETTINGS_MS = 3000;
 
-const close = () => postToSite({ type: "close" });
 const goBack = () => (view.value = "chat");
+
+/** Minimises the panel. A message that arrives before the loader confirms it stays unread. */
+function close() {
+  if (!isFramed) return;
+  open.value = false;
+  postToSite({ type: "close" });
+}
 
 function focusField() {
   const field = document.querySelector(
