@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use tokio::sync::mpsc;
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 
 /// The pause after a batch, for each command in flight.
@@ -17,6 +18,8 @@ const PAUSE_MAX: Duration = Duration::from_millis(20);
 /// Reads a channel of commands in batches.
 pub(crate) struct Batcher<T> {
     commands: mpsc::UnboundedReceiver<T>,
+    /// The next batch. It is kept here, so that a cancelled call loses nothing.
+    batch: Vec<T>,
     last_batch_at: Instant,
 }
 
@@ -24,6 +27,7 @@ impl<T> Batcher<T> {
     pub(crate) fn new(commands: mpsc::UnboundedReceiver<T>) -> Self {
         Self {
             commands,
+            batch: Vec::new(),
             last_batch_at: Instant::now(),
         }
     }
@@ -38,10 +42,17 @@ impl<T> Batcher<T> {
             sleep_until(due).await;
         }
 
-        let mut batch = Vec::new();
-        self.commands.recv_many(&mut batch, usize::MAX).await;
+        if self.batch.is_empty() && self.commands.recv_many(&mut self.batch, usize::MAX).await == 1
+        {
+            // tokio runs this task right after the first sender, even if others are ready.
+            yield_now().await;
+        }
+        while let Ok(command) = self.commands.try_recv() {
+            self.batch.push(command);
+        }
+
         self.last_batch_at = Instant::now();
-        (!batch.is_empty()).then_some(batch)
+        (!self.batch.is_empty()).then(|| std::mem::take(&mut self.batch))
     }
 }
 
@@ -73,6 +84,26 @@ mod tests {
             batcher.receive_batch(in_flight).await.unwrap();
             assert_eq!(began.elapsed().as_millis(), pause_ms);
         }
+    }
+
+    #[tokio::test]
+    async fn senders_that_are_ready_together_share_a_batch() {
+        let (sender, commands) = mpsc::unbounded_channel();
+        let mut batcher = Batcher::new(commands);
+        sender.send(1).unwrap();
+        tokio::spawn(async move { sender.send(2) });
+
+        assert_eq!(batcher.receive_batch(0).await, Some(vec![1, 2]));
+    }
+
+    #[tokio::test]
+    async fn a_cancelled_call_keeps_its_command() {
+        let (sender, commands) = mpsc::unbounded_channel();
+        let mut batcher = Batcher::new(commands);
+        sender.send(1).unwrap();
+
+        assert_eq!(batcher.receive_batch(0).now_or_never(), None);
+        assert_eq!(batcher.receive_batch(0).now_or_never(), Some(Some(vec![1])));
     }
 
     #[tokio::test(start_paused = true)]
