@@ -46,8 +46,6 @@ fn read_iban(text: &[char], start: usize) -> Option<usize> {
     if !letters.iter().all(char::is_ascii_alphabetic) || !begins_word(&text[..start]) {
         return None;
     }
-    let country: String = letters.iter().map(char::to_ascii_uppercase).collect();
-    let lengths = find_lengths(&country)?;
 
     // "at 4111 1111 ..." is no Austrian account, so detached check digits must stand alone.
     let check_at = skip_gap(text, start + 2);
@@ -57,6 +55,9 @@ fn read_iban(text: &[char], start: usize) -> Option<usize> {
     if check_digits < 2 || check_digits > 2 && check_at > start + 2 {
         return None;
     }
+
+    let country: String = letters.iter().map(char::to_ascii_uppercase).collect();
+    let lengths = find_lengths(&country)?;
 
     let head = [letters, &text[check_at..check_at + 2]].concat();
     let mut remainder = 0;
