@@ -14,6 +14,8 @@ use tonic_types::{ErrorDetails, StatusExt as _};
 const DOMAIN: &str = "meridian";
 /// The subject of the limit that a nearly full disk causes.
 pub(crate) const DISK_SUBJECT: &str = "disk";
+/// The usual retry delay of an overloaded node, in ms.
+pub(crate) const OVERLOAD_RETRY_MS: u64 = 200;
 
 /// The machine-readable reason in `google.rpc.ErrorInfo`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -133,7 +135,7 @@ impl StatusReason {
     fn retry_delay(self) -> Option<Duration> {
         let ms = match self {
             Self::StreamEnded => 100,
-            Self::Overloaded => 200,
+            Self::Overloaded => OVERLOAD_RETRY_MS,
             Self::NoLeader | Self::Starting | Self::ReplicaLags => 500,
             Self::Lagging => 1_000,
             Self::InProgress | Self::FilesUnavailable => 5_000,

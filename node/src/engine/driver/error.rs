@@ -1,11 +1,14 @@
 //! Errors of writes and reads, and their gRPC statuses for clients and peers.
 
+use std::time::Duration;
+
 use meridian_raft::{MemberError, NodeId, ProposeError, ReadError};
 use meridian_routing::model::effect::Reject;
 use tonic::Status;
 
 use crate::base::status::{
-    DISK_SUBJECT, StatusReason, conflict, limit_exceeded, reject_status, status_with_reason,
+    DISK_SUBJECT, StatusReason, conflict, limit_exceeded, rate_limited, reject_status,
+    status_with_reason,
 };
 use crate::engine::local_replica::ReplicaError;
 use crate::engine::storage_budget::StorageRefusal;
@@ -28,6 +31,9 @@ pub enum WriteError {
     /// Too many writes are in flight or queued.
     #[error("this node has too many writes waiting; try again shortly, or another node")]
     Busy,
+    /// Many conversations were rejected. This one must wait for its turn before it retries.
+    #[error("this node has too many writes waiting; try again in {} ms", .0.as_millis())]
+    Crowded(Duration),
     /// The visitor may store nothing now. Nothing changed.
     #[error("{0}")]
     Storage(StorageRefusal),
@@ -84,6 +90,7 @@ impl From<WriteError> for Status {
             }
             WriteError::Storage(_) => return limit_exceeded("storage", &error.to_string()),
             WriteError::Busy => StatusReason::Overloaded,
+            WriteError::Crowded(delay) => return rate_limited(&error.to_string(), *delay),
             WriteError::NoLeader(_) => StatusReason::NoLeader,
             WriteError::Starting => StatusReason::Starting,
             WriteError::Stopping | WriteError::Drained => StatusReason::Stopping,

@@ -12,6 +12,7 @@ mod leader;
 mod lifecycle;
 mod read;
 mod readiness;
+mod retry_schedule;
 mod round_robin;
 mod storage;
 #[cfg(test)]
@@ -32,6 +33,7 @@ use parking_lot::RwLockReadGuard;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
+use self::retry_schedule::RetrySchedule;
 use self::ticks::WriteGatherer;
 use crate::base::env::Environment;
 use crate::base::tls::challenges::ChallengeBoard;
@@ -73,6 +75,7 @@ pub struct Driver {
     progress: watch::Receiver<ReplicaProgress>,
     subscriptions: Arc<Subscriptions>,
     writes: FairWriteQueue,
+    retries: RetrySchedule,
     gatherer: WriteGatherer,
     storage: StorageBudget,
     /// Bytes of each disk that visitors must leave free. Unset = the default.
@@ -109,6 +112,7 @@ impl Driver {
                 IN_FLIGHT_BOUNDS,
                 WAITING_MAX,
             ),
+            retries: RetrySchedule::default(),
             gatherer: WriteGatherer::default(),
             storage: StorageBudget::default(),
             disk_reserve: OnceLock::new(),

@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
 use meridian_routing::command::Command;
 use meridian_routing::model::effect::Answer;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{Instrument as _, Span};
 
@@ -130,8 +130,8 @@ impl Driver {
         let mut charge = self.admit_text(request, actor, origin, command)?;
 
         let (pressure, now) = (self.writes.pressure(), self.wall_clock());
-        if let Some(delay) = self.gatherer.choose_delay(command, pressure, now) {
-            sleep(delay).await;
+        if let Some(tick) = self.gatherer.choose_tick(command, pressure, now) {
+            sleep_until(tick).await;
         }
         let _permit = match origin.reservation {
             Some(_) => None,
@@ -204,7 +204,7 @@ impl Driver {
             biased;
             permit = timeout(WRITE_TIMEOUT, permit) => match permit {
                 Ok(Ok(permit)) => Ok(permit),
-                Ok(Err(QueueFull)) | Err(_) => Err(WriteError::Busy),
+                Ok(Err(QueueFull)) | Err(_) => Err(self.reject_write(source, priority)),
             },
             // Fail all queued writes together. Otherwise each would wait for the earlier ones to
             // time out.
@@ -212,6 +212,17 @@ impl Driver {
                 Err(self.no_leader_error("earlier writes are waiting for a leader".to_owned()))
             }
         }
+    }
+
+    /// Returns the error for a write that got no permit.
+    fn reject_write(&self, source: CallSource, priority: WritePriority) -> WriteError {
+        // A rejected new chat may never return, and this node's own writes retry at their own pace.
+        if priority != WritePriority::Conversation || source == CallSource::default() {
+            return WriteError::Busy;
+        }
+        self.retries
+            .assign_delay()
+            .map_or(WriteError::Busy, WriteError::Crowded)
     }
 
     /// Prepares and executes a write of the node itself, with a new request id.
@@ -309,7 +320,7 @@ fn label_result<T>(written: &Result<T, WriteError>) -> &'static str {
         Err(WriteError::Rejected(_) | WriteError::NotYet(_) | WriteError::ChangeRejected(_)) => {
             "rejected"
         }
-        Err(WriteError::Busy | WriteError::Storage(_)) => "busy",
+        Err(WriteError::Busy | WriteError::Crowded(_) | WriteError::Storage(_)) => "busy",
         Err(WriteError::Internal(_)) => "fault",
         Err(_) => "unavailable",
     }
