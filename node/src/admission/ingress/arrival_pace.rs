@@ -5,28 +5,32 @@
 //!
 //! 1. All connections wait in the kernel's backlog, but only during a long lag. Agents are among
 //!    them, and lose their chats if they return late.
-//! 2. A widget waits again before its first request, already during a short lag.
+//! 2. A widget's new chat waits again, already during a short lag.
+//!
+//! A visitor who returns to a chat waits only once. Their handshake is most of their cost, and a
+//! timeout would repeat it.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt as _};
-use tokio::sync::{Mutex, OnceCell};
+use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 use tonic::codegen::http::Request;
 
 use super::PerAddressLimit;
 use super::pings::WIDGET_PREFIX;
+use crate::base::protocol::START_CHAT_PATH;
 
 /// Open connections or calls from which arrivals are paced. Fewer are not the cause of a lag.
 const CROWD: usize = 1_000;
-/// The pace of accepts. A handshake is a small part of a visitor's return.
+/// The pace of accepts.
 const CONNECTIONS: PaceLimits = PaceLimits {
     batch: 64,
     lag_max: Duration::from_millis(200),
 };
-/// The pace of the widgets' first requests.
-const WIDGETS: PaceLimits = PaceLimits {
+/// The pace of the widgets' new chats.
+const NEW_CHATS: PaceLimits = PaceLimits {
     batch: 8,
     lag_max: Duration::from_millis(20),
 };
@@ -56,13 +60,6 @@ struct PaceLimits {
     lag_max: Duration,
 }
 
-/// Delays the widget requests of one connection, until it has had its turn.
-#[derive(Clone)]
-pub(super) struct WidgetGate {
-    pace: ArrivalPace,
-    passed: Arc<OnceCell<()>>,
-}
-
 /// Yields `connections`, with pauses while `open` counts a crowd and the runtime lags.
 pub(super) fn pace_accepts<T>(
     connections: impl Stream<Item = T>,
@@ -79,9 +76,9 @@ pub(super) fn pace_accepts<T>(
 }
 
 impl ArrivalPace {
-    /// Creates the line of a listener's widgets. `calls` counts its open calls.
-    pub(super) fn for_widgets(calls: PerAddressLimit) -> Self {
-        Self::new(WIDGETS, calls)
+    /// Creates the line of a listener's new chats. `calls` counts its open calls.
+    pub(super) fn for_new_chats(calls: PerAddressLimit) -> Self {
+        Self::new(NEW_CHATS, calls)
     }
 
     fn new(limits: PaceLimits, open: PerAddressLimit) -> Self {
@@ -92,15 +89,8 @@ impl ArrivalPace {
         }
     }
 
-    /// Creates the gate of a new connection.
-    pub(super) fn create_gate(&self) -> WidgetGate {
-        WidgetGate {
-            pace: self.clone(),
-            passed: Arc::default(),
-        }
-    }
-
-    async fn wait_turn(&self) {
+    /// Waits for the turn of one arrival.
+    pub(super) async fn wait_turn(&self) {
         if self.open.in_use() < CROWD {
             return;
         }
@@ -114,19 +104,12 @@ impl ArrivalPace {
     }
 }
 
-impl WidgetGate {
-    /// Returns true if the request must call [`Self::wait_turn`].
-    pub(super) fn applies_to(&self, request: &Request<impl http_body::Body>) -> bool {
-        let bytes = request.body().size_hint().upper();
-        !self.passed.initialized()
-            && request.uri().path().starts_with(WIDGET_PREFIX)
-            && bytes.is_some_and(|bytes| bytes <= WAITING_BYTES_MAX)
-    }
-
-    /// Waits for the connection's turn. After a cancelled wait, its next request waits again.
-    pub(super) async fn wait_turn(&self) {
-        self.passed.get_or_init(|| self.pace.wait_turn()).await;
-    }
+/// Returns true for a widget's request that starts a chat and is small enough to wait.
+pub(super) fn is_paced_chat(request: &Request<impl http_body::Body>) -> bool {
+    let (path, bytes) = (request.uri().path(), request.body().size_hint().upper());
+    path.starts_with(WIDGET_PREFIX)
+        && path.ends_with(START_CHAT_PATH)
+        && bytes.is_some_and(|bytes| bytes <= WAITING_BYTES_MAX)
 }
 
 async fn pause_while_lagging(lag_max: Duration) {
@@ -143,7 +126,7 @@ async fn pause_while_lagging(lag_max: Duration) {
 mod tests {
     use std::pin::pin;
 
-    use futures::{FutureExt as _, poll, stream};
+    use futures::{poll, stream};
 
     use super::*;
     use crate::admission::ingress::Permit;
@@ -167,41 +150,38 @@ mod tests {
         began.elapsed().as_millis()
     }
 
-    /// Returns the pauses of an accept and of a widget, in ms.
+    /// Returns the pauses of an accept and of a new chat, in ms.
     async fn time_pauses(calls: usize, lag_ms: u64) -> (u128, u128) {
         let (open, _permits) = open_calls(calls);
-        let gate = ArrivalPace::for_widgets(open.clone()).create_gate();
+        let chats = ArrivalPace::for_new_chats(open.clone());
         let accept = pace_accepts(stream::iter([()]), open).count();
         (
             time_pause(accept, lag_ms).await,
-            time_pause(gate.wait_turn(), lag_ms).await,
+            time_pause(chats.wait_turn(), lag_ms).await,
         )
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_crowded_node_that_lags_pauses_widgets_before_accepts() {
+    async fn a_crowded_node_that_lags_pauses_new_chats_before_accepts() {
         assert_eq!(time_pauses(CROWD - 1, 5_000).await, (0, 0));
         assert_eq!(time_pauses(CROWD, 20).await, (0, 0));
         assert_eq!(time_pauses(CROWD, 50).await, (0, 300));
         assert_eq!(time_pauses(CROWD, 250).await, (500, 1_000));
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn only_small_widget_requests_wait_and_only_for_one_turn() {
-        let (open, _permits) = open_calls(CROWD);
-        let gate = ArrivalPace::for_widgets(open).create_gate();
-        let applies = |path, bytes| {
-            let request = Request::post(path).body("x".repeat(bytes));
-            gate.applies_to(&request.unwrap())
+    #[test]
+    fn only_small_new_chats_of_widgets_wait() {
+        let waits = |prefix: &str, method: &str, bytes| {
+            let request = Request::post(format!("{prefix}{method}")).body("x".repeat(bytes));
+            is_paced_chat(&request.unwrap())
         };
-        let watch = "/embed/shop/api/livechat.v1.ConversationService/WatchConversation";
+        let widget = "/embed/shop/api";
+        let watch = "/livechat.v1.ConversationService/WatchConversation";
 
-        assert!(!applies("/livechat.v1.AgentService/Subscribe", 100));
-        assert!(!applies(watch, 5_000));
-        assert!(gate.wait_turn().now_or_never().is_none());
-        assert!(applies(watch, 100));
-
-        gate.wait_turn().await;
-        assert!(!applies(watch, 100));
+        assert!(waits(widget, START_CHAT_PATH, 100));
+        assert!(!waits(widget, START_CHAT_PATH, 5_000));
+        assert!(!waits("", START_CHAT_PATH, 100));
+        assert!(!waits(widget, watch, 100));
+        assert!(!waits("/embed/shop", "/node", 0));
     }
 }

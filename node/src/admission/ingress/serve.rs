@@ -19,6 +19,7 @@ use hyper_util::server::conn::auto::Builder;
 use hyper_util::server::graceful::GracefulShutdown;
 use hyper_util::service::TowerToHyperService;
 use jiff::Timestamp;
+use jiff::fmt::rfc2822::DateTimePrinter;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 use tonic::body::Body;
@@ -28,7 +29,7 @@ use tonic::codegen::{Bytes, StdError};
 use tonic::metadata::GRPC_CONTENT_TYPE;
 use tower::{Service, ServiceExt as _, service_fn};
 
-use super::arrival_pace::{ArrivalPace, WidgetGate};
+use super::arrival_pace::{ArrivalPace, is_paced_chat};
 use super::connection_limiter::{ClientConnection, limit_label};
 use super::overload::reject_new_chat;
 use super::pings::{PING_INTERVAL, PingTimer};
@@ -70,7 +71,7 @@ struct ResponseLimits {
     count: PerAddressLimit,
     bytes: SendBudget,
     connection: AbortHandle,
-    widgets: WidgetGate,
+    new_chats: ArrivalPace,
 }
 
 /// Serves `clients` until `stopped`, then waits for their connections to close.
@@ -108,7 +109,7 @@ pub async fn serve_http<S>(
 
     let budget = SendBudget::default();
     let _sweeps = AbortOnDropHandle::new(tokio::spawn(budget.clone().run_sweeps()));
-    let widgets = ArrivalPace::for_widgets(response_limit.clone());
+    let new_chats = ArrivalPace::for_new_chats(response_limit.clone());
     let connections = GracefulShutdown::new();
     {
         // Dropped at the end of this block, which closes the listener.
@@ -119,7 +120,7 @@ pub async fn serve_http<S>(
                 count: response_limit.clone(),
                 bytes: budget.clone(),
                 connection: abort,
-                widgets: widgets.create_gate(),
+                new_chats: new_chats.clone(),
             };
             let service = service.clone();
             let caller = client.caller();
@@ -174,9 +175,9 @@ where
             return Ok(response);
         }
     };
-    if limits.widgets.applies_to(&request) {
+    if is_paced_chat(&request) {
         // Boxed to keep the future of every other request small.
-        Box::pin(limits.widgets.wait_turn()).await;
+        Box::pin(limits.new_chats.wait_turn()).await;
     }
 
     let timeout = match request.uri().path() {
@@ -207,8 +208,9 @@ fn add_date(headers: &mut HeaderMap) {
         return;
     }
 
-    let now = Timestamp::now().strftime("%a, %d %b %Y %H:%M:%S GMT");
-    if let Ok(mut date) = HeaderValue::try_from(now.to_string()) {
+    if let Ok(now) = DateTimePrinter::new().timestamp_to_rfc9110_string(&Timestamp::now())
+        && let Ok(mut date) = HeaderValue::try_from(now)
+    {
         // A sensitive value stays out of that table.
         date.set_sensitive(true);
         headers.insert(DATE, date);
