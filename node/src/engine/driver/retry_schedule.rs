@@ -1,7 +1,7 @@
 //! Spreads the retries of rejected conversations.
 //!
 //! People in a conversation retry until they succeed. If thousands do so every two seconds, their
-//! rejections take all CPU, and no write completes. So each rejection gets its own time to return.
+//! rejections leave little CPU for the writes. So each rejection gets its own time to return.
 
 use std::time::Duration;
 

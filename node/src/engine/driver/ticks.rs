@@ -14,7 +14,7 @@ use super::adaptive_limit::WritePressure;
 
 /// The period in which a busy node gathers messages, in ms. No reader notices this delay.
 const WRITE_TICK_MS: u64 = 25;
-/// The period after a crowded tick, in ms. A tick costs as much CPU as about ten messages.
+/// The period after a crowded tick, in ms. Each tick costs packets, wake-ups and fsyncs.
 const CROWD_TICK_MS: u64 = 2 * WRITE_TICK_MS;
 /// Writes that make a tick crowded.
 const CROWD_WRITES: usize = 5;
