@@ -112,6 +112,15 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn other_commands_do_not_make_messages_frequent() {
+        let (gatherer, seen) = (WriteGatherer::default(), build_seen());
+        gatherer.choose_tick(&seen, Slow, 1_000);
+        gatherer.choose_tick(&Command::Tick, Slow, 1_029);
+
+        assert_eq!(gatherer.choose_tick(&seen, Slow, 1_030), None);
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn only_a_crowded_tick_lengthens_the_next() {
         let times = [20, 30, 31, 32, 33, 34, 60, 99, 105];
         let delays = time_delays(&build_seen(), Slow, &times).await;
