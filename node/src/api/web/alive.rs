@@ -51,14 +51,22 @@ pub(super) fn alive_event(interval: Duration) -> Event {
 }
 
 /// Yields the events, and `alive` while there are none.
+///
+/// A widget in a crowd learns its interval first. A lagging node would miss the usual interval, and
+/// the widget would connect again.
 pub(super) fn add_alive_events(events: EventStream, pace: AlivePace) -> impl Stream<Item = Event> {
-    stream::unfold(PacedStream::new(events, pace), |mut paced| async move {
+    let mut paced = PacedStream::new(events, pace);
+    let expected = paced.interval;
+    let announcement = Some(paced.announce_interval()).filter(|_| paced.interval > expected);
+
+    let events = stream::unfold(paced, |mut paced| async move {
         let event = match timeout(paced.interval, paced.events.next()).await {
             Ok(event) => event?,
             Err(_) => paced.announce_interval(),
         };
         Some((event, paced))
-    })
+    });
+    stream::iter(announcement).chain(events)
 }
 
 impl PacedStream {
@@ -113,6 +121,17 @@ mod tests {
         let expected = alive_event(Duration::from_secs(announced));
         assert_eq!(format!("{event:?}"), format!("{expected:?}"));
         began.elapsed().as_secs()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_widget_that_joins_a_crowd_learns_its_interval_at_once() {
+        let widget = AlivePace::Widget(WidgetStreams::default());
+        let others = (1..WIDGET_RATE * 4).map(|_| open_idle_stream(widget.clone()));
+        let _crowd = Vec::from_iter(others);
+
+        let mut events = open_idle_stream(widget);
+        assert_eq!(time_event(&mut events, 4).await, 0);
+        assert_eq!(time_event(&mut events, 4).await, 4);
     }
 
     #[tokio::test(start_paused = true)]
