@@ -217,7 +217,11 @@ impl Driver {
     /// Returns the error for a write that got no permit.
     fn reject_write(&self, source: CallSource, priority: WritePriority) -> WriteError {
         // A rejected new chat may never return, and this node's own writes retry at their own pace.
-        if priority != WritePriority::Conversation || source == CallSource::default() {
+        let is_talking = matches!(
+            priority,
+            WritePriority::Message | WritePriority::Conversation
+        );
+        if !is_talking || source == CallSource::default() {
             return WriteError::Busy;
         }
         self.retries
@@ -292,7 +296,7 @@ impl Driver {
 fn choose_priority(origin: &WriteOrigin, command: &Command) -> WritePriority {
     match command {
         Command::StartChat(_) => WritePriority::NewChat,
-        Command::SendMessages(_) | Command::ReceiveMessage(_) => WritePriority::Conversation,
+        Command::SendMessages(_) | Command::ReceiveMessage(_) => WritePriority::Message,
         _ if origin.visitor => WritePriority::Conversation,
         _ => WritePriority::Staff,
     }

@@ -5,6 +5,9 @@
 //!
 //! Staff go first, because each sends one write at a time. Open conversations follow, so that they
 //! continue under overload. New chats go last. [`AdaptiveLimit`] sets the limits.
+//!
+//! Messages also have permits of their own, outside that limit. Otherwise they would wait for the
+//! commits of a flood. A rejection would save little, because people retry until they succeed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,13 +24,17 @@ use super::round_robin::RoundRobinQueues;
 /// Conversations and new chats each get at least one in this many permits and queue slots.
 /// Otherwise a flood of a higher priority would lock them out.
 const RESERVED_SHARE: usize = 8;
+/// The permits that only messages get. They carry 500 messages a second if a commit takes 250 ms.
+const MESSAGE_PERMITS: usize = 128;
 
 /// The order in which queued writes are served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WritePriority {
     /// A routing command of the staff.
     Staff,
-    /// A message of either side, or a visitor's command for an existing chat.
+    /// A message of either side. It queues as [`Self::Conversation`] if its own permits are taken.
+    Message,
+    /// A visitor's other command for an existing chat.
     Conversation,
     /// The start of a chat.
     NewChat,
@@ -62,12 +69,19 @@ struct WriteBacklog {
     /// Counts turns, modulo [`RESERVED_SHARE`].
     turn: usize,
     new_chats_in_flight: usize,
+    /// The permits in use of the [`MESSAGE_PERMITS`].
+    messages_in_flight: usize,
     limit: AdaptiveLimit,
 }
 
 impl WriteBacklog {
     fn count(&self) -> usize {
         self.staff.waiting() + self.conversations.waiting() + self.new_chats.waiting()
+    }
+
+    /// Returns true if the limit allows one more write, while `in_flight` hold permits.
+    fn has_capacity(&self, in_flight: usize) -> bool {
+        in_flight.saturating_sub(self.messages_in_flight) < self.limit.in_flight_max()
     }
 
     /// Returns true if the limit on new chats in flight allows a write of this priority.
@@ -101,7 +115,7 @@ impl WriteBacklog {
     fn queues_of(&mut self, priority: WritePriority) -> &mut RoundRobinQueues<WritePermit> {
         match priority {
             WritePriority::Staff => &mut self.staff,
-            WritePriority::Conversation => &mut self.conversations,
+            WritePriority::Message | WritePriority::Conversation => &mut self.conversations,
             WritePriority::NewChat => &mut self.new_chats,
         }
     }
@@ -118,7 +132,7 @@ impl WriteBacklog {
 
         let max = match priority {
             WritePriority::Staff => most,
-            WritePriority::Conversation => after_staff.max(reserved),
+            WritePriority::Message | WritePriority::Conversation => after_staff.max(reserved),
             WritePriority::NewChat => {
                 let served = after_staff.min(self.limit.new_chats_waiting_max());
                 served.max(reserved)
@@ -131,6 +145,7 @@ impl WriteBacklog {
     fn record_completion(&mut self, permit: &WritePermit, waiting_max: usize) {
         let took = permit.granted_at.elapsed();
         self.limit.record_latency(took);
+        self.messages_in_flight -= usize::from(permit.priority == WritePriority::Message);
         if permit.priority == WritePriority::NewChat {
             self.new_chats_in_flight -= 1;
             self.limit.record_new_chat(took);
@@ -164,6 +179,7 @@ impl FairWriteQueue {
                 new_chats: RoundRobinQueues::new(),
                 turn: 0,
                 new_chats_in_flight: 0,
+                messages_in_flight: 0,
                 limit: AdaptiveLimit::new(write_time, bounds),
             }),
             in_flight: watch::channel(0).0,
@@ -177,11 +193,18 @@ impl FairWriteQueue {
     pub async fn acquire(
         &self,
         source: CallSource,
-        priority: WritePriority,
+        mut priority: WritePriority,
     ) -> Result<WritePermit, QueueFull> {
         let receiver = {
             let mut waiting = self.0.waiting.lock();
-            let has_capacity = *self.0.in_flight.borrow() < waiting.limit.in_flight_max();
+            if priority == WritePriority::Message {
+                if waiting.messages_in_flight < MESSAGE_PERMITS {
+                    return Ok(self.grant_permit(&mut waiting, priority));
+                }
+                priority = WritePriority::Conversation;
+            }
+
+            let has_capacity = waiting.has_capacity(*self.0.in_flight.borrow());
             let is_first = waiting.queues_of(priority).waiting() == 0;
             if has_capacity && is_first && waiting.may_start(priority) {
                 return Ok(self.grant_permit(&mut waiting, priority));
@@ -245,6 +268,7 @@ impl FairWriteQueue {
 
     fn grant_permit(&self, waiting: &mut WriteBacklog, priority: WritePriority) -> WritePermit {
         waiting.new_chats_in_flight += usize::from(priority == WritePriority::NewChat);
+        waiting.messages_in_flight += usize::from(priority == WritePriority::Message);
         self.0.in_flight.send_modify(|count| *count += 1);
         WritePermit {
             queue: Some(self.clone()),
@@ -268,8 +292,7 @@ impl FairWriteQueue {
             let (permit, waiter) = {
                 let mut waiting = self.0.waiting.lock();
                 let in_flight = *self.0.in_flight.borrow() - ended;
-                let has_capacity = in_flight < waiting.limit.in_flight_max();
-                let next = if has_capacity {
+                let next = if waiting.has_capacity(in_flight) {
                     waiting.pop_next()
                 } else {
                     None

@@ -90,6 +90,24 @@ fn new_chats_yield_to_conversations_but_do_not_starve() {
 }
 
 #[test]
+fn messages_use_their_own_permits_before_they_queue() {
+    let queue = single_permit_queue(100);
+    let send = || start_acquire(&queue, from(1, 1), WritePriority::Message);
+    let mut sent = Vec::from_iter((0..MESSAGE_PERMITS).map(|_| poll_permit(&mut send()).unwrap()));
+    let held = try_acquire(&queue, from(1, 1)).expect("messages leave the limit to others");
+
+    let mut queued = send();
+    assert!(poll_permit(&mut queued).is_none());
+    sent.pop();
+    sent.push(poll_permit(&mut send()).expect("a full limit does not delay a message"));
+
+    drop(held);
+    assert!(poll_permit(&mut queued).is_some());
+    drop(sent);
+    assert_eq!(queue.in_flight(), 0);
+}
+
+#[test]
 fn a_full_line_of_new_chats_rejects_only_their_source() {
     let queue = single_permit_queue(2);
     assert_eq!(queue.check_new_chat(from(1, 1)), Ok(()));
