@@ -24,9 +24,10 @@ use crate::base::protocol::START_CHAT_PATH;
 
 /// Open connections or calls from which arrivals are paced. Fewer are not the cause of a lag.
 const CROWD: usize = 1_000;
-/// The pace of accepts.
+/// The pace of accepts. Even the slowest must empty a full backlog before its clients time out.
+/// Otherwise the node would accept only connections that are already closed.
 const CONNECTIONS: PaceLimits = PaceLimits {
-    batch: 64,
+    batch: 512,
     lag_max: Duration::from_millis(200),
 };
 /// The pace of the widgets' new chats.
