@@ -3,7 +3,7 @@
 mod support;
 
 use std::io::{BufRead as _, BufReader};
-use std::process::Output;
+use std::process::{Child, Output};
 
 use serde_json::{Value, json};
 use support::real::RealNode;
@@ -78,6 +78,18 @@ impl DrillTestCluster {
         serde_json::from_str(&report).unwrap_or_else(|e| panic!("{e}: {report}{}", err(&drilled)))
     }
 
+    /// Starts a drill that drains until it is interrupted, and waits for the drain to begin.
+    async fn start_drain_drill(&self, kind: &str, id: &str) -> Child {
+        let drill = self.with_common_args(&["drill", kind, id, "--yes", "--down-for=1h"]);
+        let mut drill = command(&drill.iter().map(String::as_str).collect::<Vec<_>>());
+        let mut drill = drill.spawn().unwrap();
+
+        while self.drained_by().await.is_empty() {
+            assert!(drill.try_wait().unwrap().is_none(), "it ended");
+        }
+        drill
+    }
+
     /// Asserts that a drill is rejected with the message `why`.
     async fn assert_rejected(&self, args: &[&str], why: &str) {
         let rejected = self.run_cli(&[&["drill"], args, &["--yes"]].concat()).await;
@@ -107,6 +119,14 @@ impl DrillTestCluster {
         let pids = self.pids.path().display();
         format!("kill -{name} $(cat {pids}/$MERIDIAN_NODE_ID)")
     }
+}
+
+/// Sends a signal, such as `INT`, to a process.
+fn send_signal(name: &str, pid: u32) {
+    let sent = std::process::Command::new("kill")
+        .args([format!("-{name}"), pid.to_string()])
+        .status();
+    assert!(sent.unwrap().success());
 }
 
 /// Splits the rows of one step into those of stopped nodes and the others.
@@ -315,11 +335,7 @@ async fn interrupted_drill_rolls_back() {
             .find(|line| line.as_ref().unwrap() == "it is down")
             .unwrap()
             .unwrap();
-        let pid = child.id().to_string();
-        let sent = std::process::Command::new("kill")
-            .args(["-INT", &pid])
-            .status();
-        assert!(sent.unwrap().success());
+        send_signal("INT", child.id());
         let printed: Vec<String> = stderr_lines.map(Result::unwrap).collect();
         (child.wait_with_output().unwrap(), printed.join("\n"))
     });
@@ -344,16 +360,8 @@ async fn interrupted_drill_rolls_back() {
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupted_drain_rolls_back() {
     let cluster = DrillTestCluster::start().await;
-    let drill = cluster.with_common_args(&["drill", "region", "eu", "--yes", "--down-for=1h"]);
-    let mut drill = command(&drill.iter().map(String::as_str).collect::<Vec<_>>());
-    let mut drill = drill.spawn().unwrap();
-    while cluster.drained_by().await.is_empty() {
-        assert!(drill.try_wait().unwrap().is_none(), "it ended");
-    }
-    let sent = std::process::Command::new("kill")
-        .args(["-INT", &drill.id().to_string()])
-        .status();
-    assert!(sent.unwrap().success());
+    let drill = cluster.start_drain_drill("region", "eu").await;
+    send_signal("INT", drill.id());
     let ended = tokio::task::spawn_blocking(|| drill.wait_with_output());
     let ended = ended.await.unwrap().unwrap();
     let printed = err(&ended);
@@ -365,5 +373,29 @@ async fn interrupted_drain_rolls_back() {
     let page = out(&ended);
     assert!(page.contains("all changes were undone"), "{page}");
     assert!(cluster.drained_by().await.is_empty());
+    assert_eq!(cluster.leader_id().await, 1);
+}
+
+/// A leader that was deposed during a stall still reports itself as the leader when it resumes.
+#[tokio::test(flavor = "multi_thread")]
+async fn drill_restores_a_leader_that_stalled_during_the_undo() {
+    let cluster = DrillTestCluster::start().await;
+    let leader = cluster.nodes[0].pid();
+    let mut drill = cluster.start_drain_drill("node", "3").await;
+    send_signal("STOP", leader);
+    send_signal("INT", drill.id());
+
+    // The drain ends under a new leader. The drill then asks the old one who leads.
+    let ended = tokio::task::spawn_blocking(move || {
+        for line in BufReader::new(drill.stderr.take().unwrap()).lines() {
+            if line.unwrap() == "node 3 accepts clients again" {
+                send_signal("CONT", leader);
+            }
+        }
+        drill.wait_with_output().unwrap()
+    });
+
+    let page = out(&ended.await.unwrap());
+    assert!(page.contains("all changes were undone"), "{page}");
     assert_eq!(cluster.leader_id().await, 1);
 }

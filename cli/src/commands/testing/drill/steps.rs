@@ -403,10 +403,15 @@ impl<'a> Drill<'a> {
         }
     }
 
-    /// Returns the first node that reports itself as the leader.
+    /// Returns the first node that is current and reports itself as the leader.
+    ///
+    /// After a stall, a deposed leader still reports itself until it hears from its successor.
     async fn find_leader(&self) -> Option<u64> {
         for node in &self.nodes {
-            if let Ok(answer) = cluster::fetch_status(&node.cluster).await
+            if fetch_agent_page(&node.cluster, 1, String::new())
+                .await
+                .is_ok()
+                && let Ok(answer) = cluster::fetch_status(&node.cluster).await
                 && answer.value.leader_id == node.status.node_id
             {
                 return Some(node.status.node_id);
@@ -455,21 +460,8 @@ impl<'a> Drill<'a> {
     /// Returns the session epoch of each signed-on agent.
     async fn fetch_agent_sessions(&self) -> Result<BTreeMap<String, u64>, CliError> {
         let pages = pagination::fetch_all_pages(async |page_token| {
-            let request = api::ListAgentsRequest {
-                consistency: api::Consistency::Linearizable.into(),
-                page_size: pagination::PAGE_SIZE,
-                page_token,
-                ..Default::default()
-            };
-            let call = self
-                .context
-                .cluster
-                .call(request, async |channel, request| {
-                    SupervisorServiceClient::new(channel)
-                        .list_agents(request)
-                        .await
-                });
-            let page = call.await?.value;
+            let cluster = &self.context.cluster;
+            let page = fetch_agent_page(cluster, pagination::PAGE_SIZE, page_token).await?;
             Ok((page.agents, page.next_page_token))
         });
         let is_on = |a: &api::AgentState| {
@@ -500,6 +492,26 @@ impl<'a> Drill<'a> {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
+}
+
+/// Fetches a page of agents. The read is linearizable, so the node first catches up.
+async fn fetch_agent_page(
+    cluster: &ClusterClient,
+    page_size: u32,
+    page_token: String,
+) -> Result<api::ListAgentsResponse, CliError> {
+    let request = api::ListAgentsRequest {
+        consistency: api::Consistency::Linearizable.into(),
+        page_size,
+        page_token,
+        ..Default::default()
+    };
+    let call = cluster.call(request, async |channel, request| {
+        SupervisorServiceClient::new(channel)
+            .list_agents(request)
+            .await
+    });
+    Ok(call.await?.value)
 }
 
 /// Returns a counter of stop signals.
