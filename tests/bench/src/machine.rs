@@ -174,6 +174,41 @@ pub fn read_proc_field(path: &str, name: &str) -> anyhow::Result<u64> {
         .with_context(|| format!("{path}: no {name}"))
 }
 
+/// The CPU time of the host since its start, in ticks.
+#[derive(Clone, Copy, Debug)]
+pub struct HostTicks {
+    total: u64,
+    /// The time in which the hypervisor ran other machines instead.
+    stolen: u64,
+}
+
+impl HostTicks {
+    /// Reads the current times.
+    ///
+    /// # Errors
+    /// `/proc/stat` cannot be read.
+    pub fn read() -> anyhow::Result<Self> {
+        let stat = std::fs::read_to_string("/proc/stat").context("/proc/stat")?;
+        Self::parse(&stat).context("/proc/stat: no CPU times")
+    }
+
+    /// Returns the percentage of the CPU time since `earlier` that the hypervisor stole.
+    pub fn stolen_percent_since(self, earlier: Self) -> u64 {
+        let total = self.total.saturating_sub(earlier.total);
+        100 * self.stolen.saturating_sub(earlier.stolen) / total.max(1)
+    }
+
+    /// Parses the first line. Steal time is its eighth number; later ones repeat earlier time.
+    fn parse(stat: &str) -> Option<Self> {
+        let numbers = stat.split_whitespace().skip(1).take(8);
+        let ticks: Vec<u64> = numbers.map(|n| n.parse().ok()).collect::<Option<_>>()?;
+        Some(Self {
+            total: ticks.iter().sum(),
+            stolen: *ticks.get(7)?,
+        })
+    }
+}
+
 /// Returns the CPU time of these processes and their live descendants.
 ///
 /// # Errors
@@ -224,6 +259,15 @@ mod tests {
     fn parses_cpu_lists_with_gaps() {
         assert_eq!(parse_cpu_list("\t2-4,8\n").expect("a list"), [2, 3, 4, 8]);
         assert!(parse_cpu_list("").is_err());
+    }
+
+    #[test]
+    fn stolen_share_ignores_earlier_time_and_guests() {
+        let earlier = HostTicks::parse("cpu  100 0 50 800 0 0 0 50 0 0\ncpu0 1").expect("times");
+        let later = HostTicks::parse("cpu  200 0 80 820 0 0 0 100 70 0\ncpu0 1").expect("times");
+
+        assert_eq!(later.stolen_percent_since(earlier), 25);
+        assert!(HostTicks::parse("cpu  1 2 3 4\ncpu0 1 2 3 4").is_none());
     }
 
     #[test]

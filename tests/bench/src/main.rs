@@ -18,7 +18,7 @@ use clap::{Parser, Subcommand};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, timeout};
 
-use machine::HostInfo;
+use machine::{HostInfo, HostTicks};
 use measures::{BenchContext, Benchmark};
 use report::{BenchReport, Section};
 
@@ -153,7 +153,7 @@ async fn run_benchmarks(options: BenchOptions) -> anyhow::Result<()> {
     let mut written = Ok(());
     for benchmark in benchmarks {
         eprintln!("{}", benchmark.description());
-        let began = Instant::now();
+        let (began, ticks) = (Instant::now(), HostTicks::read()?);
         let measured = timeout(BENCHMARK_TIMEOUT, benchmark.measure(&bench)).await;
         let measured =
             measured.unwrap_or_else(|_| Err(anyhow!("timed out after {BENCHMARK_TIMEOUT:?}")));
@@ -163,6 +163,7 @@ async fn run_benchmarks(options: BenchOptions) -> anyhow::Result<()> {
             ..Default::default()
         });
         section.took_s = began.elapsed().as_secs();
+        section.stolen_percent = HostTicks::read()?.stolen_percent_since(ticks);
         println!("{section}");
         report.sections.push(section);
         // Write after each benchmark, so that results survive a later failure.

@@ -34,9 +34,10 @@ pub fn render_report(report: &BenchReport) -> anyhow::Result<String> {
 fn render_section(page: &mut String, section: &Section) -> anyhow::Result<()> {
     write!(
         page,
-        "<h2>{}</h2>\n<p class=\"about\">{}</p>\n<ul class=\"verdicts\">\n",
+        "<h2>{}</h2>\n<p class=\"about\">{} Steal time: {} %.</p>\n<ul class=\"verdicts\">\n",
         escape_html(&section.title),
-        escape_html(&section.how)
+        escape_html(&section.how),
+        section.stolen_percent
     )?;
     for goal in &section.reaches {
         let class = if goal.reached() { "held" } else { "failed" };

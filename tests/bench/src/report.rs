@@ -53,6 +53,7 @@ impl BenchReport {
         let mut text = format!("Measured at {} on {}.\n", self.began, self.machine);
         for section in self.sections.iter().filter(|s| !s.reaches.is_empty()) {
             text += &format!("\n### {}\n\n", section.title);
+            text += &format!("Steal time: {} %.\n\n", section.stolen_percent);
             text += "| measurement | result | target | met |\n|---|---|---|---|\n";
 
             for goal in &section.reaches {
@@ -82,6 +83,8 @@ pub struct Section {
     pub failed: Vec<String>,
     /// Duration, in s.
     pub took_s: u64,
+    /// Share of the CPU time that the hypervisor gave to other machines meanwhile.
+    pub stolen_percent: u64,
 }
 
 impl Section {
@@ -291,7 +294,8 @@ impl fmt::Display for Section {
         for failure in &self.failed {
             writeln!(f, "  failed: {failure}")?;
         }
-        writeln!(f, "  measured in {} s", self.took_s)
+        let (took, stolen) = (self.took_s, self.stolen_percent);
+        writeln!(f, "  measured in {took} s, with {stolen} % steal time")
     }
 }
 
