@@ -92,6 +92,7 @@ impl State {
 
         let actor = stamped.actor.as_str();
         let now = self.meta.now;
+        let dirty = &mut self.work.dirty;
         match &stamped.command {
             Command::Configure(changes) => self.configure(changes, actor),
             Command::StartChat(new) => self.start_chat(new),
@@ -210,11 +211,11 @@ impl State {
             } => self.verify_email(chat, *index, *is_correct),
             Command::BounceEmail { chat } => Ok(self.bounce_email(chat)),
             Command::EmailTranscript { chat, address } => self.email_transcript(chat, address),
-            Command::ClaimDeliveries(ids) => self.claim_deliveries(ids),
+            Command::ClaimDeliveries(ids) => self.outbox.claim(ids, &self.meta, dirty),
             Command::ReportAttempts(reports) => self.report_attempts(reports),
-            Command::ClaimHook { hook } => self.claim_hook(hook),
-            Command::ReportHookRound(round) => self.report_hook_round(round),
-            Command::ReplayHook { hook, from } => self.replay_hook(hook, *from),
+            Command::ClaimHook { hook } => self.hooks.claim(hook, &self.meta, dirty),
+            Command::ReportHookRound(round) => self.hooks.report_round(round, &self.meta, dirty),
+            Command::ReplayHook { hook, from } => self.hooks.replay(hook, *from, dirty),
             Command::PauseDeliveries { paused } => {
                 self.meta.outbox.paused = *paused;
                 Ok(Answer::Done)
@@ -229,7 +230,9 @@ impl State {
                 all_chats,
             } => self.update_contact(chat, change, *all_chats),
             Command::BlockVisitor(new) => self.block_visitor(new, actor),
-            Command::UnblockVisitor { chat } => self.unblock_visitor(chat),
+            Command::UnblockVisitor { chat } => {
+                self.blocks.unblock(chat, &mut self.index.deadlines, dirty)
+            }
             Command::AdoptChat(adoption) => self.adopt_chat(adoption),
             Command::RevokeBrowser { browser } => {
                 self.revoke_browser(browser);
@@ -249,13 +252,13 @@ impl State {
             }
             Command::PutApiKey(key) => {
                 if self.keyring.put_api_key(key, actor, now)? {
-                    self.work.dirty.push(EntityKey::ApiKey(key.id.clone()));
+                    dirty.push(EntityKey::ApiKey(key.id.clone()));
                 }
                 Ok(Answer::Done)
             }
             Command::RemoveApiKey { id } => {
                 self.keyring.remove_api_key(id)?;
-                self.work.dirty.push(EntityKey::ApiKey(id.clone()));
+                dirty.push(EntityKey::ApiKey(id.clone()));
                 Ok(Answer::Done)
             }
             Command::SignTokens { secret, replace } => {
@@ -343,7 +346,10 @@ impl State {
                 Deadline::Turn(chat) => self.expire_turn(chat, overdue),
                 Deadline::Escalated(chat) => self.requeue_overdue(chat),
                 Deadline::Reopen(target) => self.reopen(target),
-                Deadline::Block(chat) => self.set_block(chat, None),
+                Deadline::Block(chat) => {
+                    self.blocks
+                        .remove(chat, &mut self.index.deadlines, &mut self.work.dirty)
+                }
                 Deadline::Break(agent) => self.mark_break_due(agent),
                 Deadline::Ramp(agent) => self.ramp_up(agent),
                 Deadline::Slide(queue) => self.slide_window(queue),

@@ -10,7 +10,7 @@
 //! 2. Behaviour, as `impl State` blocks that may call each other:
 //!    - [`explain`]: reasons for decisions, estimates and previews
 //!    - [`admin`]: configuration and other commands of operators
-//!    - `messages`: conversations and the outbox
+//!    - `messages`: conversations, and their delivery by email and messenger
 //!    - `events`: the stream of facts for reports and hooks
 //!    - `agents`: sessions, presence, breaks and load
 //!    - `bots`: turns, hand-overs to people, and bots that do not respond
@@ -22,7 +22,9 @@
 //! 6. [`limits`] and [`ids`].
 //!
 //! Parts of the state that need no chats or agents own their data and methods. Examples are
-//! [`model::access::Keyring`], [`model::nodes::Drains`] and [`state::RequestCache`].
+//! [`state::Outbox`], [`state::RequestCache`], hook cursors, accounts and blocks. They never see
+//! the whole state. Their arguments name all that they read or change, such as `dirty`, the list of
+//! entities to persist.
 
 pub mod admin;
 mod agents;

@@ -119,7 +119,7 @@ async fn record_late_feedback(
         let stored = stored.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))?;
 
         let now = driver.now();
-        let changed = driver.state().add_feedback(&stored, &feedback, now);
+        let changed = stored.add_feedback(&feedback, driver.state().meta(), now);
         let Some(changed) = changed.map_err(|r| reject_status(&r))? else {
             return Ok(());
         };

@@ -90,7 +90,8 @@ impl State {
         self.work.mark_requests_dirty(erased);
         for chat in &chats {
             self.discard_deliveries(chat, |_| true);
-            self.set_block(chat, None);
+            self.blocks
+                .remove(chat, &mut self.index.deadlines, &mut self.work.dirty);
             self.emit(chat, &QueueId::default(), Fact::ChatErased);
         }
         self.meta.archive.erased_chats += chats.len() as u64;

@@ -26,7 +26,10 @@ impl State {
         for change in changes {
             recorded.extend(self.undo_entry(change));
             if let ConfigChange::PutAgent(agent) = change {
-                self.sponsor_new_agent(&agent.id, actor);
+                if !self.agents.contains_key(&agent.id) {
+                    let dirty = &mut self.work.dirty;
+                    self.accounts.sponsor(&agent.id, actor, &self.meta, dirty);
+                }
                 self.sign_off_if_kind_changes(agent);
             }
             match change {
@@ -206,7 +209,8 @@ impl State {
             ConfigChange::LearnLanguage(_) | ConfigChange::IfVersion(_) => return,
             ConfigChange::PutWorkspace(workspace) => {
                 self.workspace = workspace.clone();
-                self.update_hook_cursors();
+                self.hooks
+                    .configure(&workspace.hooks, self.meta.last_event, &mut self.work.dirty);
                 EntityKey::Workspace
             }
             ConfigChange::PutRegion(region) => {
@@ -268,7 +272,7 @@ impl State {
             ConfigChange::RemoveAgent(id) => {
                 self.emit_status(id, None);
                 if let Some(agent) = self.agents.remove(id) {
-                    self.retire_account(&agent);
+                    self.revoke_agent(&agent);
                     // Keep old sessions fenced if an agent with this id is added again.
                     self.meta.epoch_floor = self.meta.epoch_floor.max(agent.epoch);
                     if agent.node != 0 {

@@ -109,18 +109,12 @@ impl State {
         for last in self.visitors.values_mut() {
             last.until = shift_time(last.until, by);
         }
-        for block in self.blocks.values_mut() {
-            block.until = shift_time(block.until, by);
-        }
+        self.blocks.move_times(by);
         self.outbox.move_times(by);
-        for cursor in self.hook_cursors.values_mut() {
-            cursor.move_times(by);
-        }
+        self.hooks.move_times(by);
         self.requests.move_times(by);
         self.keyring.move_times(by);
-        for account in self.accounts.values_mut() {
-            account.move_times(by);
-        }
+        self.accounts.move_times(by);
         self.statistics.move_times(by);
 
         self.reindex();

@@ -78,7 +78,7 @@ impl State {
             // Later sessions belong to the same client, which may have missed their responses.
             _ => agent.epoch_first.min(resume),
         };
-        self.end_sponsorship(id);
+        self.accounts.end_sponsorship(id, &mut self.work.dirty);
         if live {
             self.work.effects.push(Effect::SessionFenced {
                 agent: id.clone(),

@@ -95,7 +95,7 @@ impl State {
     /// Closes a chat, counts its outcome and writes it to the history.
     pub(crate) fn close_chat(&mut self, id: &ChatId, outcome: ChatOutcome) {
         if outcome == ChatOutcome::Answered {
-            self.choose_survey(id);
+            self.open_survey(id);
         }
 
         let now = self.meta.now;

@@ -246,7 +246,7 @@ impl State {
         detail: &str,
     ) {
         self.end_all_assists(id, "the chat ended");
-        self.choose_survey(id);
+        self.open_survey(id);
 
         let queue = self.queues.get(&self.chats[id].queue);
         let wrap_up = queue.map_or(0, |q| q.wrap_up_ms);

@@ -1,9 +1,11 @@
-//! Emits the start, the transfers and the close of a chat.
+//! Emits the start, the messages, the transfers and the close of a chat.
 
 use crate::command::NewChat;
 use crate::ids::*;
 use crate::model::ChatOutcome;
-use crate::model::event::{ChatClosed, ChatStarted, ChatTransferred, Fact};
+use crate::model::conversation::Person;
+use crate::model::event::{ChatClosed, ChatStarted, ChatTransferred, Fact, MessageAdded};
+use crate::model::hooks::MESSAGE_ADDED;
 use crate::state::State;
 
 impl State {
@@ -27,6 +29,29 @@ impl State {
         });
 
         self.emit(&new.chat, &new.queue, fact);
+    }
+
+    /// Emits the event of a public message, if a hook subscribes to the chat's messages.
+    pub(crate) fn emit_message(&mut self, id: &ChatId, number: u32, author: &Person) {
+        let queue = &self.chats[id].queue;
+        let is_wanted = self.workspace.hooks.iter().any(|hook| {
+            hook.events.iter().any(|name| name == MESSAGE_ADDED)
+                && (hook.queues.is_empty() || hook.queues.contains(queue))
+        });
+        if !is_wanted {
+            return;
+        }
+
+        let queue = queue.clone();
+        let fact = Fact::MessageAdded(MessageAdded {
+            number,
+            from_visitor: *author == Person::Visitor,
+            agent: match author {
+                Person::Agent(agent) => Some(self.event_agent(agent)),
+                Person::Visitor | Person::Supervisor(_) => None,
+            },
+        });
+        self.emit(id, &queue, fact);
     }
 
     /// Emits a transfer that is about to happen. Without `to_queue`, the chat keeps its queue.

@@ -27,7 +27,7 @@ pub(super) fn check_answers(state: &State) -> Result<(), String> {
         if number > conversation.visitor_read
             && number > conversation.mailed.last_number
             && !chat.email_address().is_empty()
-            && number > state.last_queued_answer(&chat.id)
+            && number > state.outbox.last_queued_answer(&chat.id)
         {
             return Err(format!(
                 "17: answer {number} of chat '{}' is unread, and has no delivery and no result",

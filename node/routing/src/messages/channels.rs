@@ -176,7 +176,8 @@ impl State {
             };
             let destination = Destination::Channel(item);
             let delivery = Delivery::new(destination, number..=number, self.meta.now, 0);
-            if self.queue_delivery(id, delivery).is_ok() {
+            let dirty = &mut self.work.dirty;
+            if self.outbox.queue(id, delivery, &self.meta, dirty).is_ok() {
                 return;
             }
             self.record_first_item(id, AttemptResult::Failed, "the outbox is full");

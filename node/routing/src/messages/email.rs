@@ -1,7 +1,5 @@
 //! Queues emails to visitors, and keeps track of the answers that they carry.
 
-use std::ops::RangeInclusive;
-
 use meridian_mutants::{self as mutants, Mutant};
 
 use crate::ids::{ChatId, Millis, NodeId};
@@ -9,9 +7,6 @@ use crate::limits::CLOSED_KEPT_MS;
 use crate::model::effect::{Answer, Reject};
 use crate::model::outbox::*;
 use crate::state::{Chat, State};
-
-/// Further answers postpone an email to at most this many times the workspace's delay.
-const DELAYS_MAX: Millis = 5;
 
 impl Chat {
     /// Returns the address for unread answers; empty = none. A messenger needs no email.
@@ -26,7 +21,7 @@ impl Chat {
 impl State {
     /// Returns true if a node has an SMTP server.
     pub fn sends_email(&self) -> bool {
-        !self.meta.outbox.email_nodes.is_empty()
+        self.meta.outbox.sends_email()
     }
 
     /// Returns the fate of the staff's last answer, if there is one.
@@ -54,16 +49,9 @@ impl State {
             Some(true) if finished => AnswerDelivery::Mailed,
             Some(false) if finished => AnswerDelivery::Failed,
             _ if present || finished => AnswerDelivery::Unread,
-            _ if self.last_queued_answer(&chat.id) >= number => AnswerDelivery::MailQueued,
+            _ if self.outbox.last_queued_answer(&chat.id) >= number => AnswerDelivery::MailQueued,
             _ => AnswerDelivery::NoAddress,
         })
-    }
-
-    /// Returns the last number that the chat's queued emails with answers cover; 0 = none.
-    pub(crate) fn last_queued_answer(&self, id: &ChatId) -> u32 {
-        let deliveries = self.outbox.deliveries_of(id).map(|(_, delivery)| delivery);
-        let answers = deliveries.filter(|delivery| delivery.carries_answers());
-        answers.map(|d| d.last_number).max().unwrap_or(0)
     }
 
     /// Returns the time at which a closed chat leaves the state. It stays while its answers wait
@@ -72,7 +60,8 @@ impl State {
         let settled = chat.closed.max(chat.conversation.mailed.finished_at);
         let link = chat.conversation.channel.as_deref();
         let is_sending = link.is_some_and(|link| !link.waiting.is_empty());
-        (!is_sending && self.last_queued_answer(&chat.id) == 0).then_some(settled + CLOSED_KEPT_MS)
+        let is_done = !is_sending && self.outbox.last_queued_answer(&chat.id) == 0;
+        is_done.then_some(settled + CLOSED_KEPT_MS)
     }
 
     /// Records whether a node has an SMTP server. The first such node turns email on.
@@ -90,17 +79,6 @@ impl State {
             }
         }
         Ok(Answer::Done)
-    }
-
-    /// Queues an email that is due at once. Rejects it if the outbox is full.
-    pub(crate) fn queue_email(
-        &mut self,
-        id: &ChatId,
-        email: Email,
-        numbers: RangeInclusive<u32>,
-    ) -> Result<(), Reject> {
-        let delivery = Delivery::new(Destination::Email(email), numbers, self.meta.now, 0);
-        self.queue_delivery(id, delivery)
     }
 
     /// Queues the public entries so far as a transcript.
@@ -128,7 +106,9 @@ impl State {
             kind: EmailKind::Transcript,
             address: address.to_owned(),
         };
-        self.queue_email(id, email, 1..=conversation.public_count)?;
+        let numbers = 1..=conversation.public_count;
+        self.outbox
+            .queue_email(id, email, numbers, &self.meta, &mut self.work.dirty)?;
         self.edit_conversation(id, |c| c.transcript_emails += 1);
         self.store_if_closed(id);
         Ok(Answer::Done)
@@ -143,7 +123,7 @@ impl State {
 
         let read = chat.conversation.visitor_read;
         let mailed = chat.conversation.mailed;
-        let queued = self.last_queued_answer(id);
+        let queued = self.outbox.last_queued_answer(id);
         let last = chat.conversation.last_staff_number;
         if last <= read.max(queued).max(mailed.last_number) {
             return;
@@ -151,7 +131,11 @@ impl State {
         if queued > 0 && mutants::is(Mutant::LaterAnswerUnmailed) {
             return;
         }
-        if self.extend_email(id, last) {
+
+        let now = self.meta.now;
+        let delay = Millis::from(self.workspace.email_unread_after_ms);
+        let dirty = &mut self.work.dirty;
+        if self.outbox.extend_email(id, last, now, delay, dirty) {
             return;
         }
 
@@ -164,39 +148,12 @@ impl State {
             kind: EmailKind::Unread,
             address: self.chats[id].email_address().to_owned(),
         };
-        let delivery = Delivery::new(
-            Destination::Email(email),
-            read.max(covered) + 1..=last,
-            self.meta.now,
-            self.workspace.email_unread_after_ms.into(),
-        );
-        match self.queue_delivery(id, delivery) {
+        let numbers = read.max(covered) + 1..=last;
+        let delivery = Delivery::new(Destination::Email(email), numbers, now, delay);
+        match self.outbox.queue(id, delivery, &self.meta, dirty) {
             Ok(()) => self.edit_mailed_answers(id, |_| {}),
             Err(_) => self.record_mailed_answers(id, last, AttemptResult::Failed),
         }
-    }
-
-    /// Adds answers to an email that was never attempted, and restarts its delay. Returns false if
-    /// there is none.
-    fn extend_email(&mut self, chat: &ChatId, last_number: u32) -> bool {
-        let collecting = self
-            .outbox
-            .deliveries_of(chat)
-            .find(|(_, delivery)| delivery.carries_answers() && delivery.attempts == 0);
-        let Some((id, delivery)) = collecting else {
-            return false;
-        };
-
-        let delay = Millis::from(self.workspace.email_unread_after_ms);
-        let due = (self.meta.now + delay).min(delivery.queued_at + DELAYS_MAX * delay);
-        let longer = Delivery {
-            last_number,
-            due,
-            ready_at: due,
-            ..delivery.clone()
-        };
-        self.put_delivery(id.clone(), longer);
-        true
     }
 
     /// Deletes the emails whose answers the visitor has read.
@@ -231,7 +188,8 @@ impl State {
         let next_id = later
             .min_by_key(|(_, d)| d.last_number)
             .map(|(id, _)| id.clone());
-        let Some(next) = next_id.and_then(|id| self.remove_delivery(&id)) else {
+        let dirty = &mut self.work.dirty;
+        let Some(next) = next_id.and_then(|id| self.outbox.remove(&id, dirty)) else {
             return self.edit_mailed_answers(id, |mailed| mailed.sent = Some(false));
         };
 
@@ -243,7 +201,7 @@ impl State {
             claim: 0,
             ..next
         };
-        if self.queue_delivery(id, longer).is_err() {
+        if self.outbox.queue(id, longer, &self.meta, dirty).is_err() {
             self.record_mailed_answers(id, last_number, AttemptResult::Failed);
         }
     }

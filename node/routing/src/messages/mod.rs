@@ -3,7 +3,6 @@
 mod channels;
 mod email;
 mod entries;
-mod hooks;
 mod idle;
 mod outbox;
 mod permission;

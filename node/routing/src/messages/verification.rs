@@ -55,7 +55,9 @@ impl State {
         verification.expires_at = self.meta.now + CODE_LIFETIME_MS;
 
         let kind = EmailKind::Verification;
-        self.queue_email(id, Email { kind, address }, 0..=0)?;
+        let email = Email { kind, address };
+        self.outbox
+            .queue_email(id, email, 0..=0, &self.meta, &mut self.work.dirty)?;
         self.edit_conversation(id, |c| c.verification = Some(verification));
         self.update_history(id);
         Ok(Answer::Done)

@@ -3,12 +3,13 @@
 //! A delivery names a range of public entries and holds no text. A message that is removed before
 //! delivery is therefore never sent.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use crate::ids::{ChatId, Millis, NodeId};
 use crate::limits::DAY_MS;
 use crate::model::channel::ChannelItem;
+use crate::model::effect::Reject;
 
 /// Maximum number of deliveries that one command claims or finishes.
 pub const DELIVERY_BATCH_MAX: usize = 1_000;
@@ -244,6 +245,21 @@ pub struct OutboxControl {
     pub email_nodes: BTreeSet<NodeId>,
 }
 
+impl OutboxControl {
+    /// Returns true if a node has an SMTP server.
+    pub(crate) fn sends_email(&self) -> bool {
+        !self.email_nodes.is_empty()
+    }
+
+    pub(crate) fn check_not_paused(&self) -> Result<(), Reject> {
+        if self.paused {
+            let problem = "deliveries are paused; run `meridian deliveries resume`";
+            return Err(Reject::Conflict(problem.into()));
+        }
+        Ok(())
+    }
+}
+
 /// The finished emails with a chat's unread answers, to its current address.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MailedAnswers {
@@ -272,68 +288,4 @@ pub enum AnswerDelivery {
     NoAddress,
     /// The visitor's messenger did not deliver it.
     Undelivered,
-}
-
-/// All deliveries, by id and in the order of their next attempts.
-#[derive(Clone, Debug, Default)]
-pub struct Outbox {
-    deliveries: BTreeMap<DeliveryId, Delivery>,
-    schedules: BTreeMap<DestinationKind, BTreeSet<(Millis, DeliveryId)>>,
-}
-
-impl Outbox {
-    /// Returns all deliveries by id.
-    pub fn deliveries(&self) -> &BTreeMap<DeliveryId, Delivery> {
-        &self.deliveries
-    }
-
-    /// Returns the deliveries of one kind with their [`Delivery::ready_at`], earliest first.
-    pub fn schedule(&self, kind: DestinationKind) -> impl Iterator<Item = &(Millis, DeliveryId)> {
-        self.schedules.get(&kind).into_iter().flatten()
-    }
-
-    /// Returns true if no further delivery of this kind fits.
-    pub fn is_full(&self, kind: DestinationKind) -> bool {
-        self.schedules.get(&kind).map_or(0, BTreeSet::len) >= kind.policy().queued_max
-    }
-
-    /// Returns the deliveries of one chat, oldest first.
-    pub fn deliveries_of(&self, chat: &ChatId) -> impl Iterator<Item = (&DeliveryId, &Delivery)> {
-        let [first, last] = [0, u64::MAX].map(|index| DeliveryId {
-            chat: chat.clone(),
-            index,
-        });
-        self.deliveries.range(first..=last)
-    }
-
-    pub(crate) fn insert(&mut self, id: DeliveryId, delivery: Delivery) {
-        self.remove(&id);
-
-        let schedule = self.schedules.entry(delivery.destination.kind());
-        schedule
-            .or_default()
-            .insert((delivery.ready_at, id.clone()));
-        self.deliveries.insert(id, delivery);
-    }
-
-    pub(crate) fn remove(&mut self, id: &DeliveryId) -> Option<Delivery> {
-        let delivery = self.deliveries.remove(id)?;
-        if let Some(schedule) = self.schedules.get_mut(&delivery.destination.kind()) {
-            schedule.remove(&(delivery.ready_at, id.clone()));
-        }
-        Some(delivery)
-    }
-
-    pub(crate) fn move_times(&mut self, by: Millis) {
-        for (id, mut delivery) in std::mem::take(self).deliveries {
-            for at in [
-                &mut delivery.queued_at,
-                &mut delivery.due,
-                &mut delivery.ready_at,
-            ] {
-                *at = super::shift_time(*at, by);
-            }
-            self.insert(id, delivery);
-        }
-    }
 }

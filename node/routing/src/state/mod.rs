@@ -1,7 +1,12 @@
 //! The replicated state: durable entities ([`Entity`]) and the indexes derived from them.
 
+pub(crate) mod accounts;
+mod blocks;
 mod entities;
+mod hooks;
 pub(crate) mod index;
+mod outbox;
+mod quality;
 mod requests;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,14 +24,17 @@ use crate::model::effect::Effect;
 use crate::model::event::Event;
 use crate::model::hooks::HookCursor;
 use crate::model::language::ResolvedLanguage;
-use crate::model::outbox::Outbox;
 use crate::model::roster::Roster;
 use crate::model::service_level::Statistics;
 use crate::model::*;
+use crate::state::accounts::Accounts;
+use crate::state::blocks::Blocks;
+use crate::state::hooks::HookCursors;
 use crate::state::index::{AgentGroupId, ChatGroupId, Index};
 
 pub use crate::state::index::QueueCounts;
 pub use entities::{AgentCounters, AgentState, Chat, Entity, EntityKey, LastAgent, Meta, Totals};
+pub use outbox::Outbox;
 pub use requests::{CachedRequest, RequestCache};
 
 /// Everything replicas agree on.
@@ -47,11 +55,11 @@ pub struct State {
     pub(crate) requests: RequestCache,
     pub(crate) statistics: Statistics,
     pub(crate) emergency_closes: BTreeMap<CloseTarget, EmergencyClose>,
-    pub(crate) blocks: BTreeMap<ChatId, VisitorBlock>,
+    pub(crate) blocks: Blocks,
     pub(crate) outbox: Outbox,
-    pub(crate) hook_cursors: BTreeMap<String, HookCursor>,
+    pub(crate) hooks: HookCursors,
     pub(crate) keyring: Keyring,
-    pub(crate) accounts: BTreeMap<String, Account>,
+    pub(crate) accounts: Accounts,
     pub(crate) index: Index,
     pub(crate) work: PendingWork,
     /// A chat whose decisions record all candidates rather than a sample. Set only in a replay.
@@ -123,16 +131,18 @@ impl State {
                 }
                 Entity::Language(l) => drop(state.languages.insert(l.language.clone(), l)),
                 Entity::EmergencyClose(what, c) => drop(state.emergency_closes.insert(what, c)),
-                Entity::Block(chat, block) => drop(state.blocks.insert(chat, block)),
+                Entity::Block(chat, block) => drop(state.blocks.by_chat.insert(chat, block)),
                 Entity::Stats(queue, stats) => state.statistics.insert(queue, stats),
                 Entity::Delivery(id, delivery) => state.outbox.insert(id, delivery),
-                Entity::HookCursor(id, cursor) => drop(state.hook_cursors.insert(id, cursor)),
+                Entity::HookCursor(id, cursor) => drop(state.hooks.by_id.insert(id, cursor)),
                 Entity::ApiKey(key) => state.keyring.insert_api_key(key),
                 Entity::RestoredKey(key) => state.keyring.insert_restored_key(key),
                 Entity::RevokedSessions(name, revoked) => {
                     state.keyring.insert_revoked_sessions(name, revoked);
                 }
-                Entity::Account(name, account) => drop(state.accounts.insert(name, account)),
+                Entity::Account(name, account) => {
+                    drop(state.accounts.by_name.insert(name, account))
+                }
                 Entity::TokenSecret(secret) => {
                     state.keyring.set_token_secret(secret, true);
                 }
@@ -161,12 +171,12 @@ impl State {
             EntityKey::EmergencyClose(what) => {
                 Entity::EmergencyClose(what.clone(), self.emergency_closes.get(what)?.clone())
             }
-            EntityKey::Block(id) => Entity::Block(id.clone(), self.blocks.get(id)?.clone()),
+            EntityKey::Block(id) => Entity::Block(id.clone(), self.blocks.by_chat.get(id)?.clone()),
             EntityKey::Stats(id) => {
                 Entity::Stats(id.clone(), self.statistics.by_queue().get(id)?.clone())
             }
             EntityKey::HookCursor(id) => {
-                Entity::HookCursor(id.clone(), self.hook_cursors.get(id)?.clone())
+                Entity::HookCursor(id.clone(), self.hooks.by_id.get(id)?.clone())
             }
             EntityKey::Delivery(id) => {
                 Entity::Delivery(id.clone(), self.outbox.deliveries().get(id)?.clone())
@@ -177,7 +187,7 @@ impl State {
                 Entity::RestoredKey(*self.keyring.restored_keys().get(key)?)
             }
             EntityKey::Account(name) => {
-                Entity::Account(name.clone(), self.accounts.get(name)?.clone())
+                Entity::Account(name.clone(), self.accounts.by_name.get(name)?.clone())
             }
             EntityKey::RevokedSessions(name) => {
                 let revoked = self.keyring.revoked_sessions().get(name)?;
@@ -217,10 +227,10 @@ impl State {
                 .cloned()
                 .map(EntityKey::EmergencyClose),
         );
-        keys.extend(self.blocks.keys().cloned().map(EntityKey::Block));
+        keys.extend(self.blocks.by_chat.keys().cloned().map(EntityKey::Block));
         let deliveries = self.outbox.deliveries().keys().cloned();
         keys.extend(deliveries.map(EntityKey::Delivery));
-        keys.extend(self.hook_cursors.keys().cloned().map(EntityKey::HookCursor));
+        keys.extend(self.hooks.by_id.keys().cloned().map(EntityKey::HookCursor));
         keys.extend(
             self.keyring
                 .api_keys()
@@ -233,7 +243,13 @@ impl State {
         keys.extend(restored.map(EntityKey::RestoredKey));
         let people = self.keyring.revoked_sessions().keys().cloned();
         keys.extend(people.map(EntityKey::RevokedSessions));
-        keys.extend(self.accounts.keys().cloned().map(EntityKey::Account));
+        keys.extend(
+            self.accounts
+                .by_name
+                .keys()
+                .cloned()
+                .map(EntityKey::Account),
+        );
         keys
     }
 
@@ -277,6 +293,22 @@ impl State {
     /// Returns the API keys and the signing key.
     pub fn keyring(&self) -> &Keyring {
         &self.keyring
+    }
+    /// Returns the deliveries that are not finished.
+    pub fn outbox(&self) -> &Outbox {
+        &self.outbox
+    }
+    /// Returns the progress of each hook, by id.
+    pub fn hook_cursors(&self) -> &BTreeMap<String, HookCursor> {
+        &self.hooks.by_id
+    }
+    /// Returns the accounts by name.
+    pub fn accounts(&self) -> &BTreeMap<String, Account> {
+        &self.accounts.by_name
+    }
+    /// Returns the active blocks, by the chats that caused them.
+    pub fn blocks(&self) -> &BTreeMap<ChatId, VisitorBlock> {
+        &self.blocks.by_chat
     }
     /// Returns the cached answers to recent requests.
     pub fn requests(&self) -> &RequestCache {

@@ -41,11 +41,17 @@ fn a_full_outbox_marks_an_answer_as_failed() {
         kind: EmailKind::Transcript,
         address: "a@example.com".into(),
     };
+    let mut queue_email = |chat: &ChatId| {
+        let dirty = &mut state.work.dirty;
+        state
+            .outbox
+            .queue_email(chat, email.clone(), 1..=1, &state.meta, dirty)
+    };
     for number in 0..DestinationKind::Email.policy().queued_max {
         let chat = ChatId::from(format!("c{number}"));
-        state.queue_email(&chat, email.clone(), 1..=1).unwrap();
+        queue_email(&chat).unwrap();
     }
-    assert!(state.queue_email(&id, email, 1..=1).is_err());
+    assert!(queue_email(&id).is_err());
 
     overwrite_address(&mut state, "kim@example.com");
     state.redirect_email(&id, "");

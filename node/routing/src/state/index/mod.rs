@@ -69,12 +69,14 @@ pub(crate) enum Deadline {
     Break(AgentId),
 }
 
+/// All timers, earliest first.
+pub(crate) type Deadlines = BTreeSet<(Millis, Deadline)>;
 pub(crate) type AgentGroupId = usize;
 pub(crate) type ChatGroupId = usize;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
-    pub deadlines: BTreeSet<(Millis, Deadline)>,
+    pub deadlines: Deadlines,
     pub holdings: BTreeMap<AgentId, Holding>,
     pub counts: BTreeMap<QueueId, QueueCounts>,
     /// Chats with an agent, by the minute since 1970 in which their handling began.
@@ -283,7 +285,7 @@ impl Index {
 
 /// Adds, moves or removes a deadline.
 pub(crate) fn move_deadline(
-    deadlines: &mut BTreeSet<(Millis, Deadline)>,
+    deadlines: &mut Deadlines,
     before: Option<Millis>,
     after: Option<Millis>,
     what: impl Fn() -> Deadline,

@@ -39,7 +39,7 @@ impl State {
             let deadline = (closure.until, Deadline::Reopen(what.clone()));
             self.index.deadlines.insert(deadline);
         }
-        for (chat, block) in &self.blocks {
+        for (chat, block) in &self.blocks.by_chat {
             let deadline = (block.until, Deadline::Block(chat.clone()));
             self.index.deadlines.insert(deadline);
         }

@@ -2,80 +2,67 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::{ChatId, Millis};
-use crate::model::conversation::Person;
+use crate::ids::Millis;
+use crate::model::Hook;
 use crate::model::effect::{Answer, Reject};
-use crate::model::event::{Fact, MessageAdded};
 use crate::model::hooks::*;
 use crate::model::validate::{check_range, unknown_object};
-use crate::state::{EntityKey, State};
+use crate::state::{EntityKey, Meta};
 
-impl State {
-    /// Returns the progress of each hook, by id.
-    pub fn hook_cursors(&self) -> &BTreeMap<String, HookCursor> {
-        &self.hook_cursors
-    }
+/// The progress of each hook.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct HookCursors {
+    pub(super) by_id: BTreeMap<String, HookCursor>,
+}
 
+impl HookCursors {
     /// Starts new hooks at the next event, and forgets removed ones.
-    pub(crate) fn update_hook_cursors(&mut self) {
-        let mut removed = std::mem::take(&mut self.hook_cursors);
-        let last_event = self.meta.last_event;
-
-        for hook in &self.workspace.hooks {
+    pub(crate) fn configure(
+        &mut self,
+        hooks: &[Hook],
+        last_event: u64,
+        dirty: &mut Vec<EntityKey>,
+    ) {
+        let mut removed = std::mem::take(&mut self.by_id);
+        for hook in hooks {
             let cursor = removed.remove(&hook.id).unwrap_or_else(|| HookCursor {
                 first: last_event + 1,
                 position: last_event,
                 ..HookCursor::default()
             });
-            self.hook_cursors.insert(hook.id.clone(), cursor);
+            self.by_id.insert(hook.id.clone(), cursor);
         }
 
-        let ids = self.hook_cursors.keys().chain(removed.keys()).cloned();
-        self.work.dirty.extend(ids.map(EntityKey::HookCursor));
-    }
-
-    /// Emits the event of a public message, if a hook subscribes to the chat's messages.
-    pub(super) fn emit_message(&mut self, id: &ChatId, number: u32, author: &Person) {
-        let queue = &self.chats[id].queue;
-        let is_wanted = self.workspace.hooks.iter().any(|hook| {
-            hook.events.iter().any(|name| name == MESSAGE_ADDED)
-                && (hook.queues.is_empty() || hook.queues.contains(queue))
-        });
-        if !is_wanted {
-            return;
-        }
-
-        let queue = queue.clone();
-        let fact = Fact::MessageAdded(MessageAdded {
-            number,
-            from_visitor: *author == Person::Visitor,
-            agent: match author {
-                Person::Agent(agent) => Some(self.event_agent(agent)),
-                Person::Visitor | Person::Supervisor(_) => None,
-            },
-        });
-        self.emit(id, &queue, fact);
+        let ids = self.by_id.keys().chain(removed.keys()).cloned();
+        dirty.extend(ids.map(EntityKey::HookCursor));
     }
 
     /// Reserves a hook for one round of calls, if it is ready.
-    pub(crate) fn claim_hook(&mut self, id: &str) -> Result<Answer, Reject> {
-        self.check_not_paused()?;
+    pub(crate) fn claim(
+        &mut self,
+        id: &str,
+        meta: &Meta,
+        dirty: &mut Vec<EntityKey>,
+    ) -> Result<Answer, Reject> {
+        meta.outbox.check_not_paused()?;
 
-        let now = self.meta.now;
-        let index = self.meta.index;
-        let cursor = self.edit_hook_cursor(id)?;
-        if cursor.ready_at <= now {
-            cursor.ready_at = now + HOOK_POLICY.claim_ms();
-            cursor.claim = index;
+        let cursor = self.edit(id, dirty)?;
+        if cursor.ready_at <= meta.now {
+            cursor.ready_at = meta.now + HOOK_POLICY.claim_ms();
+            cursor.claim = meta.index;
         }
         Ok(Answer::Done)
     }
 
     /// Records a round. Ignores it if a later claim or a replay has replaced its claim.
-    pub(crate) fn report_hook_round(&mut self, round: &HookRound) -> Result<Answer, Reject> {
-        let now = self.meta.now;
-        let last_event = self.meta.last_event;
-        let cursor = self.edit_hook_cursor(&round.hook)?;
+    pub(crate) fn report_round(
+        &mut self,
+        round: &HookRound,
+        meta: &Meta,
+        dirty: &mut Vec<EntityKey>,
+    ) -> Result<Answer, Reject> {
+        let now = meta.now;
+        let cursor = self.edit(&round.hook, dirty)?;
         if cursor.claim == 0 {
             // A replay has waited for the end of this round.
             cursor.ready_at = cursor.outage.retry_at();
@@ -86,7 +73,7 @@ impl State {
         }
 
         cursor.claim = 0;
-        cursor.position = round.position.min(last_event);
+        cursor.position = round.position.min(meta.last_event);
         if round.delivered > 0 {
             cursor.delivered += u64::from(round.delivered);
             cursor.delivered_at = now;
@@ -108,15 +95,20 @@ impl State {
     }
 
     /// Sends the events from a number on again, or the skipped ones if `from` is 0.
-    pub(crate) fn replay_hook(&mut self, id: &str, from: u64) -> Result<Answer, Reject> {
-        let known = self.hook_cursors.get(id);
+    pub(crate) fn replay(
+        &mut self,
+        id: &str,
+        from: u64,
+        dirty: &mut Vec<EntityKey>,
+    ) -> Result<Answer, Reject> {
+        let known = self.by_id.get(id);
         let cursor = known.ok_or_else(|| unknown_object("hook_id", "hook", id))?;
         if from != 0 {
             // A later start would drop the events between.
             check_range("from_event", from, 1, cursor.position + 1)?;
         }
 
-        let cursor = self.edit_hook_cursor(id)?;
+        let cursor = self.edit(id, dirty)?;
         if cursor.claim == 0 {
             cursor.ready_at = 0;
         }
@@ -136,10 +128,16 @@ impl State {
         Ok(Answer::Done)
     }
 
-    fn edit_hook_cursor(&mut self, id: &str) -> Result<&mut HookCursor, Reject> {
-        let known = self.hook_cursors.get_mut(id);
+    pub(crate) fn move_times(&mut self, by: Millis) {
+        for cursor in self.by_id.values_mut() {
+            cursor.move_times(by);
+        }
+    }
+
+    fn edit(&mut self, id: &str, dirty: &mut Vec<EntityKey>) -> Result<&mut HookCursor, Reject> {
+        let known = self.by_id.get_mut(id);
         let cursor = known.ok_or_else(|| unknown_object("hook_id", "hook", id))?;
-        self.work.dirty.push(EntityKey::HookCursor(id.to_owned()));
+        dirty.push(EntityKey::HookCursor(id.to_owned()));
         Ok(cursor)
     }
 }

@@ -1,0 +1,63 @@
+//! Changes accounts, and revokes tokens and the staff's sessions.
+
+use crate::model::access::Secret;
+use crate::model::account::AccountChange;
+use crate::model::effect::{Answer, Reject};
+use crate::state::accounts::AccountContext;
+use crate::state::{AgentState, EntityKey, State};
+
+impl State {
+    pub(crate) fn change_account(
+        &mut self,
+        name: &str,
+        change: &AccountChange,
+        actor: &str,
+    ) -> Result<Answer, Reject> {
+        let context = AccountContext {
+            meta: &self.meta,
+            agents: &self.agents,
+            outbox: &mut self.outbox,
+            dirty: &mut self.work.dirty,
+        };
+        self.accounts.change(name, change, actor, context)
+    }
+
+    /// Sets the signing key. A replacement also ends the tokens from before a restore.
+    pub(crate) fn sign_tokens(&mut self, secret: Secret, replace: bool) {
+        if self.keyring.set_token_secret(secret, replace) {
+            self.work.dirty.push(EntityKey::TokenSecret);
+        }
+
+        if replace {
+            let ended = self.keyring.take_restored_keys().into_iter();
+            self.work.dirty.extend(ended.map(EntityKey::RestoredKey));
+        }
+    }
+
+    /// Revokes one session of a person, or all that have begun so far.
+    pub(crate) fn revoke_sessions(&mut self, name: &str, session: Option<&str>) {
+        let now = self.meta.now;
+        let evicted = self.keyring.evict_revocations(now);
+        self.keyring
+            .revoke_sessions(name, session, self.meta.index, now);
+        self.accounts
+            .end_sessions(name, session, &mut self.work.dirty);
+
+        let changed = evicted.into_iter().chain([name.to_owned()]);
+        self.work
+            .dirty
+            .extend(changed.map(EntityKey::RevokedSessions));
+    }
+
+    /// Ends the account and all sessions of a removed agent.
+    pub(super) fn revoke_agent(&mut self, agent: &AgentState) {
+        let name = agent.config.id.as_str();
+        self.accounts.retire(agent, &mut self.work.dirty);
+
+        // Covers the sessions that began with an API key or at an identity provider.
+        self.keyring
+            .revoke_sessions(name, None, self.meta.index, self.meta.now);
+        let revoked = EntityKey::RevokedSessions(name.to_owned());
+        self.work.dirty.push(revoked);
+    }
+}

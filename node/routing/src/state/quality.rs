@@ -1,0 +1,200 @@
+//! The rules for a chat's survey, follow-up and reviews.
+
+use crate::ids::{AgentId, Millis};
+use crate::model::effect::Reject;
+use crate::model::event::SurveyKind;
+use crate::model::quality::*;
+use crate::model::timeline::{EventKind, TimelineEvent};
+use crate::model::validate::{check_range, invalid};
+use crate::model::{ChatOutcome, Phase, QueueSurvey};
+use crate::state::{Chat, Meta};
+
+impl Chat {
+    /// Returns the question for the visitor, if the conversation has ended with an answer.
+    pub fn asked_survey(&self) -> Option<SurveyKind> {
+        let is_over = matches!(
+            self.phase,
+            Phase::WrapUp { .. } | Phase::Closed(ChatOutcome::Answered)
+        );
+        let survey = self.quality.survey;
+        survey.filter(|_| is_over || self.quality.score.is_some())
+    }
+
+    /// Returns the agents and bots that owned the chat, in order.
+    pub fn list_owners(&self) -> Vec<&AgentId> {
+        let events = self.events.iter();
+        let taken =
+            events.filter(|e| matches!(e.kind, EventKind::Accepted | EventKind::HandedOver));
+        let agents = taken.filter_map(|event| event.agent.as_ref());
+
+        let mut owners = Vec::new();
+        for agent in agents.chain(&self.answered_by) {
+            if !owners.contains(&agent) {
+                owners.push(agent);
+            }
+        }
+        owners
+    }
+
+    /// Returns the parts of the chat that the event of its feedback names.
+    pub fn feedback_subject(&self) -> FeedbackSubject {
+        FeedbackSubject {
+            queue: self.queue.clone(),
+            agent: self.answered_by.clone(),
+            language: self.first_language(),
+            region: self.region.clone().map(String::from).unwrap_or_default(),
+            closed: self.closed,
+        }
+    }
+
+    /// Returns the question to ask as the conversation ends. A reopened chat keeps its question.
+    pub(crate) fn choose_survey(&self, configured: QueueSurvey, now: Millis) -> Option<SurveyKind> {
+        // A messenger shows no survey, so its chats must not lower the share of answers.
+        let has_page = self.assist.is_none() && self.conversation.channel.is_none();
+        if self.quality.survey.is_some() || !has_page {
+            return None;
+        }
+
+        let asked_at = self.profile.nps_asked_at;
+        // Without a contact, nothing could limit the question.
+        let is_nps_due =
+            !self.visitor.is_empty() && (asked_at == 0 || now - asked_at >= NPS_INTERVAL_MS);
+        match configured {
+            QueueSurvey::Disabled => None,
+            QueueSurvey::Nps if is_nps_due => Some(SurveyKind::Nps),
+            QueueSurvey::Nps | QueueSurvey::Csat => Some(SurveyKind::Csat),
+            QueueSurvey::Ces => Some(SurveyKind::Ces),
+        }
+    }
+
+    /// Returns a copy of the chat with valid feedback added, or `None` if it has it already.
+    ///
+    /// Nodes call this for a chat that has left the state, so both cases follow the same rules.
+    ///
+    /// # Errors
+    /// [`Reject::Conflict`] or [`Reject::Invalid`] if the chat does not take the feedback.
+    pub fn add_feedback(
+        &self,
+        feedback: &Feedback,
+        meta: &Meta,
+        now: Millis,
+    ) -> Result<Option<Chat>, Reject> {
+        match feedback {
+            Feedback::Answer {
+                kind,
+                score,
+                comment,
+            } => {
+                let is_repeat = self.quality.survey == Some(*kind)
+                    && self.quality.score == Some(*score)
+                    && self.comment == *comment;
+                if is_repeat {
+                    return Ok(None);
+                }
+
+                check_survey_open(self, *kind, now)?;
+                Ok(Some(add_answer(self, *kind, *score, comment, meta, now)))
+            }
+            Feedback::FollowUp(name) => add_follow_up(self, name),
+            Feedback::Review(review) => add_review(self, review, now),
+        }
+    }
+}
+
+fn add_answer(
+    chat: &Chat,
+    kind: SurveyKind,
+    score: u32,
+    comment: &str,
+    meta: &Meta,
+    now: Millis,
+) -> Chat {
+    let mut chat = chat.clone();
+    chat.quality.score = Some(score);
+    chat.quality.answered_at = now;
+    comment.clone_into(&mut chat.comment);
+    if kind == SurveyKind::Csat {
+        chat.rating = score;
+    }
+
+    chat.push_event(TimelineEvent {
+        index: meta.index,
+        at: now,
+        version: meta.version,
+        kind: EventKind::Rated,
+        agent: None,
+        detail: format!("{score} of {}", kind.scale().end()),
+        candidates: Vec::new(),
+    });
+    chat
+}
+
+fn check_survey_open(chat: &Chat, kind: SurveyKind, now: Millis) -> Result<(), Reject> {
+    let id = &chat.id;
+    let problem = match (&chat.phase, chat.asked_survey()) {
+        _ if chat.quality.score.is_some() => format!("chat '{id}' is rated already"),
+        (Phase::WrapUp { .. } | Phase::Closed(ChatOutcome::Answered), None) => {
+            format!("the queue of chat '{id}' has no survey")
+        }
+        (Phase::Closed(_), None) => {
+            format!("no agent answered chat '{id}', so there is nothing to rate")
+        }
+        (_, None) => format!("chat '{id}' is not over; rate it once it has ended"),
+        _ if chat.is_closed() && now >= chat.closed + SURVEY_OPEN_MS => {
+            format!("the survey of chat '{id}' ended seven days after the chat")
+        }
+        (_, Some(asked)) if asked != kind => {
+            let problem = format!("the chat asks for {}", asked.abbreviation());
+            return Err(invalid("survey", problem, "give the chat's `survey`"));
+        }
+        (_, Some(_)) => return Ok(()),
+    };
+    Err(Reject::Conflict(problem))
+}
+
+fn add_follow_up(chat: &Chat, name: &str) -> Result<Option<Chat>, Reject> {
+    if !chat.quality.is_low() {
+        let problem = format!("chat '{}' has no low rating", chat.id);
+        return Err(Reject::Conflict(problem));
+    }
+    if !chat.quality.followed_up_by.is_empty() {
+        return Ok(None);
+    }
+
+    let mut chat = chat.clone();
+    name.clone_into(&mut chat.quality.followed_up_by);
+    Ok(Some(chat))
+}
+
+fn add_review(chat: &Chat, review: &Review, now: Millis) -> Result<Option<Chat>, Reject> {
+    let id = &chat.id;
+    if !chat.is_closed() {
+        let problem = format!("chat '{id}' is open; review it once it has closed");
+        return Err(Reject::Conflict(problem));
+    }
+    if !chat.list_owners().contains(&&review.agent) {
+        let problem = format!("'{}' did not handle chat '{id}'", review.agent);
+        return Err(invalid("agent_id", problem, "name one of its agents"));
+    }
+    for (i, comment) in review.comments.iter().enumerate() {
+        let field = format!("comments[{i}].number");
+        let newest = chat.conversation.public_count;
+        check_range(&field, comment.number.into(), 1, newest.into())?;
+    }
+
+    match chat.quality.find_review(review.agent.as_str()) {
+        Some(earlier) if earlier.repeats(review) => Ok(None),
+        Some(earlier) => Err(Reject::Conflict(format!(
+            "{} has reviewed agent '{}' in chat '{id}' already",
+            earlier.reviewer, review.agent
+        ))),
+        None => {
+            let mut chat = chat.clone();
+            chat.quality.reviews.push(Review {
+                at: now,
+                ..review.clone()
+            });
+            Ok(Some(chat))
+        }
+    }
+}
