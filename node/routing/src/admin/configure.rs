@@ -9,7 +9,6 @@ use crate::command::{ConfigChange, count_requested_changes};
 use crate::ids::*;
 use crate::model::effect::{Answer, Effect, Reject};
 use crate::model::roster::RosterEntry;
-use crate::model::timeline::EventKind;
 use crate::model::*;
 use crate::state::{AgentState, EntityKey, State};
 
@@ -135,22 +134,11 @@ impl State {
 
     /// Withdraws offers that exceed a lowered capacity. Active chats stay.
     pub(crate) fn withdraw_excess_offers(&mut self, id: &AgentId) {
-        let offers: Vec<ChatId> = self
-            .held_chats(id)
-            .filter(|c| matches!(c.phase, Phase::Offered { .. }))
-            .map(|c| c.id.clone())
-            .collect();
-        for chat in offers {
+        for chat in self.list_offers(id) {
             if self.excess_load(id) == 0 {
                 break;
             }
-            self.withdraw(
-                &chat,
-                id,
-                EventKind::OfferWithdrawn,
-                "the agent's capacity was lowered",
-                false,
-            );
+            self.withdraw_offer(&chat, id, "the agent's capacity was lowered");
         }
         let excess = self.excess_load(id);
         if let Some(agent) = self.agents.get_mut(id).map(Arc::make_mut) {

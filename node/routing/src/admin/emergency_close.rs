@@ -3,7 +3,7 @@
 use crate::ids::*;
 use crate::limits::TIME_MAX;
 use crate::model::effect::{Answer, Reject};
-use crate::model::validate::unknown_object;
+use crate::model::validate::{invalid, unknown_object};
 use crate::model::{CloseTarget, EmergencyClose};
 use crate::state::index::{Deadline, move_deadline};
 use crate::state::{EntityKey, State};
@@ -53,11 +53,8 @@ impl State {
         }
         let now = self.meta.now;
         if until != 0 && until <= now {
-            return Err(Reject::Invalid {
-                field: "ends_at".into(),
-                problem: "is in the past".into(),
-                fix: "give a later time, or none to close until opened again".into(),
-            });
+            let fix = "give a later time, or none to close until opened again";
+            return Err(invalid("ends_at", "is in the past", fix));
         }
         self.remove_emergency_close(target);
         if until != 0 {

@@ -9,7 +9,7 @@ use crate::ids::*;
 use crate::model::conversation::Person;
 use crate::model::effect::{Answer, Effect, Reject};
 use crate::model::timeline::EventKind;
-use crate::model::validate::unknown_object;
+use crate::model::validate::{invalid, unknown_object};
 use crate::model::*;
 use crate::state::{AgentState, State};
 
@@ -196,11 +196,8 @@ impl State {
             presence,
             Presence::Available | Presence::Break | Presence::Draining
         ) {
-            return Err(Reject::Invalid {
-                field: "presence".into(),
-                problem: "cannot be chosen".into(),
-                fix: "give available, break or draining".into(),
-            });
+            let fix = "give available, break or draining";
+            return Err(invalid("presence", "cannot be chosen", fix));
         }
         self.check_session(id, epoch)?;
         if presence == Presence::Break {
@@ -228,13 +225,8 @@ impl State {
     }
 
     pub(crate) fn withdraw_offers(&mut self, id: &AgentId, detail: &str) {
-        let offers: Vec<ChatId> = self
-            .held_chats(id)
-            .filter(|c| matches!(c.phase, Phase::Offered { .. }))
-            .map(|c| c.id.clone())
-            .collect();
-        for chat in offers {
-            self.withdraw(&chat, id, EventKind::OfferWithdrawn, detail, false);
+        for chat in self.list_offers(id) {
+            self.withdraw_offer(&chat, id, detail);
         }
     }
 }

@@ -69,7 +69,7 @@ impl State {
         for agent in self.chats[id].holders().to_vec() {
             if self.is_bot(&agent) {
                 let detail = "the chat needs a person";
-                self.withdraw(id, &agent, EventKind::OfferWithdrawn, detail, false);
+                self.withdraw_offer(id, &agent, detail);
             }
         }
     }

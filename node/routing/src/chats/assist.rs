@@ -73,11 +73,11 @@ impl State {
         self.check_active_owner(agent, epoch, id)?;
         self.check_visitor_chat(id)?;
         if self.assists_of(id).count() >= ASSISTS_MAX {
-            return Err(Reject::Full {
-                field: "chat_id".into(),
-                limit: ASSISTS_MAX as u64,
-                retry_ms: PATIENCE_DEFAULT_MS,
-            });
+            return Err(Reject::full(
+                "chat_id",
+                ASSISTS_MAX as u64,
+                PATIENCE_DEFAULT_MS,
+            ));
         }
         if params.purpose.takes_over() && self.handover_pending(id) {
             return Err(Reject::Conflict(format!(

@@ -69,11 +69,11 @@ impl State {
         if self.queue_counts(&queue.id).backlog < BACKLOG_MAX {
             return Ok(());
         }
-        Err(Reject::Full {
-            field: format!("queues[{}].backlog", queue.id),
-            limit: BACKLOG_MAX.into(),
-            retry_ms: queue.offer_timeout_ms,
-        })
+        Err(Reject::full(
+            format!("queues[{}].backlog", queue.id),
+            BACKLOG_MAX.into(),
+            queue.offer_timeout_ms,
+        ))
     }
 }
 

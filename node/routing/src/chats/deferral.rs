@@ -165,11 +165,11 @@ impl State {
         if counts.waiting + counts.deferred < queue.max_size {
             return self.check_backlog_full(queue);
         }
-        Err(Reject::Full {
-            field: format!("queues[{}].max_size", queue.id),
-            limit: queue.max_size.into(),
-            retry_ms: queue.offer_timeout_ms,
-        })
+        Err(Reject::full(
+            format!("queues[{}].max_size", queue.id),
+            queue.max_size.into(),
+            queue.offer_timeout_ms,
+        ))
     }
 
     /// Handles the end of the maximum wait: offers the chat if an agent is free, otherwise defers
@@ -283,10 +283,8 @@ impl State {
             DeferralReason::Closed => self.next_opening(self.queues.get(&chat.queue)?),
             DeferralReason::MaxWait => {
                 let (chat_group, _) = self.index.chat_group_of(&chat.id)?;
-                match self.next_shift(&self.index.chat_groups[chat_group]) {
-                    ReturnTime::At(at) => Some(at),
-                    ReturnTime::Busy | ReturnTime::Unknown => None,
-                }
+                self.next_shift(&self.index.chat_groups[chat_group])
+                    .known_time()
             }
         }
     }

@@ -69,7 +69,7 @@ impl State {
             for agent in chat.holders().to_vec() {
                 if self.find_spoken_form(&agent, language).is_none() {
                     let detail = "the visitor chose another language";
-                    self.withdraw(id, &agent, EventKind::OfferWithdrawn, detail, false);
+                    self.withdraw_offer(id, &agent, detail);
                 }
             }
             return;

@@ -40,11 +40,7 @@ impl State {
         } else {
             return Ok(());
         };
-        Err(Reject::Full {
-            field: SOURCE_FIELD.into(),
-            limit,
-            retry_ms: SOURCE_RETRY_MS,
-        })
+        Err(Reject::full(SOURCE_FIELD, limit, SOURCE_RETRY_MS))
     }
 
     /// Returns true if a source has several chats that need agents now.

@@ -242,11 +242,7 @@ impl State {
             return Ok(self.chat_answer(id));
         }
         if there.is_none() && chat.supervisions.len() >= SUPERVISIONS_MAX {
-            return Err(Reject::Full {
-                field: "chat_id".into(),
-                limit: SUPERVISIONS_MAX as u64,
-                retry_ms: 60_000,
-            });
+            return Err(Reject::full("chat_id", SUPERVISIONS_MAX as u64, 60_000));
         }
         let words = match how {
             None => "stops supervising",

@@ -8,6 +8,7 @@ use crate::model::effect::Reject;
 use crate::model::hooks::{HOOK_ERROR_BYTES_MAX, HOOK_POLICY};
 use crate::model::outbox::DELIVERY_BATCH_MAX;
 use crate::model::retention::ERASED_CHATS_MAX;
+use crate::model::validate::invalid;
 use crate::model::validate::{
     check_id, check_length, check_range, check_resolved, check_skills, check_tags, check_unique,
 };
@@ -128,11 +129,8 @@ impl Command {
                 id("agent_id", agent.as_str())?;
                 chat_id(chat)?;
                 if *purpose == Purpose::ShiftHandover {
-                    return Err(Reject::Invalid {
-                        field: "purpose".into(),
-                        problem: "a shift handover is automatic".into(),
-                        fix: "request a handover".into(),
-                    });
+                    let problem = "a shift handover is automatic";
+                    return Err(invalid("purpose", problem, "request a handover"));
                 }
                 to.validate("to")?;
                 if *patience_ms != 0 {

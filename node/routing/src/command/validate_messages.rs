@@ -5,7 +5,7 @@ use crate::model::bot::check_choices;
 use crate::model::conversation::*;
 use crate::model::effect::Reject;
 use crate::model::invitation::INVITATION_BYTES_MAX;
-use crate::model::validate::{check_length, check_range};
+use crate::model::validate::{check_length, check_range, invalid};
 
 impl MessageBatch {
     pub(crate) fn validate(&self) -> Result<(), Reject> {
@@ -71,11 +71,8 @@ impl EntryRow {
         if self.entry.is_removed() {
             return Ok(());
         }
-        Err(Reject::Invalid {
-            field: "number".into(),
-            problem: format!("entry {} cannot be removed", self.entry.number),
-            fix: "give the number of a message".into(),
-        })
+        let problem = format!("entry {} cannot be removed", self.entry.number);
+        Err(invalid("number", problem, "give the number of a message"))
     }
 }
 

@@ -26,7 +26,7 @@ use crate::matching::MatchResult;
 use crate::model::effect::Reject;
 use crate::model::eligibility::TRANSLATED;
 use crate::state::index::{AgentGroupId, ChatGroupRows};
-use crate::state::{Chat, ReturnTime, State};
+use crate::state::{Chat, State};
 
 /// An estimated wait, in ms.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -315,10 +315,7 @@ impl State {
                 opens: None,
             });
         }
-        let opens = match self.next_shift(&rows) {
-            ReturnTime::At(at) => Some(at),
-            ReturnTime::Busy | ReturnTime::Unknown => None,
-        };
+        let opens = self.next_shift(&rows).known_time();
         Ok(NewChatEstimate {
             availability: Availability::Unstaffed,
             place,

@@ -11,7 +11,7 @@ use crate::model::effect::{Effect, Reject};
 use crate::model::reason::{Candidate, DecisionRule};
 use crate::model::validate::unknown_object;
 use crate::model::*;
-use crate::state::{Chat, ReturnTime, State};
+use crate::state::{Chat, State};
 
 /// The reasons a chat is waiting.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,10 +47,7 @@ impl State {
         }
         let mut rules: Vec<(DecisionRule, u32)> = counts.into_iter().collect();
         rules.sort_by_key(|(rule, count)| (std::cmp::Reverse(*count), *rule));
-        let next_shift = match self.next_shift(rows) {
-            ReturnTime::At(at) => Some(at),
-            ReturnTime::Busy | ReturnTime::Unknown => None,
-        };
+        let next_shift = self.next_shift(rows).known_time();
         Some(WaitExplanation {
             rules,
             next_step: self.next_step(chat, rows, step),

@@ -11,6 +11,7 @@ use crate::model::effect::{Answer, Effect, Reject};
 use crate::model::event::OfferResult;
 use crate::model::reason::Candidate;
 use crate::model::timeline::{EventKind, TimelineEvent};
+use crate::model::validate::invalid;
 use crate::model::*;
 use crate::state::{AgentState, Chat, EntityKey, State};
 
@@ -150,9 +151,21 @@ impl State {
         }
     }
 
+    /// Returns the chats on offer to an agent.
+    pub(crate) fn list_offers(&self, agent: &AgentId) -> Vec<ChatId> {
+        let held = self.held_chats(agent);
+        let offers = held.filter(|chat| matches!(chat.phase, Phase::Offered { .. }));
+        offers.map(|chat| chat.id.clone()).collect()
+    }
+
+    /// Withdraws an offer that the agent neither declined nor missed.
+    pub(crate) fn withdraw_offer(&mut self, chat: &ChatId, agent: &AgentId, detail: &str) {
+        self.withdraw(chat, agent, EventKind::OfferWithdrawn, detail, false);
+    }
+
     /// Withdraws an offer from one agent. After the last agent, the chat returns to its place in
     /// line. With `exclude`, the agent is temporarily not offered the chat again.
-    pub(crate) fn withdraw(
+    fn withdraw(
         &mut self,
         chat: &ChatId,
         agent: &AgentId,
@@ -321,13 +334,7 @@ impl State {
 
         let others = self.chats[chat].holders().to_vec();
         for other in others.iter().filter(|a| *a != agent) {
-            self.withdraw(
-                chat,
-                other,
-                EventKind::OfferWithdrawn,
-                "another agent was first",
-                false,
-            );
+            self.withdraw_offer(chat, other, "another agent was first");
         }
 
         let parent = self.chats[chat].assist.clone().map(|(parent, _)| parent);
@@ -382,11 +389,12 @@ impl State {
         let queue = self.queues.get(&self.chats[chat].queue);
         let reasons = queue.map_or(&[][..], |q| &q.decline_reasons);
         if !reasons.is_empty() && !reasons.iter().any(|r| r == reason) {
-            return Err(Reject::Invalid {
-                field: "reason".into(),
-                problem: format!("'{reason}' is none of the queue's reasons"),
-                fix: format!("give one of: {}", reasons.join("; ")),
-            });
+            let problem = format!("'{reason}' is none of the queue's reasons");
+            return Err(invalid(
+                "reason",
+                problem,
+                format!("give one of: {}", reasons.join("; ")),
+            ));
         }
 
         let parent = self.chats[chat].assist.clone().map(|(parent, _)| parent);

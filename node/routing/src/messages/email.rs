@@ -95,11 +95,11 @@ impl State {
             return Err(Reject::Conflict(problem));
         }
         if conversation.transcript_emails >= TRANSCRIPT_EMAILS_MAX {
-            return Err(Reject::Full {
-                field: "transcript_emails".into(),
-                limit: TRANSCRIPT_EMAILS_MAX.into(),
-                retry_ms: 0,
-            });
+            return Err(Reject::full(
+                "transcript_emails",
+                TRANSCRIPT_EMAILS_MAX.into(),
+                0,
+            ));
         }
 
         let email = Email {

@@ -276,11 +276,7 @@ impl Conversation {
             return Ok(());
         };
 
-        Err(Reject::Full {
-            field: field.into(),
-            limit: limit.into(),
-            retry_ms: 0,
-        })
+        Err(Reject::full(field, limit.into(), 0))
     }
 
     /// Stores a sender's position, and forgets the person's oldest sender above the limit.

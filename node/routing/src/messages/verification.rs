@@ -39,11 +39,11 @@ impl State {
 
         let mut verification = chat.conversation.verification.clone().unwrap_or_default();
         if verification.emails >= CODE_EMAILS_MAX {
-            return Err(Reject::Full {
-                field: "verification_codes".into(),
-                limit: CODE_EMAILS_MAX.into(),
-                retry_ms: 0,
-            });
+            return Err(Reject::full(
+                "verification_codes",
+                CODE_EMAILS_MAX.into(),
+                0,
+            ));
         }
 
         if !verification.is_open(&address, self.meta.now) {

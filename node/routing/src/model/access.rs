@@ -132,11 +132,7 @@ impl Keyring {
             )));
         }
         if self.api_keys.len() >= API_KEYS_MAX {
-            return Err(Reject::Full {
-                field: "api_keys".into(),
-                limit: API_KEYS_MAX as u64,
-                retry_ms: 0,
-            });
+            return Err(Reject::full("api_keys", API_KEYS_MAX as u64, 0));
         }
 
         self.insert_api_key(key);

@@ -149,6 +149,15 @@ impl Reject {
         let problem = format!("chat '{chat}' is closed; start a new chat");
         Self::Message(MessageError::ChatClosed, problem)
     }
+
+    /// Returns the rejection at a limit. A `retry_ms` of 0 suggests no retry.
+    pub(crate) fn full(field: impl Into<String>, limit: u64, retry_ms: u32) -> Self {
+        Self::Full {
+            field: field.into(),
+            limit,
+            retry_ms,
+        }
+    }
 }
 
 /// The reason a conversation does not accept a message.

@@ -208,11 +208,7 @@ fn check_node_limit<T>(
     if all.len() <= NODES_MAX {
         return Ok(());
     }
-    Err(Reject::Full {
-        field: field.to_owned(),
-        limit: NODES_MAX as u64,
-        retry_ms: 0,
-    })
+    Err(Reject::full(field, NODES_MAX as u64, 0))
 }
 
 #[cfg(test)]

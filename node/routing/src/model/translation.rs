@@ -6,7 +6,7 @@ use crate::ids::{ChatId, Language};
 use crate::limits::{BATCH_MESSAGES_MAX, MESSAGE_BYTES_MAX};
 use crate::model::conversation::{ConversationEntry, MessageContent, Person};
 use crate::model::effect::Reject;
-use crate::model::validate::{check_length, check_range};
+use crate::model::validate::{check_length, check_range, invalid};
 
 /// Maximum size of a translation. Another script may need more bytes than the original.
 pub const TRANSLATION_BYTES_MAX: usize = 2 * MESSAGE_BYTES_MAX;
@@ -102,11 +102,8 @@ impl TranslationBatch {
 
             let content = entry.content.as_ref().filter(|_| entry.is_by_visitor());
             let Some(content) = content.filter(|content| content.translation.is_some()) else {
-                return Err(Reject::Invalid {
-                    field: "entries".into(),
-                    problem: format!("entry {number} is no translated message of the visitor"),
-                    fix: "leave it out".into(),
-                });
+                let problem = format!("entry {number} is no translated message of the visitor");
+                return Err(invalid("entries", problem, "leave it out"));
             };
             content.validate_translation()?;
         }

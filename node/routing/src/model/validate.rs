@@ -35,11 +35,8 @@ pub(crate) fn check_length(field: &str, text: &str, min: usize, max: usize) -> C
     if (min..=max).contains(&text.len()) {
         return Ok(());
     }
-    Err(Reject::Invalid {
-        field: field.to_owned(),
-        problem: format!("has {} bytes", text.len()),
-        fix: format!("give {min} to {max}"),
-    })
+    let problem = format!("has {} bytes", text.len());
+    Err(invalid(field, problem, format!("give {min} to {max}")))
 }
 
 /// Rejects a number that is out of range.
@@ -47,11 +44,8 @@ pub(crate) fn check_range(field: &str, value: u64, min: u64, max: u64) -> CheckR
     if (min..=max).contains(&value) {
         return Ok(());
     }
-    Err(Reject::Invalid {
-        field: field.to_owned(),
-        problem: format!("{value} is out of bounds"),
-        fix: format!("give {min} to {max}"),
-    })
+    let problem = format!("{value} is out of bounds");
+    Err(invalid(field, problem, format!("give {min} to {max}")))
 }
 
 /// Rejects an expiry time that is not in the future.
@@ -59,11 +53,7 @@ pub(crate) fn check_not_expired(until: Millis, now: Millis) -> CheckResult {
     if until > now {
         return Ok(());
     }
-    Err(Reject::Invalid {
-        field: "expires_at".into(),
-        problem: "is in the past".into(),
-        fix: "give a later time".into(),
-    })
+    Err(invalid("expires_at", "is in the past", "give a later time"))
 }
 
 /// Rejects an id that is not safe in URLs, labels and file names.

@@ -43,11 +43,7 @@ impl Blocks {
         dirty: &mut Vec<EntityKey>,
     ) -> Result<(), Reject> {
         if self.by_chat.len() >= BLOCKS_MAX && !self.by_chat.contains_key(&new.chat) {
-            return Err(Reject::Full {
-                field: "blocks".into(),
-                limit: BLOCKS_MAX as u64,
-                retry_ms: 0,
-            });
+            return Err(Reject::full("blocks", BLOCKS_MAX as u64, 0));
         }
 
         let block = VisitorBlock {

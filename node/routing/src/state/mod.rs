@@ -111,6 +111,15 @@ pub(crate) enum ReturnTime {
     Unknown,
 }
 
+impl ReturnTime {
+    pub(crate) fn known_time(self) -> Option<Millis> {
+        match self {
+            Self::At(at) => Some(at),
+            Self::Busy | Self::Unknown => None,
+        }
+    }
+}
+
 impl State {
     /// Rebuilds a state from all its entities, in any order.
     pub fn restore(entities: impl IntoIterator<Item = Entity>) -> Self {

@@ -63,11 +63,11 @@ impl Outbox {
     ) -> Result<(), Reject> {
         let kind = delivery.destination.kind();
         if self.is_full(kind) {
-            return Err(Reject::Full {
-                field: "outbox".into(),
-                limit: kind.policy().queued_max as u64,
-                retry_ms: FULL_RETRY_MS,
-            });
+            return Err(Reject::full(
+                "outbox",
+                kind.policy().queued_max as u64,
+                FULL_RETRY_MS,
+            ));
         }
 
         // One command may queue several deliveries for a chat.

@@ -10,6 +10,7 @@ mod roster;
 mod translators;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 
 use crate::command::ConfigChange;
 use crate::ids::*;
@@ -24,11 +25,45 @@ use crate::state::State;
 pub(crate) struct PendingConfig<'a> {
     state: &'a State,
     workspace: &'a Workspace,
-    regions: BTreeMap<&'a RegionId, Option<&'a Region>>,
-    schedules: BTreeMap<&'a ScheduleId, Option<&'a Schedule>>,
-    pub(crate) queues: BTreeMap<&'a QueueId, Option<&'a Queue>>,
-    agents: BTreeMap<&'a AgentId, Option<&'a Agent>>,
+    regions: Overlay<'a, RegionId, Region>,
+    schedules: Overlay<'a, ScheduleId, Schedule>,
+    pub(crate) queues: Overlay<'a, QueueId, Queue>,
+    agents: Overlay<'a, AgentId, Agent>,
     roster: BTreeMap<RosterKey, Option<&'a RosterEntry>>,
+}
+
+/// The changes to one kind of object, by id; `None` = removed.
+type Overlay<'a, K, V> = BTreeMap<&'a K, Option<&'a V>>;
+
+/// Adds a change. Rejects it if its object has one already.
+fn overlay<'a, K: Ord + Display, V>(
+    changes: &mut Overlay<'a, K, V>,
+    field: &str,
+    id: &'a K,
+    put: Option<&'a V>,
+) -> CheckResult {
+    if changes.insert(id, put).is_some() {
+        let problem = format!("'{id}' is named twice");
+        return Err(invalid(field, problem, "remove one"));
+    }
+    Ok(())
+}
+
+fn list_removed<'a, K, V>(changes: &Overlay<'a, K, V>) -> impl Iterator<Item = &'a K> {
+    let removed = changes.iter().filter(|(_, put)| put.is_none());
+    removed.map(|(id, _)| *id)
+}
+
+fn will_exist<K: Ord, V, S>(changes: &Overlay<K, V>, current: &BTreeMap<K, S>, id: &K) -> bool {
+    let change = changes.get(id);
+    change.map_or_else(|| current.contains_key(id), Option::is_some)
+}
+
+fn require_known(is_known: bool, field: &str, kind: &'static str, id: &str) -> CheckResult {
+    if is_known {
+        return Ok(());
+    }
+    Err(unknown_object(field, kind, id))
 }
 
 fn check_timestamp(field: &str, time: Millis) -> CheckResult {
@@ -85,111 +120,62 @@ impl<'a> PendingConfig<'a> {
             roster: BTreeMap::new(),
         };
         for change in changes {
-            let twice = match change {
-                ConfigChange::PutWorkspace(workspace) => {
-                    view.workspace = workspace;
-                    None
+            match change {
+                ConfigChange::PutWorkspace(workspace) => view.workspace = workspace,
+                ConfigChange::PutRegion(r) => {
+                    overlay(&mut view.regions, "regions", &r.id, Some(r))?
                 }
-                ConfigChange::PutRegion(r) => view
-                    .regions
-                    .insert(&r.id, Some(r))
-                    .map(|_| ("regions", r.id.as_str())),
+                ConfigChange::PutSchedule(s) => {
+                    overlay(&mut view.schedules, "schedules", &s.id, Some(s))?
+                }
+                ConfigChange::PutQueue(q) => overlay(&mut view.queues, "queues", &q.id, Some(q))?,
+                ConfigChange::PutAgent(a) => overlay(&mut view.agents, "agents", &a.id, Some(a))?,
+                ConfigChange::PutRoster(entry) => view.overlay_roster(entry.key(), Some(entry))?,
+                ConfigChange::RemoveRoster(key) => view.overlay_roster(key.clone(), None)?,
+                ConfigChange::RemoveRegion(id) => {
+                    let is_known = state.regions.contains_key(id);
+                    require_known(is_known, "remove_regions", "region", id.as_str())?;
+                    overlay(&mut view.regions, "regions", id, None)?;
+                }
+                ConfigChange::RemoveSchedule(id) => {
+                    let is_known = state.schedules.contains_key(id);
+                    require_known(is_known, "remove_schedules", "schedule", id.as_str())?;
+                    overlay(&mut view.schedules, "schedules", id, None)?;
+                }
+                ConfigChange::RemoveQueue(id) => {
+                    let is_known = state.queues.contains_key(id);
+                    require_known(is_known, "remove_queues", "queue", id.as_str())?;
+                    overlay(&mut view.queues, "queues", id, None)?;
+                }
+                ConfigChange::RemoveAgent(id) => {
+                    let is_known = state.agents.contains_key(id);
+                    require_known(is_known, "remove_agents", "agent", id.as_str())?;
+                    overlay(&mut view.agents, "agents", id, None)?;
+                }
                 // These changes never add or remove an object.
                 ConfigChange::ExtendSchedule(_)
                 | ConfigChange::LearnLanguage(_)
-                | ConfigChange::IfVersion(_) => None,
-                ConfigChange::PutSchedule(s) => view
-                    .schedules
-                    .insert(&s.id, Some(s))
-                    .map(|_| ("schedules", s.id.as_str())),
-                ConfigChange::PutQueue(q) => view
-                    .queues
-                    .insert(&q.id, Some(q))
-                    .map(|_| ("queues", q.id.as_str())),
-                ConfigChange::PutAgent(a) => view
-                    .agents
-                    .insert(&a.id, Some(a))
-                    .map(|_| ("agents", a.id.as_str())),
-                ConfigChange::PutRoster(entry) => {
-                    view.overlay_roster(entry.key(), Some(entry))?;
-                    None
-                }
-                ConfigChange::RemoveRoster(key) => {
-                    view.overlay_roster(key.clone(), None)?;
-                    None
-                }
-                ConfigChange::RemoveRegion(id) => {
-                    state
-                        .regions
-                        .get(id)
-                        .ok_or_else(|| unknown_object("remove_regions", "region", id.as_str()))?;
-                    view.regions
-                        .insert(id, None)
-                        .map(|_| ("regions", id.as_str()))
-                }
-                ConfigChange::RemoveSchedule(id) => {
-                    state.schedules.get(id).ok_or_else(|| {
-                        unknown_object("remove_schedules", "schedule", id.as_str())
-                    })?;
-                    view.schedules
-                        .insert(id, None)
-                        .map(|_| ("schedules", id.as_str()))
-                }
-                ConfigChange::RemoveQueue(id) => {
-                    state
-                        .queues
-                        .get(id)
-                        .ok_or_else(|| unknown_object("remove_queues", "queue", id.as_str()))?;
-                    view.queues
-                        .insert(id, None)
-                        .map(|_| ("queues", id.as_str()))
-                }
-                ConfigChange::RemoveAgent(id) => {
-                    state
-                        .agents
-                        .get(id)
-                        .ok_or_else(|| unknown_object("remove_agents", "agent", id.as_str()))?;
-                    view.agents
-                        .insert(id, None)
-                        .map(|_| ("agents", id.as_str()))
-                }
-            };
-            if let Some((field, id)) = twice {
-                return Err(invalid(
-                    field,
-                    format!("'{id}' is named twice"),
-                    "remove one",
-                ));
+                | ConfigChange::IfVersion(_) => {}
             }
         }
         Ok(view)
     }
 
     fn require_region(&self, field: &str, id: &RegionId) -> CheckResult {
-        let known = self
-            .regions
-            .get(id)
-            .map_or_else(|| self.state.regions.contains_key(id), Option::is_some);
-        if known {
-            Ok(())
-        } else {
-            Err(unknown_object(field, "region", id.as_str()))
-        }
+        let is_known = will_exist(&self.regions, &self.state.regions, id);
+        require_known(is_known, field, "region", id.as_str())
     }
     fn require_schedule(&self, field: &str, id: &ScheduleId) -> CheckResult {
-        let known = self
-            .schedules
-            .get(id)
-            .map_or_else(|| self.state.schedules.contains_key(id), Option::is_some);
-        if known {
-            Ok(())
-        } else {
-            Err(unknown_object(field, "schedule", id.as_str()))
-        }
+        let is_known = will_exist(&self.schedules, &self.state.schedules, id);
+        require_known(is_known, field, "schedule", id.as_str())
     }
     fn require_queue(&self, field: &str, id: &QueueId) -> CheckResult {
-        let unknown = || unknown_object(field, "queue", id.as_str());
-        self.queue(id).map(drop).ok_or_else(unknown)
+        let is_known = will_exist(&self.queues, &self.state.queues, id);
+        require_known(is_known, field, "queue", id.as_str())
+    }
+    fn require_agent(&self, field: &str, id: &AgentId) -> CheckResult {
+        let is_known = will_exist(&self.agents, &self.state.agents, id);
+        require_known(is_known, field, "agent", id.as_str())
     }
     fn queue(&self, id: &QueueId) -> Option<&'a Queue> {
         self.queues
@@ -265,31 +251,16 @@ impl<'a> PendingConfig<'a> {
 
     /// Rejects the removal of an object that is still in use, and checks the region limit.
     pub(crate) fn check_removals(&self) -> CheckResult {
-        let gone = |kind: &str, id: &dyn std::fmt::Display, by: String| {
+        let gone = |kind: &str, id: &dyn Display, by: String| {
             invalid(
                 format!("remove_{kind}s"),
                 format!("{kind} '{id}' is still used by {by}"),
                 "change or remove that first",
             )
         };
-        let regions: BTreeSet<_> = self
-            .regions
-            .iter()
-            .filter(|(_, put)| put.is_none())
-            .map(|(id, _)| *id)
-            .collect();
-        let schedules: BTreeSet<_> = self
-            .schedules
-            .iter()
-            .filter(|(_, put)| put.is_none())
-            .map(|(id, _)| *id)
-            .collect();
-        let queues: BTreeSet<_> = self
-            .queues
-            .iter()
-            .filter(|(_, put)| put.is_none())
-            .map(|(id, _)| *id)
-            .collect();
+        let regions: BTreeSet<_> = list_removed(&self.regions).collect();
+        let schedules: BTreeSet<_> = list_removed(&self.schedules).collect();
+        let queues: BTreeSet<_> = list_removed(&self.queues).collect();
         for region in self.all_regions() {
             if let Some(near) = region.neighbours.iter().find(|n| regions.contains(n)) {
                 let by = format!("region '{}' as a neighbour", region.id);
@@ -382,12 +353,7 @@ impl<'a> PendingConfig<'a> {
                 ));
             }
         }
-        for agent in self
-            .agents
-            .iter()
-            .filter(|(_, put)| put.is_none())
-            .map(|(id, _)| *id)
-        {
+        for agent in list_removed(&self.agents) {
             if self.state.load(agent) > 0 {
                 return Err(invalid(
                     "remove_agents",

@@ -1,6 +1,6 @@
 //! Validates teams, absences and saved replies.
 
-use super::{PendingConfig, check_timestamp};
+use super::{PendingConfig, check_timestamp, list_removed};
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::reply_variable::{UnknownVariable, fill_variables};
@@ -32,14 +32,6 @@ impl<'a> PendingConfig<'a> {
 
         self.roster.insert(key, entry);
         Ok(())
-    }
-
-    pub(super) fn require_agent(&self, field: &str, id: &AgentId) -> CheckResult {
-        let pending = self.agents.get(id);
-        if pending.map_or_else(|| self.state.agents.contains_key(id), Option::is_some) {
-            return Ok(());
-        }
-        Err(unknown_object(field, "agent", id.as_str()))
     }
 
     pub(super) fn check_roster_entry(&self, entry: &RosterEntry, place: usize) -> CheckResult {
@@ -107,7 +99,7 @@ impl<'a> PendingConfig<'a> {
         for (id, reply) in stored.saved_replies() {
             self.check_queues_stay(&RosterKind::SavedReply.key(id), reply.queues.iter())?;
         }
-        for (agent, _) in self.agents.iter().filter(|(_, put)| put.is_none()) {
+        for agent in list_removed(&self.agents) {
             for absence in stored.absences_of(agent) {
                 let user = RosterKind::Absence.key(&absence.id);
                 self.reject_unchanged(&user, "agent", agent.as_str())?;
