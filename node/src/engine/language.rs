@@ -140,14 +140,7 @@ mod tests {
             panic!("still a change of configuration");
         };
         assert_eq!(changes.len(), 3, "ca and es are explained");
-        let outcome = state.apply(&StampedCommand {
-            index: 1,
-            at: 1,
-            request_id: String::new(),
-            request_digest: [0; 32],
-            actor: String::new(),
-            command: extended,
-        });
+        let outcome = state.apply(&StampedCommand::new(1, 1, "", extended));
         assert!(outcome.result.is_ok(), "{:?}", outcome.result);
         assert_eq!(attach_resolved_tags(&state, plain.clone()), plain);
         assert_eq!(resolve_missing(&state), []);

@@ -85,14 +85,7 @@ fn token_fixture() -> (State, [(String, Credential); 4]) {
     ];
     let mut state = State::default();
     for (index, command) in (1..).zip(commands) {
-        let stamped = StampedCommand {
-            index,
-            at: 0,
-            request_id: String::new(),
-            request_digest: [0; 32],
-            actor: "operator".to_owned(),
-            command,
-        };
+        let stamped = StampedCommand::new(index, 0, "operator", command);
         state.apply(&stamped).result.expect("the command succeeds");
     }
     let chat = tokens::issue_chat_token(&ChatId::from("c1"), &state).expect("a secret");

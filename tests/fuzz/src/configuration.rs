@@ -76,14 +76,7 @@ fn check_configuration(configuration: &proto::Configuration) {
         return check_rejection(&reject);
     }
     let mut state = State::default();
-    let outcome = state.apply(&StampedCommand {
-        index: 1,
-        at: NOW,
-        request_id: String::new(),
-        request_digest: [0; 32],
-        actor: "operator".to_owned(),
-        command,
-    });
+    let outcome = state.apply(&StampedCommand::new(1, NOW, "operator", command));
     invariants::check(&state).unwrap_or_else(|broken| panic!("invariant {broken}"));
     if let Err(reject) = outcome.result {
         return check_rejection(&reject);

@@ -104,14 +104,7 @@ impl World {
     /// Stamps a command as the next log entry, one millisecond after the previous one.
     pub fn stamped(&mut self, command: Command) -> StampedCommand {
         self.index += 1;
-        StampedCommand {
-            index: self.index,
-            at: self.index as i64,
-            request_id: String::new(),
-            request_digest: [0; 32],
-            actor: String::new(),
-            command,
-        }
+        StampedCommand::new(self.index, self.index as i64, "", command)
     }
 
     /// Applies a command. Returns `None` if it is rejected.

@@ -31,14 +31,7 @@ mod tests {
 
     fn set_level(state: &mut State, level: u32) -> u32 {
         let index = state.meta().index + 1;
-        let stamped = StampedCommand {
-            index,
-            at: 0,
-            request_id: String::new(),
-            request_digest: [0; 32],
-            actor: String::new(),
-            command: Command::SetFeatureLevel { level },
-        };
+        let stamped = StampedCommand::new(index, 0, "", Command::SetFeatureLevel { level });
         state.apply(&stamped).result.expect("it is accepted");
         state.meta().feature_level
     }

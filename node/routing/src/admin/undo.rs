@@ -109,14 +109,12 @@ mod tests {
     use crate::model::*;
 
     fn configure(state: &mut State, changes: Vec<ConfigChange>) -> Option<ConfigVersion> {
-        let stamped = StampedCommand {
-            index: state.meta().index + 1,
-            at: 0,
-            request_id: String::new(),
-            request_digest: [0; 32],
-            actor: "operator:ann".into(),
-            command: Command::Configure(changes),
-        };
+        let stamped = StampedCommand::new(
+            state.meta().index + 1,
+            0,
+            "operator:ann",
+            Command::Configure(changes),
+        );
         let outcome = state.apply(&stamped);
         outcome.result.expect("the changes are accepted");
         outcome.version

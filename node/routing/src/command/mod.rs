@@ -46,6 +46,20 @@ pub struct StampedCommand {
     pub command: Command,
 }
 
+impl StampedCommand {
+    /// Stamps a command that is never retried, and thus has no request id.
+    pub fn new(index: u64, at: Millis, actor: &str, command: Command) -> Self {
+        Self {
+            index,
+            at,
+            request_id: String::new(),
+            request_digest: [0; 32],
+            actor: actor.to_owned(),
+            command,
+        }
+    }
+}
+
 /// A change to the replicated state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {

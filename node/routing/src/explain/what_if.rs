@@ -85,14 +85,8 @@ impl State {
             overtime,
         };
         for command in [open, available] {
-            let stamped = StampedCommand {
-                index: copy.meta.index + 1,
-                at: copy.meta.stamp_of(copy.meta.now),
-                request_id: String::new(),
-                request_digest: [0; 32],
-                actor: String::new(),
-                command,
-            };
+            let at = copy.meta.stamp_of(copy.meta.now);
+            let stamped = StampedCommand::new(copy.meta.index + 1, at, "", command);
             effects.extend(copy.apply(&stamped).effects);
         }
         let theirs = |effect: &Effect| match effect {

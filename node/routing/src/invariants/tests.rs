@@ -113,14 +113,7 @@ impl InvariantFixture {
 
     fn stamped(&mut self, command: Command) -> StampedCommand {
         self.index += 1;
-        StampedCommand {
-            index: self.index,
-            at: self.index as i64,
-            request_id: String::new(),
-            request_digest: [0; 32],
-            actor: String::new(),
-            command,
-        }
+        StampedCommand::new(self.index, self.index as i64, "", command)
     }
 
     fn apply(&mut self, command: Command) {

@@ -191,14 +191,7 @@ mod tests {
         let mut state = State::default();
         let mut configure = |index, change| {
             let command = Command::Configure(vec![change]);
-            let stamped = StampedCommand {
-                index,
-                at: 0,
-                request_id: String::new(),
-                request_digest: [0; 32],
-                actor: String::new(),
-                command,
-            };
+            let stamped = StampedCommand::new(index, 0, "", command);
             let outcome = state.apply(&stamped);
             outcome.result.expect("the change is valid");
             outcome.effects

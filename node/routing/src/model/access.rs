@@ -217,14 +217,7 @@ mod tests {
     use crate::state::State;
 
     fn apply(state: &mut State, command: Command) -> Result<Answer, String> {
-        let stamped = StampedCommand {
-            index: state.meta().index + 1,
-            at: 1_000,
-            request_id: String::new(),
-            request_digest: [0; 32],
-            actor: "operator:ann".into(),
-            command,
-        };
+        let stamped = StampedCommand::new(state.meta().index + 1, 1_000, "operator:ann", command);
         state.apply(&stamped).result.map_err(|e| e.to_string())
     }
 

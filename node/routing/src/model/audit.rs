@@ -87,14 +87,7 @@ mod tests {
     use crate::state::State;
 
     fn apply(state: &mut State, actor: &str, command: Command) -> Option<AuditEntry> {
-        let stamped = StampedCommand {
-            index: state.meta().index + 1,
-            at: 5,
-            request_id: String::new(),
-            request_digest: [0; 32],
-            actor: actor.into(),
-            command,
-        };
+        let stamped = StampedCommand::new(state.meta().index + 1, 5, actor, command);
         let outcome = state.apply(&stamped);
         outcome.result.expect("the command succeeds");
         outcome.record

@@ -219,14 +219,7 @@ mod tests {
     use crate::state::State;
 
     fn apply(state: &mut State, command: Command) -> Result<Option<String>, String> {
-        let stamped = StampedCommand {
-            index: state.meta().index + 1,
-            at: 1_000,
-            request_id: String::new(),
-            request_digest: [0; 32],
-            actor: "operator:ann".into(),
-            command,
-        };
+        let stamped = StampedCommand::new(state.meta().index + 1, 1_000, "operator:ann", command);
         let outcome = state.apply(&stamped);
         let audit_text = outcome.record.map(|record| record.what);
         outcome

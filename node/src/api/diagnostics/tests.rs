@@ -63,14 +63,12 @@ impl DiagnosticsFixture {
     }
 
     fn apply_at(&mut self, at: Millis, command: Command) {
-        let outcome = self.state.apply(&StampedCommand {
-            index: self.state.meta().index + 1,
+        let outcome = self.state.apply(&StampedCommand::new(
+            self.state.meta().index + 1,
             at,
-            request_id: String::new(),
-            request_digest: [0; 32],
-            actor: "operator:ann".into(),
+            "operator:ann",
             command,
-        });
+        ));
         outcome.result.expect("applied");
     }
 

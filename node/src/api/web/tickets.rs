@@ -110,17 +110,15 @@ mod tests {
 
     fn build_state(secret: u8) -> State {
         let mut state = State::default();
-        let stamped = StampedCommand {
-            index: 1,
-            at: 0,
-            request_id: String::new(),
-            request_digest: [0; 32],
-            actor: "operator".into(),
-            command: Command::SignTokens {
+        let stamped = StampedCommand::new(
+            1,
+            0,
+            "operator",
+            Command::SignTokens {
                 secret: Secret([secret; 32]),
                 replace: true,
             },
-        };
+        );
 
         state.apply(&stamped).result.expect("applied");
         state

@@ -60,14 +60,7 @@ mod tests {
     use crate::base::credentials::sessions::{LINK_SESSION_MS, StaffSession};
 
     fn apply(state: &mut State, command: Command) {
-        let stamped = StampedCommand {
-            index: state.meta().index + 1,
-            at: 0,
-            request_id: String::new(),
-            request_digest: [0; 32],
-            actor: "operator".into(),
-            command,
-        };
+        let stamped = StampedCommand::new(state.meta().index + 1, 0, "operator", command);
         state.apply(&stamped).result.expect("applied");
     }
 

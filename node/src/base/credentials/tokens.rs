@@ -218,14 +218,7 @@ mod tests {
     fn state_after(commands: Vec<Command>) -> State {
         let mut state = State::default();
         for (command, index) in commands.into_iter().zip(1..) {
-            let stamped = StampedCommand {
-                index,
-                at: 0,
-                request_id: String::new(),
-                request_digest: [0; 32],
-                actor: "operator".into(),
-                command,
-            };
+            let stamped = StampedCommand::new(index, 0, "operator", command);
             state.apply(&stamped).result.expect("applied");
         }
         state
@@ -338,16 +331,14 @@ mod tests {
         assert!(!known(&state, "mkey.web.site.other", 0));
         assert!(!known(&state, "mkey.web.s3cret", 0));
         assert_eq!(verify_token("eyJ0.e30.x", &state, 0), None);
-        let gone = StampedCommand {
-            index: 9,
-            at: 0,
-            request_id: String::new(),
-            request_digest: [0; 32],
-            actor: "operator".into(),
-            command: Command::RemoveApiKey {
+        let gone = StampedCommand::new(
+            9,
+            0,
+            "operator",
+            Command::RemoveApiKey {
                 id: "web.site".into(),
             },
-        };
+        );
         state.apply(&gone).result.expect("removed");
         assert!(!known(&state, "mkey.web.site.s3cret", 0));
     }

@@ -342,14 +342,12 @@ mod tests {
         let mut index = 0;
         let mut apply = |state: &mut State, at, changes| {
             index += 1;
-            let outcome = state.apply(&StampedCommand {
+            let outcome = state.apply(&StampedCommand::new(
                 index,
                 at,
-                request_id: String::new(),
-                request_digest: [0; 32],
-                actor: "node:1".into(),
-                command: Command::Configure(changes),
-            });
+                "node:1",
+                Command::Configure(changes),
+            ));
             outcome.result.expect("applied");
         };
         for id in 0..60 {

@@ -92,14 +92,7 @@ pub(super) fn sun_order(
         })
     }));
     let mut core = State::default();
-    let stamped = StampedCommand {
-        index: 1,
-        at,
-        request_id: String::new(),
-        request_digest: [0; 32],
-        actor: String::new(),
-        command: Command::Configure(changes),
-    };
+    let stamped = StampedCommand::new(1, at, "", Command::Configure(changes));
     let outcome = core.apply(&stamped).result;
     outcome.map_err(|e| CliError::Failed(format!("the sun order cannot be computed: {e}")))?;
     let mut order: Vec<_> = core.sun_order().into_iter().collect();

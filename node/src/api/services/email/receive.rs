@@ -458,14 +458,7 @@ mod tests {
             duration_ms: DAY_MS,
             ..NewBlock::default()
         };
-        let stamped = StampedCommand {
-            index: 1,
-            at: 0,
-            request_id: String::new(),
-            request_digest: [0; 32],
-            actor: "operator".into(),
-            command: Command::BlockVisitor(Box::new(block)),
-        };
+        let stamped = StampedCommand::new(1, 0, "operator", Command::BlockVisitor(Box::new(block)));
 
         let mut state = State::default();
         state.apply(&stamped).result.expect("applied");

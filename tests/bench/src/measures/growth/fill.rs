@@ -141,14 +141,7 @@ fn play_chat(day: i64, messages: usize) -> anyhow::Result<(Chat, Vec<EntryRow>)>
     ];
     let (mut state, mut rows) = (State::default(), Vec::new());
     for (index, command) in (1..).zip(commands) {
-        let outcome = state.apply(&StampedCommand {
-            index,
-            at: days_to_ms(day),
-            request_id: String::new(),
-            request_digest: [0; 32],
-            actor: String::new(),
-            command,
-        });
+        let outcome = state.apply(&StampedCommand::new(index, days_to_ms(day), "", command));
         outcome.result?;
         rows.extend(outcome.entries);
     }
