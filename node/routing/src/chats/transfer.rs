@@ -11,7 +11,7 @@ use crate::model::effect::{Answer, Reject};
 use crate::model::eligibility::{AgentGroup, Fit};
 use crate::model::reason::Candidate;
 use crate::model::timeline::EventKind;
-use crate::model::validate::{check_range, unknown_object};
+use crate::model::validate::{check_count, unknown_object};
 use crate::model::*;
 use crate::state::{Chat, State};
 
@@ -74,7 +74,7 @@ impl State {
             TransferTo::Skills(skills) => {
                 let more = |s: &&SkillLevel| chat.skills.iter().all(|c| c.skill != s.skill);
                 let count = chat.skills.len() + skills.iter().filter(more).count();
-                check_range("to.skills", count as u64, 1, CHAT_SKILLS_MAX as u64)?;
+                check_count("to.skills", count, 1, CHAT_SKILLS_MAX)?;
                 &chat.queue
             }
             TransferTo::Region(to) => {

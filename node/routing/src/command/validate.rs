@@ -10,7 +10,8 @@ use crate::model::outbox::DELIVERY_BATCH_MAX;
 use crate::model::retention::ERASED_CHATS_MAX;
 use crate::model::validate::invalid;
 use crate::model::validate::{
-    check_id, check_length, check_range, check_resolved, check_skills, check_tags, check_unique,
+    check_count, check_id, check_length, check_range, check_resolved, check_skills, check_tags,
+    check_unique,
 };
 use crate::model::*;
 
@@ -44,13 +45,8 @@ impl Command {
             }
             Self::RewriteClosedChat { chat, .. } => chat_id(chat),
             Self::EraseChats { chats, visitors } => {
-                check_range("chats", chats.len() as u64, 1, ERASED_CHATS_MAX as u64)?;
-                check_range(
-                    "visitors",
-                    visitors.len() as u64,
-                    0,
-                    ERASED_CHATS_MAX as u64,
-                )?;
+                check_count("chats", chats.len(), 1, ERASED_CHATS_MAX)?;
+                check_count("visitors", visitors.len(), 0, ERASED_CHATS_MAX)?;
                 for visitor in visitors {
                     check_length("visitor_id", visitor, 0, CONTACT_ID_BYTES_MAX)?;
                 }
@@ -149,7 +145,7 @@ impl Command {
             } => {
                 id("agent_id", agent.as_str())?;
                 chat_id(chat)?;
-                check_range("tags", tags.len() as u64, 0, TAGS_MAX as u64)?;
+                check_count("tags", tags.len(), 0, TAGS_MAX)?;
                 check_tags("tags", tags)
             }
             Self::CloseChat { chat, reason } => {
@@ -212,16 +208,11 @@ impl Command {
                 check_length("address", address, 1, CONTACT_BYTES_MAX)
             }
             Self::ClaimDeliveries(ids) => {
-                check_range("ids", ids.len() as u64, 1, DELIVERY_BATCH_MAX as u64)?;
+                check_count("ids", ids.len(), 1, DELIVERY_BATCH_MAX)?;
                 ids.iter().try_for_each(|id| chat_id(&id.chat))
             }
             Self::ReportAttempts(reports) => {
-                check_range(
-                    "reports",
-                    reports.len() as u64,
-                    1,
-                    DELIVERY_BATCH_MAX as u64,
-                )?;
+                check_count("reports", reports.len(), 1, DELIVERY_BATCH_MAX)?;
                 reports.iter().try_for_each(|r| chat_id(&r.id.chat))
             }
             Self::ClaimHook { hook } | Self::ReplayHook { hook, .. } => check_id("hook_id", hook),
@@ -237,7 +228,7 @@ impl Command {
             }
             Self::PauseDeliveries { .. } | Self::SetEmailNode { .. } => Ok(()),
             Self::MarkRead(marks) => {
-                check_range("marks", marks.len() as u64, 1, READ_MARKS_MAX as u64)?;
+                check_count("marks", marks.len(), 1, READ_MARKS_MAX)?;
                 marks
                     .iter()
                     .try_for_each(|mark| chat_id(&mark.chat).and(mark.by.validate()))
@@ -260,12 +251,7 @@ impl Command {
             Self::PutApiKey(key) => {
                 check_id("id", &key.id)?;
                 check_length("role", &key.role, 1, ROLE_BYTES_MAX)?;
-                check_range(
-                    "queue_ids",
-                    key.queues.len() as u64,
-                    0,
-                    KEY_QUEUES_MAX as u64,
-                )?;
+                check_count("queue_ids", key.queues.len(), 0, KEY_QUEUES_MAX)?;
                 for queue in &key.queues {
                     check_id("queue_ids", queue.as_str())?;
                 }
@@ -287,7 +273,7 @@ impl Command {
             }
             Self::Record { what } => check_length("action", what, 1, AUDIT_BYTES_MAX),
             Self::DrainNodes { nodes, within_ms } => {
-                check_range("nodes", nodes.len() as u64, 1, NODES_MAX as u64)?;
+                check_count("nodes", nodes.len(), 1, NODES_MAX)?;
                 nodes.iter().try_for_each(|node| node_id(*node))?;
                 let (least, most) = DRAIN_MS;
                 let within = within_ms.unwrap_or(least).into();
@@ -393,7 +379,7 @@ impl TransferTo {
             }
             Self::Skills(skills) => {
                 let field = format!("{at}.skills");
-                check_range(&field, skills.len() as u64, 1, CHAT_SKILLS_MAX as u64)?;
+                check_count(&field, skills.len(), 1, CHAT_SKILLS_MAX)?;
                 check_skills(&field, skills, CHAT_SKILLS_MAX)
             }
             Self::Region(to) => {

@@ -5,7 +5,7 @@ use crate::model::bot::check_choices;
 use crate::model::conversation::*;
 use crate::model::effect::Reject;
 use crate::model::invitation::INVITATION_BYTES_MAX;
-use crate::model::validate::{check_length, check_range, invalid};
+use crate::model::validate::{check_count, check_length, check_range, invalid};
 
 impl MessageBatch {
     pub(crate) fn validate(&self) -> Result<(), Reject> {
@@ -17,12 +17,7 @@ impl MessageBatch {
             1,
             u32::MAX.into(),
         )?;
-        check_range(
-            "messages",
-            self.messages.len() as u64,
-            1,
-            BATCH_MESSAGES_MAX as u64,
-        )?;
+        check_count("messages", self.messages.len(), 1, BATCH_MESSAGES_MAX)?;
         for (i, message) in self.messages.iter().enumerate() {
             message.validate().map_err(|mut reject| {
                 if let Reject::Invalid { field, .. } = &mut reject {

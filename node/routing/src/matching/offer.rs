@@ -390,11 +390,8 @@ impl State {
         let reasons = queue.map_or(&[][..], |q| &q.decline_reasons);
         if !reasons.is_empty() && !reasons.iter().any(|r| r == reason) {
             let problem = format!("'{reason}' is none of the queue's reasons");
-            return Err(invalid(
-                "reason",
-                problem,
-                format!("give one of: {}", reasons.join("; ")),
-            ));
+            let fix = format!("give one of: {}", reasons.join("; "));
+            return Err(invalid("reason", problem, fix));
         }
 
         let parent = self.chats[chat].assist.clone().map(|(parent, _)| parent);

@@ -4,7 +4,7 @@ use crate::ids::*;
 use crate::limits::*;
 use crate::model::SkillLevel;
 use crate::model::effect::Reject;
-use crate::model::validate::{check_length, check_range, check_skills};
+use crate::model::validate::{check_count, check_length, check_range, check_skills};
 
 /// The id of the choice that hands the chat over to people.
 pub const CHOICE_PERSON: &str = "person";
@@ -172,7 +172,7 @@ impl TurnAnswer {
 
 /// Checks the number and the sizes of a message's choices.
 pub(crate) fn check_choices(choices: &[Choice]) -> Result<(), Reject> {
-    check_range("choices", choices.len() as u64, 0, CHOICES_MAX as u64)?;
+    check_count("choices", choices.len(), 0, CHOICES_MAX)?;
 
     for (i, choice) in choices.iter().enumerate() {
         let needs_text = !matches!(choice.id.as_str(), CHOICE_PERSON | CHOICE_SOLVED);

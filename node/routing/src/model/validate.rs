@@ -48,6 +48,11 @@ pub(crate) fn check_range(field: &str, value: u64, min: u64, max: u64) -> CheckR
     Err(invalid(field, problem, format!("give {min} to {max}")))
 }
 
+/// Rejects a list with too few or too many items.
+pub(crate) fn check_count(field: &str, count: usize, min: usize, max: usize) -> CheckResult {
+    check_range(field, count as u64, min as u64, max as u64)
+}
+
 /// Rejects an expiry time that is not in the future.
 pub(crate) fn check_not_expired(until: Millis, now: Millis) -> CheckResult {
     if until > now {
@@ -92,7 +97,7 @@ pub(crate) fn check_unique<T: Ord + std::fmt::Display>(
 
 /// Validates a list of skills with levels.
 pub(crate) fn check_skills(field: &str, skills: &[SkillLevel], most: usize) -> CheckResult {
-    check_range(field, skills.len() as u64, 0, most as u64)?;
+    check_count(field, skills.len(), 0, most)?;
     for (i, skill) in skills.iter().enumerate() {
         check_id(&format!("{field}[{i}].skill"), skill.skill.as_str())?;
         let level = format!("{field}[{i}].level");

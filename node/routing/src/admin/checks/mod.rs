@@ -362,12 +362,7 @@ impl<'a> PendingConfig<'a> {
                 ));
             }
         }
-        check_range(
-            "regions",
-            self.all_regions().count() as u64,
-            0,
-            REGIONS_MAX as u64,
-        )
+        check_count("regions", self.all_regions().count(), 0, REGIONS_MAX)
     }
 }
 
@@ -376,23 +371,18 @@ fn check_schedule(schedule: &Schedule, at: &str) -> CheckResult {
     let cutoff = schedule.offer_cutoff_ms;
     check_duration(&format!("{at}.offer_cutoff"), cutoff, 0, DAY_MS)?;
     check_duration(&format!("{at}.handover"), schedule.handover_ms, 0, DAY_MS)?;
-    check_range(
-        &format!("{at}.spans"),
-        schedule.spans.len() as u64,
-        0,
-        SPANS_MAX as u64,
-    )?;
+    check_count(&format!("{at}.spans"), schedule.spans.len(), 0, SPANS_MAX)?;
     check_length(
         &format!("{at}.zone_data"),
         &schedule.zone_data,
         0,
         NAME_BYTES_MAX,
     )?;
-    check_range(
+    check_count(
         &format!("{at}.source"),
-        schedule.source.len() as u64,
+        schedule.source.len(),
         0,
-        SOURCE_BYTES_MAX as u64,
+        SOURCE_BYTES_MAX,
     )?;
     let mut before = Millis::MIN;
     for (i, span) in schedule.spans.iter().enumerate() {

@@ -70,9 +70,9 @@ impl<'a> PendingConfig<'a> {
     /// Checks the number of entries, and rejects the removal of an object that an entry uses.
     pub(crate) fn check_roster(&self) -> CheckResult {
         let stored = &self.state.roster;
-        self.check_count(RosterKind::Team, stored.teams().len(), TEAMS_MAX)?;
-        self.check_count(RosterKind::Absence, stored.absences().len(), ABSENCES_MAX)?;
-        self.check_count(
+        self.check_roster_size(RosterKind::Team, stored.teams().len(), TEAMS_MAX)?;
+        self.check_roster_size(RosterKind::Absence, stored.absences().len(), ABSENCES_MAX)?;
+        self.check_roster_size(
             RosterKind::SavedReply,
             stored.saved_replies().len(),
             SAVED_REPLIES_MAX,
@@ -108,13 +108,13 @@ impl<'a> PendingConfig<'a> {
         Ok(())
     }
 
-    fn check_count(&self, kind: RosterKind, stored: usize, max: usize) -> CheckResult {
+    fn check_roster_size(&self, kind: RosterKind, stored: usize, max: usize) -> CheckResult {
         let mut count = stored;
         for (key, put) in self.roster.iter().filter(|(key, _)| key.kind == kind) {
             count += usize::from(put.is_some());
             count -= usize::from(self.state.roster.get(key).is_some());
         }
-        check_range(kind.plural(), count as u64, 0, max as u64)
+        check_count(kind.plural(), count, 0, max)
     }
 
     fn check_queues_stay<'q>(
