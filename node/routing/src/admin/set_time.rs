@@ -20,7 +20,7 @@ impl Meta {
     }
 
     /// Converts a leader timestamp to cluster time.
-    pub fn time_of(&self, stamp: Millis) -> Millis {
+    pub(crate) fn time_of(&self, stamp: Millis) -> Millis {
         stamp.saturating_add(self.correction)
     }
 

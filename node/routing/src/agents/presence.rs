@@ -25,7 +25,7 @@ impl State {
     ///
     /// # Errors
     /// [`Reject::Fenced`] when it is over, [`Reject::Unknown`] when there is no such agent.
-    pub fn check_session(&self, id: &AgentId, epoch: Epoch) -> Result<(), Reject> {
+    pub(crate) fn check_session(&self, id: &AgentId, epoch: Epoch) -> Result<(), Reject> {
         let agent = self.agent(id)?;
         let live = !matches!(agent.presence, Presence::Offline | Presence::Disconnected);
         if (agent.epoch == epoch || mutants::is(Mutant::SessionsUnfenced)) && live && !agent.called

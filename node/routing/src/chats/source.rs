@@ -14,7 +14,7 @@ const SOURCE_RETRY_MS: u32 = 60_000;
 
 impl State {
     /// Returns the open and recently closed chats that a source has started, oldest first.
-    pub fn chats_of_source(&self, source: u64) -> impl Iterator<Item = &Arc<Chat>> {
+    pub(crate) fn chats_of_source(&self, source: u64) -> impl Iterator<Item = &Arc<Chat>> {
         let rows = self.index.sources.range((source, ChatId::default())..);
         rows.take_while(move |(owner, _)| *owner == source)
             .filter_map(|(_, id)| self.chats.get(id))

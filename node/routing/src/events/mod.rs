@@ -29,7 +29,7 @@ impl State {
     }
 
     /// Describes an agent as currently configured. A removed agent has only an id.
-    pub fn event_agent(&self, id: &AgentId) -> EventAgent {
+    pub(crate) fn event_agent(&self, id: &AgentId) -> EventAgent {
         let Some(agent) = self.agents.get(id) else {
             return EventAgent {
                 id: id.clone(),

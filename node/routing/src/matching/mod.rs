@@ -86,7 +86,10 @@ impl MatchContext<'_> {
     }
 
     /// Returns the routes of one agent group.
-    pub fn routes_of(&self, agent_group: AgentGroupId) -> impl Iterator<Item = &EligibleGroup> {
+    pub(crate) fn routes_of(
+        &self,
+        agent_group: AgentGroupId,
+    ) -> impl Iterator<Item = &EligibleGroup> {
         self.fits()
             .iter()
             .filter(move |row| row.agent_group == agent_group)

@@ -51,7 +51,7 @@ pub(crate) fn widest_step() -> &'static RelaxationStep {
 
 impl Queue {
     /// Returns the queue's own steps, or else the default ones. Never empty.
-    pub fn effective_steps(&self) -> &[RelaxationStep] {
+    pub(crate) fn effective_steps(&self) -> &[RelaxationStep] {
         if self.steps.is_empty() {
             return DEFAULT_STEPS.as_slice();
         }

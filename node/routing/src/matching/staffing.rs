@@ -28,7 +28,7 @@ impl State {
     }
 
     /// Returns true if `at` is within the queue's [`Self::staffed_spans`].
-    pub fn is_staffed_at(&self, queue: &Queue, at: Millis) -> bool {
+    pub(crate) fn is_staffed_at(&self, queue: &Queue, at: Millis) -> bool {
         let instant = Span {
             start: at,
             end: at.saturating_add(1),

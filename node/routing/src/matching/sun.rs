@@ -43,7 +43,7 @@ impl Schedule {
         end
     }
     /// Returns true if `at` is too close to the end of the working day for new offers.
-    pub fn past_offer_cutoff(&self, at: Millis) -> bool {
+    pub(crate) fn past_offer_cutoff(&self, at: Millis) -> bool {
         let last = Millis::from(self.offer_cutoff_ms);
         last > 0
             && self
@@ -61,7 +61,7 @@ impl Schedule {
         )
     }
     /// Returns the first start or end after `at`.
-    pub fn next_edge(&self, at: Millis) -> Option<Millis> {
+    pub(crate) fn next_edge(&self, at: Millis) -> Option<Millis> {
         let end = self.span_at(at).map(|s| s.end);
         end.or_else(|| self.next_start(at))
     }

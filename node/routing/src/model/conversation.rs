@@ -381,7 +381,7 @@ impl Conversation {
     }
 
     /// Returns true if the visitor wrote the last message.
-    pub fn has_open_question(&self) -> bool {
+    pub(crate) fn has_open_question(&self) -> bool {
         self.last_visitor_number > self.last_staff_number
     }
 

@@ -37,7 +37,7 @@ include!(concat!(env!("OUT_DIR"), "/config_types.rs"));
 
 impl RelaxationStep {
     /// Returns the maximum distance between an agent's language and an accepted one.
-    pub fn language_distance_max(&self) -> u32 {
+    pub(crate) fn language_distance_max(&self) -> u32 {
         match self.language_match {
             LanguageMatch::Exact => 0,
             LanguageMatch::Near => crate::limits::LANGUAGE_FORM_MAX,
@@ -47,7 +47,7 @@ impl RelaxationStep {
     }
 
     /// Returns the minimum weight of a visitor's secondary languages, in thousandths.
-    pub fn language_weight_min(&self) -> u32 {
+    pub(crate) fn language_weight_min(&self) -> u32 {
         match self.language_weight {
             0 => crate::limits::LANGUAGE_WEIGHT_MAX + 1,
             percent => percent.saturating_mul(10),

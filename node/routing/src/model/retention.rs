@@ -61,7 +61,7 @@ pub struct QueueRetention {
 
 impl Workspace {
     /// Returns the number of days for which events are kept.
-    pub fn event_days(&self) -> i64 {
+    pub(crate) fn event_days(&self) -> i64 {
         match self.event_retention_days {
             0 => EVENT_DAYS,
             days => days.into(),
@@ -71,7 +71,7 @@ impl Workspace {
 
 impl QueueRetention {
     /// Returns the first day whose chats are still kept on `day`.
-    pub fn first_day_on(self, day: i64) -> i64 {
+    pub(crate) fn first_day_on(self, day: i64) -> i64 {
         match self.days {
             0 => self.first_day,
             days => self.first_day.max(day - i64::from(days)),

@@ -60,7 +60,7 @@ impl RosterKind {
     }
 
     /// Returns the name of a list of such entries.
-    pub fn plural(self) -> &'static str {
+    pub(crate) fn plural(self) -> &'static str {
         match self {
             Self::Team => "teams",
             Self::Absence => "absences",
@@ -137,7 +137,7 @@ impl Roster {
     }
 
     /// Returns an agent's absences, sorted by id.
-    pub fn absences_of(&self, agent: &AgentId) -> impl Iterator<Item = &Absence> {
+    pub(crate) fn absences_of(&self, agent: &AgentId) -> impl Iterator<Item = &Absence> {
         let rest = self
             .absences_by_agent
             .range((agent.clone(), String::new())..);

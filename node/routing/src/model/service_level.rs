@@ -148,7 +148,7 @@ impl Statistics {
 
 impl QueueStats {
     /// Sums the minutes in the window that ends at `now`. The result's `minute` is 0.
-    pub fn window_total(&self, now: Millis) -> MinuteStats {
+    pub(crate) fn window_total(&self, now: Millis) -> MinuteStats {
         let from = first_minute(now);
         let counted = self.minutes.iter().filter(|m| m.minute >= from);
         counted.fold(MinuteStats::default(), |sum, m| MinuteStats {

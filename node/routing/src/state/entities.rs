@@ -477,7 +477,7 @@ impl Chat {
         self.backlog_due != 0
     }
     /// Returns the time from which the chat's place in line counts.
-    pub fn competes_since(&self) -> Millis {
+    pub(crate) fn competes_since(&self) -> Millis {
         self.waiting_since.max(self.overdue_since)
     }
     /// Returns the reason if the chat is deferred.

@@ -38,7 +38,10 @@ impl Outbox {
     }
 
     /// Returns the deliveries of one chat, oldest first.
-    pub fn deliveries_of(&self, chat: &ChatId) -> impl Iterator<Item = (&DeliveryId, &Delivery)> {
+    pub(crate) fn deliveries_of(
+        &self,
+        chat: &ChatId,
+    ) -> impl Iterator<Item = (&DeliveryId, &Delivery)> {
         let [first, last] = [0, u64::MAX].map(|index| DeliveryId {
             chat: chat.clone(),
             index,
