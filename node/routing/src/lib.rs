@@ -21,7 +21,7 @@
 //! 5. [`model`]: data types that do not know the state.
 //! 6. [`limits`] and [`ids`].
 //!
-//! Parts of the state that need no chats or agents own their data and methods. Examples are
+//! Parts of the state that stand alone own their data and methods. Examples are
 //! [`state::Outbox`], [`state::RequestCache`], hook cursors, accounts and blocks. They never see
 //! the whole state. Their arguments name all that they read or change, such as `dirty`, the list of
 //! entities to persist.

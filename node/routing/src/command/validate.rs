@@ -8,10 +8,9 @@ use crate::model::effect::Reject;
 use crate::model::hooks::{HOOK_ERROR_BYTES_MAX, HOOK_POLICY};
 use crate::model::outbox::DELIVERY_BATCH_MAX;
 use crate::model::retention::ERASED_CHATS_MAX;
-use crate::model::validate::invalid;
 use crate::model::validate::{
     check_count, check_id, check_length, check_range, check_resolved, check_skills, check_tags,
-    check_unique,
+    check_unique, invalid,
 };
 use crate::model::*;
 

@@ -252,13 +252,7 @@ impl State {
         keys.extend(restored.map(EntityKey::RestoredKey));
         let people = self.keyring.revoked_sessions().keys().cloned();
         keys.extend(people.map(EntityKey::RevokedSessions));
-        keys.extend(
-            self.accounts
-                .by_name
-                .keys()
-                .cloned()
-                .map(EntityKey::Account),
-        );
+        keys.extend(self.accounts().keys().cloned().map(EntityKey::Account));
         keys
     }
 
