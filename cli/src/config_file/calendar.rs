@@ -18,6 +18,9 @@ pub(super) const DAYS: [(&str, Weekday); 7] = [
     ("sun", Weekday::Sunday),
 ];
 
+/// The format of a closure's local times.
+const MINUTE_FORMAT: &str = "%Y-%m-%dT%H:%M";
+
 /// A parsed schedule, with the source of each shift and break.
 pub struct ParsedSchedule {
     /// The hours in the calendar crate's form.
@@ -116,68 +119,16 @@ fn parse_date(text: &str) -> Result<Date, CliError> {
         .map_err(|e| CliError::Failed(format!("date '{text}': {e}")))
 }
 
-/// Converts hours to a schedule. Groups days with equal hours and rounds closures outwards to whole
-/// minutes.
-pub fn to_schedule(id: &str, hours: &WorkingHours) -> api::Schedule {
-    let plan = &hours.plan;
-    let exception = |(date, spans): (&Date, &Vec<(Time, Time)>)| api::ScheduleException {
-        date: date.to_string(),
-        hours: spans
-            .iter()
-            .map(|(start, end)| {
-                let (from, to) = format_hours(*start, *end);
-                api::Hours { from, to }
-            })
-            .collect(),
-    };
-    let closure = |c: &ClosedPeriod| {
-        let minute = |t: DateTime| t.strftime("%Y-%m-%dT%H:%M").to_string();
-        let begun = c.to.second() > 0 || c.to.subsec_nanosecond() > 0;
-        api::ScheduleClosure {
-            from: minute(c.from),
-            to: minute(if begun {
-                c.to.saturating_add(1.minute())
-            } else {
-                c.to
-            }),
-            reason: c.reason.clone(),
-        }
-    };
-    api::Schedule {
-        id: id.to_owned(),
-        time_zone: plan.time_zone.clone(),
-        week: group_shifts(&plan.week),
-        holidays: plan.holidays.iter().map(Date::to_string).collect(),
-        exceptions: plan.exceptions.iter().map(exception).collect(),
-        breaks: group_shifts(&hours.breaks),
-        closures: hours.closures.iter().map(closure).collect(),
-        ..Default::default()
+/// Converts a closed period to a closure, rounded outwards to whole minutes.
+pub fn to_closure(period: &ClosedPeriod) -> api::ScheduleClosure {
+    let mut end = period.to;
+    if end.second() > 0 || end.subsec_nanosecond() > 0 {
+        end = end.saturating_add(1.minute());
     }
-}
 
-fn group_shifts(week: &[WeeklyShift]) -> Vec<api::WeeklyShift> {
-    let mut entries: Vec<api::WeeklyShift> = Vec::new();
-    for shift in week {
-        let (from, to) = format_hours(shift.start, shift.end);
-        let day = DAYS.iter().find(|(_, day)| *day == shift.day);
-        let day = day.map(|(name, _)| (*name).to_owned());
-        match entries.iter_mut().find(|w| w.from == from && w.to == to) {
-            Some(entry) => entry.days.extend(day),
-            None => entries.push(api::WeeklyShift {
-                days: day.into_iter().collect(),
-                from,
-                to,
-            }),
-        }
+    api::ScheduleClosure {
+        from: period.from.strftime(MINUTE_FORMAT).to_string(),
+        to: end.strftime(MINUTE_FORMAT).to_string(),
+        reason: period.reason.clone(),
     }
-    entries
-}
-
-fn format_hours(start: Time, end: Time) -> (String, String) {
-    let clock = |t: Time| t.strftime("%H:%M").to_string();
-    let to = match clock(end) {
-        midnight if midnight == "00:00" => "24:00".to_owned(),
-        other => other,
-    };
-    (clock(start), to)
 }

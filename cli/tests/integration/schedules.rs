@@ -12,6 +12,26 @@ fn temp_file(name: &str, text: &str) -> (tempfile::TempDir, String) {
     (dir, path)
 }
 
+/// Writes a configuration file with one schedule, which a queue uses.
+fn schedule_file(zone: &str, week: &str) -> (tempfile::TempDir, String) {
+    let text = format!(
+        "\
+schedules:
+  - {{id: office, time_zone: {zone}, week: [{week}]}}
+queues:
+  - {{id: support, schedule: office}}
+"
+    );
+    temp_file("config.yaml", &text)
+}
+
+const WEEKDAYS: &str = "{days: [mon, tue, wed, thu, fri], from: '09:00', to: '17:00'}";
+const NIGHTS: &str = "{days: [mon, tue, wed, thu, fri, sat, sun], from: '22:00', to: '06:00'}";
+const SPLIT_SHIFTS: &str = "\
+{days: [mon, tue, wed, thu, fri], from: '09:00', to: '13:00'}, \
+{days: [mon, tue, wed, thu, fri], from: '14:00', to: '18:00'}, \
+{days: [sat], from: '22:00', to: '02:00'}";
+
 const HOLIDAYS: &str = "\
 BEGIN:VCALENDAR
 VERSION:2.0
@@ -106,33 +126,17 @@ schedules:
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lint_is_quiet_and_zero_when_clean() {
-    let clean = ["schedules", "lint", "--osm", "Mo-Fr 09:00-17:00"];
+    let (_dir, path) = schedule_file("UTC", WEEKDAYS);
+    let clean = ["schedules", "lint", &path];
     let output = meridian(&clean).await;
     assert_eq!(
         (output.status.code(), out(&output)),
         (Some(0), String::new())
     );
-    assert_eq!(err(&output), "--osm: no findings\n");
+    assert_eq!(err(&output), format!("{path}: 1 schedule: no findings\n"));
     let output = meridian(&[&clean[..], &["-o", "json"]].concat()).await;
     let report: Value = serde_json::from_str(&out(&output)).unwrap();
     assert_eq!(report["findings"], Value::Array(Vec::new()));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn lint_explains_what_openstreetmap_overrides() {
-    let text = "Mo-Fr 09:00-12:00; Mo-Fr 13:00-17:00";
-    let output = meridian(&["schedules", "lint", "--osm", text]).await;
-    assert_eq!(output.status.code(), Some(1));
-    assert!(
-        out(&output).contains("so that 09:00-12:00 is lost; write ', ' in place of ';' to add"),
-        "{}",
-        out(&output)
-    );
-    let output = meridian(&["schedules", "lint", "--osm", "Mo-Fr 9-17"]).await;
-    assert_eq!(
-        out(&output),
-        "part 1 'Mo-Fr 9-17': has times without minutes; write Mo-Fr 09:00-17:00\n"
-    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -160,10 +164,6 @@ async fn preview_shows_local_time_utc_and_why() {
         lines[0].starts_with("lisbon-day: Europe/Lisbon (zone data "),
         "{text}"
     );
-    assert!(
-        lines[0].ends_with(", Mo-Fr 09:00-13:00,14:00-18:00"),
-        "{text}"
-    );
     let rest = "\
 DATE        DAY  LOCAL                     UTC                       LENGTH  NOTES
 2026-12-22  Tue  09:00-13:00, 14:00-18:00  09:00-13:00, 14:00-18:00  8h
@@ -178,13 +178,11 @@ total of the 5 days from 2026-12-22: 19h";
 #[tokio::test(flavor = "multi_thread")]
 async fn preview_handles_clock_changes() {
     let night = |zone: &'static str, from: &'static str| async move {
+        let (_dir, path) = schedule_file(zone, NIGHTS);
         let args = [
             "schedules",
             "preview",
-            "--osm",
-            "Mo-Su 22:00-06:00",
-            "--time-zone",
-            zone,
+            &path,
             "--from",
             from,
             "--days",
@@ -278,21 +276,20 @@ async fn preview_handles_clock_changes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn import_writes_a_config_file() {
     let (_dir, ics) = temp_file("holidays.ics", HOLIDAYS);
-    let args = [
-        "schedules",
-        "import",
-        "--osm",
-        "Mo-Fr 09:00-13:00,14:00-18:00; Sa 22:00-02:00; PH off",
-        "--time-zone",
-        "Europe/Lisbon",
-        "--id",
-        "lisbon",
-        "--from",
-        "2026-11-25",
-        "--ics",
-        &ics,
-    ];
-    let output = meridian(&args).await;
+    let import = async |path: &str| {
+        meridian(&[
+            "schedules",
+            "import",
+            path,
+            "--from",
+            "2026-11-25",
+            "--ics",
+            &ics,
+        ])
+        .await
+    };
+    let (_dir, source) = schedule_file("Europe/Lisbon", SPLIT_SHIFTS);
+    let output = import(&source).await;
     assert_eq!(output.status.code(), Some(0), "{}", err(&output));
     assert!(
         err(&output).ends_with("2 holidays and 1 closure\n"),
@@ -301,13 +298,14 @@ async fn import_writes_a_config_file() {
     );
     let comments = "# 2026-12-25 Christmas\n# 2027-12-25 Christmas\n";
     assert!(
-        out(&output).starts_with(&format!("{comments}schedules:\n- id: lisbon\n")),
+        out(&output).starts_with(&format!("{comments}schedules:\n- id: office\n")),
         "{}",
         out(&output)
     );
     let closure = "  closures:\n  - from: 2026-12-24T14:00\n    to: 2026-12-25T00:00\n    reason: Christmas Eve\n";
     assert!(out(&output).contains(closure), "{}", out(&output));
     let (_dir, path) = temp_file("config.yaml", &out(&output));
+    assert_eq!(out(&import(&path).await), out(&output));
     let shown = meridian(&[
         "schedules",
         "preview",
@@ -334,17 +332,8 @@ async fn import_writes_a_config_file() {
             "total of the 3 days from 2026-12-24: 8h",
         ]
     );
-    let bad = meridian(&[
-        "schedules",
-        "import",
-        "--osm",
-        "24/7",
-        "--time-zone",
-        "UTC",
-        "--id",
-        "No Id",
-    ])
-    .await;
+    let (_dir, path) = temp_file("config.yaml", &out(&output).replace("office", "No Id"));
+    let bad = import(&path).await;
     assert_eq!(bad.status.code(), Some(4));
     assert!(
         err(&bad).contains("schedules[0].id: 'No Id' is not an id"),
@@ -363,16 +352,8 @@ fn calendar_path(name: &str) -> String {
 async fn files_of_calendar_programs_are_read_with_notes() {
     let preview = async |name: &str, zone: &str, from: &str, days: &str| {
         let ics = calendar_path(name);
-        let osm = "Mo-Fr 09:00-17:00";
-        let args = [
-            "schedules",
-            "preview",
-            "--osm",
-            osm,
-            "--time-zone",
-            zone,
-            "--ics",
-        ];
+        let (_dir, path) = schedule_file(zone, WEEKDAYS);
+        let args = ["schedules", "preview", &path, "--ics"];
         let output =
             meridian(&[&args[..], &[ics.as_str(), "--from", from, "--days", days]].concat()).await;
         assert_eq!(output.status.code(), Some(0), "{}", err(&output));
@@ -421,66 +402,27 @@ async fn reports_errors_with_exit_codes() {
         "broken.ics",
         "BEGIN:VCALENDAR\nBEGIN:VEVENT\nSUMMARY:x\nEND:VEVENT\n",
     );
+    let (_dir, office) = schedule_file("UTC", WEEKDAYS);
+    let (_dir, misspelt) = schedule_file("Europe/Lisboa", WEEKDAYS);
     for (args, code, expected) in [
         (vec!["lint"], 2, "required arguments were not provided"),
-        (
-            vec!["lint", &config, "--osm", "24/7"],
-            2,
-            "cannot be used with",
-        ),
         (
             vec!["lint", "/nowhere.yaml"],
             2,
             "FILE: cannot read /nowhere.yaml",
         ),
-        (vec!["preview", "--osm", "24/7"], 2, "--time-zone <ZONE>"),
         (
-            vec!["preview", "--osm", "24/7", "--time-zone", "Europe/Lisboa"],
-            2,
-            "--time-zone: 'Europe/Lisboa' is not an IANA time zone; use a name such as Europe/Lisbon",
+            vec!["preview", &misspelt],
+            4,
+            "'Europe/Lisboa' is not an IANA time zone",
         ),
+        (vec!["preview", &office, "--days", "0"], 2, "give 1 to 400"),
         (
-            vec![
-                "preview",
-                "--osm",
-                "24/7",
-                "--time-zone",
-                "UTC",
-                "--days",
-                "0",
-            ],
-            2,
-            "give 1 to 400",
-        ),
-        (
-            vec![
-                "preview",
-                "--osm",
-                "24/7",
-                "--time-zone",
-                "UTC",
-                "--from",
-                "tomorrow",
-            ],
+            vec!["preview", &office, "--from", "tomorrow"],
             2,
             "write it like 2026-12-25",
         ),
-        (
-            vec!["preview", "--osm", "sunrise-sunset", "--time-zone", "UTC"],
-            4,
-            "--osm: rule 1 'sunrise-sunset': dawn, sunrise",
-        ),
-        (
-            vec![
-                "preview",
-                "--osm",
-                "Mo-Fr 09:00-17:00; PH off",
-                "--time-zone",
-                "UTC",
-            ],
-            4,
-            "give an iCalendar file of them, or remove PH",
-        ),
+        (vec!["import", &office], 2, "--ics <PATH>"),
         (
             vec!["preview", &config],
             2,
@@ -504,17 +446,7 @@ async fn reports_errors_with_exit_codes() {
             "broken.ics: line 1: begins VCALENDAR, which never ends",
         ),
         (
-            vec![
-                "import",
-                "--osm",
-                "24/7",
-                "--time-zone",
-                "UTC",
-                "--id",
-                "a",
-                "--ics",
-                "/nowhere.ics",
-            ],
+            vec!["import", &office, "--ics", "/nowhere.ics"],
             2,
             "--ics: cannot read /nowhere.ics",
         ),

@@ -11,16 +11,13 @@
 //! - [`WorkingHours`] adds breaks and closures.
 //! - [`preview`] lists upcoming days.
 //! - [`lint`] finds likely mistakes.
-//! - [`osm`] reads OpenStreetMap's `opening_hours`, and [`ical`] reads holidays from iCalendar
-//!   files. Both need the feature `import` and produce only local times.
+//! - [`ical`] reads holidays from iCalendar files, as local times. It needs the feature `import`.
 
 mod coordinates;
 mod hours;
 #[cfg(feature = "import")]
 pub mod ical;
 pub mod lint;
-#[cfg(feature = "import")]
-pub mod osm;
 pub mod preview;
 
 pub use coordinates::{zone_coordinates, zone_distance};

@@ -23,11 +23,7 @@ pub struct LintFinding {
 }
 
 impl LintFinding {
-    pub(crate) fn new(
-        at: impl Into<String>,
-        problem: impl Into<String>,
-        fix: impl Into<String>,
-    ) -> Self {
+    fn new(at: impl Into<String>, problem: impl Into<String>, fix: impl Into<String>) -> Self {
         Self {
             at: at.into(),
             problem: problem.into(),
@@ -47,11 +43,11 @@ impl From<&CalendarError> for LintFinding {
 }
 
 /// Longest shift, in minutes, that is not reported.
-pub(crate) const SHIFT_USUAL_MAX: i64 = 16 * 60;
+const SHIFT_USUAL_MAX: i64 = 16 * 60;
 
 /// Returns a problem and a fix if a shift is implausibly long. A whole day from midnight is
 /// allowed.
-pub(crate) fn check_shift_length(start: i64, end: i64) -> Option<(String, String)> {
+fn check_shift_length(start: i64, end: i64) -> Option<(String, String)> {
     let length = end - start;
     if length <= SHIFT_USUAL_MAX || (start, length) == (0, MINUTES_A_DAY) {
         return None;
@@ -69,7 +65,7 @@ pub(crate) fn check_shift_length(start: i64, end: i64) -> Option<(String, String
 }
 
 /// Writes minutes from midnight as hours such as `22:00-06:00`.
-pub(crate) fn format_range(start: i64, end: i64) -> String {
+fn format_range(start: i64, end: i64) -> String {
     let end = match end > MINUTES_A_DAY {
         true => end - MINUTES_A_DAY,
         false => end,
@@ -78,7 +74,7 @@ pub(crate) fn format_range(start: i64, end: i64) -> String {
 }
 
 /// Writes minutes from midnight as a time.
-pub(crate) fn format_minutes(minutes: i64) -> String {
+fn format_minutes(minutes: i64) -> String {
     format!("{:02}:{:02}", minutes / 60, minutes % 60)
 }
 

@@ -1,16 +1,17 @@
-//! Fuzzes working hours: OpenStreetMap syntax, iCalendar files and plans in unusual time zones.
+//! Fuzzes working hours: iCalendar files and plans in unusual time zones.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use jiff::ToSpan as _;
 use jiff::civil::{Date, Time, Weekday};
 use meridian_calendar::ical::{IcalError, holidays_from};
-use meridian_calendar::osm::{self, OsmContext, OsmError};
 use meridian_calendar::preview::{clock_changes, preview_days, total_open_ms};
 use meridian_calendar::{
     CLOSURES_MAX, CalendarError, ClosedPeriod, LintFinding, Span, WeeklyPlan, WeeklyShift,
     WorkingHours, lint, zone,
 };
+use meridian_cli::config_file::calendar::{parse_schedule, to_closure};
+use meridian_proto::livechat::v1 as api;
 
 use crate::assert_names_field;
 use crate::source::FuzzInput;
@@ -55,72 +56,6 @@ fn gen_date(source: &mut FuzzInput<'_>) -> Date {
     };
     let days = i64::from(source.u64() as u8);
     start.saturating_add(days.days())
-}
-
-/// Fuzzes `opening_hours` text in various zones, with and without holidays.
-pub fn opening_hours(data: &[u8]) {
-    let (head, text) = data.split_at(data.len().min(4));
-    let Ok(text) = std::str::from_utf8(text) else {
-        return;
-    };
-    let mut source = FuzzInput::new(head);
-    let zone = source.choose(&ZONES);
-    let from = gen_date(&mut source);
-    let holiday = from.saturating_add(3.days());
-    let known = OsmContext {
-        holidays: source.once_in(2).then_some(holiday).into_iter().collect(),
-        from,
-        days: 40,
-    };
-    check_findings(&osm::lint(text, &known));
-    match osm::import(text, zone, &known) {
-        Ok(plan) => {
-            let today = from.saturating_sub(1.day());
-            let hours = WorkingHours::from(plan);
-            check_findings(&lint::lint(&hours, today));
-            check_osm_round_trip(&hours.plan, &known);
-            check_spans(&hours, from);
-        }
-        Err(OsmError::Syntax { at, problem, .. }) => assert_names_field(&at, &problem),
-        Err(OsmError::NotRepresentable { at, part, .. }) => assert_names_field(&at, &part),
-        Err(OsmError::HolidaysUnknown { at }) => assert_names_field(&at, &"unknown holidays"),
-        Err(OsmError::Plan(error)) => check_calendar_error(&error),
-    }
-}
-
-/// Checks that exporting and importing a plan preserves the hours of every day.
-fn check_osm_round_trip(plan: &WeeklyPlan, known: &OsmContext) {
-    let text = osm::export(plan);
-    let known = OsmContext {
-        holidays: BTreeSet::new(),
-        ..known.clone()
-    };
-    let again = match osm::import(&text, &plan.time_zone, &known) {
-        Ok(again) => again,
-        Err(OsmError::Plan(CalendarError::OutOfRange)) => return,
-        Err(error) => panic!("the exported '{text}' cannot be imported: {error}"),
-    };
-    let day = |plan: &WeeklyPlan, date: Date| {
-        let week = plan.week.iter().filter(|s| s.day == date.weekday());
-        let mut hours: Vec<_> = match plan.exceptions.get(&date) {
-            Some(hours) => hours.clone(),
-            None if plan.holidays.contains(&date) => Vec::new(),
-            None => week.map(|s| (s.start, s.end)).collect(),
-        };
-        hours.sort();
-        hours
-    };
-    for n in 0..i64::from(known.days) {
-        // The format cannot express dates before 1900.
-        let date = known.from.checked_add(n.days());
-        if let Some(date) = date.ok().filter(|date| date.year() >= 1900) {
-            assert_eq!(
-                day(&again, date),
-                day(plan, date),
-                "on {date}, written '{text}'"
-            );
-        }
-    }
 }
 
 /// Checks that all resolved spans are ordered and consistent.
@@ -245,14 +180,6 @@ pub fn plan(data: &[u8]) {
     };
     check_spans(&hours, from);
     check_findings(&lint::lint(&hours, from));
-    let known = OsmContext {
-        holidays: BTreeSet::new(),
-        from,
-        days: 40,
-    };
-    if hours.plan.validate().is_ok() {
-        check_osm_round_trip(&hours.plan, &known);
-    }
     if let Ok(zone) = zone(&hours.plan.time_zone) {
         match clock_changes(&zone, from, 400) {
             Ok(changes) => {
@@ -262,8 +189,7 @@ pub fn plan(data: &[u8]) {
             Err(error) => check_calendar_error(&error),
         }
     }
-    let schedule = meridian_cli::config_file::calendar::to_schedule("s", &hours);
-    let read = meridian_cli::config_file::calendar::parse_schedule(&schedule);
+    let read = parse_schedule(&to_schedule(&hours));
     // A local time in the API has four digits for the year, and minutes.
     let representable = |c: &ClosedPeriod| {
         let (from, to) = (c.from.year(), c.to.year());
@@ -281,5 +207,47 @@ pub fn plan(data: &[u8]) {
             week.sort_by_key(|s| (s.day.to_monday_zero_offset(), s.start));
         }
         assert_eq!(again, hours);
+    }
+}
+
+fn to_schedule(hours: &WorkingHours) -> api::Schedule {
+    let plan = &hours.plan;
+    let exceptions = plan
+        .exceptions
+        .iter()
+        .map(|(date, spans)| api::ScheduleException {
+            date: date.to_string(),
+            hours: spans
+                .iter()
+                .map(|(start, end)| to_hours(*start, *end))
+                .collect(),
+        });
+
+    api::Schedule {
+        time_zone: plan.time_zone.clone(),
+        week: plan.week.iter().map(to_shift).collect(),
+        holidays: plan.holidays.iter().map(Date::to_string).collect(),
+        exceptions: exceptions.collect(),
+        breaks: hours.breaks.iter().map(to_shift).collect(),
+        closures: hours.closures.iter().map(to_closure).collect(),
+        ..Default::default()
+    }
+}
+
+fn to_shift(shift: &WeeklyShift) -> api::WeeklyShift {
+    const DAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
+    let api::Hours { from, to } = to_hours(shift.start, shift.end);
+
+    api::WeeklyShift {
+        days: vec![DAYS[shift.day.to_monday_zero_offset() as usize].to_owned()],
+        from,
+        to,
+    }
+}
+
+fn to_hours(start: Time, end: Time) -> api::Hours {
+    api::Hours {
+        from: start.strftime("%H:%M").to_string(),
+        to: end.strftime("%H:%M").to_string().replace("00:00", "24:00"),
     }
 }

@@ -29,7 +29,7 @@ mod words;
 pub use access::{certificate, shown, sign_on};
 pub use apply::apply;
 pub use archive::archive;
-pub use calendar::{ical, opening_hours, plan};
+pub use calendar::{ical, plan};
 pub use clients::{address, frames, json, tokens, trace};
 pub use configuration::{api, config};
 pub use conversation::{cards, cursor};
@@ -45,7 +45,7 @@ pub use words::words;
 pub type FuzzTarget = (&'static str, fn(&[u8]));
 
 /// Every target, by name.
-pub const TARGETS: [FuzzTarget; 29] = [
+pub const TARGETS: [FuzzTarget; 28] = [
     ("address", address),
     ("api", api),
     ("apply", apply),
@@ -63,7 +63,6 @@ pub const TARGETS: [FuzzTarget; 29] = [
     ("ical", ical),
     ("json", json),
     ("log", log),
-    ("opening_hours", opening_hours),
     ("pages", pages),
     ("plan", plan),
     ("raft", raft),

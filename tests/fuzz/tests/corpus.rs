@@ -131,6 +131,6 @@ macro_rules! targets {
 }
 
 targets!(
-    address api apply archive cards certificate command config cursor directory email files frames handed ical json log opening_hours pages plan raft shown sign_on
+    address api apply archive cards certificate command config cursor directory email files frames handed ical json log pages plan raft shown sign_on
     snapshot state tokens trace transfer words
 );

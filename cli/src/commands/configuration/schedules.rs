@@ -1,19 +1,19 @@
-//! `meridian schedules`: checks, previews and imports working hours. Works offline.
+//! `meridian schedules`: checks and previews working hours, and imports holidays. Works offline.
 
 mod import;
 mod lint;
 mod preview;
-
-use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
 use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use meridian_calendar::ical::{self, IcalImport, Mark};
-use meridian_calendar::osm::{self, OsmContext, OsmError};
-use meridian_calendar::{HORIZON_DAYS_MAX, WeeklyPlan, WorkingHours};
+use meridian_calendar::{HORIZON_DAYS_MAX, WorkingHours};
+use meridian_proto::livechat::v1 as api;
 
+use crate::commands::read_input;
+use crate::config_file::{ConfigFile, calendar};
 use crate::error::{CliError, Violation};
 use crate::output::{Output, printable};
 
@@ -24,7 +24,7 @@ pub enum SchedulesCommand {
     Lint(lint::LintCommand),
     /// Show the coming days of a schedule, in local time and in UTC
     Preview(preview::PreviewCommand),
-    /// Convert OpenStreetMap opening_hours to a schedule for the configuration file
+    /// Print a schedule with the holidays and closures of an iCalendar file added
     Import(import::ImportCommand),
 }
 
@@ -107,59 +107,95 @@ fn truncate_list(list: &[String]) -> Vec<String> {
 fn add_holidays(hours: &mut WorkingHours, imported: &IcalImport) {
     let dates = imported.dates.iter().map(|(date, _)| *date);
     hours.plan.holidays.extend(dates);
-    hours.closures.extend(imported.closures.iter().cloned());
-}
 
-/// Opening hours with the names of their holidays.
-struct HoursWithNames {
-    hours: WorkingHours,
-    names: BTreeMap<Date, String>,
-}
-
-/// Parses OpenStreetMap `opening_hours` for the given date range.
-fn parse_osm(
-    text: &str,
-    zone: &str,
-    imported: IcalImport,
-    (from, days): (Date, u32),
-) -> Result<HoursWithNames, CliError> {
-    let known = osm_context(&imported, from, days);
-    let plan = osm::import(text, zone, &known).map_err(|error| osm_error(&error))?;
-    let names = imported.dates.into_iter().collect();
-    let hours = WorkingHours {
-        closures: imported.closures,
-        ..WorkingHours::from(plan)
-    };
-    Ok(HoursWithNames { hours, names })
-}
-
-fn osm_context(imported: &IcalImport, from: Date, days: u32) -> OsmContext {
-    let holidays = imported.dates.iter().map(|(date, _)| *date);
-    OsmContext {
-        holidays: holidays.collect(),
-        from,
-        days,
+    for closure in &imported.closures {
+        // An earlier import may have added the closure.
+        if !hours.closures.contains(closure) {
+            hours.closures.push(closure.clone());
+        }
     }
 }
 
-fn osm_error(error: &OsmError) -> CliError {
-    CliError::Invalid {
-        summary: "--osm cannot be turned into a schedule".to_owned(),
-        violations: vec![Violation {
-            file: None,
-            line: None,
-            column: None,
-            field: "--osm".to_owned(),
-            description: error.to_string(),
-        }],
+/// The arguments that select a schedule of a file, and a calendar to add to it.
+#[derive(Debug, Args)]
+struct ScheduleArgs {
+    /// Configuration file; - reads standard input
+    #[arg(value_name = "FILE")]
+    file: String,
+    /// Id of the schedule; optional if the file has only one
+    #[arg(long, value_name = "ID")]
+    schedule: Option<String>,
+    #[command(flatten)]
+    holidays: HolidayArgs,
+    /// First date; defaults to today in the schedule's time zone
+    #[arg(long, value_name = "DATE", value_parser = parse_date)]
+    from: Option<Date>,
+}
+
+/// A schedule of a file, with a calendar's holidays and closures.
+struct LoadedSchedule {
+    /// The schedule as the file has it.
+    given: api::Schedule,
+    /// The schedule's hours, including the calendar.
+    hours: WorkingHours,
+    imported: IcalImport,
+    zone: TimeZone,
+    from: Date,
+}
+
+impl ScheduleArgs {
+    /// Loads the schedule, and adds `days` days of the calendar.
+    fn load_schedule(&self, days: u32, output: &Output) -> Result<LoadedSchedule, CliError> {
+        let given = self.select_schedule()?;
+        if !given.spans.is_empty() {
+            return Err(CliError::Usage(format!(
+                "--schedule: '{}' is made of spans; read their UTC times in the file",
+                given.id
+            )));
+        }
+
+        let (zone, from) = first_day(&given.time_zone, self.from)?;
+        let imported = self.holidays.load_calendar(from, days, &given.time_zone)?;
+        self.holidays.print_import_notes(output, &imported);
+
+        let mut hours = calendar::parse_schedule(&given)?.hours;
+        add_holidays(&mut hours, &imported);
+        Ok(LoadedSchedule {
+            given,
+            hours,
+            imported,
+            zone,
+            from,
+        })
+    }
+
+    fn select_schedule(&self) -> Result<api::Schedule, CliError> {
+        let (name, text) = read_input("FILE", &self.file)?;
+        let schedules = ConfigFile::parse(&name, &text)?.configuration.schedules;
+
+        let found = match (&self.schedule, schedules.as_slice()) {
+            (Some(id), all) => all.iter().find(|s| s.id == *id),
+            (None, [only]) => Some(only),
+            (None, _) => None,
+        };
+        if let Some(schedule) = found {
+            return Ok(schedule.clone());
+        }
+
+        let ids: Vec<_> = schedules.iter().map(|s| s.id.as_str()).collect();
+        let ids = match ids.as_slice() {
+            [] => "no schedules".to_owned(),
+            ids => ids.join(", "),
+        };
+        Err(CliError::Usage(format!(
+            "--schedule: {name} has {ids}; name one of them"
+        )))
     }
 }
 
 /// Returns the time zone and the start date, which defaults to today in that zone.
 fn first_day(zone: &str, from: Option<Date>) -> Result<(TimeZone, Date), CliError> {
-    let zone = meridian_calendar::zone(zone).map_err(|error| {
-        CliError::Usage(format!("--time-zone: {}", error.field_and_problem().1))
-    })?;
+    let zone = meridian_calendar::zone(zone).map_err(|e| CliError::Failed(e.to_string()))?;
     let today = || Timestamp::now().to_zoned_datetime(zone.clone()).date();
     let first = from.unwrap_or_else(today);
     Ok((zone, first))
@@ -178,13 +214,4 @@ fn parse_days(text: &str) -> Result<u32, String> {
     let days = text.parse().ok();
     let days = days.filter(|d| (1..=HORIZON_DAYS_MAX).contains(d));
     days.ok_or_else(|| format!("give 1 to {HORIZON_DAYS_MAX}"))
-}
-
-/// Formats the weekly hours in OpenStreetMap syntax, without exceptions.
-fn format_week(plan: &WeeklyPlan) -> String {
-    osm::export(&WeeklyPlan {
-        time_zone: plan.time_zone.clone(),
-        week: plan.week.clone(),
-        ..WeeklyPlan::default()
-    })
 }

@@ -1,15 +1,15 @@
 //! `meridian schedules lint`.
 
-use clap::{ArgGroup, Args};
+use clap::Args;
 use jiff::Timestamp;
 use jiff::civil::Date;
-use meridian_calendar::{HORIZON_DAYS_MAX, LintFinding, osm};
+use meridian_calendar::{HORIZON_DAYS_MAX, LintFinding};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
 use serde::Serialize;
 use tonic::Code;
 
-use super::{HolidayArgs, add_holidays, first_day, osm_context};
+use super::{HolidayArgs, add_holidays, first_day};
 use crate::commands::read_input;
 use crate::config_file::{ConfigFile, calendar};
 use crate::error::{CliError, ServerError, Violation};
@@ -17,22 +17,10 @@ use crate::output::{Output, pluralize};
 
 /// Arguments of `meridian schedules lint`.
 #[derive(Debug, Args)]
-#[command(group = ArgGroup::new("what").required(true).args(["file", "osm"]))]
 pub struct LintCommand {
     /// Configuration file whose schedules to check; - reads standard input
     #[arg(value_name = "FILE")]
-    file: Option<String>,
-    /// Check OpenStreetMap opening_hours instead, such as "Mo-Fr 09:00-17:00"
-    #[arg(long, value_name = "TEXT")]
-    osm: Option<String>,
-    /// IANA time zone for --osm; determines today's date and the times of --ics events
-    #[arg(
-        long,
-        value_name = "ZONE",
-        default_value = "UTC",
-        conflicts_with = "file"
-    )]
-    time_zone: String,
+    file: String,
     #[command(flatten)]
     holidays: HolidayArgs,
     /// First of the 400 days to check; defaults to today
@@ -51,10 +39,7 @@ struct LintReport {
 /// # Errors
 /// Fails if there are findings or the input is invalid.
 pub(super) fn run(output: &Output, command: &LintCommand) -> Result<(), CliError> {
-    let (subject, findings) = match (&command.file, &command.osm) {
-        (Some(path), _) => lint_file(path, command)?,
-        (_, osm) => lint_osm(osm.as_deref().unwrap_or_default(), command)?,
-    };
+    let (subject, findings) = lint_file(command)?;
     let report = LintReport { findings };
     let count = report.findings.len();
     if count == 0 && output.format == crate::output::Format::Table {
@@ -74,17 +59,8 @@ pub(super) fn run(output: &Output, command: &LintCommand) -> Result<(), CliError
     }
 }
 
-fn lint_osm(text: &str, command: &LintCommand) -> Result<(String, Vec<Violation>), CliError> {
-    let (_, from) = first_day(&command.time_zone, command.from)?;
-    let holidays = &command.holidays;
-    let imported = holidays.load_calendar(from, HORIZON_DAYS_MAX, &command.time_zone)?;
-    let found = osm::lint(text, &osm_context(&imported, from, HORIZON_DAYS_MAX));
-    let found = found.into_iter().map(|f| to_violation(f.at.clone(), f));
-    Ok(("--osm".to_owned(), found.collect()))
-}
-
-fn lint_file(path: &str, command: &LintCommand) -> Result<(String, Vec<Violation>), CliError> {
-    let (name, text) = read_input("FILE", path)?;
+fn lint_file(command: &LintCommand) -> Result<(String, Vec<Violation>), CliError> {
+    let (name, text) = read_input("FILE", &command.file)?;
     let file = ConfigFile::parse(&name, &text)?;
     let mut findings = Vec::new();
     let schedules = &file.configuration.schedules;

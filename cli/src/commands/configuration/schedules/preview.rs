@@ -1,8 +1,6 @@
 //! `meridian schedules preview`.
 
-use std::collections::BTreeMap;
-
-use clap::{ArgGroup, Args};
+use clap::Args;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
@@ -10,9 +8,7 @@ use meridian_calendar::preview::{self, CalendarDay, ClockChange, DayNote};
 use meridian_calendar::{WorkingHours, zone_data_version};
 use serde::Serialize;
 
-use super::{HolidayArgs, HoursWithNames, add_holidays, first_day, format_week, parse_osm};
-use crate::commands::read_input;
-use crate::config_file::{ConfigFile, calendar};
+use super::{LoadedSchedule, ScheduleArgs};
 use crate::error::CliError;
 use crate::json;
 use crate::output::{Output, TableCell, pluralize, render_table};
@@ -20,25 +16,9 @@ use crate::time::format_millis;
 
 /// Arguments of `meridian schedules preview`.
 #[derive(Debug, Args)]
-#[command(group = ArgGroup::new("what").required(true).args(["file", "osm"]))]
 pub struct PreviewCommand {
-    /// Configuration file; - reads standard input
-    #[arg(value_name = "FILE")]
-    file: Option<String>,
-    /// Schedule to preview; optional if the file has only one
-    #[arg(long, value_name = "ID", conflicts_with = "osm")]
-    schedule: Option<String>,
-    /// Preview OpenStreetMap opening_hours instead, such as "Mo-Fr 09:00-17:00"
-    #[arg(long, value_name = "TEXT", requires = "time_zone")]
-    osm: Option<String>,
-    /// IANA time zone for --osm
-    #[arg(long, value_name = "ZONE", conflicts_with = "file")]
-    time_zone: Option<String>,
     #[command(flatten)]
-    holidays: HolidayArgs,
-    /// First date; defaults to today in the schedule's time zone
-    #[arg(long, value_name = "DATE", value_parser = super::parse_date)]
-    from: Option<Date>,
+    source: ScheduleArgs,
     /// Number of days, 1 to 400
     #[arg(long, value_name = "N", default_value_t = 7, value_parser = super::parse_days)]
     days: u32,
@@ -50,7 +30,6 @@ struct Preview {
     schedule: String,
     time_zone: String,
     zone_data: &'static str,
-    week: String,
     days: Vec<PreviewDay>,
     weeks: Vec<WeekTotal>,
 }
@@ -92,77 +71,21 @@ struct WeekTotal {
 /// # Errors
 /// Fails if the input is invalid.
 pub(super) fn run(output: &Output, command: &PreviewCommand) -> Result<(), CliError> {
-    let (name, named, from) = match (&command.file, &command.osm, &command.time_zone) {
-        (_, Some(osm), Some(zone)) => {
-            let (_, from) = first_day(zone, command.from)?;
-            let imported = command.holidays.load_calendar(from, command.days, zone)?;
-            command.holidays.print_import_notes(output, &imported);
-            let named = parse_osm(osm, zone, imported, (from, command.days))?;
-            ("--osm".to_owned(), named, from)
-        }
-        (path, ..) => load_schedule(path.as_deref().unwrap_or("-"), command, output)?,
-    };
-    let (zone, _) = first_day(&named.hours.plan.time_zone, Some(from))?;
-    let days = preview::preview_days(&named.hours, from, command.days)
+    let loaded = command.source.load_schedule(command.days, output)?;
+    let days = preview::preview_days(&loaded.hours, loaded.from, command.days)
         .map_err(|error| CliError::Failed(error.to_string()))?;
+
     let preview = Preview {
-        schedule: name,
-        time_zone: named.hours.plan.time_zone.clone(),
+        schedule: loaded.given.id.clone(),
+        time_zone: loaded.given.time_zone.clone(),
         zone_data: zone_data_version(),
-        week: format_week(&named.hours.plan),
-        days: build_days(&named, &zone, &days)?,
+        days: build_days(&loaded, &days)?,
         weeks: weekly_totals(&days),
     };
     output.print_document(&preview, || render_preview(&preview, output))
 }
 
-/// Loads the selected schedule from the configuration file.
-fn load_schedule(
-    path: &str,
-    command: &PreviewCommand,
-    output: &Output,
-) -> Result<(String, HoursWithNames, Date), CliError> {
-    let (name, text) = read_input("FILE", path)?;
-    let file = ConfigFile::parse(&name, &text)?;
-    let schedules = &file.configuration.schedules;
-    let found = match (&command.schedule, schedules.as_slice()) {
-        (Some(id), all) => all.iter().find(|s| s.id == *id),
-        (None, [only]) => Some(only),
-        (None, _) => None,
-    };
-    let Some(schedule) = found else {
-        let ids: Vec<_> = schedules.iter().map(|s| s.id.as_str()).collect();
-        let ids = match ids.is_empty() {
-            true => "has no schedules".to_owned(),
-            false => format!("has {}", ids.join(", ")),
-        };
-        return Err(CliError::Usage(format!(
-            "--schedule: {name} {ids}; name one of them"
-        )));
-    };
-    if !schedule.spans.is_empty() {
-        let id = &schedule.id;
-        let fix = "read their UTC times in the file";
-        return Err(CliError::Usage(format!(
-            "--schedule: '{id}' is made of spans; {fix}"
-        )));
-    }
-    let mut hours = calendar::parse_schedule(schedule)?.hours;
-    let (_, from) = first_day(&schedule.time_zone, command.from)?;
-    let imported = command
-        .holidays
-        .load_calendar(from, command.days, &schedule.time_zone)?;
-    command.holidays.print_import_notes(output, &imported);
-    add_holidays(&mut hours, &imported);
-    let names: BTreeMap<_, _> = imported.dates.into_iter().collect();
-    Ok((schedule.id.clone(), HoursWithNames { hours, names }, from))
-}
-
-fn build_days(
-    named: &HoursWithNames,
-    zone: &TimeZone,
-    days: &[CalendarDay],
-) -> Result<Vec<PreviewDay>, CliError> {
+fn build_days(loaded: &LoadedSchedule, days: &[CalendarDay]) -> Result<Vec<PreviewDay>, CliError> {
     let span = |s: &meridian_calendar::Span| -> Result<PreviewSpan, CliError> {
         let at = |ms| {
             Timestamp::from_millisecond(ms)
@@ -170,8 +93,8 @@ fn build_days(
         };
         let (from_utc, to_utc) = (at(s.start)?, at(s.end)?);
         Ok(PreviewSpan {
-            from: from_utc.to_zoned_datetime(zone.clone()),
-            to: to_utc.to_zoned_datetime(zone.clone()),
+            from: from_utc.to_zoned_datetime(loaded.zone.clone()),
+            to: to_utc.to_zoned_datetime(loaded.zone.clone()),
             from_utc,
             to_utc,
         })
@@ -184,7 +107,7 @@ fn build_days(
             spans: day.open.iter().map(span).collect::<Result<_, _>>()?,
             breaks: day.breaks.iter().map(span).collect::<Result<_, _>>()?,
             length_ms: preview::total_open_ms(std::slice::from_ref(day)),
-            notes: notes.map(|n| format_note(named, day.date, n)).collect(),
+            notes: notes.map(|n| format_note(loaded, day.date, n)).collect(),
         })
     };
     days.iter().map(row).collect()
@@ -199,17 +122,17 @@ fn weekly_totals(days: &[CalendarDay]) -> Vec<WeekTotal> {
     days.chunks(7).map(week).collect()
 }
 
-fn format_note(named: &HoursWithNames, date: Date, note: &DayNote) -> String {
+fn format_note(loaded: &LoadedSchedule, date: Date, note: &DayNote) -> String {
     match note {
-        DayNote::Holiday => match named.names.get(&date) {
-            Some(name) if !name.is_empty() => format!("holiday: {name}"),
+        DayNote::Holiday => match loaded.imported.dates.iter().find(|(day, _)| *day == date) {
+            Some((_, name)) if !name.is_empty() => format!("holiday: {name}"),
             _ => "holiday".to_owned(),
         },
-        DayNote::Exception => match named.hours.plan.exceptions.get(&date) {
+        DayNote::Exception => match loaded.hours.plan.exceptions.get(&date) {
             Some(hours) if hours.is_empty() => "closed on this date".to_owned(),
             _ => "hours of its own".to_owned(),
         },
-        DayNote::Closure(number) => format_closure(&named.hours, *number, date),
+        DayNote::Closure(number) => format_closure(&loaded.hours, *number, date),
         DayNote::Clock(change) => format_clock_change(change),
         DayNote::Skipped => "the zone skipped this date".to_owned(),
     }
@@ -278,8 +201,8 @@ fn render_preview(preview: &Preview, output: &Output) -> String {
     let header = ["date", "day", "local", "utc", "length", "notes"];
     let table = render_table(&header, rows.collect(), output.paint);
     let mut text = format!(
-        "{}: {} (zone data {}), {}\n{table}\n",
-        preview.schedule, preview.time_zone, preview.zone_data, preview.week
+        "{}: {} (zone data {})\n{table}\n",
+        preview.schedule, preview.time_zone, preview.zone_data
     );
     for week in &preview.weeks {
         let days = pluralize(week.days, "day");
