@@ -83,7 +83,7 @@ test-openapi: build ## send a node requests that its OpenAPI schema allows; OPEN
 test-flood: setup ## attack real nodes beside an honest chat, and check memory and disk; FLOOD_SECONDS=300
 	cargo test --workspace --locked --test hostile flood:: -- --ignored --nocapture
 
-test-books: setup ## play 3,000 chats with transfers, bots and a killed leader, and compare the reports with the load generator's books
+test-books: setup ## play 3,000 chats with transfers, bots and a killed leader, and compare the reports with the test's own books
 	cargo test --workspace --locked --test integration books:: -- --ignored
 
 test-telegram: ## check the Telegram stub against the schema that tests/telegram_schema.py names; SCHEMA=FILE

@@ -44,9 +44,6 @@ pub enum LoadError {
          --allow-existing-config to add the test's queues and agents to it"
     )]
     Configured(String),
-    /// A step of a played day did not end.
-    #[error("{0} did not complete within two minutes; run `meridian doctor`")]
-    Stalled(&'static str),
     /// The start time passed during setup.
     #[error("--start-at: the start time passed {0} ms before setup finished; give a later time")]
     TooLate(i64),

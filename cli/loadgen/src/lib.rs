@@ -4,12 +4,10 @@
 //! - [`plan::LoadPlan`] generates agents and visitors from public data and a seed.
 //! - [`run::run`] sends the traffic.
 //! - [`report::LoadReport`] holds the results, and [`page`] renders them.
-//! - [`books::play_day`] plays scripted chats instead, to check the reports.
 //!
 //! The load is open-loop: visitors arrive on schedule however slow the cluster is. Latency counts
 //! from the scheduled time, which avoids coordinated omission.
 
-pub mod books;
 pub mod clients;
 pub mod configure;
 pub mod duration;

@@ -15,7 +15,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use crate::clients::browser::{Browser, BrowserConnector, WIDGET};
-use crate::clients::connection::{ClientRotation, Route, rotate_routes};
+use crate::clients::connection::Route;
 use crate::configure::{build_configuration, schedules, spans};
 use crate::error::LoadError;
 use crate::plan::{LoadPlan, LoadShare};
@@ -120,11 +120,6 @@ impl TargetCluster {
             .collect()
     }
 
-    /// Returns a rotation over all nodes, without network failures.
-    pub(crate) fn rotation_from(&self, region: &str, number: u64) -> ClientRotation {
-        rotate_routes(self.list_routes(region, number), &Arc::default())
-    }
-
     /// Returns a gRPC route to each node. `number` spreads clients across the connections.
     pub(crate) fn list_routes(&self, region: &str, number: u64) -> Vec<Route> {
         let turn = number as usize / self.nodes.len();
@@ -178,7 +173,7 @@ impl TargetCluster {
         Err(LoadError::Configured(name))
     }
 
-    pub(crate) async fn apply_configuration(
+    async fn apply_configuration(
         &self,
         what: &str,
         put: api::Configuration,
@@ -299,7 +294,7 @@ async fn finish_setup<T>(
     answer.map_err(|status| rejection_error(what, &status))
 }
 
-pub(crate) fn rejection_error(what: &str, status: &Status) -> LoadError {
+fn rejection_error(what: &str, status: &Status) -> LoadError {
     LoadError::Rejected {
         what: what.to_owned(),
         answer: status.message().to_owned(),

@@ -318,14 +318,3 @@ async fn browsers_talk_and_return_after_a_disconnect() {
     let keys = out(&meridian(&["keys", "list", &cluster.endpoints]).await);
     assert!(keys.contains("load-1"), "{keys}");
 }
-
-#[tokio::test(flavor = "multi_thread")]
-async fn checks_the_reports_against_its_books() {
-    let cluster = LoadTestCluster::start().await;
-
-    let checked = cluster.run_load(&["--books", "--chats=22"]).await;
-    assert_eq!(checked.status.code(), Some(0), "{}", err(&checked));
-    let text = out(&checked);
-    assert_eq!(text.matches("every count equals the books").count(), 3);
-    assert!(text.contains("bot_handed_over"), "{text}");
-}

@@ -1,12 +1,16 @@
-//! Lets the load generator play a day with transfers and bots, and kills the leader in the middle.
+//! Plays a day with transfers and bots, and kills the leader in the middle.
 //!
-//! The reports of all nodes must equal its books, also after a rebuild from the archive.
+//! The reports of all nodes must equal the players' books, also after a rebuild from the archive.
 
-use meridian_loadgen::books::{Books, play_day};
-use meridian_loadgen::target::ChannelPool;
+mod day;
+mod desk;
+mod player;
+
 use meridian_proto::livechat::v1::event_service_client::EventServiceClient;
 use meridian_proto::livechat::v1::{Event, ListEventsRequest};
+use tonic::transport::Channel;
 
+use self::day::{Books, play_day};
 use crate::archive::{call_node, jump_ahead};
 use crate::cluster::world::leader_index;
 use crate::cluster::{Process, start_cluster, wait_until};
@@ -38,40 +42,37 @@ pub(crate) async fn list_events(node: &Process) -> Vec<Event> {
 }
 
 /// Waits until every node serves clients, and returns their connections.
-async fn connect_nodes(nodes: &[Process]) -> Vec<ChannelPool> {
-    let mut pools = Vec::new();
+async fn connect_nodes(nodes: &[Process]) -> Vec<Channel> {
+    let mut channels = Vec::new();
     for node in nodes {
         wait_until("the node has a leader", async || {
             node.status().await.is_some_and(|s| s.leader_id != 0)
         })
         .await;
-        pools.push(ChannelPool {
-            endpoint: node.listen.to_string(),
-            channels: vec![node.channel.clone()],
-        });
+        channels.push(node.channel.clone());
     }
-    pools
+    channels
 }
 
 async fn check_nodes(nodes: &[Process], books: &Books, events: &[Event]) {
     for node in nodes {
         let differences = books.compare_report(node.channel.clone()).await;
-        assert_eq!(differences.expect("a report"), [], "node {}", node.id);
+        assert!(differences.is_empty(), "node {}: {differences:#?}", node.id);
         assert_eq!(list_events(node).await[..events.len()], *events);
     }
 }
 
 async fn check_day(dir: &std::path::Path, mut nodes: Vec<Process>, chats: u64) {
-    let pools = connect_nodes(&nodes).await;
+    let channels = connect_nodes(&nodes).await;
     let leader = leader_index(&nodes).await;
-    let played = play_day(pools, chats, false, |finished| {
+    let played = play_day(&channels, chats, |finished| {
         if finished == chats / 2 {
             nodes[leader].kill();
         }
     });
-    let books = played.await.expect("a played day");
+    let books = played.await;
     nodes[leader].restart();
-    assert_eq!(u64::from(books.sum_figures()["chats"]), chats);
+    assert_eq!(u64::from(books.sum_figure("chats")), chats);
 
     let events = list_events(&nodes[(leader + 1) % nodes.len()]).await;
     check_nodes(&nodes, &books, &events).await;

@@ -43,8 +43,6 @@ enum AgentsSubcommand {
     Uninvite(accounts::UninviteArgs),
     /// Show the chats an agent would be offered after signing on now
     WhatIf(what_if::WhatIfArgs),
-    /// Show how evenly chats were distributed among agents
-    Fairness(what_if::FairnessArgs),
     /// Sign on as an agent and handle chats, for manual testing
     ///
     /// Prints each offer. Without --auto, it reads commands from standard input; type `help` to
@@ -126,9 +124,6 @@ pub async fn run(context: &Context, command: AgentsCommand) -> Result<(), CliErr
             return accounts::uninvite_person(context, args).await;
         }
         Some(AgentsSubcommand::WhatIf(args)) => return what_if::show_what_if(context, args).await,
-        Some(AgentsSubcommand::Fairness(args)) => {
-            return what_if::show_fairness(context, args).await;
-        }
         Some(AgentsSubcommand::Work(args)) => return agent_work::run(context, args).await,
         None => command.list,
     };

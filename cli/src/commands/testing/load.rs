@@ -17,27 +17,20 @@ use meridian_loadgen::time_scale::TimeScale;
 use meridian_loadgen::{LoadError, scenario};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use super::books::check_books;
 use crate::commands::security::keys::generate_secret;
 use crate::commands::{Context, stop_signal};
 use crate::error::CliError;
 use crate::output::{Output, Painter, TableCell, Tone, render_table};
 
-/// The default number of chats of `--books`.
-const BOOKS_CHATS: u64 = 1_000;
-
 /// Arguments of `meridian load`.
 #[derive(Clone, Debug, Args)]
 pub struct LoadCommand {
     /// Scenario file, or a built-in scenario: day, outage, quick, reconnect, sale, steady, surge
-    #[arg(long, value_name = "FILE|NAME", required_unless_present_any = ["add", "books"])]
+    #[arg(long, value_name = "FILE|NAME", required_unless_present = "add")]
     scenario: Option<String>,
     /// Merge the JSON reports of a distributed run, instead of running a scenario
     #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with = "scenario")]
     add: Vec<PathBuf>,
-    /// Play 1,000 scripted chats with transfers and bots, and check each node's report against them
-    #[arg(long, conflicts_with_all = ["scenario", "add", "print", "seed", "messages", "browser", "share", "start_at", "html", "json"])]
-    books: bool,
     /// Print the scenario as a template, instead of running it
     #[arg(long)]
     print: bool,
@@ -79,15 +72,6 @@ pub struct LoadCommand {
 /// Fails on invalid input, an unreachable cluster, a missed threshold or a stop signal.
 pub async fn run(context: &Context, command: LoadCommand) -> Result<(), CliError> {
     let output = &context.output;
-    if command.books {
-        let nodes = command.connect_nodes(context)?;
-        let chats = command.chats.unwrap_or(BOOKS_CHATS);
-        return tokio::select! {
-            checked = check_books(output, nodes, chats, command.allow_existing_config) => checked,
-            stopped = stop_signal() => Err(stopped),
-        };
-    }
-
     let report = match &command.scenario {
         None => merge_reports(&command.add)?,
         Some(name) => {
@@ -219,9 +203,7 @@ impl From<LoadError> for CliError {
         let text = error.to_string();
         match error {
             LoadError::Unreachable { tried } => CliError::Unreachable { tried },
-            LoadError::Rejected { .. } | LoadError::Stalled(_) | LoadError::Page(_) => {
-                CliError::Failed(text)
-            }
+            LoadError::Rejected { .. } | LoadError::Page(_) => CliError::Failed(text),
             _ => CliError::Usage(text),
         }
     }

@@ -1,7 +1,6 @@
 //! An agent or bot that acts when the player tells it to, across broken sessions.
 
-use crate::clients::connection::ClientRotation;
-use meridian_client::{SessionClient, SessionConnection};
+use meridian_client::{NodeRotation, SessionClient, SessionConnection};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::server_message::Event;
@@ -14,7 +13,7 @@ const GRACE_MS: u32 = 600_000;
 /// One agent's session.
 pub(super) struct ScriptedDesk {
     client: SessionClient,
-    nodes: ClientRotation,
+    nodes: NodeRotation,
     connection: Option<SessionConnection>,
     /// The chat and the assignment number of the last offer that has no response yet.
     offer: Option<(String, u64)>,
@@ -22,7 +21,7 @@ pub(super) struct ScriptedDesk {
 
 impl ScriptedDesk {
     /// Creates a desk that signs on at its first step. The agent must be new.
-    pub fn new(agent_id: String, nodes: ClientRotation) -> Self {
+    pub fn new(agent_id: String, nodes: NodeRotation) -> Self {
         Self {
             client: SessionClient::new(agent_id, GRACE_MS, "books".to_owned()),
             nodes,

@@ -3,27 +3,21 @@
 //! Several teams work at once. Each has its own queues and plays one chat at a time, so the
 //! outcome of every chat is known without asking the cluster. Nodes may fail meanwhile.
 
-mod desk;
-mod player;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use futures::future::try_join_all;
+use futures::future::join_all;
+use meridian_client::NodeRotation;
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::report_service_client::ReportServiceClient;
 use meridian_proto::time::to_duration;
-use meridian_traffic::generate::WORKSPACE_NAME;
 use parking_lot::Mutex;
-use serde::Serialize;
 use tokio::time::timeout;
 use tonic::transport::Channel;
 
-use self::player::{Line, TeamPlayer};
-use crate::clients::connection::build_rotation;
-use crate::error::LoadError;
-use crate::target::{ChannelPool, TargetCluster, rejection_error};
+use super::player::{Line, TeamPlayer};
 
 /// Teams that work at once.
 const TEAMS: u64 = 4;
@@ -34,51 +28,32 @@ const HOUR_MS: u64 = 3_600_000;
 const BOT_TURN_MS: u64 = 300_000;
 /// Time limit for one chat, and for a node's report to become complete.
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
+/// Time limit for one call. Meanwhile the node itself retries across leader changes.
+const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Counts by queue and figure, without zeros.
-type Counts = BTreeMap<(String, &'static str), u32>;
+pub(super) type Counts = BTreeMap<(String, &'static str), u32>;
 
 /// The counts of a played day.
-#[derive(Clone, Debug)]
-pub struct Books {
-    /// The start of the ids of this day's queues.
-    prefix: String,
+pub(super) struct Books {
     counts: Counts,
 }
 
-/// A count in which a node's report differs from the books.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct BooksDifference {
-    /// The queue.
-    pub queue: String,
-    /// The figure, as the report names it.
-    pub figure: &'static str,
-    /// The count in the books.
-    pub played: u32,
-    /// The count in the report.
-    pub reported: u32,
-}
-
-/// Plays `chats` chats in new queues. Passes the number of finished chats to `on_progress`.
-///
-/// `on_configured` allows a cluster with another workspace's configuration.
-///
-/// # Errors
-/// [`LoadError`] if the cluster is unreachable, rejects a step, or stalls.
-pub async fn play_day(
-    pools: Vec<ChannelPool>,
+/// Plays `chats` chats on an empty cluster. Passes the number of finished chats to `on_progress`.
+pub(super) async fn play_day(
+    nodes: &[Channel],
     chats: u64,
-    on_configured: bool,
     mut on_progress: impl FnMut(u64),
-) -> Result<Books, LoadError> {
-    let cluster = TargetCluster::discover(pools).await?;
-    cluster.check_test_cluster(on_configured).await?;
-
-    // The end of this UUID is random.
-    let prefix = format!("books-{:08x}", uuid::Uuid::now_v7().as_u128() as u32);
-    let teams: Vec<_> = (0..TEAMS).map(|n| format!("{prefix}-{n}")).collect();
-    let config = build_configuration(&teams);
-    cluster.apply_configuration("the teams", config).await?;
+) -> Books {
+    let teams: Vec<_> = (0..TEAMS).map(|n| format!("team-{n}")).collect();
+    let request = api::ApplyRequest {
+        request_id: "teams".to_owned(),
+        actor: "books".to_owned(),
+        put: Some(build_configuration(&teams)),
+        ..Default::default()
+    };
+    let mut admin = AdminServiceClient::new(nodes[0].clone());
+    admin.apply(request).await.expect("the teams are applied");
 
     let mut finished = 0;
     let count_chat = Mutex::new(|| {
@@ -86,32 +61,39 @@ pub async fn play_day(
         on_progress(finished);
     });
     let players = (0..).zip(teams).map(|(number, team)| {
-        let player = TeamPlayer::new(team, |n| cluster.rotation_from(PLACE, number + n));
+        let player = TeamPlayer::new(team, |n| rotate_from(nodes, number + n));
         let stories = number..number + (chats + number) / TEAMS;
         play_team(player, stories, &count_chat)
     });
 
-    let counts = try_join_all(players).await?.into_iter().flatten().collect();
-    Ok(Books { prefix, counts })
+    let counts = join_all(players).await.into_iter().flatten().collect();
+    Books { counts }
+}
+
+/// Returns a rotation over all nodes. `number` selects the first.
+fn rotate_from(nodes: &[Channel], number: u64) -> NodeRotation {
+    let mut channels = nodes.to_vec();
+    channels.rotate_left(number as usize % nodes.len());
+    NodeRotation::new(channels).with_attempt_timeout(CALL_TIMEOUT)
 }
 
 async fn play_team(
     mut player: TeamPlayer,
     stories: Range<u64>,
     count_chat: &Mutex<impl FnMut()>,
-) -> Result<Counts, LoadError> {
+) -> Counts {
     for story in stories {
         let played = timeout(STALL_TIMEOUT, player.play_story(story)).await;
-        played.map_err(|_| LoadError::Stalled("a chat"))??;
+        played.expect("the chat ends in time");
         count_chat.lock()();
     }
-    Ok(player.counts)
+    player.counts
 }
 
 fn build_configuration(teams: &[String]) -> api::Configuration {
     let mut config = api::Configuration {
         workspace: Some(api::Workspace {
-            name: WORKSPACE_NAME.to_owned(),
+            name: "Books".to_owned(),
             ..Default::default()
         }),
         schedules: vec![api::Schedule {
@@ -159,46 +141,38 @@ fn build_configuration(teams: &[String]) -> api::Configuration {
 }
 
 impl Books {
-    /// Returns each figure's sum over all queues.
-    pub fn sum_figures(&self) -> BTreeMap<&'static str, u32> {
-        let mut sums = BTreeMap::new();
-        for ((_, figure), count) in &self.counts {
-            *sums.entry(*figure).or_default() += count;
-        }
-        sums
+    /// Returns a figure's sum over all queues.
+    pub fn sum_figure(&self, figure: &str) -> u32 {
+        let counts = self.counts.iter().filter(|((_, name), _)| *name == figure);
+        counts.map(|(_, count)| count).sum()
     }
 
-    /// Compares every count of one node's report with the books, once that report is complete.
-    ///
-    /// # Errors
-    /// [`LoadError`] if the node rejects the request, or has no complete report in time.
-    pub async fn compare_report(&self, node: Channel) -> Result<Vec<BooksDifference>, LoadError> {
+    /// Describes each count in which a node's complete report differs from the books.
+    pub async fn compare_report(&self, node: Channel) -> Vec<String> {
         let rows = timeout(STALL_TIMEOUT, fetch_rows(node)).await;
-        let rows = rows.map_err(|_| LoadError::Stalled("a report"))??;
-
         let mut reported = Counts::new();
-        for row in rows {
+        for row in rows.expect("the report is complete in time") {
             let queue = row.key.and_then(|key| key.queue_id).unwrap_or_default();
-            if queue.starts_with(&self.prefix) {
-                let counts = list_counts(&row.metrics.unwrap_or_default());
-                reported.extend(counts.map(|(figure, count)| ((queue.clone(), figure), count)));
-            }
+            let counts = list_counts(&row.metrics.unwrap_or_default());
+            reported.extend(counts.map(|(figure, count)| ((queue.clone(), figure), count)));
         }
 
         let keys: BTreeSet<_> = self.counts.keys().chain(reported.keys()).collect();
-        let compared = keys.into_iter().map(|key| BooksDifference {
-            queue: key.0.clone(),
-            figure: key.1,
-            played: self.counts.get(key).copied().unwrap_or(0),
-            reported: reported.get(key).copied().unwrap_or(0),
-        });
-        Ok(compared.filter(|c| c.played != c.reported).collect())
+        let mut differences = Vec::new();
+        for key in keys {
+            let played = self.counts.get(key).copied().unwrap_or(0);
+            let reported = reported.get(key).copied().unwrap_or(0);
+            if played != reported {
+                differences.push(format!("{key:?}: played {played}, reported {reported}"));
+            }
+        }
+        differences
     }
 }
 
 /// Returns the report by queue. A node with an incomplete store waits before each response.
-async fn fetch_rows(node: Channel) -> Result<Vec<api::ReportRow>, LoadError> {
-    let mut node = build_rotation(vec![node]);
+async fn fetch_rows(node: Channel) -> Vec<api::ReportRow> {
+    let mut node = rotate_from(&[node], 0);
     let request = api::GetReportRequest {
         group_by: vec![api::ReportDimension::Queue.into()],
         ..Default::default()
@@ -208,10 +182,9 @@ async fn fetch_rows(node: Channel) -> Result<Vec<api::ReportRow>, LoadError> {
         let report = node.call(request.clone(), |channel, request| async move {
             ReportServiceClient::new(channel).get_report(request).await
         });
-        let report = report.await;
-        let report = report.map_err(|status| rejection_error("a request for a report", &status))?;
+        let report = report.await.expect("a report");
         if report.status.is_some_and(|status| status.complete) {
-            return Ok(report.rows);
+            return report.rows;
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Plays one team's chats a step at a time, and counts what it does.
 
+use meridian_client::NodeRotation;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
@@ -7,11 +8,8 @@ use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceCl
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use tonic::Status;
 
-use super::Counts;
+use super::day::Counts;
 use super::desk::ScriptedDesk;
-use crate::clients::connection::ClientRotation;
-use crate::error::LoadError;
-use crate::target::rejection_error;
 
 /// A queue of a team. Its only agent has the same id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,7 +86,7 @@ struct PlayedChat {
 /// The visitors, agents and supervisor of one team.
 pub(super) struct TeamPlayer {
     team: String,
-    nodes: ClientRotation,
+    nodes: NodeRotation,
     /// In the order of [`Line::ALL`].
     desks: [ScriptedDesk; 4],
     pub counts: Counts,
@@ -96,7 +94,7 @@ pub(super) struct TeamPlayer {
 
 impl TeamPlayer {
     /// Creates a player. `rotate_from` spreads its clients over the nodes.
-    pub fn new(team: String, rotate_from: impl Fn(u64) -> ClientRotation) -> Self {
+    pub fn new(team: String, rotate_from: impl Fn(u64) -> NodeRotation) -> Self {
         Self {
             nodes: rotate_from(0),
             desks: Line::ALL
@@ -107,16 +105,14 @@ impl TeamPlayer {
     }
 
     /// Plays one chat. Consecutive numbers cycle through all stories.
-    pub async fn play_story(&mut self, number: u64) -> Result<(), LoadError> {
+    pub async fn play_story(&mut self, number: u64) {
         let (line, steps) = STORIES[number as usize % STORIES.len()];
         let started = self.start_chat(number, line).await;
-        let mut chat = started.map_err(|status| rejection_error("a chat", &status))?;
+        let mut chat = started.expect("a new chat");
 
         for step in steps {
             let played = self.play_step(&mut chat, *step).await;
-            played.map_err(|status| {
-                rejection_error(&format!("the step {step:?} of chat {}", chat.id), &status)
-            })?;
+            played.unwrap_or_else(|status| panic!("step {step:?} of chat {}: {status}", chat.id));
             self.count_step(&mut chat, *step);
         }
 
@@ -128,7 +124,6 @@ impl TeamPlayer {
         if steps.is_empty() {
             self.count(&chat, &["received", "waiting"]);
         }
-        Ok(())
     }
 
     fn count(&mut self, chat: &PlayedChat, figures: &[&'static str]) {
