@@ -11,7 +11,7 @@ x-node: &node
   # The node transfers leadership and agents before it stops.
   stop_grace_period: 60s
   healthcheck:
-    test: [CMD, meridian, cluster, ready, --endpoint, "https://localhost:7001"]
+    test: [CMD, meridian, wait, cluster, --for, ready, --timeout, 3s, --endpoint, "https://localhost:7001"]
     interval: 5s
     timeout: 10s
     retries: 3

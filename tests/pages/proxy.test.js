@@ -97,7 +97,7 @@ function testFaults(shop, startProxy) {
     await shop.cluster.run("cluster", "leader", `--move-to=${shop.cluster.nodes[0].id}`);
     test.after(async () => {
       node.child.kill("SIGCONT");
-      await eventually(() => shop.cluster.run("cluster", "ready"));
+      await shop.cluster.run("wait", "cluster", "--for", "ready");
     });
 
     node.child.kill("SIGSTOP");

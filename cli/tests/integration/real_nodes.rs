@@ -220,7 +220,7 @@ async fn applies_config_and_explains_a_chat() {
     let status = cli(&["cluster", "status", "-o", "json"]).await;
     assert_eq!(status.status.code(), Some(0), "{}", out(&status));
     assert_eq!(parse_json(&out(&status))["status"]["leaderId"], "1");
-    let ready = cli(&["cluster", "ready"]).await;
+    let ready = cli(&["wait", "cluster", "--for", "ready"]).await;
     assert_eq!(ready.status.code(), Some(0), "{}", err(&ready));
 }
 

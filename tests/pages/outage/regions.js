@@ -69,7 +69,7 @@ export class Regions {
 
   /** Waits until every node is ready and the home node leads. Returns its term. */
   async leadFromHome(cluster) {
-    await eventually(() => cluster.run("cluster", "ready"));
+    await cluster.run("wait", "cluster", "--for", "ready");
     await eventually(() => cluster.run("cluster", "leader", `--move-to=${HOME}`));
 
     cluster.prefer(this.home);

@@ -8,7 +8,6 @@ pub mod deploy;
 pub mod email;
 pub mod hooks;
 pub(super) mod nodes;
-mod ready;
 mod restore;
 mod set_time;
 pub mod wait;
@@ -35,10 +34,6 @@ use crate::time::parse_millis;
 pub enum ClusterCommand {
     /// Show the status of every endpoint; exits with 1 if the cluster is unhealthy
     Status(WatchArgs),
-    /// Check that every endpoint accepts clients; exits with 1 if one does not
-    ///
-    /// Needs no client certificate or API key, so it can serve as a health check.
-    Ready,
     /// List, add, promote and delete members
     Members(MembersCommand),
     /// Form a new cluster and wait for a leader
@@ -221,7 +216,6 @@ pub async fn run(context: &Context, command: ClusterCommand) -> Result<(), CliEr
             watch::poll_document(context, async || collect_status(context).await, page).await
         }
         ClusterCommand::Status(_) => show_status(context).await,
-        ClusterCommand::Ready => ready::run(context).await,
         ClusterCommand::Members(MembersCommand { watch, verb }) => {
             run_members(context, verb.unwrap_or(MembersSubcommand::List(watch))).await
         }

@@ -6,6 +6,9 @@ use std::time::Duration;
 
 use clap::{Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
+use tonic_health::pb::HealthCheckRequest;
+use tonic_health::pb::health_check_response::ServingStatus;
+use tonic_health::pb::health_client::HealthClient;
 
 use crate::args::ConsistencyArgs;
 use crate::commands::chats_and_agents::agents::{self, PresenceArg};
@@ -30,7 +33,7 @@ const AFTER_HELP: &str = "\
 pub enum WaitCommand {
     /// Wait for the cluster
     Cluster {
-        /// State to wait for: healthy (on every endpoint), leader, members=N or voter=ID
+        /// State to wait for: healthy, ready (needs no credentials), leader, members=N or voter=ID
         #[arg(long = "for", value_name = "STATE")]
         state: ClusterCondition,
     },
@@ -68,6 +71,8 @@ pub enum WaitCommand {
 pub enum ClusterCondition {
     /// No endpoint reports a problem.
     Healthy,
+    /// Every endpoint accepts clients.
+    Ready,
     /// The cluster has a leader.
     Leader,
     /// The cluster has exactly this many members.
@@ -85,11 +90,12 @@ impl FromStr for ClusterCondition {
         };
         match text {
             "healthy" => Ok(Self::Healthy),
+            "ready" => Ok(Self::Ready),
             "leader" => Ok(Self::Leader),
             _ => number("members=")
                 .map(Self::Members)
                 .or_else(|| number("voter=").map(Self::Voter))
-                .ok_or("give healthy, leader, members=N or voter=ID, such as members=3"),
+                .ok_or("give healthy, ready, leader, members=N or voter=ID, such as members=3"),
         }
     }
 }
@@ -251,6 +257,12 @@ async fn check_cluster(
     context: &Context,
     state: ClusterCondition,
 ) -> Result<(bool, String), CliError> {
+    if state == ClusterCondition::Ready {
+        return Ok(match find_unready(context).await? {
+            Some(problem) => (false, problem),
+            None => (true, "every endpoint is ready".to_owned()),
+        });
+    }
     if state == ClusterCondition::Healthy {
         let status = cluster::collect_status(context).await?;
         let words = match status.is_healthy() {
@@ -275,6 +287,25 @@ async fn check_cluster(
         (_, 0) => (false, "there is no leader".to_owned()),
         (_, id) => (true, format!("node {id} leads")),
     })
+}
+
+/// Describes the first endpoint that fails the gRPC health check, which needs no credentials.
+///
+/// # Errors
+/// Fails if an endpoint is unreachable.
+pub(super) async fn find_unready(context: &Context) -> Result<Option<String>, CliError> {
+    for (endpoint, node) in context.cluster.per_endpoint() {
+        // An empty service name checks the whole node.
+        let call = node.call(HealthCheckRequest::default(), async |channel, request| {
+            HealthClient::new(channel).check(request).await
+        });
+        if call.await?.value.status() != ServingStatus::Serving {
+            return Ok(Some(format!(
+                "{endpoint} is not ready; see `meridian cluster status` for the reason"
+            )));
+        }
+    }
+    Ok(None)
 }
 
 #[cfg(test)]

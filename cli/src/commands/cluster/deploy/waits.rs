@@ -7,7 +7,7 @@ use super::record::{DeploymentRecord, ServerRecord, format_endpoints};
 use super::ssh::{RemoteScript, SshTarget};
 use crate::client::ClusterClient;
 use crate::commands::Context;
-use crate::commands::cluster::{collect_status, failure_reason, fetch_status, ready};
+use crate::commands::cluster::{collect_status, failure_reason, fetch_status, wait};
 use crate::credentials::CredentialArgs;
 use crate::error::CliError;
 use crate::output::Output;
@@ -62,7 +62,7 @@ pub async fn wait_for_certificates(
             cluster: ClusterClient::new(&endpoints, &anonymous, ATTEMPT_TIMEOUT, false)?,
             output: output.clone(),
         };
-        let check = async || ready::run(&context).await;
+        let check = async || check_ready(&context).await;
         let Err(error) = poll_until_ok(SETTLE_TIMEOUT, check).await else {
             continue;
         };
@@ -79,6 +79,13 @@ pub async fn wait_for_certificates(
         }));
     }
     Ok(())
+}
+
+async fn check_ready(context: &Context) -> Result<(), CliError> {
+    match wait::find_unready(context).await? {
+        Some(problem) => Err(CliError::Failed(problem)),
+        None => Ok(()),
+    }
 }
 
 async fn check_health(context: &Context) -> Result<(), CliError> {
