@@ -133,11 +133,8 @@ test-kubernetes: ## install and upgrade the chart on a real API server; needs a 
 test-deploy: $(SHIPPED) ## test the quick start and runbooks on clean machines, and the Compose cluster; needs root; DEPLOY=single
 	@bash tests/deploy/run.sh $(DEPLOY)
 
-chart: ## check the Helm chart and the manifests generated from it
+chart: ## check the Helm chart
 	@bash tests/deploy/chart.sh
-
-chart-update: ## check the Helm chart and regenerate the manifests
-	@bash tests/deploy/chart.sh write
 
 schema: ## lint the protos
 	@$(INSTALL) pages

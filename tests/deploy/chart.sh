@@ -1,7 +1,5 @@
 #!/usr/bin/env bash
 # Lints the chart and validates it against the oldest and newest supported Kubernetes schemas.
-# Checks that deploy/kubernetes matches the chart's default output. `chart.sh write` regenerates it
-# instead.
 set -euo pipefail
 cd "$(dirname "$0")/../../deploy"
 PATH="$(bash ../tests/deploy/tools.sh):$PATH"
@@ -42,15 +40,5 @@ if grep -E 'runAsUser|runAsGroup|fsGroup:' "$made"; then
   echo "chart: a user or group is set despite platformAssignsUser" >&2
   exit 1
 fi
-{
-  echo '# Generated from deploy/helm/meridian by "make chart-update". Do not edit.'
-  helm template meridian helm/meridian --namespace meridian
-} >"$made"
+helm template meridian helm/meridian --namespace meridian >"$made"
 valid
-if [ "${1:-}" = write ]; then
-  cp "$made" kubernetes/meridian.yaml
-  echo "chart: wrote deploy/kubernetes/meridian.yaml"
-elif ! cmp -s "$made" kubernetes/meridian.yaml; then
-  echo "chart: deploy/kubernetes/meridian.yaml is out of date; run make chart-update" >&2
-  exit 1
-fi

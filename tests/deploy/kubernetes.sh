@@ -12,9 +12,10 @@ main() {
   export KUBECONFIG="$work/kubeconfig"
   start_servers
 
-  create_namespace plain
-  kubectl apply --namespace plain --validate=strict --warnings-as-errors -f kubernetes/meridian.yaml >/dev/null
-  wait_for_pods plain 3
+  create_namespace defaults
+  helm template meridian helm/meridian --namespace defaults |
+    kubectl apply --namespace defaults --validate=strict --warnings-as-errors -f - >/dev/null
+  wait_for_pods defaults 3
 
   # The upgrade fails if it changes a field that Kubernetes treats as immutable.
   create_namespace chat

@@ -99,7 +99,6 @@ const COMMANDS_TESTED_ELSEWHERE: &[(&str, &str)] = &[
     ("helm install meridian", NOT_RUN),
     ("kubectl create namespace", NOT_RUN),
     ("kubectl --namespace meridian create secret", NOT_RUN),
-    ("kubectl apply --namespace meridian", NOT_RUN),
     ("kubectl --namespace meridian port-forward", NOT_RUN),
     ("kubectl --namespace meridian delete pod", NOT_RUN),
     ("kubectl --namespace meridian wait", NOT_RUN),
