@@ -9,7 +9,6 @@ import { NETWORK_ERRORS } from "./harness/browser.js";
 import { formatDefaultSite, startNginx, waitForProxy } from "./harness/nginx.js";
 import { Office } from "./harness/office.js";
 import { Shop } from "./harness/shop.js";
-import { eventually } from "./harness/wait.js";
 
 const EXAMPLES = new URL("../../deploy/examples/", import.meta.url);
 /** HAProxy's port. Those of nginx follow it. Other tests use higher ports. */

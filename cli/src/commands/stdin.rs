@@ -6,7 +6,7 @@ use ratatui::crossterm::event::{self, Event};
 use tokio::sync::mpsc;
 
 /// False for a background job on a terminal. Reading would stop such a process (SIGTTIN).
-pub fn is_foreground() -> bool {
+fn is_foreground() -> bool {
     let stdin = io::stdin();
     !stdin.is_terminal()
         || rustix::termios::tcgetpgrp(&stdin).is_ok_and(|group| group == rustix::process::getpgrp())

@@ -1,4 +1,4 @@
-//! Renders conversation entries, read marks and typing.
+//! Renders conversation entries.
 
 use meridian_client::FollowUpdate;
 use meridian_proto::livechat::v1 as api;
@@ -103,24 +103,6 @@ fn name_author(author: &api::Author) -> String {
         ("", "") => role_word(author.role),
         ("", name) | (name, _) => name.to_owned(),
     }
-}
-
-/// Summarizes the other side's read mark, and the participants who are typing.
-pub fn describe_activity(update: &FollowUpdate, for_visitor: bool) -> String {
-    let read = if for_visitor {
-        update.activity.agent_read_number
-    } else {
-        update.activity.visitor_read_number
-    };
-    let mut parts = Vec::from_iter((read != 0).then(|| format!("seen #{read}")));
-    for (authors, object) in [
-        (&update.activity.typing, ""),
-        (&update.typing_notes, " a note"),
-    ] {
-        let names = authors.iter().map(name_author);
-        parts.extend(names.map(|name| format!("{name} is typing{object}")));
-    }
-    printable(&parts.join(", "))
 }
 
 #[cfg(test)]

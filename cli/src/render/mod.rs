@@ -17,7 +17,7 @@ mod version;
 pub use changes::{count_changes, render_diff};
 pub use chat::{describe_for_agent, format_chat_change, format_offer, render_chat, summarize_chat};
 pub use cluster::{ClusterReport, EndpointStatusResult, newest_status};
-pub use conversation::{describe_activity, format_entry, merge_lists};
+pub use conversation::{format_entry, merge_lists};
 pub use estimated_wait::describe_availability;
 pub use explanation::render_explanation;
 pub use invitations::{render_invitations, render_invitations_csv};

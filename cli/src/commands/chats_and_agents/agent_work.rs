@@ -53,7 +53,6 @@ pub async fn run(context: &Context, work: AgentWorkArgs) -> Result<(), CliError>
 
     let mut typed = stdin::spawn_line_reader(!work.auto);
     let mut session = AgentSession::sign_on(context, console, grace_ms).await?;
-    let console = session.watch_console();
     let mut stopped = std::pin::pin!(stop_signal());
     loop {
         tokio::select! {
@@ -66,8 +65,7 @@ pub async fn run(context: &Context, work: AgentWorkArgs) -> Result<(), CliError>
             }
             // The session continues after stdin ends.
             Some(line) = typed.recv() => {
-                let chats = console.borrow().open_chats();
-                match repl::parse_line(&line, &chats) {
+                match repl::parse_line(&line, &session.open_chats()) {
                     ReplInput::Nothing => {}
                     ReplInput::Send(action) => session.send_action(*action).await,
                     ReplInput::Print(text) => context.output.print_note(&text),

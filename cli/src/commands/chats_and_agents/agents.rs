@@ -46,7 +46,7 @@ enum AgentsSubcommand {
     /// Sign on as an agent and handle chats, for manual testing
     ///
     /// Prints each offer. Without --auto, it reads commands from standard input; type `help` to
-    /// list them. Ctrl-C or SIGTERM signs off. To write to a visitor, use `meridian chats talk`.
+    /// list them. Ctrl-C or SIGTERM signs off. To write to a visitor, use the desk.
     Work(agent_work::AgentWorkArgs),
 }
 

@@ -213,18 +213,7 @@ pub(super) async fn request_call_back(
 
 /// Starts, changes or stops the supervision of a chat.
 pub(super) async fn supervise_chat(context: &Context, args: SuperviseArgs) -> Result<(), CliError> {
-    let chat = set_supervision(context, &args.chat_id, &args.actor.name, args.mode).await?;
-    chats::print_chat(context, chat)
-}
-
-/// Sets a supervisor's mode in a chat, and returns the chat.
-pub(super) async fn set_supervision(
-    context: &Context,
-    chat_id: &str,
-    name: &str,
-    mode: SuperviseMode,
-) -> Result<Option<api::Chat>, CliError> {
-    let mode = match mode {
+    let mode = match args.mode {
         SuperviseMode::Monitor => api::SupervisionMode::Monitor,
         SuperviseMode::Whisper => api::SupervisionMode::Whisper,
         SuperviseMode::Barge => api::SupervisionMode::Barge,
@@ -232,15 +221,15 @@ pub(super) async fn set_supervision(
     };
     let request = api::SuperviseChatRequest {
         request_id: new_request_id(),
-        supervisor_id: name.to_owned(),
-        chat_id: chat_id.to_owned(),
+        supervisor_id: args.actor.name,
+        chat_id: args.chat_id,
         mode: mode.into(),
     };
     let call = context.cluster.call(request, async |channel, request| {
         let mut client = SupervisorServiceClient::new(channel);
         client.supervise_chat(request).await
     });
-    Ok(call.await?.value.chat)
+    chats::print_chat(context, call.await?.value.chat)
 }
 
 /// Transfers a chat as a supervisor.

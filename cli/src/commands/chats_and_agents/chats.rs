@@ -7,7 +7,7 @@ use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::time::{to_nonzero_duration, to_timestamp};
 
 use super::chat_watch::watch_chat;
-use super::{chat_actions, chat_search, talk, transcript};
+use super::{chat_actions, chat_search, transcript};
 use crate::args::{ConsistencyArgs, WatchArgs};
 use crate::client::supervisor_client;
 use crate::commands::{Context, new_request_id, pagination, watch};
@@ -41,11 +41,6 @@ pub enum ChatsCommand {
     Transcript(transcript::TranscriptArgs),
     /// Start a chat as a visitor
     Start(StartChatArgs),
-    /// Talk in a chat as its visitor, agent or supervisor
-    ///
-    /// Prints the conversation and sends each line of input. Type /help to list the commands.
-    /// Without --agent or --supervise, you are the visitor.
-    Talk(talk::TalkArgs),
     /// Estimate the wait for a new chat, without starting one
     EstimateWait(chat_actions::EstimateWaitArgs),
     /// Request a call-back as a visitor
@@ -246,7 +241,6 @@ pub async fn run(context: &Context, command: ChatsCommand) -> Result<(), CliErro
         ChatsCommand::Watch { chat_id } => watch_chat(context, chat_id).await,
         ChatsCommand::Transcript(args) => transcript::export_transcript(context, args).await,
         ChatsCommand::Start(start_args) => start_chat(context, start_args).await,
-        ChatsCommand::Talk(args) => talk::run(context, args).await,
         ChatsCommand::Leave { chat_id } => leave_chat(context, chat_id).await,
         ChatsCommand::EstimateWait(args) => chat_actions::estimate_wait(context, args).await,
         ChatsCommand::CallBack(args) => chat_actions::request_call_back(context, args).await,
@@ -393,9 +387,6 @@ async fn start_chat(context: &Context, start: StartChatArgs) -> Result<(), CliEr
         return watch_chat(context, chat_id).await;
     }
     show_changed(context, &chat_id).await?;
-    context
-        .output
-        .print_note(&format!("talk in it: meridian chats talk {chat_id}"));
     print_next_steps(context, &chat_id);
     Ok(())
 }

@@ -11,7 +11,6 @@ pub mod chats;
 pub mod emergency_close;
 pub mod queues;
 pub mod report;
-mod talk;
 pub mod top;
 mod transcript;
 mod what_if;

@@ -1,6 +1,4 @@
-//! An agent's session, shared by `agents work` and `chats talk --agent`.
-//!
-//! The commands differ in their [`OfferPolicy`], and in what they print.
+//! The session of `meridian agents work`.
 
 pub mod repl;
 mod state;
@@ -10,19 +8,18 @@ use std::collections::VecDeque;
 
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::server_message::Event;
-use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
+use self::repl::ReplChats;
 pub use self::state::{AgentConsole, OfferPolicy};
 use self::stream::AgentSessionStream;
-pub use self::stream::wrap_action;
 use crate::commands::Context;
 use crate::error::CliError;
 
 /// A running session. It applies events to its [`AgentConsole`], and sends the resulting actions.
 pub struct AgentSession<'a> {
     stream: AgentSessionStream<'a>,
-    console: watch::Sender<AgentConsole>,
+    console: AgentConsole,
     /// Actions wait here while the stream reconnects.
     unsent: VecDeque<Action>,
 }
@@ -38,14 +35,14 @@ impl<'a> AgentSession<'a> {
 
         Ok(Self {
             stream,
-            console: watch::Sender::new(console),
+            console,
             unsent: VecDeque::new(),
         })
     }
 
-    /// Returns a receiver for the session's current and later states.
-    pub fn watch_console(&self) -> watch::Receiver<AgentConsole> {
-        self.console.subscribe()
+    /// Returns the chats that a typed command can refer to.
+    pub fn open_chats(&self) -> ReplChats {
+        self.console.open_chats()
     }
 
     /// Runs the session until its next event, and applies that event. Cancel safe.
@@ -53,18 +50,16 @@ impl<'a> AgentSession<'a> {
         loop {
             self.send_unsent().await;
 
-            let next_end = self.console.borrow().next_end();
+            let next_end = self.console.next_end();
             let event = tokio::select! {
                 event = self.stream.next_event() => Some(event?),
                 // If no chat is due, this branch is disabled and the instant is unused.
                 () = sleep_until(next_end.unwrap_or_else(Instant::now)), if next_end.is_some() => None,
             };
 
-            self.console.send_modify(|console| {
-                self.unsent.extend(match &event {
-                    Some(event) => console.handle_event(event, Instant::now()),
-                    None => console.end_due_chats(Instant::now()),
-                });
+            self.unsent.extend(match &event {
+                Some(event) => self.console.handle_event(event, Instant::now()),
+                None => self.console.end_due_chats(Instant::now()),
             });
             if let Some(event) = event {
                 return Ok(event);

@@ -21,20 +21,15 @@ pub enum OfferPolicy {
     Manual,
     /// Accepts every offer, ends the chat after this time, and finishes its wrap-up.
     Auto(Duration),
-    /// Accepts one chat and then drains. An id selects that chat, or an assist in it.
-    OneChat(Option<String>),
 }
 
 /// The state of an agent's session.
 #[derive(Debug)]
 pub struct AgentConsole {
     pub agent_id: String,
-    pub epoch: u64,
-    /// The id of the conversation, once [`OfferPolicy::OneChat`] has its chat.
-    pub conversation_id: Option<String>,
     policy: OfferPolicy,
     overtime: bool,
-    /// Open offers that the policy allows, oldest first.
+    /// Open offers, oldest first.
     offers: Vec<api::AcceptOffer>,
     /// The agent's chats and assists that are active or in wrap-up.
     chats: BTreeMap<String, api::Chat>,
@@ -47,8 +42,6 @@ impl AgentConsole {
     pub fn new(agent_id: &str, policy: OfferPolicy, overtime: bool) -> Self {
         Self {
             agent_id: agent_id.to_owned(),
-            epoch: 0,
-            conversation_id: None,
             policy,
             overtime,
             offers: Vec::new(),
@@ -57,21 +50,14 @@ impl AgentConsole {
         }
     }
 
-    /// Returns the chat or assist of [`OfferPolicy::OneChat`], while the agent has it.
-    pub fn conversation_chat(&self) -> Option<&api::Chat> {
-        self.chats.values().next()
-    }
-
     /// Returns the chats that a typed command can refer to.
     pub fn open_chats(&self) -> ReplChats {
-        // A conversation's commands run ahead of the session's events, so they allow both phases.
-        let any_phase = self.conversation_id.is_some();
         let mut open = ReplChats::default();
         for (id, chat) in &self.chats {
-            if any_phase || chat.phase() == ChatPhase::Active {
+            if chat.phase() == ChatPhase::Active {
                 open.active.push(id.clone());
             }
-            if any_phase || chat.phase() == ChatPhase::WrapUp {
+            if chat.phase() == ChatPhase::WrapUp {
                 open.wrap_up.push(id.clone());
             }
         }
@@ -83,9 +69,6 @@ impl AgentConsole {
 
     /// Applies an event and returns the actions to send.
     pub(super) fn handle_event(&mut self, event: &Event, now: Instant) -> Vec<Action> {
-        let oldest_offer = self.offers.first().cloned();
-        let had_conversation = self.conversation_id.is_some();
-
         let mut actions = Vec::new();
         match event {
             Event::Welcome(welcome) => return self.handle_welcome(welcome, now),
@@ -93,14 +76,6 @@ impl AgentConsole {
             Event::OfferWithdrawn(offer) => self.forget_offer(&offer.chat_id),
             Event::Chat(chat) => actions.extend(self.track_chat(chat, now)),
             Event::Reply(_) | Event::State(_) | Event::Fenced(_) => {}
-        }
-
-        if self.conversation_id.is_some() && !had_conversation {
-            actions.push(self.choose_presence());
-        }
-        // Offers are accepted one at a time, so that the agent gets only one chat.
-        if self.takes_one_chat() && self.offers.first() != oldest_offer.as_ref() {
-            actions.extend(self.offers.first().cloned().map(Action::AcceptOffer));
         }
         actions
     }
@@ -118,7 +93,6 @@ impl AgentConsole {
     }
 
     fn handle_welcome(&mut self, welcome: &api::Welcome, now: Instant) -> Vec<Action> {
-        self.epoch = welcome.epoch;
         self.offers.clear();
         self.chats.clear();
 
@@ -127,26 +101,18 @@ impl AgentConsole {
 
         // A resumed session may already be available.
         let presence = welcome.state.as_ref().map(api::AgentState::presence);
-        if self.takes_one_chat() || presence != Some(Presence::Available) {
-            actions.insert(0, self.choose_presence());
+        if presence != Some(Presence::Available) {
+            let available = api::SetPresence {
+                presence: Presence::Available.into(),
+                overtime: self.overtime,
+            };
+            actions.insert(0, Action::SetPresence(available));
         }
         actions
     }
 
     fn track_offer(&mut self, offer: &api::Offer) -> Option<Action> {
         let chat = offer.chat.as_ref()?;
-        // The agent is draining, which withdraws the offer.
-        if self.conversation_id.is_some() {
-            return None;
-        }
-        if !self.is_wanted(chat) {
-            return Some(Action::DeclineOffer(api::DeclineOffer {
-                chat_id: chat.chat_id.clone(),
-                assignment: offer.assignment,
-                reason: "waiting for another chat".to_owned(),
-            }));
-        }
-
         let accept = api::AcceptOffer {
             chat_id: chat.chat_id.clone(),
             assignment: offer.assignment,
@@ -168,7 +134,7 @@ impl AgentConsole {
         }
 
         let is_open = matches!(chat.phase(), ChatPhase::Active | ChatPhase::WrapUp);
-        if !(is_open && chat.agent_id == self.agent_id && self.is_wanted(chat)) {
+        if !is_open || chat.agent_id != self.agent_id {
             self.chats.remove(&chat.chat_id);
             self.end_times.remove(&chat.chat_id);
             return None;
@@ -185,40 +151,7 @@ impl AgentConsole {
             OfferPolicy::Auto(talk) => {
                 self.end_times.entry(chat_id).or_insert(now + talk);
             }
-            OfferPolicy::OneChat(_) => {
-                self.offers.clear();
-                self.conversation_id = Some(match chat.assist_of.as_str() {
-                    "" => chat_id,
-                    original => original.to_owned(),
-                });
-            }
         }
         None
-    }
-
-    fn takes_one_chat(&self) -> bool {
-        matches!(self.policy, OfferPolicy::OneChat(_))
-    }
-
-    fn is_wanted(&self, chat: &api::Chat) -> bool {
-        let OfferPolicy::OneChat(named) = &self.policy else {
-            return true;
-        };
-
-        let wanted = self.conversation_id.as_ref().or(named.as_ref());
-        wanted.is_none_or(|id| *id == chat.chat_id || *id == chat.assist_of)
-    }
-
-    /// Drains once the agent has their one chat, which returns all other offers to their queues.
-    fn choose_presence(&self) -> Action {
-        let presence = match self.conversation_id {
-            Some(_) => Presence::Draining,
-            None => Presence::Available,
-        };
-
-        Action::SetPresence(api::SetPresence {
-            presence: presence.into(),
-            overtime: self.overtime,
-        })
     }
 }

@@ -128,7 +128,7 @@ impl<'a> AgentSessionStream<'a> {
 }
 
 /// Gives an action a new request id.
-pub fn wrap_action(action: Action) -> api::AgentAction {
+fn wrap_action(action: Action) -> api::AgentAction {
     api::AgentAction {
         request_id: new_request_id(),
         action: Some(action),

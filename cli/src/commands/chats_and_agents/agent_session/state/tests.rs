@@ -3,32 +3,12 @@ use super::*;
 
 const AUTO: OfferPolicy = OfferPolicy::Auto(Duration::from_secs(5));
 
-fn build_chat(id: &str, assist_of: &str, phase: api::ChatPhase) -> api::Chat {
+fn chat_in_phase(phase: api::ChatPhase) -> api::Chat {
     api::Chat {
-        chat_id: id.into(),
-        assist_of: assist_of.into(),
+        chat_id: "c".into(),
         phase: phase.into(),
         ..Default::default()
     }
-}
-
-fn build_accept(id: &str) -> Action {
-    Action::AcceptOffer(api::AcceptOffer {
-        chat_id: id.into(),
-        assignment: 0,
-    })
-}
-
-fn build_offer(id: &str, assist_of: &str) -> Event {
-    let chat = Some(build_chat(id, assist_of, api::ChatPhase::Offered));
-    Event::Offer(api::Offer {
-        chat,
-        ..Default::default()
-    })
-}
-
-fn chat_in_phase(phase: api::ChatPhase) -> api::Chat {
-    build_chat("c", "", phase)
 }
 
 fn new_console(policy: OfferPolicy) -> AgentConsole {
@@ -80,7 +60,11 @@ fn auto_mode_completes_a_chat() {
 fn manual_mode_sends_nothing() {
     let mut console = new_console(OfferPolicy::Manual);
     let now = Instant::now();
-    assert!(console.handle_event(&build_offer("c", ""), now).is_empty());
+    let offer = Event::Offer(api::Offer {
+        chat: Some(chat_in_phase(api::ChatPhase::Offered)),
+        ..Default::default()
+    });
+    assert!(console.handle_event(&offer, now).is_empty());
     assert!(
         console
             .handle_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)), now)
@@ -153,50 +137,4 @@ fn forgets_a_chat_that_another_agent_took_over() {
 
     assert!(console.open_chats().active.is_empty());
     assert_eq!(console.next_end(), None);
-}
-
-#[test]
-fn accepts_one_offer_at_a_time_and_then_drains() {
-    let mut console = new_console(OfferPolicy::OneChat(None));
-    let now = Instant::now();
-    assert_eq!(
-        console.handle_event(&build_offer("a", ""), now),
-        [build_accept("a")]
-    );
-    assert_eq!(console.handle_event(&build_offer("b", ""), now), []);
-
-    let withdrawn = Event::OfferWithdrawn(api::OfferWithdrawn {
-        chat_id: "a".into(),
-        assignment: 0,
-    });
-    assert_eq!(console.handle_event(&withdrawn, now), [build_accept("b")]);
-
-    let active = Event::Chat(build_chat("b", "", api::ChatPhase::Active));
-    let actions = console.handle_event(&active, now);
-    assert!(matches!(&actions[..], [Action::SetPresence(p)] if p.presence() == Presence::Draining));
-    assert_eq!(console.handle_event(&build_offer("c", ""), now), []);
-
-    console.handle_event(
-        &Event::Chat(build_chat("b", "", api::ChatPhase::Waiting)),
-        now,
-    );
-    assert_eq!(console.conversation_chat(), None);
-}
-
-#[test]
-fn takes_only_the_named_chat_or_its_assist() {
-    let mut console = new_console(OfferPolicy::OneChat(Some("b".into())));
-    let now = Instant::now();
-    let actions = console.handle_event(&build_offer("a", ""), now);
-    assert!(matches!(actions[..], [Action::DeclineOffer(_)]));
-    assert_eq!(
-        console.handle_event(&build_offer("x", "b"), now),
-        [build_accept("x")]
-    );
-
-    console.handle_event(
-        &Event::Chat(build_chat("x", "b", api::ChatPhase::Active)),
-        now,
-    );
-    assert_eq!(console.conversation_id.as_deref(), Some("b"));
 }
