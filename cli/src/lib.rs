@@ -7,22 +7,18 @@ pub mod commands;
 pub mod completers;
 pub mod config_file;
 pub mod credentials;
-pub mod error;
 mod help;
-mod json;
 pub mod node_binary;
-pub mod output;
 #[cfg(test)]
 mod reference;
-pub mod render;
 pub mod settings;
 mod suggest;
-pub mod time;
 
 use std::io::Write as _;
 use std::process::ExitCode;
 
 use clap::CommandFactory as _;
+pub use meridian_output::{error, json, output, render, time};
 
 use crate::cli::Cli;
 use crate::error::CliError;

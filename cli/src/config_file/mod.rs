@@ -19,7 +19,6 @@ mod tests;
 mod tree;
 
 use meridian_proto::livechat::v1::Configuration;
-use meridian_roster::RosterError;
 
 use crate::error::{CliError, Violation};
 use crate::output::pluralize;
@@ -185,11 +184,5 @@ fn invalid_file(name: &str, mut problems: Vec<Problem>) -> CliError {
     CliError::Invalid {
         summary: format!("{name} has {problems}; nothing was sent"),
         violations,
-    }
-}
-
-impl From<RosterError> for CliError {
-    fn from(error: RosterError) -> Self {
-        Self::Failed(error.to_string())
     }
 }

@@ -26,7 +26,8 @@ pub fn expand_teams(configuration: &Configuration) -> Result<Configuration, CliE
         &Configuration::default(),
         &mut expanded,
         &mut Removals::new(),
-    )?;
+    )
+    .map_err(CliError::from_error)?;
     Ok(expanded)
 }
 

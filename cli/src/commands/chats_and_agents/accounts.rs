@@ -3,13 +3,11 @@
 use clap::{Args, ValueEnum};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::account_service_client::AccountServiceClient;
-use meridian_proto::time::ToMillis as _;
 
 use crate::args::ActorArgs;
 use crate::commands::{Context, new_request_id};
 use crate::completers;
 use crate::error::CliError;
-use crate::output::{DisplayClock, TableCell, Tabular};
 
 /// Arguments of `meridian agents invite`.
 #[derive(Debug, Args)]
@@ -43,31 +41,6 @@ pub struct UninviteArgs {
     name: String,
     #[command(flatten)]
     actor: ActorArgs,
-}
-
-impl Tabular for api::Account {
-    const HEADER: &'static [&'static str] = &["name", "role", "email", "link expires", "signed in"];
-
-    fn id(&self) -> String {
-        self.name.clone()
-    }
-
-    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
-        vec![
-            TableCell::from(self.name.clone()),
-            TableCell::from(self.role.clone()),
-            TableCell::from(self.email.clone()),
-            format_time(clock, self.link_expires_at.to_millis(), "no link"),
-            format_time(clock, self.signed_in_at.to_millis(), "never"),
-        ]
-    }
-}
-
-fn format_time(clock: &DisplayClock, at: i64, unset: &'static str) -> TableCell {
-    match at {
-        0 => TableCell::from(unset),
-        at => TableCell::from(clock.format_relative(at)),
-    }
 }
 
 /// Prints a person's new link, and notes where it was emailed.

@@ -4,13 +4,13 @@ use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::set_emergency_close_request::Target;
-use meridian_proto::time::{ToMillis as _, to_timestamp};
+use meridian_proto::time::to_timestamp;
 
 use crate::args::{ActorArgs, ConsistencyArgs, WatchArgs};
 use crate::commands::{Context, new_request_id, watch};
 use crate::completers;
 use crate::error::CliError;
-use crate::output::{DisplayClock, TableCell, Tabular};
+use crate::output::DisplayClock;
 use crate::time::parse_millis;
 
 /// Subcommands of `meridian emergency`.
@@ -75,41 +75,6 @@ impl CloseTargetArgs {
             (Some(queue), _) => Target::QueueId(queue),
             (None, region) => Target::RegionId(region.unwrap_or_default()),
         }
-    }
-}
-
-/// Returns the kind and id of the closed object.
-fn name_target(close: &api::EmergencyClose) -> (&'static str, &str) {
-    match &close.target {
-        Some(api::emergency_close::Target::QueueId(id)) => ("queue", id),
-        Some(api::emergency_close::Target::RegionId(id)) => ("region", id),
-        None => ("", ""),
-    }
-}
-
-impl Tabular for api::EmergencyClose {
-    const HEADER: &'static [&'static str] = &["kind", "id", "opens", "reason", "by"];
-
-    fn id(&self) -> String {
-        // A queue and a region may have the same id.
-        let (kind, id) = name_target(self);
-        format!("{kind}/{id}")
-    }
-
-    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
-        let (kind, id) = name_target(self);
-        let opens = match self.ends_at.to_millis() {
-            0 => "by hand".to_owned(),
-            until => clock.format_relative(until),
-        };
-
-        vec![
-            TableCell::from(kind),
-            TableCell::from(id),
-            TableCell::from(opens),
-            TableCell::from(&self.reason),
-            TableCell::from(&self.by),
-        ]
     }
 }
 

@@ -5,7 +5,7 @@ mod create;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use meridian_blob_store::{BackupStore, BackupStoreError, create_key_file};
+use meridian_blob_store::{BackupStore, create_key_file};
 use serde::Serialize;
 
 use self::create::CreateBackupArgs;
@@ -96,17 +96,6 @@ impl Tabular for BackupRow {
             TableCell::from(self.bytes),
             TableCell::from(clock.format_relative(self.taken_ms)),
         ]
-    }
-}
-
-impl From<BackupStoreError> for CliError {
-    fn from(error: BackupStoreError) -> Self {
-        match error {
-            BackupStoreError::Address { .. } | BackupStoreError::Environment { .. } => {
-                CliError::Usage(error.to_string())
-            }
-            _ => CliError::Failed(error.to_string()),
-        }
     }
 }
 

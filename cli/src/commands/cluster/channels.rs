@@ -8,7 +8,7 @@ use meridian_proto::livechat::v1::channel_service_client::ChannelServiceClient;
 
 use crate::commands::Context;
 use crate::error::CliError;
-use crate::output::{DisplayClock, TableCell, Tabular, printable};
+use crate::output::printable;
 
 /// Minimum timeout of a call. It exceeds the node's, so that the node reports the failure.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
@@ -30,34 +30,6 @@ pub enum ChannelsCommand {
         #[arg(long, value_name = "URL")]
         public_url: Option<String>,
     },
-}
-
-impl Tabular for api::ChannelStatus {
-    const HEADER: &'static [&'static str] = &[
-        "channel", "provider", "account", "webhook", "incoming", "outgoing", "problem",
-    ];
-
-    fn id(&self) -> String {
-        self.id.clone()
-    }
-
-    fn row(&self, _: &DisplayClock) -> Vec<TableCell> {
-        let provider = self.provider().as_str_name();
-        let provider = provider.trim_start_matches("CHANNEL_PROVIDER_");
-        vec![
-            TableCell::from(&self.id),
-            TableCell::from(provider.to_lowercase()),
-            format_optional(&self.account),
-            format_optional(&self.webhook_url),
-            TableCell::from(self.pending_updates),
-            TableCell::from(self.waiting_chats),
-            format_optional(&self.problem),
-        ]
-    }
-}
-
-fn format_optional(text: &str) -> TableCell {
-    TableCell::from(if text.is_empty() { "-" } else { text }.to_owned())
 }
 
 /// Runs the command.

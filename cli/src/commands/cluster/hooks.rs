@@ -10,7 +10,7 @@ use meridian_proto::time::ToMillis as _;
 use crate::args::ActorArgs;
 use crate::commands::{Context, new_request_id};
 use crate::error::CliError;
-use crate::output::{DisplayClock, TableCell, Tabular, printable};
+use crate::output::printable;
 
 /// Minimum timeout of a test. It exceeds the node's, so that the node reports the failure.
 const TEST_TIMEOUT: Duration = Duration::from_secs(15);
@@ -50,66 +50,6 @@ pub struct ReplayArgs {
     skipped: bool,
     #[command(flatten)]
     actor: ActorArgs,
-}
-
-impl Tabular for api::HookStatus {
-    const HEADER: &'static [&'static str] = &[
-        "hook",
-        "destination",
-        "cursor",
-        "held",
-        "skipped",
-        "delivered",
-        "last success",
-        "failure",
-    ];
-
-    fn id(&self) -> String {
-        self.id.clone()
-    }
-
-    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
-        let failure = match self.failing_at.to_millis() {
-            0 => "-".to_owned(),
-            at => format!("{} (began {})", self.error, clock.format_relative(at)),
-        };
-        vec![
-            TableCell::from(&self.id),
-            TableCell::from(&self.destination),
-            TableCell::from(self.cursor),
-            TableCell::from(self.held),
-            TableCell::from(self.skipped),
-            TableCell::from(self.delivered),
-            TableCell::from(clock.format_relative(self.delivered_at.to_millis())),
-            TableCell::from(failure),
-        ]
-    }
-}
-
-impl Tabular for api::HookDelivery {
-    const HEADER: &'static [&'static str] =
-        &["event", "type", "subject", "time", "state", "failure"];
-
-    fn id(&self) -> String {
-        self.event.to_string()
-    }
-
-    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
-        let state = self.state().as_str_name();
-        let state = state.trim_start_matches("HOOK_DELIVERY_STATE_");
-        let failure = match self.attempts {
-            0 => "-".to_owned(),
-            attempts => format!("attempt {attempts}: {}", self.error),
-        };
-        vec![
-            TableCell::from(self.event),
-            TableCell::from(&self.r#type),
-            TableCell::from(&self.subject),
-            TableCell::from(clock.format_relative(self.occurred_at.to_millis())),
-            TableCell::from(state.to_lowercase()),
-            TableCell::from(failure),
-        ]
-    }
 }
 
 /// Runs the command.

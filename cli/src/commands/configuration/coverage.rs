@@ -142,7 +142,7 @@ fn resolve_hours(
 ) -> Result<(api::Configuration, model::Schedules), CliError> {
     let mut schedules = model::resolve_schedules(configuration, from)?;
     let mut present = configuration.clone();
-    subtract_absences(&mut present, &mut schedules)?;
+    subtract_absences(&mut present, &mut schedules).map_err(CliError::from_error)?;
 
     // Reports take their time zone from the schedules in use.
     for (agent, usual) in present.agents.iter().zip(&configuration.agents) {

@@ -195,7 +195,7 @@ impl ScheduleArgs {
 
 /// Returns the time zone and the start date, which defaults to today in that zone.
 fn first_day(zone: &str, from: Option<Date>) -> Result<(TimeZone, Date), CliError> {
-    let zone = meridian_calendar::zone(zone).map_err(|e| CliError::Failed(e.to_string()))?;
+    let zone = meridian_calendar::zone(zone).map_err(CliError::from_error)?;
     let today = || Timestamp::now().to_zoned_datetime(zone.clone()).date();
     let first = from.unwrap_or_else(today);
     Ok((zone, first))

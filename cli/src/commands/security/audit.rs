@@ -11,7 +11,8 @@ use serde::Serialize;
 use crate::args::WatchArgs;
 use crate::commands::{Context, watch};
 use crate::error::CliError;
-use crate::output::{DisplayClock, TableCell, Tabular, pluralize};
+use crate::output::pluralize;
+use crate::render::format_hex;
 
 /// Page size of list requests. The API allows 1000.
 const PAGE_SIZE: u32 = 500;
@@ -61,31 +62,6 @@ fn parse_checkpoint(text: &str) -> Result<(u64, String), String> {
         })
 }
 
-impl Tabular for api::AuditRecord {
-    const HEADER: &'static [&'static str] = &["", "time", "actor", "action"];
-    const WIDE_HEADER: &'static [&'static str] = &["log index", "digest"];
-
-    fn id(&self) -> String {
-        self.number.to_string()
-    }
-
-    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
-        vec![
-            TableCell::from(self.number),
-            TableCell::from(clock.format_local(self.created_at.to_millis())),
-            TableCell::from(&self.actor),
-            TableCell::from(&self.action),
-        ]
-    }
-
-    fn wide_cells(&self, _: &DisplayClock) -> Vec<TableCell> {
-        vec![
-            TableCell::from(self.log_index),
-            TableCell::from(hex(&self.digest)),
-        ]
-    }
-}
-
 /// The result of a successful verification.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -119,7 +95,7 @@ pub async fn run(context: &Context, command: &AuditCommand) -> Result<(), CliErr
             }
             let verified = AuditVerification {
                 records: records.len() as u64,
-                last_digest: hex(&end),
+                last_digest: format_hex(&end),
             };
             context
                 .output
@@ -220,7 +196,7 @@ fn verify_chain(
             return Err(format!("record {number}, or one before it, was changed"));
         }
         let noted = known.filter(|(known, _)| *known == number);
-        if noted.is_some_and(|(_, digest)| !hex(&before).starts_with(digest.as_str())) {
+        if noted.is_some_and(|(_, digest)| !format_hex(&before).starts_with(digest.as_str())) {
             return Err(format!(
                 "the digest of record {number} does not match --checkpoint"
             ));
@@ -235,10 +211,6 @@ fn verify_chain(
         true => Vec::new(),
         false => before.to_vec(),
     })
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]
@@ -277,7 +249,7 @@ mod tests {
         let whole = chain();
         let end = verify_chain(&whole, None).unwrap();
         assert_eq!(end, whole[2].digest);
-        let noted = parse_checkpoint(&format!("2:{}", hex(&whole[1].digest))).unwrap();
+        let noted = parse_checkpoint(&format!("2:{}", format_hex(&whole[1].digest))).unwrap();
         assert!(verify_chain(&whole, Some(&noted)).is_ok());
 
         let mut changed = whole.clone();

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use meridian_tls::TlsError;
 use meridian_tls::ca::{CA_DAYS, CLIENT_DAYS, CertificateAuthority, IssuedCertificate, NODE_DAYS};
 use meridian_tls::files::Pem;
 use meridian_tls::x509::CertificateInfo;
@@ -159,15 +158,6 @@ struct CertificateOutput {
     certificate: String,
     key: String,
     valid_until: Option<String>,
-}
-
-impl From<TlsError> for CliError {
-    fn from(error: TlsError) -> Self {
-        match error {
-            TlsError::Name { .. } | TlsError::Incomplete(_) => CliError::Usage(error.to_string()),
-            _ => CliError::Failed(error.to_string()),
-        }
-    }
 }
 
 /// Runs the command.

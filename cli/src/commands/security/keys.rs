@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
-use meridian_proto::time::{ToMillis as _, to_timestamp};
+use meridian_proto::time::to_timestamp;
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
@@ -12,7 +12,7 @@ use crate::commands::confirm::confirm;
 use crate::commands::{Context, new_request_id, watch};
 use crate::completers;
 use crate::error::CliError;
-use crate::output::{DisplayClock, TableCell, Tabular, Tone};
+use crate::output::DisplayClock;
 use crate::time::parse_millis;
 
 const AFTER_HELP: &str = "\
@@ -93,40 +93,6 @@ pub struct RevokeTokensArgs {
     yes: bool,
     #[command(flatten)]
     actor: ActorArgs,
-}
-
-impl Tabular for api::ApiKey {
-    const HEADER: &'static [&'static str] = &["key", "role", "for", "expires", "created", "by"];
-
-    fn id(&self) -> String {
-        self.api_key_id.clone()
-    }
-
-    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
-        let expires = match self.expires_at.to_millis() {
-            0 => TableCell::from("never"),
-            until if until <= clock.now_ms => TableCell(clock.format_relative(until), Tone::Bad),
-            until => TableCell::from(clock.format_relative(until)),
-        };
-        let mut scope = match self.subject.as_str() {
-            "" => "anybody".to_owned(),
-            id => id.to_owned(),
-        };
-        if !self.queue_ids.is_empty() {
-            scope += &format!(" in {}", self.queue_ids.join(", "));
-        }
-        if !self.namespace.is_empty() {
-            scope += &format!(" of {}", self.namespace);
-        }
-        vec![
-            TableCell::from(&self.api_key_id),
-            TableCell::from(&self.role),
-            TableCell::from(scope),
-            expires,
-            TableCell::from(clock.format_relative(self.created_at.to_millis())),
-            TableCell::from(&self.created_by),
-        ]
-    }
 }
 
 /// A new API key, including its secret.

@@ -73,18 +73,18 @@ pub struct LoadCommand {
 pub async fn run(context: &Context, command: LoadCommand) -> Result<(), CliError> {
     let output = &context.output;
     let report = match &command.scenario {
-        None => merge_reports(&command.add)?,
+        None => merge_reports(&command.add).map_err(convert_error)?,
         Some(name) => {
-            let scenario = command.load_scenario(name)?;
+            let scenario = command.load_scenario(name).map_err(convert_error)?;
             if command.print {
-                let text = scenario_to_toml(&scenario)?;
+                let text = scenario_to_toml(&scenario).map_err(convert_error)?;
                 return output.print_text(text.trim_end());
             }
             command.execute_scenario(context, scenario).await?
         }
     };
     if let Some(path) = &command.html {
-        write_report(path, &render_page(&report)?)?;
+        write_report(path, &render_page(&report).map_err(convert_error)?)?;
     }
     if let Some(path) = &command.json {
         write_report(path, &crate::output::encode_json(&report, false)?)?;
@@ -129,7 +129,7 @@ impl LoadCommand {
         scenario: Scenario,
     ) -> Result<LoadReport, CliError> {
         raise_file_limit();
-        let plan = LoadPlan::new(scenario)?;
+        let plan = LoadPlan::new(scenario).map_err(convert_error)?;
         let (load, capacity) = plan.offered_load();
         context.output.print_note(&format!(
             "{}: {} chats in {}, {load:.0} concurrent on average; {} agents with capacity for \
@@ -154,7 +154,7 @@ impl LoadCommand {
             live.update_progress(stage, standing)
         });
         let ended = tokio::select! {
-            played = played => played.map_err(CliError::from),
+            played = played => played.map_err(convert_error),
             stopped = stop_signal() => Err(stopped),
         };
         live.0.finish_and_clear();
@@ -187,25 +187,21 @@ fn merge_reports(paths: &[PathBuf]) -> Result<LoadReport, LoadError> {
     Ok(report)
 }
 
-fn write_report(path: &Path, text: &str) -> Result<(), LoadError> {
-    std::fs::write(path, text).map_err(|error| LoadError::File {
-        path: path.to_owned(),
-        error,
-    })
+fn write_report(path: &Path, text: &str) -> Result<(), CliError> {
+    let written = std::fs::write(path, text);
+    written.map_err(|error| CliError::Usage(format!("{}: {error}", path.display())))
 }
 
 fn scenario_to_toml(scenario: &Scenario) -> Result<String, LoadError> {
     toml::to_string(scenario).map_err(|error| LoadError::Scenario(error.to_string()))
 }
 
-impl From<LoadError> for CliError {
-    fn from(error: LoadError) -> Self {
-        let text = error.to_string();
-        match error {
-            LoadError::Unreachable { tried } => CliError::Unreachable { tried },
-            LoadError::Rejected { .. } | LoadError::Page(_) => CliError::Failed(text),
-            _ => CliError::Usage(text),
-        }
+fn convert_error(error: LoadError) -> CliError {
+    let text = error.to_string();
+    match error {
+        LoadError::Unreachable { tried } => CliError::Unreachable { tried },
+        LoadError::Rejected { .. } | LoadError::Page(_) => CliError::Failed(text),
+        _ => CliError::Usage(text),
     }
 }
 

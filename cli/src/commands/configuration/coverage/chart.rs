@@ -76,7 +76,8 @@ pub(super) fn build_chart(
     };
     let mut rows = Vec::new();
     for queue in queues {
-        let cover = model::queue_coverage(configuration, schedules, queue)?;
+        let cover =
+            model::queue_coverage(configuration, schedules, queue).map_err(CliError::from_error)?;
         let row = |language: &model::LanguageCoverage| {
             let slots = language.slots(cover.open, day, SLOTS).into_iter();
             LanguageRow {

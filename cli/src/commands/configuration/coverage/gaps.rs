@@ -118,7 +118,8 @@ pub(super) fn find_gaps(
         uncertain: Vec::new(),
     };
     for queue in queues {
-        let cover = model::queue_coverage(configuration, schedules, queue)?;
+        let cover =
+            model::queue_coverage(configuration, schedules, queue).map_err(CliError::from_error)?;
         let unserved = |language| MissingCoverage {
             queue: queue.id.clone(),
             language,

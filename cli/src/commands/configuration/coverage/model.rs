@@ -78,7 +78,9 @@ pub(super) fn sun_order(
     let used: BTreeSet<&String> = configuration.regions.iter().map(|r| &r.schedule).collect();
     let mut changes = Vec::new();
     for id in used {
-        let mut schedule = find_schedule(schedules, id)?.clone();
+        let mut schedule = find_schedule(schedules, id)
+            .map_err(CliError::from_error)?
+            .clone();
         // Drop old spans: they do not affect the order, and the core limits their number.
         schedule.spans.retain(|s| s.end > at - DAY_MS);
         changes.push(ConfigChange::PutSchedule(schedule));

@@ -73,7 +73,7 @@ struct WeekTotal {
 pub(super) fn run(output: &Output, command: &PreviewCommand) -> Result<(), CliError> {
     let loaded = command.source.load_schedule(command.days, output)?;
     let days = preview::preview_days(&loaded.hours, loaded.from, command.days)
-        .map_err(|error| CliError::Failed(error.to_string()))?;
+        .map_err(CliError::from_error)?;
 
     let preview = Preview {
         schedule: loaded.given.id.clone(),

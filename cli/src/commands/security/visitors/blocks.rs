@@ -3,12 +3,11 @@
 use clap::Args;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::contact_service_client::ContactServiceClient;
-use meridian_proto::time::{ToMillis as _, to_duration};
+use meridian_proto::time::to_duration;
 
 use crate::args::ActorArgs;
 use crate::commands::{Context, new_request_id};
 use crate::error::CliError;
-use crate::output::{DisplayClock, TableCell, Tabular};
 use crate::time::parse_millis;
 
 /// Arguments of `meridian visitors block`.
@@ -45,25 +44,6 @@ pub struct UnblockArgs {
     chat: String,
     #[command(flatten)]
     actor: ActorArgs,
-}
-
-impl Tabular for api::VisitorBlock {
-    const HEADER: &'static [&'static str] = &["chat", "contact", "address", "ends", "reason", "by"];
-
-    fn id(&self) -> String {
-        self.chat_id.clone()
-    }
-
-    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
-        vec![
-            TableCell::from(&self.chat_id),
-            TableCell::from(&self.contact_id),
-            TableCell::from(if self.covers_address { "yes" } else { "no" }),
-            TableCell::from(clock.format_relative(self.ends_at.to_millis())),
-            TableCell::from(&self.reason),
-            TableCell::from(&self.by),
-        ]
-    }
 }
 
 fn name_staff(actor: ActorArgs) -> api::StaffMember {

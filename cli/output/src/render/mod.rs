@@ -1,12 +1,15 @@
 //! Renders the API's messages as tables and text. They serialize themselves for `-o json`.
 
+mod access;
 mod changes;
 mod chat;
 mod chat_hit;
 mod cluster;
 mod conversation;
+mod emergency_close;
 mod estimated_wait;
 mod explanation;
+mod integrations;
 mod invitations;
 mod leadership;
 mod nodes;
@@ -14,6 +17,7 @@ mod report;
 mod state;
 mod version;
 
+pub use access::format_hex;
 pub use changes::{count_changes, render_diff};
 pub use chat::{describe_for_agent, format_chat_change, format_offer, render_chat, summarize_chat};
 pub use cluster::{ClusterReport, EndpointStatusResult, newest_status};
@@ -22,8 +26,7 @@ pub use estimated_wait::describe_availability;
 pub use explanation::render_explanation;
 pub use invitations::{render_invitations, render_invitations_csv};
 pub use leadership::render_leadership;
-pub(crate) use nodes::role_cell;
-pub use nodes::{NodeLogFilter, NodeStatus};
+pub use nodes::{NodeLogFilter, NodeStatus, role_cell};
 pub use report::{render_demand, render_demand_csv, render_report};
 pub use state::summarize_agent;
 

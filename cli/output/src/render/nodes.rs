@@ -9,7 +9,7 @@ use crate::output::{DisplayClock, TableCell, Tabular, Tone};
 use crate::time::format_rough;
 
 /// Returns the table cell for a member's role.
-pub(crate) fn role_cell(leader: bool, voter: bool) -> TableCell {
+pub fn role_cell(leader: bool, voter: bool) -> TableCell {
     match (leader, voter) {
         (true, _) => TableCell("leader".to_owned(), Tone::Good),
         (false, true) => TableCell::from("voter"),

@@ -3,6 +3,8 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
+use meridian_blob_store::BackupStoreError;
+use meridian_tls::TlsError;
 use serde::Serialize;
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
@@ -219,6 +221,26 @@ impl From<std::io::Error> for CliError {
     }
 }
 
+impl From<BackupStoreError> for CliError {
+    fn from(error: BackupStoreError) -> Self {
+        match error {
+            BackupStoreError::Address { .. } | BackupStoreError::Environment { .. } => {
+                CliError::Usage(error.to_string())
+            }
+            _ => CliError::Failed(error.to_string()),
+        }
+    }
+}
+
+impl From<TlsError> for CliError {
+    fn from(error: TlsError) -> Self {
+        match error {
+            TlsError::Name { .. } | TlsError::Incomplete(_) => CliError::Usage(error.to_string()),
+            _ => CliError::Failed(error.to_string()),
+        }
+    }
+}
+
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ErrorReport<'a> {
@@ -248,6 +270,11 @@ struct EndpointAttempt<'a> {
 }
 
 impl CliError {
+    /// Wraps an error that has no exit code of its own.
+    pub fn from_error(error: impl std::error::Error) -> Self {
+        Self::Failed(error.to_string())
+    }
+
     /// Returns the process exit code.
     pub fn exit_code(&self) -> u8 {
         match self {

@@ -6,8 +6,7 @@ use std::collections::BTreeMap;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
 
-use super::event_kind_word;
-use super::render_chat;
+use super::{event_kind_word, render_chat};
 use crate::output::{DisplayClock, Painter, TableCell, Tone, pluralize, printable, render_table};
 
 /// Maximum candidates in a table; the rest are counted by rule. Machine-readable output lists all.
