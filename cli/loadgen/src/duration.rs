@@ -3,12 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use meridian_duration::{DurationError, format_millis, parse_millis};
 use serde::{Deserialize, Serialize};
-
-/// Text that is not a duration.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("'{0}' is not a duration; give whole numbers with h, m, s or ms, such as 2m40s")]
-pub struct InvalidDuration(String);
 
 /// A duration in milliseconds, written `20s`, `2m40s` or `0s`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
@@ -17,8 +13,6 @@ pub struct Duration {
     /// Milliseconds.
     pub ms: u64,
 }
-
-const UNITS: [(&str, u64); 4] = [("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
 
 impl Duration {
     /// The zero duration.
@@ -32,44 +26,16 @@ impl Duration {
 
 impl fmt::Display for Duration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.ms == 0 {
-            return f.write_str("0s");
-        }
-        let mut left = self.ms;
-        for (unit, ms) in UNITS {
-            if left >= ms {
-                write!(f, "{}{unit}", left / ms)?;
-                left %= ms;
-            }
-        }
-        Ok(())
+        f.write_str(&format_millis(self.ms))
     }
 }
 
 impl FromStr for Duration {
-    type Err = InvalidDuration;
+    type Err = DurationError;
 
-    fn from_str(text: &str) -> Result<Self, InvalidDuration> {
-        let ms = parse_ms(text).ok_or_else(|| InvalidDuration(text.to_owned()))?;
-        Ok(Self { ms })
+    fn from_str(text: &str) -> Result<Self, DurationError> {
+        parse_millis(text).map(|ms| Self { ms })
     }
-}
-
-fn parse_ms(text: &str) -> Option<u64> {
-    let mut rest = text;
-    let mut total = 0u64;
-    // Units must descend, so typos such as 1m2m or 5s1h are rejected.
-    let mut units = UNITS.iter();
-    while !rest.is_empty() {
-        let (number, tail) = rest.split_at(rest.bytes().take_while(u8::is_ascii_digit).count());
-        let (unit, tail) = tail.split_at(tail.bytes().take_while(u8::is_ascii_alphabetic).count());
-        let (_, unit_ms) = units.find(|(name, _)| *name == unit)?;
-
-        total = total.checked_add(number.parse::<u64>().ok()?.checked_mul(*unit_ms)?)?;
-        rest = tail;
-    }
-
-    (!text.is_empty()).then_some(total)
 }
 
 impl From<Duration> for String {
@@ -79,9 +45,9 @@ impl From<Duration> for String {
 }
 
 impl TryFrom<String> for Duration {
-    type Error = InvalidDuration;
+    type Error = DurationError;
 
-    fn try_from(text: String) -> Result<Self, InvalidDuration> {
+    fn try_from(text: String) -> Result<Self, DurationError> {
         text.parse()
     }
 }
@@ -110,7 +76,7 @@ mod tests {
             "1m2m",
             "5s1h",
             "9 s",
-            "1d",
+            "1w",
             "99999999999999h",
         ] {
             assert!(text.parse::<Duration>().is_err(), "{text}");

@@ -106,15 +106,5 @@ impl FileFormatter {
 
 /// Formats a duration as in the configuration file: `2m40s`.
 pub fn format_duration(ms: u32) -> String {
-    if ms == 0 {
-        return "0s".to_owned();
-    }
-    let (mut rest, mut text) = (ms, String::new());
-    for (unit, size) in [("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)] {
-        if rest >= size {
-            text.push_str(&format!("{}{unit}", rest / size));
-            rest %= size;
-        }
-    }
-    text
+    meridian_duration::format_millis(ms.into())
 }

@@ -12,6 +12,8 @@ mod translators;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
+use meridian_duration::format_millis;
+
 use crate::command::ConfigChange;
 use crate::ids::*;
 use crate::limits::*;
@@ -85,18 +87,13 @@ fn check_duration(field: &str, value: u32, min: u32, max: u32) -> CheckResult {
     } else {
         "is too long"
     };
-    let fix = format!("give {} to {}", format_duration(min), format_duration(max));
-    Err(invalid(field, problem, fix))
-}
-
-/// Formats a bound in the largest unit of the configuration file that divides it.
-fn format_duration(ms: u32) -> String {
-    let units = [(HOUR_MS, "h"), (60_000, "m"), (1_000, "s")];
-    match units.iter().find(|(size, _)| ms.is_multiple_of(*size)) {
-        _ if ms == 0 => "0s".to_owned(),
-        Some((size, unit)) => format!("{}{unit}", ms / size),
-        None => format!("{ms}ms"),
-    }
+    let shortest = format_millis(min.into());
+    let longest = format_millis(max.into());
+    Err(invalid(
+        field,
+        problem,
+        format!("give {shortest} to {longest}"),
+    ))
 }
 
 // `check_fields` of each configuration type, generated from the options in config.proto.
