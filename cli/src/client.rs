@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use meridian_client::NodeRotation;
+use meridian_duration::Backoff;
 use meridian_loadgen::clients::browser::BrowserConnector;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_tls::address::bracketed;
@@ -24,8 +25,8 @@ use crate::time::format_millis;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval and timeout of the pings of sessions and conversations.
 const PING_INTERVAL: Duration = Duration::from_secs(4);
-/// Initial and maximum backoff between rounds of retries, for example during an election.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
+/// Backoff between rounds of retries, for example during an election.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
 /// Minimum time for another round. A shorter one would hide the node's error behind a timeout.
 const ROUND_TIME_MIN: Duration = Duration::from_millis(100);
 /// Maximum response size. It fits a page of 1000 agents or a large configuration.
@@ -272,7 +273,7 @@ impl ClusterClient {
         F: AsyncFn(Channel, Request<Q>) -> Result<Response<R>, Status>,
     {
         let started = Instant::now();
-        let mut pause = BACKOFF.0;
+        let mut retries = 0;
         loop {
             let mut tried = Vec::new();
             let mut last_error: Option<ServerError> = None;
@@ -330,7 +331,7 @@ impl ClusterClient {
             }
             let left = self.timeout.saturating_sub(started.elapsed());
             let wait = last_error.as_ref().and_then(|s| s.retry_after);
-            let wait = wait.unwrap_or(pause);
+            let wait = wait.unwrap_or(BACKOFF.delay(retries));
             let error = match last_error {
                 None => CliError::Unreachable { tried },
                 Some(error) => CliError::Server(Box::new(error)),
@@ -344,7 +345,7 @@ impl ClusterClient {
             if started.elapsed() + ROUND_TIME_MIN > self.timeout {
                 return Err(error);
             }
-            pause = (pause * 2).min(BACKOFF.1);
+            retries += 1;
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use meridian_duration::Backoff;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::time::{sleep, timeout};
@@ -16,7 +17,7 @@ use tonic_types::StatusExt as _;
 /// Default time limit for one attempt. With the backoff, a client is back 4 s after its network.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Default shortest and longest pause between attempts.
-const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
 /// Longest pause after an overloaded node, unless it asks for more.
 const OVERLOAD_PAUSE_MAX: Duration = Duration::from_secs(2);
 
@@ -43,7 +44,7 @@ pub struct NodeRotation<C = Channel> {
     channel: C,
     authorization: Option<AsciiMetadataValue>,
     attempt_timeout: Duration,
-    backoff: (Duration, Duration),
+    backoff: Backoff,
     /// Pauses since the last successful attempt.
     pauses: u32,
     seed: u64,
@@ -86,7 +87,7 @@ impl<C: Transport> NodeRotation<C> {
 
     /// Sets the shortest and longest pause between attempts.
     pub fn with_backoff(mut self, shortest: Duration, longest: Duration) -> Self {
-        self.backoff = (shortest, longest.max(shortest));
+        self.backoff = Backoff::new(shortest, longest.max(shortest));
         self
     }
 
@@ -118,10 +119,10 @@ impl<C: Transport> NodeRotation<C> {
     }
 
     async fn back_off(&mut self) {
-        let (shortest, longest) = self.backoff;
+        let shortest = self.backoff.first;
         self.pauses = self.pauses.saturating_add(1);
-        let limit = shortest.saturating_mul(2u32.saturating_pow(self.pauses));
-        sleep(shortest + self.draw_jitter(limit.min(longest) - shortest)).await;
+        let limit = self.backoff.delay(self.pauses);
+        sleep(shortest + self.draw_jitter(limit - shortest)).await;
     }
 
     /// Waits as long as an overloaded node asks, and twice as long each time. Then tries the next.
@@ -129,9 +130,8 @@ impl<C: Transport> NodeRotation<C> {
         let asked = status
             .get_details_retry_info()
             .and_then(|info| info.retry_delay);
-        let asked = asked.unwrap_or(self.backoff.0);
-        let grown = asked.saturating_mul(2u32.saturating_pow(self.pauses));
-        let pause = grown.min(OVERLOAD_PAUSE_MAX);
+        let asked = asked.unwrap_or(self.backoff.first);
+        let pause = Backoff::new(asked, OVERLOAD_PAUSE_MAX).delay(self.pauses);
         self.pauses = self.pauses.saturating_add(1);
 
         sleep(pause.max(asked) + self.draw_jitter(pause / 2)).await;

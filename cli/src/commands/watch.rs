@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use meridian_duration::Backoff;
 use serde::Serialize;
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
@@ -19,8 +20,8 @@ const TICK: Duration = Duration::from_millis(250);
 const TICKS_MAX: u32 = 4;
 /// Poll interval for data that has no watch stream.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// Initial and maximum backoff before reopening a broken stream.
-const REOPEN_BACKOFF: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
+/// Backoff before reopening a broken stream.
+const REOPEN_BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(5));
 const CLEAR: &str = "\u{1b}[H\u{1b}[2J\u{1b}[3J";
 
 /// True if a stream that failed with `status` may be reopened.
@@ -54,11 +55,11 @@ pub async fn reopen<T>(
     output.print_note(&format!(
         "{endpoint}: the stream ended ({why}); opening it again until Ctrl-C"
     ));
-    let mut pause = REOPEN_BACKOFF.0;
+    let mut retries = 0;
     let mut last_error = String::new();
     loop {
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(REOPEN_BACKOFF.1);
+        tokio::time::sleep(REOPEN_BACKOFF.delay(retries)).await;
+        retries += 1;
         let failure = match open().await {
             Ok(opened) => return Ok(opened),
             Err(failure) if is_unavailable(&failure) => failure,

@@ -5,6 +5,9 @@
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use meridian_duration::Backoff;
 
 use crate::ids::{ChatId, Millis, NodeId};
 use crate::limits::DAY_MS;
@@ -18,7 +21,7 @@ pub const TRANSCRIPT_EMAILS_MAX: u32 = 3;
 /// Time that a claim outlasts its call, so that the result can reach a new leader.
 const CLAIM_MARGIN_MS: Millis = 15_000;
 /// Delay before the first retry. It doubles with each further one.
-const BACKOFF_MS_MIN: Millis = 1_000;
+const BACKOFF_MIN: Duration = Duration::from_secs(1);
 
 /// Identifies a delivery across retries and leaders.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -111,8 +114,9 @@ impl DeliveryPolicy {
 
     /// Returns the delay after a number of failures in a row.
     pub fn backoff_ms(&self, failures: u32) -> Millis {
-        let doublings = failures.saturating_sub(1).min(30);
-        (BACKOFF_MS_MIN << doublings).min(self.backoff_ms_max)
+        let longest = Duration::from_millis(self.backoff_ms_max.unsigned_abs());
+        let delay = Backoff::new(BACKOFF_MIN, longest).delay(failures.saturating_sub(1));
+        delay.as_millis() as Millis
     }
 }
 
