@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use meridian_client::NodeRotation;
+use meridian_client::{FailureCause, NodeRotation};
 use meridian_duration::Backoff;
 use meridian_loadgen::clients::browser::BrowserConnector;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
@@ -14,8 +14,7 @@ use meridian_tls::address::bracketed;
 use meridian_tls::dial::Dialler;
 use tonic::metadata::MetadataMap;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Code, Request, Response, Status};
-use tonic_types::StatusExt as _;
+use tonic::{Request, Response, Status};
 
 use crate::credentials::{CredentialArgs, Token};
 use crate::error::{CliError, ServerError};
@@ -432,20 +431,14 @@ enum RetryPolicy {
     Never,
 }
 
-/// Classifies an error for retries. Nodes attach `RetryInfo` to transient errors.
+/// Chooses the nodes for a retry. A limit or a broken call may persist, so the user sees it.
 fn retry_policy(status: &Status) -> RetryPolicy {
-    let info = status.get_details_error_info();
-    let transient = status.get_details_retry_info().is_some();
-    match status.code() {
-        // Errors from a proxy have no details.
-        Code::Unavailable if transient || info.is_none() => RetryPolicy::Later,
-        Code::Unavailable => RetryPolicy::Elsewhere,
-        Code::FailedPrecondition if transient => RetryPolicy::Later,
-        // Other limits may persist, so they are reported instead of retried.
-        Code::ResourceExhausted if info.is_some_and(|info| info.reason == "OVERLOADED") => {
+    match FailureCause::from_status(status) {
+        FailureCause::Overloaded(_) | FailureCause::Unavailable | FailureCause::Lagging => {
             RetryPolicy::Later
         }
-        _ => RetryPolicy::Never,
+        FailureCause::Stopping => RetryPolicy::Elsewhere,
+        FailureCause::Limited | FailureCause::Broken | FailureCause::Rejected => RetryPolicy::Never,
     }
 }
 
@@ -550,7 +543,8 @@ fn root_cause(error: &dyn std::error::Error) -> String {
 mod tests {
     use super::*;
     use std::collections::HashMap;
-    use tonic_types::ErrorDetails;
+    use tonic::Code;
+    use tonic_types::{ErrorDetails, StatusExt as _};
 
     fn cluster(url: &str, trust: &CredentialArgs) -> Result<ClusterClient, CliError> {
         ClusterClient::new(&[url.to_owned()], trust, Duration::from_secs(1), false)

@@ -8,8 +8,9 @@ use meridian_proto::livechat::v1::conversation_service_client::ConversationServi
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
+use crate::failure::FailureCause;
 use crate::participant::{ChatParticipant, EntryList};
-use crate::rotation::{Transport, is_transient};
+use crate::rotation::Transport;
 
 /// The start position and the time limits of a follower.
 #[derive(Clone, Copy, Debug)]
@@ -110,7 +111,7 @@ struct FollowState<C> {
     /// The time by which a stream that is behind must advance.
     lag_deadline: Option<Instant>,
     /// The error of the last stream, until the follower has left its node.
-    failure: Option<Status>,
+    failure: Option<FailureCause>,
     finished: bool,
 }
 
@@ -131,18 +132,22 @@ impl<C: Transport> FollowState<C> {
         if self.finished {
             return Ok(None);
         }
-        if let Some(status) = self.failure.take() {
-            self.participant.nodes.leave_node(&status).await;
+        if let Some(cause) = self.failure.take() {
+            self.participant.nodes.leave_node(cause).await;
         }
-        match self.read_update().await {
-            Ok(update) => Ok(Some(FollowEvent::Update(Box::new(update)))),
-            Err(status) if is_transient(&status) => {
-                self.failure = Some(status.clone());
-                self.lag_deadline = None;
-                Ok(Some(FollowEvent::Reconnecting(status)))
-            }
-            Err(status) => Err(status),
+
+        let status = match self.read_update().await {
+            Ok(update) => return Ok(Some(FollowEvent::Update(Box::new(update)))),
+            Err(status) => status,
+        };
+        let cause = FailureCause::from_status(&status);
+        if !cause.is_transient() {
+            return Err(status);
         }
+
+        self.failure = Some(cause);
+        self.lag_deadline = None;
+        Ok(Some(FollowEvent::Reconnecting(status)))
     }
 
     async fn read_update(&mut self) -> Result<FollowUpdate, Status> {

@@ -9,6 +9,7 @@
 //! uses only tokio's clock and the caller's seeds and ids. It is deterministic in the simulator.
 
 mod chat_watcher;
+mod failure;
 mod follower;
 mod participant;
 mod rotation;
@@ -16,8 +17,9 @@ mod sender;
 mod session;
 
 pub use chat_watcher::ChatWatcher;
+pub use failure::{FailureCause, error_reason};
 pub use follower::{ConversationFollower, FollowEvent, FollowOptions, FollowUpdate};
 pub use participant::{ChatParticipant, EntryList};
-pub use rotation::{NodeRotation, Transport, error_reason};
+pub use rotation::{NodeRotation, Transport};
 pub use sender::MessageSender;
 pub use session::{SessionClient, SessionConnection};

@@ -11,8 +11,9 @@ use tonic::body::Body;
 use tonic::client::GrpcService;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Channel;
-use tonic::{Code, Request, Response, Status};
-use tonic_types::StatusExt as _;
+use tonic::{Request, Response, Status};
+
+use crate::failure::FailureCause;
 
 /// Default time limit for one attempt. With the backoff, a client is back 4 s after its network.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -110,11 +111,10 @@ impl<C: Transport> NodeRotation<C> {
     }
 
     /// Moves to the next node, after the pause that the error calls for.
-    pub(crate) async fn leave_node(&mut self, status: &Status) {
-        if error_reason(status) == "OVERLOADED" {
-            self.yield_to_overload(status).await;
-        } else {
-            self.fail_over().await;
+    pub(crate) async fn leave_node(&mut self, cause: FailureCause) {
+        match cause {
+            FailureCause::Overloaded(asked) => self.yield_to_overload(asked).await,
+            _ => self.fail_over().await,
         }
     }
 
@@ -126,10 +126,7 @@ impl<C: Transport> NodeRotation<C> {
     }
 
     /// Waits as long as an overloaded node asks, and twice as long each time. Then tries the next.
-    async fn yield_to_overload(&mut self, status: &Status) {
-        let asked = status
-            .get_details_retry_info()
-            .and_then(|info| info.retry_delay);
+    async fn yield_to_overload(&mut self, asked: Option<Duration>) {
         let asked = asked.unwrap_or(self.backoff.first);
         let pause = Backoff::new(asked, OVERLOAD_PAUSE_MAX).delay(self.pauses);
         self.pauses = self.pauses.saturating_add(1);
@@ -183,32 +180,15 @@ impl<C: Transport> NodeRotation<C> {
     {
         loop {
             let status = match self.call_once(message.clone(), &mut send).await {
-                Err(status) if is_transient(&status) => status,
-                answer => return answer,
+                Ok(response) => return Ok(response),
+                Err(status) => status,
             };
-            match error_reason(&status).as_str() {
-                // The limit applies to the caller, and the node is healthy.
-                "LIMIT_EXCEEDED" => self.back_off().await,
-                _ => self.leave_node(&status).await,
+            match FailureCause::from_status(&status) {
+                FailureCause::Limited => self.back_off().await,
+                cause if cause.is_transient() => self.leave_node(cause).await,
+                _ => return Err(status),
             }
         }
-    }
-}
-
-/// Returns a node's reason for an error, such as `CHAT_CLOSED`. It is empty for transport errors.
-pub fn error_reason(status: &Status) -> String {
-    let info = status.get_details_error_info();
-    info.map(|info| info.reason).unwrap_or_default()
-}
-
-/// Returns true if a retry may succeed, later or on another node.
-pub(crate) fn is_transient(status: &Status) -> bool {
-    match status.code() {
-        Code::Unavailable | Code::Unknown | Code::Cancelled | Code::DeadlineExceeded => true,
-        Code::ResourceExhausted | Code::Internal => {
-            status.get_details_retry_info().is_some() || error_reason(status).is_empty()
-        }
-        _ => false,
     }
 }
 
@@ -216,8 +196,9 @@ pub(crate) fn is_transient(status: &Status) -> bool {
 mod tests {
     use std::collections::HashMap;
 
+    use tonic::Code;
     use tonic::transport::Endpoint;
-    use tonic_types::ErrorDetails;
+    use tonic_types::{ErrorDetails, StatusExt as _};
 
     use super::*;
 

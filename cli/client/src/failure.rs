@@ -1,0 +1,59 @@
+//! Classifies the errors of calls, for every client that retries.
+
+use std::time::Duration;
+
+use tonic::{Code, Status};
+use tonic_types::StatusExt as _;
+
+/// The cause of a failed call. It tells a client whether a retry can succeed, and on which node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FailureCause {
+    /// The node is overloaded, and may ask for a delay.
+    Overloaded(Option<Duration>),
+    /// The node cannot serve the call yet, for example during an election.
+    Unavailable,
+    /// The node is stopping or drained. Only other nodes can serve the call.
+    Stopping,
+    /// A member must catch up before the cluster accepts the change.
+    Lagging,
+    /// The caller has reached a limit that passes. The node is healthy.
+    Limited,
+    /// The call broke or timed out. It may have taken effect.
+    Broken,
+    /// The request or the cluster's state must change first.
+    Rejected,
+}
+
+impl FailureCause {
+    /// Decodes an error. Nodes attach a reason to all errors, and `RetryInfo` to those that pass.
+    pub fn from_status(status: &Status) -> Self {
+        let reason = error_reason(status);
+        let retry = status.get_details_retry_info();
+        // Errors from a proxy or the transport have no details.
+        let may_pass = retry.is_some() || reason.is_empty();
+
+        match status.code() {
+            Code::Unavailable | Code::ResourceExhausted if reason == "OVERLOADED" => {
+                Self::Overloaded(retry.and_then(|info| info.retry_delay))
+            }
+            Code::Unavailable if may_pass => Self::Unavailable,
+            Code::Unavailable => Self::Stopping,
+            Code::FailedPrecondition if retry.is_some() => Self::Lagging,
+            Code::ResourceExhausted if may_pass && reason == "LIMIT_EXCEEDED" => Self::Limited,
+            Code::ResourceExhausted | Code::Internal if may_pass => Self::Broken,
+            Code::Unknown | Code::Cancelled | Code::DeadlineExceeded => Self::Broken,
+            _ => Self::Rejected,
+        }
+    }
+
+    /// Returns true if a client without a deadline should retry.
+    pub(crate) fn is_transient(self) -> bool {
+        !matches!(self, Self::Lagging | Self::Rejected)
+    }
+}
+
+/// Returns a node's reason for an error, such as `CHAT_CLOSED`. It is empty for transport errors.
+pub fn error_reason(status: &Status) -> String {
+    let info = status.get_details_error_info();
+    info.map(|info| info.reason).unwrap_or_default()
+}
