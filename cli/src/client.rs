@@ -1,11 +1,13 @@
 //! The cluster client. Tries the endpoints in order and retries until the deadline.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::future::LocalBoxFuture;
 use meridian_client::{FailureCause, NodeRotation};
 use meridian_duration::Backoff;
 use meridian_loadgen::clients::browser::BrowserConnector;
@@ -14,7 +16,7 @@ use meridian_tls::address::bracketed;
 use meridian_tls::dial::Dialler;
 use tonic::metadata::MetadataMap;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Request, Response, Status};
+use tonic::{Extensions, Request, Response, Status};
 
 use crate::credentials::{CredentialArgs, Token};
 use crate::error::{CliError, ServerError};
@@ -30,6 +32,11 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from
 const ROUND_TIME_MIN: Duration = Duration::from_millis(100);
 /// Maximum response size. It fits a page of 1000 agents or a large configuration.
 pub const MESSAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// Sends a call with the given request headers.
+type SendAttempt<'a> = dyn Fn(Channel, MetadataMap) -> PendingAttempt<'a> + 'a;
+/// An attempt in flight. It yields the response's headers.
+type PendingAttempt<'a> = LocalBoxFuture<'a, Result<MetadataMap, Status>>;
 
 /// Returns a supervisor client that accepts large responses.
 pub fn supervisor_client(channel: Channel) -> SupervisorServiceClient<Channel> {
@@ -236,12 +243,16 @@ impl ClusterClient {
     ///
     /// # Errors
     /// Returns [`CliError::Unreachable`] or [`CliError::Server`].
-    pub async fn call<Q, R, F>(&self, request: Q, send: F) -> Result<NodeResponse<R>, CliError>
+    pub fn call<Q, R, F>(
+        &self,
+        request: Q,
+        send: F,
+    ) -> impl Future<Output = Result<NodeResponse<R>, CliError>>
     where
         Q: Clone,
         F: AsyncFn(Channel, Request<Q>) -> Result<Response<R>, Status>,
     {
-        self.send_with_retries(request, send, true).await
+        self.send_message(request, send, true)
     }
 
     /// Opens a stream, with the retries of [`ClusterClient::call`]. The deadline applies only to
@@ -249,21 +260,22 @@ impl ClusterClient {
     ///
     /// # Errors
     /// See [`ClusterClient::call`].
-    pub async fn open_stream<Q, R, F>(
+    pub fn open_stream<Q, R, F>(
         &self,
         request: Q,
         send: F,
-    ) -> Result<NodeResponse<R>, CliError>
+    ) -> impl Future<Output = Result<NodeResponse<R>, CliError>>
     where
         Q: Clone,
         F: AsyncFn(Channel, Request<Q>) -> Result<Response<R>, Status>,
     {
-        self.send_with_retries(request, send, false).await
+        self.send_message(request, send, false)
     }
 
-    async fn send_with_retries<Q, R, F>(
+    /// Hides the types of a call from the retry loop, so that the loop is compiled only once.
+    async fn send_message<Q, R, F>(
         &self,
-        request: Q,
+        message: Q,
         send: F,
         timed: bool,
     ) -> Result<NodeResponse<R>, CliError>
@@ -271,6 +283,31 @@ impl ClusterClient {
         Q: Clone,
         F: AsyncFn(Channel, Request<Q>) -> Result<Response<R>, Status>,
     {
+        let received = Cell::new(None);
+        let attempt = |channel: Channel, headers: MetadataMap| -> PendingAttempt<'_> {
+            Box::pin(async {
+                let request = Request::from_parts(headers, Extensions::new(), message.clone());
+                let (headers, value, _) = send(channel, request).await?.into_parts();
+                received.set(Some(value));
+                Ok(headers)
+            })
+        };
+        let response = self.send_with_retries(&attempt, timed).await?;
+
+        Ok(NodeResponse {
+            value: received
+                .take()
+                .expect("a successful attempt stores its message"),
+            endpoint: response.endpoint,
+            stale_ms: response.stale_ms,
+        })
+    }
+
+    async fn send_with_retries(
+        &self,
+        send: &SendAttempt<'_>,
+        timed: bool,
+    ) -> Result<NodeResponse<()>, CliError> {
         let started = Instant::now();
         let mut retries = 0;
         loop {
@@ -285,17 +322,17 @@ impl ClusterClient {
                 }
                 // Split the remaining time, so that a hanging endpoint cannot starve the others.
                 let share = left / u32::try_from(self.nodes.len() - i).unwrap_or(u32::MAX);
-                let mut attempt = Request::new(request.clone());
+                let mut attempt = Request::new(());
                 if let Some(token) = &self.token {
                     token.attach_to(&mut attempt);
                 }
                 if timed {
                     attempt.set_timeout(share);
                 }
-                let why = match node.send_once(attempt, &send, share).await {
-                    Ok(response) => {
+                let why = match node.send_once(attempt.into_parts().0, send, share).await {
+                    Ok(headers) => {
                         let endpoint = node.url.clone();
-                        let stale_ms = stale_ms(response.metadata());
+                        let stale_ms = stale_ms(&headers);
                         if let Some(ms) = stale_ms.filter(|_| !self.silent) {
                             // A failed write to stderr cannot be reported.
                             let _ = writeln!(
@@ -305,7 +342,7 @@ impl ClusterClient {
                             );
                         }
                         return Ok(NodeResponse {
-                            value: response.into_inner(),
+                            value: (),
                             endpoint,
                             stale_ms,
                         });
@@ -485,15 +522,12 @@ impl NodeEndpoint {
         EndpointError::Transport(refusal.unwrap_or_else(|| root_cause(error)))
     }
 
-    async fn send_once<Q, R, F>(
+    async fn send_once(
         &self,
-        request: Request<Q>,
-        send: &F,
+        headers: MetadataMap,
+        send: &SendAttempt<'_>,
         share: Duration,
-    ) -> Result<Response<R>, EndpointError>
-    where
-        F: AsyncFn(Channel, Request<Q>) -> Result<Response<R>, Status>,
-    {
+    ) -> Result<MetadataMap, EndpointError> {
         let timed_out = |what: &str, within: Duration| {
             let within = crate::time::format_millis(within.as_millis() as u64);
             EndpointError::Transport(format!("no {what} within {within}"))
@@ -505,8 +539,8 @@ impl NodeEndpoint {
             Ok(Err(error)) => return Err(self.transport_error(&error)),
             Err(_) => return Err(timed_out("connection", within)),
         };
-        match tokio::time::timeout_at((started + share).into(), send(channel, request)).await {
-            Ok(Ok(response)) => Ok(response),
+        match tokio::time::timeout_at((started + share).into(), send(channel, headers)).await {
+            Ok(Ok(headers)) => Ok(headers),
             // The transport has the same deadline and may hit it first.
             Ok(Err(_)) | Err(_) if started.elapsed() >= share => Err(timed_out(
                 "answer (a change may still have been made)",
@@ -612,7 +646,7 @@ mod tests {
         let node = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", node.local_addr().unwrap());
         let client = cluster(&url, &CredentialArgs::default()).unwrap();
-        let attempts = std::cell::Cell::new(0);
+        let attempts = Cell::new(0);
 
         let reject = async |_, _| -> Result<Response<()>, Status> {
             attempts.set(attempts.get() + 1);

@@ -13,6 +13,7 @@ mod set_time;
 pub mod wait;
 
 use clap::{Args, Subcommand};
+use futures::future::join_all;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::time::{ToMillis as _, to_nonzero_duration};
@@ -254,16 +255,10 @@ pub(super) async fn fetch_all_statuses(
     String,
     Result<crate::client::NodeResponse<api::ClusterStatusResponse>, CliError>,
 )> {
-    let mut answers = tokio::task::JoinSet::new();
-    for (order, (endpoint, node)) in cluster.per_endpoint().into_iter().enumerate() {
-        answers.spawn(async move { (order, endpoint, fetch_status(&node).await) });
-    }
-    let mut answers = answers.join_all().await;
-    answers.sort_by_key(|(order, ..)| *order);
-    let answers = answers.into_iter();
-    answers
-        .map(|(_, endpoint, answer)| (endpoint, answer))
-        .collect()
+    let nodes = cluster.per_endpoint().into_iter();
+    let answers =
+        nodes.map(|(endpoint, node)| async move { (endpoint, fetch_status(&node).await) });
+    join_all(answers).await
 }
 
 /// Returns the reason why a request to a single endpoint failed.

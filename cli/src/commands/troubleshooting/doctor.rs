@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use futures::future::join_all;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::time::ToMillis as _;
@@ -13,7 +14,7 @@ use serde::Serialize;
 
 use crate::client::ClusterClient;
 use crate::commands::Context;
-use crate::commands::cluster::failure_reason;
+use crate::commands::cluster::{failure_reason, fetch_status};
 use crate::error::CliError;
 use crate::output::{DisplayClock, TableCell, Tabular, pluralize};
 use crate::time::{format_millis, format_rough, now_ms};
@@ -124,13 +125,13 @@ pub(super) struct DoctorReport {
 
 /// Queries every endpoint and runs all checks.
 pub(super) async fn diagnose_cluster(context: &Context) -> Result<DoctorReport, CliError> {
-    let mut tasks = tokio::task::JoinSet::new();
-    for (endpoint, cluster) in context.cluster.per_endpoint() {
-        tasks.spawn(async move { (endpoint.clone(), diagnose_node(endpoint, &cluster).await) });
-    }
+    let clients = context.cluster.per_endpoint().into_iter();
+    let diagnoses = clients.map(|(endpoint, cluster)| async move {
+        (endpoint.clone(), diagnose_node(endpoint, &cluster).await)
+    });
     let (mut nodes, mut found, mut unreachable) = (Vec::new(), Vec::new(), Vec::new());
     let mut rejection = None;
-    for (endpoint, answer) in tasks.join_all().await {
+    for (endpoint, answer) in join_all(diagnoses).await {
         match answer {
             Ok(node) => nodes.push(node),
             Err(why) => {
@@ -490,15 +491,15 @@ async fn fetch_statuses(
     context: &Context,
     reachable: &BTreeSet<String>,
 ) -> Vec<api::ClusterStatusResponse> {
-    let mut tasks = tokio::task::JoinSet::new();
-    let clients = context.cluster.per_endpoint().into_iter();
-    for (_, cluster) in clients.filter(|(endpoint, _)| reachable.contains(endpoint)) {
-        tasks.spawn(async move {
-            let answer = crate::commands::cluster::fetch_status(&cluster).await;
-            answer.ok().map(|answer| answer.value)
-        });
-    }
-    tasks.join_all().await.into_iter().flatten().collect()
+    let mut clients = context.cluster.per_endpoint();
+    clients.retain(|(endpoint, _)| reachable.contains(endpoint));
+
+    let answers = join_all(clients.iter().map(|(_, cluster)| fetch_status(cluster))).await;
+    answers
+        .into_iter()
+        .flatten()
+        .map(|answer| answer.value)
+        .collect()
 }
 
 /// Compares the state hashes of replicas at equal log indexes.
