@@ -23,7 +23,7 @@ use crate::measure::{LoadProgress, LoadRecorder};
 use crate::plan::{LoadPlan, LoadShare};
 use crate::report::{LoadReport, RunMetadata};
 use crate::scenario::Shifts;
-use crate::target::{ChannelPool, KeySecret, TargetCluster};
+use crate::target::{ChannelPool, TargetCluster};
 use crate::time_scale::TimeScale;
 
 /// The rate of sign-ons before the run, and the minimum length of that phase in ms.
@@ -52,8 +52,6 @@ pub struct LoadRunOptions {
     pub on_configured: bool,
     /// Connects the visitors, if the scenario gives them browsers.
     pub browser_connector: BrowserConnector,
-    /// The secret of the agents' key, if the scenario has browsers.
-    pub agent_secret: KeySecret,
 }
 
 /// Runs the plan and reports progress once per second.
@@ -88,8 +86,7 @@ pub async fn run(
     if plan.scenario.visitors.browser {
         let cooldown = plan.scenario.time.cooldown.ms;
         let ends = time_scale.end_ms().saturating_add_unsigned(cooldown);
-        let key = cluster.replace_agent_key(options.share, &options.agent_secret, ends);
-        agent_key = Some(key.await?);
+        agent_key = Some(cluster.replace_agent_key(options.share, ends).await?);
     }
 
     let ahead = began - Timestamp::now().as_millisecond();

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use meridian_client::NewApiKey;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
@@ -32,15 +33,6 @@ const MESSAGE_BYTES_MAX: usize = 32 << 20;
 const SETUP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time for which the agents' key outlasts the run, in ms.
 const KEY_MARGIN_MS: i64 = 600_000;
-
-/// The random secret of an API key.
-#[derive(Clone)]
-pub struct KeySecret {
-    /// The secret as ASCII text without a dot.
-    pub text: String,
-    /// The digest of the text, which the cluster stores.
-    pub sha256: Vec<u8>,
-}
 
 /// The connections to one node.
 #[derive(Clone)]
@@ -232,7 +224,6 @@ impl TargetCluster {
     pub(crate) async fn replace_agent_key(
         &self,
         share: LoadShare,
-        secret: &KeySecret,
         ends_ms: i64,
     ) -> Result<AsciiMetadataValue, LoadError> {
         let id = format!("{ACTOR}-{}", share.number);
@@ -241,17 +232,13 @@ impl TargetCluster {
             api_key_id: id.clone(),
             actor: ACTOR.to_owned(),
         };
-        let create = api::CreateApiKeyRequest {
-            request_id: uuid::Uuid::now_v7().to_string(),
-            api_key: Some(api::ApiKey {
-                api_key_id: id.clone(),
-                role: "agent".to_owned(),
-                expires_at: to_timestamp(ends_ms + KEY_MARGIN_MS),
-                ..Default::default()
-            }),
-            secret_sha256: secret.sha256.clone(),
-            actor: ACTOR.to_owned(),
+        let key = api::ApiKey {
+            api_key_id: id,
+            role: "agent".to_owned(),
+            expires_at: to_timestamp(ends_ms + KEY_MARGIN_MS),
+            ..Default::default()
         };
+        let key = NewApiKey::generate(key, uuid::Uuid::now_v7().to_string(), ACTOR.to_owned());
 
         let mut access = AccessServiceClient::new(self.nodes[0].channels[0].clone());
         let replaced = async {
@@ -260,9 +247,9 @@ impl TargetCluster {
             {
                 return Err(status);
             }
-            access.create_api_key(create).await?;
+            access.create_api_key(key.request).await?;
 
-            let header = format!("Bearer mkey.{id}.{}", secret.text).parse();
+            let header = format!("Bearer {}", key.token).parse();
             header.map_err(|_| Status::invalid_argument("the secret is not ASCII"))
         };
         finish_setup("the agents' key", replaced).await

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use meridian_client::generate_secret;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::drain_nodes_request::Target;
@@ -10,7 +11,6 @@ use meridian_proto::time::{ToMillis as _, to_nonzero_duration, to_timestamp};
 use serde::Serialize;
 
 use crate::args::ActorArgs;
-use crate::commands::security::keys;
 use crate::commands::{Context, new_request_id};
 use crate::error::CliError;
 use crate::json;
@@ -111,7 +111,7 @@ pub(super) async fn create_join_token(
     invite: api::InviteNodeRequest,
     valid_ms: u64,
 ) -> Result<String, CliError> {
-    let (secret, secret_sha256) = keys::generate_secret();
+    let (secret, secret_sha256) = generate_secret();
     let token = format!("mjoin.{}.{secret}", invite.node_id);
     let request = api::InviteNodeRequest {
         request_id: new_request_id(),

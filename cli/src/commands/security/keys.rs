@@ -1,11 +1,11 @@
 //! `meridian keys`: manages API keys.
 
 use clap::{Args, Subcommand};
+use meridian_client::NewApiKey;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::time::to_timestamp;
 use serde::Serialize;
-use sha2::{Digest as _, Sha256};
 
 use crate::args::{ActorArgs, RoleArg, WatchArgs};
 use crate::commands::confirm::confirm;
@@ -97,10 +97,10 @@ pub struct RevokeTokensArgs {
 
 /// A new API key, including its secret.
 #[derive(Serialize)]
-struct NewKeyOutput {
+pub(crate) struct NewKeyOutput {
     #[serde(flatten)]
     created: api::CreateApiKeyResponse,
-    token: String,
+    pub token: String,
 }
 
 /// Runs the command.
@@ -109,7 +109,7 @@ struct NewKeyOutput {
 /// Fails if the cluster is unreachable or rejects the request.
 pub async fn run(context: &Context, command: KeysCommand) -> Result<(), CliError> {
     match command {
-        KeysCommand::Create(create) => create_key(context, create).await,
+        KeysCommand::Create(create) => issue_key(context, create).await,
         KeysCommand::List(WatchArgs { watch: true }) => {
             watch::poll_list(context, async || fetch_keys(context).await).await
         }
@@ -117,17 +117,7 @@ pub async fn run(context: &Context, command: KeysCommand) -> Result<(), CliError
         KeysCommand::Delete(delete) => {
             let question = format!("Delete API key '{}'?", delete.name);
             confirm(&question, delete.yes)?;
-            let request = api::DeleteApiKeyRequest {
-                request_id: new_request_id(),
-                api_key_id: delete.name,
-                actor: delete.actor.name,
-            };
-            let answer = context.cluster.call(request, async |channel, request| {
-                AccessServiceClient::new(channel)
-                    .delete_api_key(request)
-                    .await
-            });
-            answer.await?;
+            delete_key(context, delete.name, delete.actor.name).await?;
             context
                 .output
                 .print_note("Deleted the key. Its sessions and streams end.");
@@ -194,41 +184,57 @@ async fn fetch_keys(context: &Context) -> Result<Vec<api::ApiKey>, CliError> {
     Ok(answer.await?.value.api_keys)
 }
 
-/// Generates a secret and its SHA-256 digest. The cluster stores only the digest.
-pub(crate) fn generate_secret() -> (String, Vec<u8>) {
-    let secret: [u8; 32] = rand::random();
-    let secret: String = secret.iter().map(|byte| format!("{byte:02x}")).collect();
-    let digest = Sha256::digest(&secret).to_vec();
-    (secret, digest)
-}
-
-async fn create_key(context: &Context, create: CreateKeyArgs) -> Result<(), CliError> {
-    let (secret, secret_sha256) = generate_secret();
-    let now = DisplayClock::system().now_ms;
-    let until = create.expires.map(|ms| now.saturating_add_unsigned(ms));
-    let request = api::CreateApiKeyRequest {
-        request_id: new_request_id(),
-        api_key: Some(api::ApiKey {
-            api_key_id: create.name.clone(),
-            role: create.role.as_str().to_owned(),
-            subject: create.subject,
-            queue_ids: create.queues,
-            namespace: create.namespace.unwrap_or_default(),
-            expires_at: until.and_then(to_timestamp),
-            ..Default::default()
-        }),
-        secret_sha256,
-        actor: create.actor.name,
-    };
+/// Creates an API key with a new secret.
+pub(crate) async fn create_key(
+    context: &Context,
+    key: api::ApiKey,
+    actor: String,
+) -> Result<NewKeyOutput, CliError> {
+    let NewApiKey { request, token } = NewApiKey::generate(key, new_request_id(), actor);
     let answer = context.cluster.call(request, async |channel, request| {
         AccessServiceClient::new(channel)
             .create_api_key(request)
             .await
     });
-    let key = NewKeyOutput {
-        created: answer.await?.value,
-        token: format!("mkey.{}.{secret}", create.name),
+    let created = answer.await?.value;
+
+    Ok(NewKeyOutput { created, token })
+}
+
+/// Deletes an API key. Fails if it does not exist.
+pub(crate) async fn delete_key(
+    context: &Context,
+    api_key_id: String,
+    actor: String,
+) -> Result<(), CliError> {
+    let request = api::DeleteApiKeyRequest {
+        request_id: new_request_id(),
+        api_key_id,
+        actor,
     };
+    let answer = context.cluster.call(request, async |channel, request| {
+        AccessServiceClient::new(channel)
+            .delete_api_key(request)
+            .await
+    });
+    answer.await.map(drop)
+}
+
+/// Creates the key that the arguments describe, and prints its token.
+async fn issue_key(context: &Context, create: CreateKeyArgs) -> Result<(), CliError> {
+    let now = DisplayClock::system().now_ms;
+    let until = create.expires.map(|ms| now.saturating_add_unsigned(ms));
+    let key = api::ApiKey {
+        api_key_id: create.name,
+        role: create.role.as_str().to_owned(),
+        subject: create.subject,
+        queue_ids: create.queues,
+        namespace: create.namespace.unwrap_or_default(),
+        expires_at: until.and_then(to_timestamp),
+        ..Default::default()
+    };
+    let key = create_key(context, key, create.actor.name).await?;
+
     context
         .output
         .print_document(&key, || format!("{}\n", key.token))?;

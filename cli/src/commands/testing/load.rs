@@ -11,13 +11,12 @@ use meridian_loadgen::plan::{LoadPlan, LoadShare};
 use meridian_loadgen::report::LoadReport;
 use meridian_loadgen::run::{LoadRunOptions, run as play};
 use meridian_loadgen::scenario::Scenario;
-use meridian_loadgen::target::{ChannelPool, KeySecret};
+use meridian_loadgen::target::ChannelPool;
 use meridian_loadgen::threshold::Percentile;
 use meridian_loadgen::time_scale::TimeScale;
 use meridian_loadgen::{LoadError, scenario};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::commands::security::keys::generate_secret;
 use crate::commands::{Context, stop_signal};
 use crate::error::CliError;
 use crate::output::{Output, Painter, TableCell, Tone, render_table};
@@ -140,9 +139,7 @@ impl LoadCommand {
             plan.organisation.agents.len(),
             plan.scenario.seed
         ));
-        let (text, sha256) = generate_secret();
         let options = LoadRunOptions {
-            agent_secret: KeySecret { text, sha256 },
             share: self.share.unwrap_or(LoadShare::WHOLE),
             start_at_ms: self.start_at.map(Timestamp::as_millisecond),
             on_configured: self.allow_existing_config,

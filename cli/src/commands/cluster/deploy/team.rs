@@ -2,14 +2,13 @@
 
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::time::to_timestamp;
 use tonic::Code;
 
 use super::record::DeploymentRecord;
 use crate::commands::cluster::admin_client;
 use crate::commands::configuration::config::fetch_latest_config;
-use crate::commands::security::keys::generate_secret;
+use crate::commands::security::keys::{create_key, delete_key};
 use crate::commands::{Context, new_request_id};
 use crate::config_file::ConfigFile;
 use crate::error::CliError;
@@ -103,38 +102,17 @@ async fn apply(
 /// Fails if a call fails.
 pub async fn replace_desk_key(context: &Context, user: &str) -> Result<String, CliError> {
     let id = format!("{user}-link");
-    let request = api::DeleteApiKeyRequest {
-        request_id: new_request_id(),
-        api_key_id: id.clone(),
-        ..Default::default()
-    };
-    let call = context.cluster.call(request, async |channel, request| {
-        let mut client = AccessServiceClient::new(channel);
-        client.delete_api_key(request).await
-    });
-    match call.await {
-        Ok(_) => {}
+    match delete_key(context, id.clone(), String::new()).await {
         Err(CliError::Server(error)) if error.code == Code::NotFound => {}
-        Err(error) => return Err(error),
+        deleted => deleted?,
     }
 
-    let (secret, secret_sha256) = generate_secret();
-    let request = api::CreateApiKeyRequest {
-        request_id: new_request_id(),
-        api_key: Some(api::ApiKey {
-            api_key_id: id.clone(),
-            role: "supervisor".to_owned(),
-            subject: user.to_owned(),
-            expires_at: to_timestamp(now_ms() + LINK_DAYS * DAY_MS),
-            ..Default::default()
-        }),
-        secret_sha256,
+    let key = api::ApiKey {
+        api_key_id: id,
+        role: "supervisor".to_owned(),
+        subject: user.to_owned(),
+        expires_at: to_timestamp(now_ms() + LINK_DAYS * DAY_MS),
         ..Default::default()
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        let mut client = AccessServiceClient::new(channel);
-        client.create_api_key(request).await
-    });
-    call.await?;
-    Ok(format!("mkey.{id}.{secret}"))
+    Ok(create_key(context, key, String::new()).await?.token)
 }

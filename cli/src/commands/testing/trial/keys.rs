@@ -5,8 +5,8 @@ use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use tonic::Code;
 
 use super::directory::TrialDirectory;
-use crate::commands::security::keys::generate_secret;
-use crate::commands::{Context, new_request_id};
+use crate::commands::Context;
+use crate::commands::security::keys::{create_key, delete_key};
 use crate::error::CliError;
 
 /// Lists the node's keys.
@@ -75,49 +75,17 @@ pub async fn ensure_key(
     directory.state.keys.remove(role);
     directory.save()?;
     if existing.is_some() {
-        delete_key(context, role).await?;
+        delete_key(context, format_key_id(role), String::new()).await?;
     }
 
-    let token = create_key(context, role, subject).await?;
+    let key = api::ApiKey {
+        api_key_id: format_key_id(role),
+        role: role.to_owned(),
+        subject: subject.to_owned(),
+        ..Default::default()
+    };
+    let token = create_key(context, key, String::new()).await?.token;
     directory.state.keys.insert(role.to_owned(), token.clone());
     directory.save()?;
     Ok(token)
-}
-
-async fn delete_key(context: &Context, role: &str) -> Result<(), CliError> {
-    let request = api::DeleteApiKeyRequest {
-        request_id: new_request_id(),
-        api_key_id: format_key_id(role),
-        actor: String::new(),
-    };
-    let call = context.cluster.call(request, async |channel, request| {
-        AccessServiceClient::new(channel)
-            .delete_api_key(request)
-            .await
-    });
-    call.await.map(drop)
-}
-
-async fn create_key(context: &Context, role: &str, subject: &str) -> Result<String, CliError> {
-    let id = format_key_id(role);
-    let (secret, secret_sha256) = generate_secret();
-    let request = api::CreateApiKeyRequest {
-        request_id: new_request_id(),
-        api_key: Some(api::ApiKey {
-            api_key_id: id.clone(),
-            role: role.to_owned(),
-            subject: subject.to_owned(),
-            ..Default::default()
-        }),
-        secret_sha256,
-        actor: String::new(),
-    };
-
-    let call = context.cluster.call(request, async |channel, request| {
-        AccessServiceClient::new(channel)
-            .create_api_key(request)
-            .await
-    });
-    call.await?;
-    Ok(format!("mkey.{id}.{secret}"))
 }
