@@ -12,6 +12,7 @@ use futures::{Stream, StreamExt as _, stream};
 use http_body::Frame;
 use http_body_util::{BodyExt as _, StreamBody};
 use meridian_proto::json::JsonMessage;
+use meridian_traffic::draw::Draw;
 use parking_lot::Mutex;
 use prost::Message as _;
 use prost_reflect::{DynamicMessage, MessageDescriptor, MethodDescriptor};
@@ -40,6 +41,8 @@ const LOOPBACK_FIRST: Ipv4Addr = Ipv4Addr::new(127, 1, 0, 0);
 const FORWARDED_FIRST: Ipv4Addr = Ipv4Addr::new(240, 0, 0, 0);
 /// Number of addresses in each range.
 const ADDRESSES: u64 = 1 << 23;
+/// The random stream for the delay after a break. The visitor's number is its seed.
+const BREAK_STREAM: u64 = 1 << 31;
 
 /// Opens a new connection to an endpoint, without credentials, from an optional local address.
 pub type BrowserConnector = Arc<dyn Fn(&str, Option<IpAddr>) -> Channel + Send + Sync>;
@@ -256,8 +259,7 @@ fn describe_break(interval: Duration, visitor: u64) -> Status {
     let spread = interval.saturating_sub(ALIVE_INTERVAL);
     let mut details = ErrorDetails::new();
     if !spread.is_zero() {
-        // Multiples of the golden ratio spread evenly, and are the same in every run.
-        let share = (visitor as f64 * 0.618_034).fract();
+        let share = Draw::new(visitor, BREAK_STREAM).unit();
         details.set_retry_info(Some(spread.mul_f64(share)));
         details.set_error_info("OVERLOADED", "", []);
     }
@@ -361,11 +363,15 @@ mod tests {
         assert!(calm.get_details_retry_info().is_none());
 
         let mut per_second = [0; 14];
-        for visitor in 0..1_400 {
+        for visitor in 0..28_000 {
             let retry = describe_break(Duration::from_secs(15), visitor).get_details_retry_info();
             per_second[retry.unwrap().retry_delay.unwrap().as_secs() as usize] += 1;
         }
-        assert!(per_second.iter().all(|count| (90..110).contains(count)));
+        assert!(
+            per_second
+                .iter()
+                .all(|count| (1_800..2_200).contains(count))
+        );
     }
 
     #[test]
