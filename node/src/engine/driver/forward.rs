@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use meridian_duration::Backoff;
 use meridian_proto::peer::v1 as peer;
 use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
 use meridian_raft::{NodeId, RaftNode, RaftRole};
@@ -11,10 +12,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use super::error::{AttemptError, WriteError, retryable};
 use super::{Driver, ISOLATED_TIMEOUT, WRITE_TIMEOUT};
 
-/// The delay before the first retry. It doubles on each retry.
-const RETRY_PAUSE_MIN: Duration = Duration::from_millis(20);
-/// The longest delay between retries.
-const RETRY_PAUSE_MAX: Duration = Duration::from_millis(400);
+/// The delay between retries.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(400));
 
 impl Driver {
     /// Asks the leader to change the membership or transfer leadership. Repeating a completed
@@ -147,7 +146,7 @@ impl Driver {
     where
         F: Future<Output = Result<T, AttemptError>>,
     {
-        let mut pause = RETRY_PAUSE_MIN;
+        let mut retries = 0;
         let mut hint = None;
         let mut reason = "no leader is known".to_owned();
 
@@ -170,8 +169,8 @@ impl Driver {
                     Ok(Err(AttemptError::NotLeader(next))) => {
                         reason = format!("node {leader} is not the leader");
                         hint = next.filter(|n| *n != leader);
-                        if hint.is_some() && pause == RETRY_PAUSE_MIN {
-                            pause *= 2;
+                        if hint.is_some() && retries == 0 {
+                            retries += 1;
                             continue;
                         }
                     }
@@ -191,12 +190,12 @@ impl Driver {
                 }
             }
 
-            let next = Instant::now() + pause;
+            let next = Instant::now() + BACKOFF.delay(retries);
             if next >= until {
                 return Err(self.no_leader_error(reason));
             }
             self.pause_until(next, leader).await?;
-            pause = (pause * 2).min(RETRY_PAUSE_MAX);
+            retries += 1;
         }
     }
 

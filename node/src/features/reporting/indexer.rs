@@ -8,6 +8,7 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use meridian_duration::Backoff;
 use meridian_proto::livechat::v1::Event;
 use meridian_proto::livechat::v1::event::Fact;
 use meridian_reporting::{Cursor, Cutoffs, Store, StoreError};
@@ -28,8 +29,8 @@ const PASS_INTERVAL: Duration = Duration::from_secs(1);
 const CALM_BATCH_PAUSE: Duration = Duration::from_millis(50);
 /// The pause between batches after a flood, while writes are slow.
 const SLOW_BATCH_PAUSE: Duration = Duration::from_secs(5);
-/// The pause after a failure doubles up to this length.
-const RETRY_PAUSE_MAX: Duration = Duration::from_secs(60);
+/// The pause after a failure.
+const BACKOFF: Backoff = Backoff::new(PASS_INTERVAL, Duration::from_secs(60));
 /// Events per transaction.
 const BATCH_EVENTS: usize = 1_000;
 /// Chats per transaction.
@@ -73,7 +74,7 @@ impl Reporting {
         }
         self.mark_current(Instant::now());
 
-        let mut pause = PASS_INTERVAL;
+        let mut retries = 0;
         let mut replaced_run = None;
         loop {
             let Err(error) = self.follow_history().await;
@@ -83,7 +84,7 @@ impl Reporting {
 
             // Erased words must not outlast a failure. A new file lacks them, so one is enough.
             let due_run = self.find_due_plan().map(|plan| plan.index);
-            let is_overdue = pause == RETRY_PAUSE_MAX
+            let is_overdue = BACKOFF.delay(retries) == BACKOFF.longest
                 && self.progress.borrow().failure.is_some()
                 && due_run.is_some_and(|run| replaced_run != Some(run));
             if is_overdue {
@@ -95,13 +96,9 @@ impl Reporting {
             self.progress.send_modify(|progress| {
                 let failed_before = progress.failure.replace(error.to_string()).is_some();
                 progress.is_damaged |= rebuilds;
-                pause = if failed_before {
-                    (pause * 2).min(RETRY_PAUSE_MAX)
-                } else {
-                    PASS_INTERVAL
-                };
+                retries = if failed_before { retries + 1 } else { 0 };
             });
-            sleep(pause).await;
+            sleep(BACKOFF.delay(retries)).await;
         }
     }
 

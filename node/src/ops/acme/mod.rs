@@ -17,7 +17,7 @@ use jiff::Timestamp;
 use meridian_runtime::blocking::block_in_place;
 use tokio::time::sleep;
 
-use self::backoff::Backoff;
+use self::backoff::AcmeBackoff;
 use self::error::AcmeError;
 pub use self::error::AcmeSettingsError;
 use self::store::{AcmeStore, PublicCertificate};
@@ -134,7 +134,7 @@ impl AcmeClient {
         self.log_stored_certificates();
         self.wait_for_stored_rate_limit().await;
 
-        let mut backoff = Backoff::default();
+        let mut backoff = AcmeBackoff::default();
         loop {
             let index = self.wait_until_due().await;
             if self.joins && index > 0 && !is_member(&driver) {
@@ -145,7 +145,7 @@ impl AcmeClient {
 
             let was_member = is_member(&driver);
             let Err(error) = self.renew(index, &driver).await else {
-                backoff = Backoff::default();
+                backoff = AcmeBackoff::default();
                 continue;
             };
 
@@ -228,7 +228,7 @@ impl AcmeClient {
     }
 
     /// Returns the time of the next attempt. Stores a time that the CA demands.
-    fn schedule_retry(&self, error: &AcmeError, backoff: &mut Backoff) -> Timestamp {
+    fn schedule_retry(&self, error: &AcmeError, backoff: &mut AcmeBackoff) -> Timestamp {
         if matches!(error, AcmeError::UnknownAccount) {
             block_in_place(|| self.store.delete_account());
         }

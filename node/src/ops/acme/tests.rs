@@ -70,7 +70,7 @@ fn rejects_settings_that_cannot_work() {
 #[test]
 fn failed_validations_stay_within_the_limit_of_lets_encrypt() {
     let error = AcmeError::Validation(String::new());
-    let mut backoff = Backoff::default();
+    let mut backoff = AcmeBackoff::default();
     let mut elapsed = Duration::ZERO;
 
     for attempt in 1..=100 {
@@ -136,7 +136,7 @@ async fn a_pause_that_the_ca_demands_outlasts_a_restart() {
     let request = Request::get(url).body(BodyWrapper::default()).unwrap();
     client.transport.request(request).await.unwrap();
     let error = AcmeError::RateLimited(String::new());
-    let retry_at = client.schedule_retry(&error, &mut Backoff::default());
+    let retry_at = client.schedule_retry(&error, &mut AcmeBackoff::default());
     assert!(retry_at >= tomorrow, "{retry_at}");
 
     let restarted = AcmeClient::open(&settings, Some(&tls)).unwrap().unwrap();

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use meridian_duration::Backoff;
 use meridian_proto::log::v1 as log;
 use meridian_raft::RaftGroup;
 use meridian_raft::state_machine::ArchiveEditor;
@@ -23,8 +24,8 @@ pub use self::repair::{repair_files, scrub_files};
 use crate::engine::driver::Driver;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The pause after a failed run doubles up to this length.
-const RETRY_PAUSE_MAX: Duration = Duration::from_secs(600);
+/// The pause between checks, which grows after failed runs.
+const BACKOFF: Backoff = Backoff::new(CHECK_INTERVAL, Duration::from_secs(600));
 /// Timeout for the snapshot and the log purge together.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(3_600);
 
@@ -59,17 +60,17 @@ pub async fn propose_runs(driver: Arc<Driver>, interval_ms: Millis) {
 
 /// Carries out the newest run whenever this node has not completed it. Runs until aborted.
 pub async fn execute_runs(driver: Arc<Driver>) {
-    let mut pause = CHECK_INTERVAL;
+    let mut failures = 0;
     loop {
-        sleep(pause).await;
-        pause = match execute_run(&driver).await {
-            Ok(()) => CHECK_INTERVAL,
+        sleep(BACKOFF.delay(failures)).await;
+        failures = match execute_run(&driver).await {
+            Ok(()) => 0,
             Err(error) => {
                 tracing::warn!(
                     error = format!("{error:#}"),
                     "the archive run failed; retrying"
                 );
-                (pause * 2).min(RETRY_PAUSE_MAX)
+                failures + 1
             }
         };
     }

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use meridian_duration::Backoff;
 use meridian_routing::command::Command;
 use meridian_routing::ids::{AgentId, ChatId};
 use meridian_routing::limits::REASON_BYTES_MAX;
@@ -24,10 +25,8 @@ use crate::features::bots::{BotCaller, CalledBot, TurnError};
 
 /// Delay after a write has failed.
 const WRITE_RETRY: Duration = Duration::from_millis(200);
-/// Delay before the first probe. It doubles with each failure.
-const PROBE_DELAY_MIN: Duration = Duration::from_secs(2);
-/// Maximum delay between probes.
-const PROBE_DELAY_MAX: Duration = Duration::from_secs(30);
+/// Delay before each probe.
+const PROBE_BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(30));
 
 /// A job of [`BotJobs`].
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -128,16 +127,16 @@ impl BotJobs {
     }
 
     async fn probe_bot(&self, driver: &Driver, id: &AgentId) {
-        let mut delay = PROBE_DELAY_MIN;
+        let mut failures = 0;
         loop {
-            sleep(delay).await;
+            sleep(PROBE_BACKOFF.delay(failures)).await;
             let Some(bot) = find_bot_to_probe(driver, id) else {
                 return;
             };
 
             if let Err(error) = self.caller.send_probe(&bot).await {
                 tracing::warn!(bot = %id, %error, "a bot's probe failed");
-                delay = (delay * 2).min(PROBE_DELAY_MAX);
+                failures += 1;
                 continue;
             }
 

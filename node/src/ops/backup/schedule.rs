@@ -11,6 +11,7 @@ use anyhow::Context as _;
 use meridian_blob_store::{
     BackupId, BackupJob, BackupKind, BackupStore, BackupStoreError, stream_file,
 };
+use meridian_duration::Backoff;
 use meridian_routing::ids::Millis;
 use meridian_routing::model::retention::{BACKUP_DAYS, days_to_ms};
 use parking_lot::Mutex;
@@ -152,7 +153,7 @@ impl BackupSchedule {
         self.wait_ready().await;
 
         let mut stored = None;
-        let mut pause = TICK;
+        let mut failures = 0;
         loop {
             let current = Some(ListsVersion {
                 erased_chats: self.source.count_erased_chats(),
@@ -162,13 +163,13 @@ impl BackupSchedule {
                 let failure = self.write_lists().await.err();
                 if failure.is_none() {
                     stored = current;
-                    pause = TICK;
+                    failures = 0;
                 } else {
-                    pause = CHECK_INTERVAL.min(2 * pause);
+                    failures += 1;
                 }
                 self.progress.lock().lists_failure = failure.map(log_failure);
             }
-            sleep(pause).await;
+            sleep(Backoff::new(TICK, CHECK_INTERVAL).delay(failures)).await;
         }
     }
 

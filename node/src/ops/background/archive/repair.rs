@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
+use meridian_duration::Backoff;
 use meridian_proto::log::v1 as log;
 use meridian_proto::peer::v1 as peer;
 use meridian_raft::state_machine::StateReader;
@@ -30,8 +31,8 @@ use crate::engine::driver::Driver;
 const SCRUB_INTERVAL: Duration = Duration::from_secs(86_400);
 /// The average read rate of a scrub.
 const SCRUB_BYTES_PER_SECOND: f64 = 8e6;
-/// The pause after a failed repair doubles up to this length.
-const RETRY_PAUSE_MAX: Duration = Duration::from_secs(300);
+/// The pause after a failed repair.
+const BACKOFF: Backoff = Backoff::new(CHECK_INTERVAL, Duration::from_secs(300));
 /// Chats that one request to a peer names.
 const REQUEST_CHATS: usize = 1_000;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -66,7 +67,7 @@ async fn scrub_once(driver: &Driver) -> anyhow::Result<()> {
 /// The next attempt to repair a file.
 struct RepairAttempt {
     due: Instant,
-    pause: Duration,
+    retries: u32,
 }
 
 /// Repairs the files that a scrub or a read suspects. Runs until aborted.
@@ -78,7 +79,7 @@ pub async fn repair_files(driver: Arc<Driver>) {
         for digest in group.state_reader().archive().damage().take_suspects() {
             attempts.entry(digest).or_insert(RepairAttempt {
                 due: Instant::now(),
-                pause: CHECK_INTERVAL,
+                retries: 0,
             });
         }
 
@@ -92,8 +93,8 @@ pub async fn repair_files(driver: Arc<Driver>) {
             let error = format!("{error:#}");
             tracing::warn!(error, "an archive file was not repaired; retrying");
             let next = RepairAttempt {
-                due: Instant::now() + attempt.pause,
-                pause: (attempt.pause * 2).min(RETRY_PAUSE_MAX),
+                due: Instant::now() + BACKOFF.delay(attempt.retries),
+                retries: attempt.retries + 1,
             };
             attempts.insert(digest, next);
         }
