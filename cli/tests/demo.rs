@@ -4,6 +4,7 @@ mod support;
 
 use std::io::BufRead as _;
 
+use meridian_local_cluster::{Signal, send_signal};
 use serde_json::Value;
 use support::real::node_binary;
 use support::{command, err, meridian, out, read_millis, run};
@@ -70,7 +71,6 @@ async fn a_signal_stops_the_nodes_and_leaves_nothing_behind() {
     demo.env("TMPDIR", temp_dir.path());
     let mut child = demo.spawn().unwrap();
     let stderr = std::io::BufReader::new(child.stderr.take().unwrap());
-    let process = child.id().to_string();
     let (status, printed) = tokio::task::spawn_blocking(move || {
         let mut printed = Vec::new();
         for line in stderr.lines() {
@@ -79,10 +79,7 @@ async fn a_signal_stops_the_nodes_and_leaves_nothing_behind() {
                 .last()
                 .is_some_and(|line| line.starts_with("connect with"))
             {
-                let killed = std::process::Command::new("kill")
-                    .args(["-TERM", &process])
-                    .status();
-                assert!(killed.unwrap().success());
+                send_signal(child.id(), Signal::TERM).unwrap();
             }
         }
         (child.wait().unwrap(), printed)

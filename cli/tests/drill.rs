@@ -5,6 +5,7 @@ mod support;
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Output};
 
+use meridian_local_cluster::{Signal, send_signal};
 use serde_json::{Value, json};
 use support::real::RealNode;
 use support::{command, err, meridian, out, read_millis, read_u64};
@@ -119,14 +120,6 @@ impl DrillTestCluster {
         let pids = self.pids.path().display();
         format!("kill -{name} $(cat {pids}/$MERIDIAN_NODE_ID)")
     }
-}
-
-/// Sends a signal, such as `INT`, to a process.
-fn send_signal(name: &str, pid: u32) {
-    let sent = std::process::Command::new("kill")
-        .args([format!("-{name}"), pid.to_string()])
-        .status();
-    assert!(sent.unwrap().success());
 }
 
 /// Splits the rows of one step into those of stopped nodes and the others.
@@ -335,7 +328,7 @@ async fn interrupted_drill_rolls_back() {
             .find(|line| line.as_ref().unwrap() == "it is down")
             .unwrap()
             .unwrap();
-        send_signal("INT", child.id());
+        send_signal(child.id(), Signal::INT).unwrap();
         let printed: Vec<String> = stderr_lines.map(Result::unwrap).collect();
         (child.wait_with_output().unwrap(), printed.join("\n"))
     });
@@ -361,7 +354,7 @@ async fn interrupted_drill_rolls_back() {
 async fn interrupted_drain_rolls_back() {
     let cluster = DrillTestCluster::start().await;
     let drill = cluster.start_drain_drill("region", "eu").await;
-    send_signal("INT", drill.id());
+    send_signal(drill.id(), Signal::INT).unwrap();
     let ended = tokio::task::spawn_blocking(|| drill.wait_with_output());
     let ended = ended.await.unwrap().unwrap();
     let printed = err(&ended);
@@ -382,14 +375,14 @@ async fn drill_restores_a_leader_that_stalled_during_the_undo() {
     let cluster = DrillTestCluster::start().await;
     let leader = cluster.nodes[0].pid();
     let mut drill = cluster.start_drain_drill("node", "3").await;
-    send_signal("STOP", leader);
-    send_signal("INT", drill.id());
+    send_signal(leader, Signal::STOP).unwrap();
+    send_signal(drill.id(), Signal::INT).unwrap();
 
     // The drain ends under a new leader. The drill then asks the old one who leads.
     let ended = tokio::task::spawn_blocking(move || {
         for line in BufReader::new(drill.stderr.take().unwrap()).lines() {
             if line.unwrap() == "node 3 accepts clients again" {
-                send_signal("CONT", leader);
+                send_signal(leader, Signal::CONT).unwrap();
             }
         }
         drill.wait_with_output().unwrap()

@@ -1,15 +1,22 @@
-//! Runs nodes as local processes with simulated network latency, for the demo and benchmarks.
+//! Runs nodes as local processes with simulated network latency.
+//!
+//! The demo, the trial, the tests and the benchmarks all start their nodes here.
 
+mod clock;
 mod error;
 mod network;
 mod nodes;
 mod ports;
+mod process;
 
 use std::path::Path;
 
+pub use clock::{FakeClock, write_clock_offset};
 pub use error::ClusterError;
-pub use nodes::{Distance, LocalCluster, LocalNode, NodePlacement};
+pub use nodes::{Distance, LocalCluster, LocalNode, NodePlacement, fetch_status};
 pub use ports::free_ports;
+pub use process::{NodeChild, NodeFlags, read_log_tail, send_signal};
+pub use rustix::process::Signal;
 
 /// Returns the shell code blocks of a documentation page, so that tests can run them.
 pub fn shell_blocks(page: &str) -> impl Iterator<Item = &str> {

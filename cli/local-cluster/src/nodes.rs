@@ -2,13 +2,12 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::Command;
 use std::time::Duration;
 
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_wan_proxy::{Geography, NodeLocation};
-use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::{Channel, Endpoint};
 use tonic_health::pb::HealthCheckRequest;
@@ -18,6 +17,7 @@ use tonic_health::pb::health_client::HealthClient;
 use crate::error::ClusterError;
 use crate::network::WanThread;
 use crate::ports::free_ports;
+use crate::process::{NodeChild, NodeFlags, read_log_tail};
 
 /// Connections kept to each node, so that no one of them carries all streams.
 const CHANNELS: usize = 8;
@@ -42,8 +42,7 @@ pub struct LocalNode {
     channels: Vec<Channel>,
     arguments: Vec<String>,
     log: PathBuf,
-    /// Killed when dropped.
-    child: Option<Child>,
+    child: Option<NodeChild>,
 }
 
 /// A cluster of local processes.
@@ -136,19 +135,15 @@ impl LocalCluster {
         let mut nodes = Vec::new();
         for (i, placement) in placements.iter().enumerate() {
             let id = i as u64 + 1;
-            let mut own = [arguments, &placement.arguments].concat();
-            for (flag, value) in [
-                ("--node-id", id.to_string()),
-                ("--region", placement.region.clone()),
-                (
-                    "--data-dir",
-                    dir.join(&placement.name).display().to_string(),
-                ),
-                ("--listen", clients[i].to_string()),
-                ("--peer-listen", peers[i].to_string()),
-            ] {
-                own.extend([flag.to_owned(), value]);
-            }
+            let data = dir.join(&placement.name);
+            let flags = NodeFlags {
+                id,
+                region: &placement.region,
+                data: &data,
+                client: clients[i],
+                peer: peers[i],
+            };
+            let mut own = [arguments, &placement.arguments, &flags.to_arguments()].concat();
             if let Some(network) = &network {
                 let worst = network.max_round_trip().as_millis().to_string();
                 own.extend(["--round-trip-ms".to_owned(), worst]);
@@ -167,7 +162,7 @@ impl LocalCluster {
                 region: placement.region.clone(),
                 channels: channels.collect::<Result<_, _>>()?,
                 client,
-                data: dir.join(&placement.name),
+                data,
                 peer: peers[i],
                 arguments: own,
                 log: dir.join(format!("{}.log", placement.name)),
@@ -224,7 +219,7 @@ impl LocalCluster {
         node.arguments.retain(|argument| argument != flag);
 
         if let Some(child) = &mut node.child {
-            let status = child.wait().await;
+            let status = child.wait_exit().await;
             let status = status.map_err(ClusterError::io(format!("node {}", node.id)))?;
             if status.success() {
                 node.child = None;
@@ -253,26 +248,22 @@ impl LocalCluster {
     /// [`ClusterError::Io`].
     pub fn launch(&mut self, i: usize) -> Result<(), ClusterError> {
         let node = &mut self.nodes[i];
-        let log = std::fs::File::options()
-            .create(true)
-            .append(true)
-            .open(&node.log)
-            .map_err(ClusterError::io(node.log.display().to_string()))?;
-        let child = Command::new(&self.binary)
-            .args(&node.arguments)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(log)
-            .kill_on_drop(true)
-            .spawn()
-            .map_err(ClusterError::io(self.binary.display().to_string()))?;
+        let mut command = Command::new(&self.binary);
+        command.args(&node.arguments);
+
+        let what = format!(
+            "{} with the log {}",
+            self.binary.display(),
+            node.log.display()
+        );
+        let child = NodeChild::spawn(&mut command, &node.log).map_err(ClusterError::io(what))?;
         node.child = Some(child);
         Ok(())
     }
 
     /// A node's process; `None` while it does not run.
     pub fn pid(&self, i: usize) -> Option<u32> {
-        self.nodes[i].child.as_ref().and_then(Child::id)
+        self.nodes[i].child.as_ref().map(NodeChild::pid)
     }
 
     /// Kills a node with SIGKILL and waits for its exit. Returns the instant just before the
@@ -284,7 +275,7 @@ impl LocalCluster {
         let node = &mut self.nodes[i];
         let before = Instant::now();
         if let Some(mut child) = node.child.take() {
-            let killed = child.kill().await;
+            let killed = child.kill_async().await;
             killed.map_err(ClusterError::io(format!("killing node {}", node.id)))?;
         }
         Ok(before)
@@ -318,15 +309,18 @@ impl LocalCluster {
             let Some(child) = &mut node.child else {
                 continue;
             };
-            if let Ok(Some(status)) = child.try_wait() {
-                let text = std::fs::read_to_string(&node.log).unwrap_or_default();
-                let line = text.lines().rfind(|l| !l.trim().is_empty());
+            if let Some(status) = child.exit_status() {
+                let line = read_log_tail(&node.log, 1);
                 return Err(ClusterError::NodeExited {
                     node: node.id,
                     region: node.region.clone(),
                     status: status.to_string(),
                     log: node.log.clone(),
-                    line: line.unwrap_or("(none)").to_owned(),
+                    line: if line.is_empty() {
+                        "(none)".to_owned()
+                    } else {
+                        line
+                    },
                 });
             }
         }
@@ -395,13 +389,22 @@ impl LocalNode {
     /// # Errors
     /// A description of the failure.
     pub async fn status(&self) -> Result<api::ClusterStatusResponse, String> {
-        let mut admin = AdminServiceClient::new(self.channel(0));
-        let call = admin.cluster_status(api::ClusterStatusRequest {});
-        match timeout(STATUS_TIMEOUT, call).await {
-            Ok(Ok(answer)) => Ok(answer.into_inner()),
-            Ok(Err(status)) => Err(format!("node {}: {}", self.id, status.message())),
-            Err(_) => Err(format!("node {} does not answer", self.id)),
-        }
+        let status = fetch_status(self.channel(0)).await;
+        status.map_err(|why| format!("node {}: {why}", self.id))
+    }
+}
+
+/// Returns the cluster status as the node behind `channel` sees it.
+///
+/// # Errors
+/// A description of the failure.
+pub async fn fetch_status(channel: Channel) -> Result<api::ClusterStatusResponse, String> {
+    let mut admin = AdminServiceClient::new(channel);
+    let call = admin.cluster_status(api::ClusterStatusRequest {});
+    match timeout(STATUS_TIMEOUT, call).await {
+        Ok(Ok(answer)) => Ok(answer.into_inner()),
+        Ok(Err(status)) => Err(status.message().to_owned()),
+        Err(_) => Err("no answer".to_owned()),
     }
 }
 

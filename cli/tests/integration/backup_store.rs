@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
+use meridian_local_cluster::{Signal, send_signal};
 use meridian_mock_node::store::{BUCKET, KEY_ID, MockS3, SECRET, set_s3_env};
 use meridian_mock_node::{BACKUP_ID, MockNode, Script, dead_url};
 use meridian_proto::livechat::v1::BackupHead;
@@ -243,14 +244,7 @@ async fn incomplete_backup_leaves_nothing() {
     store.configure_command(&mut stopped);
     let mut stopped = stopped.spawn().unwrap();
     store.wait_for_parts(1).await;
-    let pid = stopped.id().to_string();
-    assert!(
-        Command::new("kill")
-            .args(["-INT", &pid])
-            .status()
-            .unwrap()
-            .success()
-    );
+    send_signal(stopped.id(), Signal::INT).unwrap();
     let status = tokio::task::spawn_blocking(move || stopped.wait().unwrap())
         .await
         .unwrap();

@@ -2,6 +2,7 @@
 
 use std::io::BufRead as _;
 
+use meridian_local_cluster::{Signal, send_signal};
 use meridian_mock_node::{MockNode, Script, dead_url, single_node_status};
 use meridian_proto::livechat::v1::*;
 use serde_json::Value;
@@ -296,10 +297,7 @@ async fn an_agent_works_and_signs_off() {
     })
     .await
     .unwrap();
-    let interrupted = std::process::Command::new("kill")
-        .args(["-INT", &child.id().to_string()])
-        .status();
-    assert!(interrupted.unwrap().success());
+    send_signal(child.id(), Signal::INT).unwrap();
     let status = tokio::task::spawn_blocking(move || child.wait().unwrap())
         .await
         .unwrap();

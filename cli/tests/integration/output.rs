@@ -3,28 +3,17 @@
 //! Each file in `testdata/output` has a command line, followed by its output and exit status. To
 //! add a test, write the first line and run with `REWRITE=1`.
 
-use std::path::Path;
-
+use meridian_local_cluster::FakeClock;
 use meridian_mock_node::{MockNode, fixture_cluster};
 
 use crate::support::{command, err, golden, out, run};
-
-/// Returns the path of libfaketime, which freezes the clock so that relative times are stable.
-fn faketime_library() -> String {
-    let arch = std::env::consts::ARCH;
-    let path = format!("/usr/lib/{arch}-linux-gnu/faketime/libfaketimeMT.so.1");
-    assert!(
-        Path::new(&path).is_file(),
-        "{path} is missing: run `make setup-tests`"
-    );
-    path
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn output_matches_golden_files() {
     let nodes = fixture_cluster::start_nodes().await;
     let endpoints: Vec<String> = nodes.iter().map(MockNode::url).collect();
-    let clock = faketime_library();
+    // A frozen clock keeps relative times stable.
+    let clock = FakeClock::Fixed(fixture_cluster::NOW);
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/output");
     let mut checked = 0;
     for file in std::fs::read_dir(folder).unwrap() {
@@ -35,11 +24,8 @@ async fn output_matches_golden_files() {
             panic!("{}: its first line is not a command", path.display());
         };
         let mut program = command(&words.split(' ').collect::<Vec<_>>());
-        program
-            .env("MERIDIAN_ENDPOINTS", endpoints.join(","))
-            .env("LD_PRELOAD", &clock)
-            .env("FAKETIME", fixture_cluster::NOW)
-            .env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
+        program.env("MERIDIAN_ENDPOINTS", endpoints.join(","));
+        clock.apply_to(&mut program).unwrap();
         let output = run(program).await;
         let (out, err, status) = (out(&output), err(&output), output.status);
         golden::assert_golden(&path, &format!("{command_line}\n{out}{err}{status}\n"));

@@ -7,31 +7,30 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use meridian_local_cluster::{Signal, send_signal};
 use meridian_proto::livechat::v1::StartChatRequest;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::peer::v1::peer_client::PeerClient;
 use meridian_proto::peer::v1::{PingRequest, Route};
 use meridian_tls::ca::CertificateAuthority;
-use meridian_tls::config;
 use meridian_tls::dial::Dialler;
 use meridian_tls::files::Pem;
 use meridian_tls::identity::node_name;
-use meridian_tls::{ClientConfig, TlsAcceptor};
-use rustix::process::{Pid, Signal, kill_process};
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use meridian_tls::{ClientConfig, TlsAcceptor, config};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio::process::{Child, Command};
+use tokio::process::Command;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Code;
 use tonic::codegen::Service;
 use tonic::transport::Endpoint;
 
 use crate::support;
-use crate::support::real::node_binary;
+use crate::support::real::{RealNode, node_binary};
 use crate::support::{err, meridian, out, test_config_path};
 
 /// Maximum wait for a log line or response.
@@ -64,7 +63,7 @@ impl Certs {
         // It is valid to the end of this very second.
         let left =
             jiff::Timestamp::now().duration_until(until) + jiff::SignedDuration::from_secs(1);
-        tokio::time::sleep(left.try_into().unwrap_or_default()).await;
+        sleep(left.try_into().unwrap_or_default()).await;
     }
 
     async fn run_certs(&self, what: &[&str]) {
@@ -109,12 +108,11 @@ impl Certs {
     }
 }
 
-/// A node whose log is read as it is written.
+/// A node whose log a test can wait for.
 struct TlsTestNode {
-    child: Child,
+    real: RealNode,
     client: SocketAddr,
     peer: SocketAddr,
-    log: watch::Receiver<String>,
     data: tempfile::TempDir,
 }
 
@@ -122,40 +120,21 @@ impl TlsTestNode {
     fn start(id: u64, arguments: &[&str]) -> Self {
         let data = tempfile::tempdir().unwrap();
         let ports = meridian_local_cluster::free_ports(2).unwrap();
-        let mut command = Command::new(node_binary());
+        let mut command = std::process::Command::new(node_binary());
         command.args(arguments);
         Self::spawn(command, id, (ports[0], ports[1]), data)
     }
 
     fn spawn(
-        mut command: Command,
+        command: std::process::Command,
         id: u64,
         (client, peer): (SocketAddr, SocketAddr),
         data: tempfile::TempDir,
     ) -> Self {
-        let mut child = command
-            .args(["--node-id", &id.to_string(), "--region", "eu-west"])
-            .args(["--listen", &client.to_string()])
-            .args(["--peer-listen", &peer.to_string()])
-            .arg("--data-dir")
-            .arg(data.path())
-            .stdin(Stdio::null())
-            .stderr(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()
-            .unwrap();
-        let (write, log) = watch::channel(String::new());
-        let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
-        tokio::spawn(async move {
-            while let Ok(Some(line)) = lines.next_line().await {
-                write.send_modify(|log| *log += &format!("{line}\n"));
-            }
-        });
         Self {
-            child,
+            real: RealNode::start_command(command, id, "eu-west", data.path(), (client, peer)),
             client,
             peer,
-            log,
             data,
         }
     }
@@ -177,29 +156,45 @@ impl TlsTestNode {
         Self::start(id, &[&files[..], more].concat())
     }
 
+    /// Returns the complete lines of the log.
+    fn read_log(&self) -> String {
+        let mut log = self.real.process.read_log();
+        log.truncate(log.rfind('\n').map_or(0, |end| end + 1));
+        log
+    }
+
+    /// Waits until the log meets a condition. Returns the log's length.
+    async fn wait_until_logged(&self, what: &str, condition: impl Fn(&str) -> bool) -> usize {
+        let began = Instant::now();
+        loop {
+            let log = self.read_log();
+            if condition(&log) {
+                return log.len();
+            }
+            assert!(began.elapsed() < TIMEOUT, "{what} is not in:\n{log}");
+            sleep(Duration::from_millis(20)).await;
+        }
+    }
+
     /// Waits for a log line after byte `after` that contains all `words`. Returns the log's length.
     async fn wait_for_log(&self, after: usize, words: &[&str]) -> usize {
-        let mut log = self.log.clone();
-        let logged = |log: &String| {
+        self.wait_until_logged(&format!("{words:?}"), |log| {
             let mut lines = log[after..].lines();
             lines.any(|line| words.iter().all(|word| line.contains(word)))
-        };
-        let logged = timeout(TIMEOUT, log.wait_for(logged)).await;
-        let length = logged.ok().and_then(Result::ok).map(|log| log.len());
-        length.unwrap_or_else(|| panic!("{words:?} is not in:\n{}", *self.log.borrow()))
+        })
+        .await
     }
 
     /// Replaces a file, sends SIGHUP and waits for a log line with `words`.
     async fn reload(&self, (from, to): (&Path, &Path), words: &[&str]) {
-        let before = self.log.borrow().len();
+        let before = self.read_log().len();
         replace_file(from, to);
         self.send_sighup();
         self.wait_for_log(before, words).await;
     }
 
     fn send_sighup(&self) {
-        let pid = Pid::from_raw(self.child.id().unwrap() as i32).unwrap();
-        kill_process(pid, Signal::HUP).unwrap();
+        send_signal(self.real.pid(), Signal::HUP).unwrap();
     }
 
     fn url(&self) -> String {
@@ -310,7 +305,7 @@ async fn routes_chats_during_certificate_rotation() {
     let (ca, taken) = (certs.path("ca.pem"), ["new certificates are in use"]);
     // A node may reload before the signal, so search its log from before the change.
     let trusts = async |from: &Path| {
-        let before: Vec<usize> = nodes.iter().map(|node| node.log.borrow().len()).collect();
+        let before: Vec<usize> = nodes.iter().map(|node| node.read_log().len()).collect();
         replace_file(from, &ca);
         for (node, before) in nodes.iter().zip(before) {
             node.send_sighup();
@@ -611,7 +606,7 @@ async fn certificate_errors_name_the_fix() {
     ] {
         let (cert, key) = (format!("{dir}/{stem}.pem"), format!("{dir}/{stem}.key"));
         let mut rejected = TlsTestNode::start(1, &["--ca", &ca, "--cert", &cert, "--key", &key]);
-        assert!(!rejected.child.wait().await.unwrap().success());
+        assert!(!rejected.real.process.wait_exit().await.unwrap().success());
         rejected.wait_for_log(0, &words).await;
     }
 }
@@ -675,7 +670,7 @@ async fn every_listener_requires_tls() {
         &[&files[..], &["--metrics-listen", "127.0.0.1:0"]].concat(),
     );
     node.wait_for_log(0, &["node started"]).await;
-    let mut ports = listening_ports(node.child.id().unwrap());
+    let mut ports = listening_ports(node.real.pid());
     assert_eq!(ports.len(), 3, "{ports:?}");
     for port in &ports {
         let mut stream = TcpStream::connect(("127.0.0.1", *port)).await.unwrap();
@@ -871,7 +866,7 @@ async fn browsers_see_a_public_certificate_and_the_cluster_its_own() {
     let second = TlsTestNode::with_tls(2, &certs, &join_token);
     second.wait_for_log(0, &["join request accepted"]).await;
 
-    let before = node.log.borrow().len();
+    let before = node.read_log().len();
     renew().await;
     node.send_sighup();
     node.wait_for_log(before, &["new certificates are in use"])

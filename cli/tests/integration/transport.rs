@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use meridian_local_cluster::{Signal, send_signal};
 use meridian_mock_node::{MockNode, Script, dead_url};
 use meridian_proto::livechat::v1::*;
 use serde_json::Value;
@@ -451,10 +452,7 @@ async fn a_watch_survives_the_restart_of_its_only_node_and_repeats_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn ctrl_c_ends_a_reconnecting_watch() {
     let (mut child, _) = start_disconnected_watch().await;
-    let interrupted = std::process::Command::new("kill")
-        .args(["-INT", &child.id().to_string()])
-        .status();
-    assert!(interrupted.unwrap().success());
+    send_signal(child.id(), Signal::INT).unwrap();
     let status = tokio::task::spawn_blocking(move || child.wait().unwrap());
     assert_eq!(status.await.unwrap().code(), Some(130));
 }

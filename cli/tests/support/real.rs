@@ -2,7 +2,10 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
+
+use meridian_local_cluster::{NodeChild, NodeFlags, free_ports};
+use tempfile::{NamedTempFile, TempDir};
 
 /// Returns the path of the node binary, next to the CLI binary. Cargo does not build it for this
 /// package.
@@ -18,12 +21,14 @@ pub fn node_binary() -> PathBuf {
 
 /// A node process, killed when dropped.
 pub struct RealNode {
-    process: Child,
+    /// The running program, and its log.
+    pub process: NodeChild,
     /// Address for clients.
     pub client: SocketAddr,
     /// Address for peers.
     pub peer: SocketAddr,
-    data: Option<tempfile::TempDir>,
+    data: Option<TempDir>,
+    _log: NamedTempFile,
 }
 
 impl RealNode {
@@ -42,7 +47,7 @@ impl RealNode {
 
     /// Starts a node on a data directory that the caller owns.
     pub fn start_on(id: u64, region: &str, data: &Path) -> Self {
-        let ports = meridian_local_cluster::free_ports(2).unwrap();
+        let ports = free_ports(2).unwrap();
         Self::start_at(id, region, data, (ports[0], ports[1]))
     }
 
@@ -64,39 +69,33 @@ impl RealNode {
         data: &Path,
         (client, peer): (SocketAddr, SocketAddr),
     ) -> Self {
-        let process = command
-            .args(["--node-id", &id.to_string(), "--region", region])
-            .args(["--listen", &client.to_string()])
-            .args(["--peer-listen", &peer.to_string()])
-            .arg("--data-dir")
-            .arg(data)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
+        let flags = NodeFlags {
+            id,
+            region,
+            data,
+            client,
+            peer,
+        };
+        command.args(flags.to_arguments());
+
+        let log = NamedTempFile::new().unwrap();
+        let process = NodeChild::spawn(&mut command, log.path()).unwrap();
         Self {
             process,
             client,
             peer,
             data: None,
+            _log: log,
         }
     }
 
     /// Returns the process id.
     pub fn pid(&self) -> u32 {
-        self.process.id()
+        self.process.pid()
     }
 
     /// Returns the client endpoint.
     pub fn url(&self) -> String {
         format!("http://{}", self.client)
-    }
-}
-
-impl Drop for RealNode {
-    fn drop(&mut self) {
-        self.process.kill().unwrap();
-        self.process.wait().unwrap();
     }
 }

@@ -5,9 +5,13 @@ pub mod world;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
+use meridian_local_cluster::{
+    FakeClock, NodeChild, NodeFlags, Signal, fetch_status, free_ports, read_log_tail, send_signal,
+    write_clock_offset,
+};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::*;
 use tokio::time::{sleep, timeout};
@@ -17,81 +21,54 @@ use tonic::transport::{Channel, Endpoint};
 /// Path of the node binary.
 pub const PROGRAM: &str = env!("CARGO_BIN_EXE_meridian-node");
 
-/// A node's process.
+/// A node that a test can kill and restart with other arguments.
 pub struct Process {
     pub id: u64,
     pub arguments: Vec<String>,
-    environment: Vec<(&'static str, String)>,
     pub listen: SocketAddr,
     pub peer_listen: SocketAddr,
-    log: PathBuf,
-    child: Child,
     pub channel: Channel,
+    dir: PathBuf,
+    hours_ahead: u32,
+    child: NodeChild,
 }
 
 impl Process {
-    fn spawn(arguments: &[String], environment: Vec<(&'static str, String)>, log: &Path) -> Child {
-        let log = std::fs::File::options()
-            .create(true)
-            .append(true)
-            .open(log)
-            .expect("log file");
-        Command::new(PROGRAM)
-            .args(arguments)
-            .envs(environment)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(log)
-            .spawn()
-            .expect("the node starts")
-    }
-
     pub fn kill(&mut self) {
-        self.child
-            .kill()
-            .and_then(|()| self.child.wait())
-            .expect("SIGKILL");
+        self.child.kill().expect("SIGKILL");
     }
 
     pub fn restart(&mut self) {
-        self.child = Self::spawn(&self.arguments, self.environment.clone(), &self.log);
+        self.child = spawn_child(&self.dir, self.id, &self.arguments, self.hours_ahead);
     }
 
-    /// Sets the clock offset for the next start. Zero restores the real clock.
+    /// Sets the clock offset for the next start. Zero removes it.
     pub fn set_clock_ahead(&mut self, hours: u32) {
-        let clock = fake_clock_environment("FAKETIME", format!("+{hours}h"));
-        self.environment = if hours > 0 { clock } else { Vec::new() };
+        self.hours_ahead = hours;
     }
 
-    /// Sends a signal by name, such as `STOP`.
-    pub fn signal(&self, name: &str) {
-        let sent = Command::new("kill")
-            .args([format!("-{name}"), self.child.id().to_string()])
-            .status();
-        assert!(sent.is_ok_and(|s| s.success()), "SIG{name}");
+    pub fn signal(&self, signal: Signal) {
+        send_signal(self.child.pid(), signal).expect("a process that runs");
     }
 
     /// Waits for the process to end by itself.
-    pub async fn exit(&mut self) -> std::process::ExitStatus {
-        for _ in 0..1_000 {
-            if let Some(status) = self.child.try_wait().expect("a child") {
-                return status;
-            }
-            sleep(Duration::from_millis(20)).await;
+    pub async fn exit(&mut self) -> ExitStatus {
+        match timeout(Duration::from_secs(20), self.child.wait_exit()).await {
+            Ok(status) => status.expect("a child"),
+            Err(_) => panic!("node {} did not exit: {}", self.id, self.log_tail()),
         }
-        panic!("node {} did not exit: {}", self.id, self.log_tail());
     }
 
     /// Panics with the log tail if the process has exited.
     pub fn assert_alive(&mut self) {
-        if let Some(status) = self.child.try_wait().expect("a child") {
+        if let Some(status) = self.child.exit_status() {
             panic!("node {} ended with {status}: {}", self.id, self.log_tail());
         }
     }
 
     /// Returns the resident memory in KiB.
     pub fn memory_kib(&self) -> u64 {
-        let path = format!("/proc/{}/status", self.child.id());
+        let path = format!("/proc/{}/status", self.child.pid());
         let status = std::fs::read_to_string(path).expect("a process that runs");
         let line = status.lines().find_map(|l| l.strip_prefix("VmRSS:"));
         let kib = line.and_then(|l| l.split_whitespace().next());
@@ -100,57 +77,44 @@ impl Process {
 
     /// Returns the node's log across all restarts.
     pub fn log(&self) -> String {
-        std::fs::read_to_string(&self.log).unwrap_or_default()
+        self.child.read_log()
     }
 
     pub fn log_tail(&self) -> String {
-        let log = self.log();
-        let last: Vec<&str> = log.lines().rev().take(5).collect();
-        last.into_iter().rev().collect::<Vec<_>>().join("\n")
+        read_log_tail(&log_path(&self.dir, self.id), 5)
     }
 
     pub async fn status(&self) -> Option<ClusterStatusResponse> {
-        let mut admin = AdminServiceClient::new(self.channel.clone());
-        let result = timeout(
-            Duration::from_secs(2),
-            admin.cluster_status(ClusterStatusRequest {}),
-        )
-        .await;
-        Some(result.ok()?.ok()?.into_inner())
+        fetch_status(self.channel.clone()).await.ok()
     }
 }
 
-impl Drop for Process {
-    fn drop(&mut self) {
-        // It may be dead already.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+fn log_path(dir: &Path, id: u64) -> PathBuf {
+    dir.join(format!("{id}.log"))
 }
 
-/// Returns the variables that load libfaketime, with the one that gives it the time.
-fn fake_clock_environment(name: &'static str, value: String) -> Vec<(&'static str, String)> {
-    let library = format!(
-        "/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1",
-        std::env::consts::ARCH
-    );
-    assert!(
-        Path::new(&library).is_file(),
-        "{library} is missing: run `make setup-tests`"
-    );
-    vec![
-        ("LD_PRELOAD", library),
-        (name, value),
-        ("FAKETIME_CACHE_DURATION", "1".to_owned()),
-        ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
-    ]
+fn clock_path(dir: &Path, id: u64) -> PathBuf {
+    dir.join(format!("{id}.clock"))
 }
 
 /// Sets a node's clock ahead, also while it runs. The first call must precede the node's start.
 pub fn set_clock_offset(dir: &Path, id: u64, seconds: u32) {
-    let new = dir.join("new.clock");
-    std::fs::write(&new, format!("+{seconds}\n")).expect("written");
-    std::fs::rename(new, dir.join(format!("{id}.clock"))).expect("renamed");
+    write_clock_offset(&clock_path(dir, id), i64::from(seconds) * 1_000).expect("written");
+}
+
+fn spawn_child(dir: &Path, id: u64, arguments: &[String], hours_ahead: u32) -> NodeChild {
+    let mut command = Command::new(PROGRAM);
+    command.args(arguments);
+
+    let clock = clock_path(dir, id);
+    if hours_ahead > 0 {
+        let offset = format!("+{hours_ahead}h");
+        FakeClock::Fixed(&offset).apply_to(&mut command).unwrap();
+    } else if clock.exists() {
+        FakeClock::File(&clock).apply_to(&mut command).unwrap();
+    }
+
+    NodeChild::spawn(&mut command, &log_path(dir, id)).expect("the node starts")
 }
 
 /// Starts a node on `dir/ID`.
@@ -161,42 +125,31 @@ pub fn spawn_node(
     peer_listen: SocketAddr,
     more: &[&str],
 ) -> Process {
-    let data = dir.join(id.to_string());
-    let pairs = [
-        ("--node-id", id.to_string()),
-        ("--region", format!("r{id}")),
-        ("--data-dir", data.display().to_string()),
-        ("--listen", listen.to_string()),
-        ("--peer-listen", peer_listen.to_string()),
-        // Small, so that restarts exercise snapshots and log purging.
-        ("--snapshot-every", "300".to_owned()),
-    ];
-    let pairs = pairs.into_iter();
-    let mut arguments: Vec<String> = pairs
-        .flat_map(|(flag, value)| [flag.to_owned(), value])
-        .collect();
-    arguments.push("--check-invariants".to_owned());
-    arguments.extend(more.iter().map(|argument| (*argument).to_owned()));
-    let log = dir.join(format!("{id}.log"));
-    let clock = dir.join(format!("{id}.clock"));
-    let environment = match clock.exists() {
-        true => fake_clock_environment("FAKETIME_TIMESTAMP_FILE", clock.display().to_string()),
-        false => Vec::new(),
+    let flags = NodeFlags {
+        id,
+        region: &format!("r{id}"),
+        data: &dir.join(id.to_string()),
+        client: listen,
+        peer: peer_listen,
     };
-    let child = Process::spawn(&arguments, environment.clone(), &log);
+    let mut arguments = flags.to_arguments();
+    // Snapshots are frequent, so that restarts exercise them and log purging.
+    arguments.extend(["--snapshot-every", "300", "--check-invariants"].map(str::to_owned));
+    arguments.extend(more.iter().map(|argument| (*argument).to_owned()));
+
     let endpoint = Endpoint::from_shared(format!("http://{listen}")).expect("an address");
     let channel = endpoint
         .connect_timeout(Duration::from_millis(500))
         .connect_lazy();
     Process {
         id,
+        child: spawn_child(dir, id, &arguments, 0),
         arguments,
-        environment,
         listen,
         peer_listen,
-        log,
-        child,
         channel,
+        dir: dir.to_owned(),
+        hours_ahead: 0,
     }
 }
 
@@ -214,7 +167,7 @@ pub async fn start_cluster_with_each(
     dir: &Path,
     more: impl Fn(u64) -> Vec<String>,
 ) -> Vec<Process> {
-    let ports = meridian_local_cluster::free_ports(6).expect("ports");
+    let ports = free_ports(6).expect("ports");
     let mut nodes = Vec::new();
     for id in 1..=3_u64 {
         let at = id as usize - 1;
@@ -248,6 +201,19 @@ pub async fn start_cluster_with_each(
         "the cluster did not initialize: {last_error}; {}",
         nodes[0].log_tail()
     );
+}
+
+/// Waits until a node accepts clients. It needs no credential.
+pub async fn wait_ready(node: &Process) {
+    let client = reqwest::Client::builder().no_proxy().build();
+    let client = client.expect("a client");
+    let url = format!("http://{}/readyz", node.listen);
+
+    wait_until("the node is ready", async || {
+        let response = client.get(&url).send().await;
+        response.is_ok_and(|response| response.status() == 200)
+    })
+    .await;
 }
 
 pub async fn wait_until(what: &str, condition: impl AsyncFn() -> bool) {

@@ -2,9 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use meridian_proto::livechat::v1::Queue;
-use meridian_proto::livechat::v1::SetLogFilterRequest;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::livechat::v1::{Queue, SetLogFilterRequest};
 use meridian_proto::time::to_nonzero_duration;
 use tokio::process::Command;
 

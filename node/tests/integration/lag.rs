@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use meridian_local_cluster::Signal;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
@@ -12,7 +13,7 @@ use tonic::Code;
 
 use crate::cluster::desktop::start_chat;
 use crate::cluster::world::{always_open, apply_config, support_agent};
-use crate::cluster::{Process, start_cluster_with, wait_until};
+use crate::cluster::{Process, start_cluster_with, wait_ready, wait_until};
 
 /// Three ready nodes. Each has a proxy in front of its peer port.
 struct LinkedCluster {
@@ -67,14 +68,6 @@ impl LinkedCluster {
         let leader = self.nodes[0].status().await.unwrap().leader_id as usize;
         (&self.nodes[leader - 1], &self.nodes[leader % 3])
     }
-}
-
-async fn wait_ready(node: &Process) {
-    wait_until("the node is ready", async || {
-        let status = node.status().await;
-        status.is_some_and(|status| status.not_ready.is_empty())
-    })
-    .await;
 }
 
 async fn fetch_not_ready_reason(node: &Process) -> String {
@@ -170,7 +163,7 @@ async fn default_timing_replaces_a_frozen_leader_across_continents() {
     let (leader, follower) = cluster.find_roles().await;
     start_chat(follower, "before").await;
 
-    leader.signal("STOP");
+    leader.signal(Signal::STOP);
     let frozen_at = Instant::now();
     start_chat(follower, "after").await;
 
@@ -184,7 +177,7 @@ async fn default_timing_replaces_a_frozen_leader_across_continents() {
 async fn idle_nodes_do_not_lag_after_an_election() {
     let cluster = LinkedCluster::start(0).await;
     let (leader, follower) = cluster.find_roles().await;
-    leader.signal("KILL");
+    leader.signal(Signal::KILL);
     wait_until("another node leads", async || {
         let status = follower.status().await;
         status.is_some_and(|status| ![0, leader.id].contains(&status.leader_id))

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use meridian_local_cluster::Signal;
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
@@ -29,7 +30,7 @@ async fn sessions_of_a_frozen_node_resume_elsewhere() {
     let mut there = Desktop::open(&nodes[frozen], 0).await.expect("a session");
     let chat = there.start_and_accept_chat(&nodes[frozen]).await;
 
-    nodes[frozen].signal("STOP");
+    nodes[frozen].signal(Signal::STOP);
     let other = &nodes[(frozen + 1) % 3];
     wait_until("the session is declared lost", async || {
         anna_state(other).await.presence == i32::from(Presence::Disconnected)
@@ -44,7 +45,7 @@ async fn sessions_of_a_frozen_node_resume_elsewhere() {
         "within the grace nothing is taken away"
     );
 
-    nodes[frozen].signal("CONT");
+    nodes[frozen].signal(Signal::CONT);
     // The node first sees either its loss or the newer session. Both end the old stream.
     let response = there.next_event(|event| match event {
         Event::Fenced(fenced) => Some(fenced.epoch),
@@ -240,7 +241,7 @@ async fn graceful_shutdown_moves_agents_and_leadership() {
     let mut desktop = Desktop::open(&nodes[stops], 0).await.expect("a session");
     let chat = desktop.start_and_accept_chat(&nodes[stops]).await;
 
-    nodes[stops].signal("TERM");
+    nodes[stops].signal(Signal::TERM);
     let response = desktop
         .next_event(|_| None::<()>)
         .await

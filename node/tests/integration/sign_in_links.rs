@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use crate::browser::{Browser, header_text};
 use crate::cluster::world::{always_open, apply_config, support_agent};
-use crate::cluster::{Process, start_cluster_with_each, wait_until};
+use crate::cluster::{Process, start_cluster_with_each, wait_ready, wait_until};
 use crate::files::smtp::SmtpServer;
 
 /// Three nodes that check access. Supervisor `mei` has the queue `support`, but not `legal`.
@@ -309,19 +309,6 @@ impl SignInLinkFixture {
         .await;
         self.wait_signed_out(anna).await;
     }
-}
-
-async fn wait_ready(node: &Process) {
-    wait_until("the node is ready", async || {
-        let client = reqwest::Client::builder().no_proxy().build().unwrap();
-        let url = format!("http://{}/desk/node", node.listen);
-        let Ok(response) = client.get(url).send().await else {
-            return false;
-        };
-        let text = response.text().await;
-        text.is_ok_and(|text| text.contains(r#""isReady":true"#))
-    })
-    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::backup::{download_backup, restore_and_start};
 use crate::browser::Browser;
 use crate::cluster::world::apply_anna_config;
-use crate::cluster::{Process, start_cluster, wait_until};
+use crate::cluster::{Process, start_cluster, wait_ready, wait_until};
 
 /// The only proof that an anonymous visitor has for their chat.
 const REQUEST_ID: &str = "9b2f6c1e-53a7-4d08-b6e4-1f7c20ad95e3";
@@ -42,18 +42,6 @@ fn require_auth(node: &mut Process) {
     node.kill();
     node.arguments.push("--require-auth".to_owned());
     node.restart();
-}
-
-/// Waits until a restarted node has applied its whole log.
-async fn wait_ready(node: &Process) {
-    wait_until("the node is ready", async || {
-        if tokio::net::TcpStream::connect(node.listen).await.is_err() {
-            return false;
-        }
-        let response = Browser::new(node.listen).get("/readyz").await;
-        response.status() == 200
-    })
-    .await;
 }
 
 fn assert_holds_no_secret(backup: &Path) {

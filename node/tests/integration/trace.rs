@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use meridian_local_cluster::Signal;
 use meridian_node::app::node::Node;
 use meridian_node::base::env::Environment;
 use meridian_node::base::settings::NodeSettings;
@@ -103,7 +104,7 @@ async fn exports_metrics_and_one_trace_per_chat() {
     assert!(found.iter().all(|(_, span)| span.state == "vendor=1"));
 
     // Nodes flush their telemetry on shutdown.
-    nodes.iter().for_each(|node| node.signal("TERM"));
+    nodes.iter().for_each(|node| node.signal(Signal::TERM));
     let all = collector
         .metrics
         .wait_for(|exports| nodes_reporting(exports, "meridian.apply.duration") == [1, 2, 3]);
@@ -275,7 +276,7 @@ async fn no_secret_is_logged_or_sent_to_a_collector() {
     joined.expect("it is invited");
 
     // The node flushes its telemetry on shutdown.
-    node.signal("TERM");
+    node.signal(Signal::TERM);
     let ended = node.exit().await;
     assert!(ended.success(), "{}", node.log_tail());
     let sent = |exports: &[Vec<u8>]| String::from_utf8_lossy(&exports.concat()).into_owned();

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use meridian_local_cluster::Signal;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
@@ -161,9 +162,9 @@ async fn live_chat_survives_killed_and_frozen_nodes() {
         chat.reconnect_deadline.is_none() == expected
     };
     wait_until("the page is recorded", async || is_followed(true).await).await;
-    nodes[third].signal("STOP");
+    nodes[third].signal(Signal::STOP);
     wait_until("the page is gone", async || is_followed(false).await).await;
-    nodes[third].signal("CONT");
+    nodes[third].signal(Signal::CONT);
     wait_until("the page is back", async || is_followed(true).await).await;
 }
 

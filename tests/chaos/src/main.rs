@@ -30,9 +30,6 @@ use crate::report::ChaosReport;
 use crate::rounds::ChaosPlan;
 use crate::sandbox::SandboxKind;
 
-/// The path of libfaketime under Debian's library directory.
-const FAKETIME_LIBRARY: &str = "faketime/libfaketimeMT.so.1";
-
 /// Inject faults into a real cluster and print a report.
 #[derive(Debug, Parser)]
 #[command(name = "chaos")]
@@ -111,14 +108,7 @@ fn run_chaos(
         "{} not found; build it with make build, or pass --node",
         node.display()
     );
-    let library = |dir: &str| Path::new(dir).join(FAKETIME_LIBRARY);
-    let arch = std::env::consts::ARCH;
-    let dirs = [format!("/usr/lib/{arch}-linux-gnu"), "/usr/lib".to_owned()];
-    let clocks = dirs
-        .iter()
-        .map(|dir| library(dir))
-        .find(|path| path.is_file());
-    let clocks = clocks.context("libfaketime is not installed: run make setup-tests")?;
+
     let temporary;
     let dir = match &options.keep {
         Some(dir) => {
@@ -148,7 +138,7 @@ fn run_chaos(
     let trace = Trace::new(options.trace);
     let gone = runtime.block_on(async {
         tokio::select! {
-            gone = rounds::run_rounds(plan, &dir, (&node, &clocks), trace.clone()) => gone,
+            gone = rounds::run_rounds(plan, &dir, &node, trace.clone()) => gone,
             stopped = stop_signal() => stopped,
         }
     });

@@ -4,18 +4,20 @@ use std::fs::File;
 use std::io::Write as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ExitStatus, Stdio};
+use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_local_cluster::{
+    FakeClock, NodeChild, NodeFlags, Signal, fetch_status, read_log_tail, send_signal,
+    write_clock_offset,
+};
 use meridian_proto::livechat::v1::*;
 use meridian_raft::{Timing, TimingError};
 use meridian_workload::fixture::region_name;
 use meridian_workload::harness::{ClientHost, ClusterChannels as _};
 use meridian_workload::operator::OPERATOR;
-use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::{sleep, timeout};
 
 use crate::sandbox::{CLIENT_PORT, CLUSTER, PEER_PORT, Sandbox};
@@ -39,8 +41,6 @@ pub struct ProcessContext {
     pub trace_reader: Arc<TraceReader>,
     /// The program.
     pub program: PathBuf,
-    /// The path of libfaketime.
-    pub faketime: PathBuf,
 }
 
 /// A node process, running or stopped.
@@ -51,7 +51,7 @@ pub struct NodeProcess {
     pub region: usize,
     context: ProcessContext,
     incarnation: u64,
-    child: Option<Child>,
+    child: Option<NodeChild>,
     /// The reason the node is expected to exit, if any.
     expected_exit: Option<ExitReason>,
 }
@@ -90,7 +90,6 @@ impl NodeProcess {
     /// The program cannot be run.
     pub fn start(&mut self) -> anyhow::Result<()> {
         self.incarnation += 1;
-        let at = |port: u16| format!("{}:{port}", self.context.sandbox.node_address(self.id));
         let worst = worst_round_trip_ms(&self.context.sandbox);
         let (sandbox, own) = (&self.context.sandbox, self.id.to_string());
         let certificate = |whose, kind| sandbox.certificate(whose, kind).display().to_string();
@@ -99,13 +98,18 @@ impl NodeProcess {
             .context
             .sandbox
             .node_command(self.id, &self.context.program);
+
+        let address = sandbox.node_address(self.id);
+        let flags = NodeFlags {
+            id: self.id,
+            region: &region_name(self.region),
+            data: &self.data_dir(),
+            client: (address, CLIENT_PORT).into(),
+            peer: (address, PEER_PORT).into(),
+        };
+        command.args(flags.to_arguments());
         for (flag, value) in [
-            ("--node-id", self.id.to_string()),
-            ("--region", region_name(self.region)),
             ("--cluster", CLUSTER.to_owned()),
-            ("--data-dir", self.data_dir().display().to_string()),
-            ("--listen", at(CLIENT_PORT)),
-            ("--peer-listen", at(PEER_PORT)),
             ("--ca", certificate("ca", "pem")),
             ("--cert", certificate(&own, "pem")),
             ("--key", certificate(&own, "key")),
@@ -118,20 +122,12 @@ impl NodeProcess {
         ] {
             command.arg(flag).arg(value);
         }
-        let log = self.log_path();
-        let log = File::options().create(true).append(true).open(&log);
-        command
-            .env("LD_PRELOAD", &self.context.faketime)
-            .env("FAKETIME_TIMESTAMP_FILE", self.file_path("clock"))
-            .env("FAKETIME_CACHE_DURATION", "1")
-            .env("FAKETIME_DONT_FAKE_MONOTONIC", "1")
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(log.context("a log")?);
+        FakeClock::File(&self.file_path("clock")).apply_to(&mut command)?;
+
         // Register the trace before the node can respond to any client.
         self.context.trace_reader.add_file(self.id, apply_trace);
         // Use a separate process group, so that terminal signals reach only `chaos`.
-        let child = command.process_group(0).spawn();
+        let child = NodeChild::spawn(command.process_group(0), &self.log_path());
         self.child = Some(child.with_context(|| format!("node {} cannot be started", self.id))?);
         Ok(())
     }
@@ -140,12 +136,12 @@ impl NodeProcess {
     pub fn is_running(&mut self) -> bool {
         self.child
             .as_mut()
-            .is_some_and(|child| matches!(child.try_wait(), Ok(None)))
+            .is_some_and(|child| child.exit_status().is_none())
     }
 
     /// Returns the exit status and the last log lines if the node has exited.
     pub fn exit_status(&mut self) -> Option<(ExitStatus, String)> {
-        let status = self.child.as_mut()?.try_wait().ok()??;
+        let status = self.child.as_mut()?.exit_status()?;
         Some((status, self.log_tail()))
     }
 
@@ -177,6 +173,16 @@ impl NodeProcess {
         }
     }
 
+    /// Waits until the node exits by itself, and returns that as an error.
+    pub async fn wait_unexpected_exit(&mut self) -> anyhow::Error {
+        loop {
+            if let Err(exited) = self.check_not_exited() {
+                return exited;
+            }
+            sleep(Duration::from_millis(50)).await;
+        }
+    }
+
     /// Returns true if the node was started and not stopped by the test since.
     pub fn is_started(&self) -> bool {
         self.child.is_some()
@@ -188,7 +194,7 @@ impl NodeProcess {
     /// The signal cannot be sent.
     pub fn kill(&mut self) -> anyhow::Result<()> {
         if let Some(mut child) = self.child.take() {
-            child.kill().and_then(|()| child.wait().map(drop))?;
+            child.kill()?;
             self.context.trace_reader.mark_finished(self.id);
         }
         self.expected_exit = None;
@@ -204,8 +210,7 @@ impl NodeProcess {
         let Some(child) = &self.child else {
             return Ok(());
         };
-        let pid = Pid::from_child(child);
-        kill_process(pid, signal).with_context(|| format!("{signal:?} to node {}", self.id))
+        send_signal(child.pid(), signal).with_context(|| format!("{signal:?} to node {}", self.id))
     }
 
     /// Requests a graceful shutdown.
@@ -228,7 +233,7 @@ impl NodeProcess {
         };
         let ended = async {
             loop {
-                if let Some(status) = child.try_wait()? {
+                if let Some(status) = child.exit_status() {
                     return anyhow::Ok(status);
                 }
                 if why == ExitReason::DiskFull {
@@ -271,20 +276,15 @@ impl NodeProcess {
     /// # Errors
     /// The file cannot be written.
     pub fn set_clock_skew(&self, ms: i64) -> anyhow::Result<()> {
-        let (clock, new) = (self.file_path("clock"), self.file_path("clock-new"));
-        let (sign, ms) = (if ms < 0 { '-' } else { '+' }, ms.unsigned_abs());
-        std::fs::write(&new, format!("{sign}{}.{:03}", ms / 1_000, ms % 1_000))?;
-        std::fs::rename(new, clock).context("a clock")
+        write_clock_offset(&self.file_path("clock"), ms).context("a clock")
     }
 
     /// Returns the node's cluster status, if it responds.
     pub async fn status(&self) -> Option<ClusterStatusResponse> {
         let region = self.region;
         let near = ClientHost { region, ..OPERATOR };
-        let mut admin = AdminServiceClient::new(self.context.sandbox.channel(near, self.id));
-        let asks = admin.cluster_status(ClusterStatusRequest {});
-        let response = timeout(Duration::from_secs(2), asks).await;
-        Some(response.ok()?.ok()?.into_inner())
+        let channel = self.context.sandbox.channel(near, self.id);
+        fetch_status(channel).await.ok()
     }
 
     /// Returns the node's membership entry.
@@ -304,9 +304,7 @@ impl NodeProcess {
 
     /// Returns the last three lines of the log.
     pub fn log_tail(&self) -> String {
-        let log = std::fs::read_to_string(self.log_path()).unwrap_or_default();
-        let last: Vec<&str> = log.lines().rev().take(3).collect();
-        last.into_iter().rev().collect::<Vec<_>>().join("\n")
+        read_log_tail(&self.log_path(), 3)
     }
 
     fn log_path(&self) -> PathBuf {

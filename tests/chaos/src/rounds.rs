@@ -60,7 +60,7 @@ pub struct ChaosPlan {
 pub async fn run_rounds(
     plan: ChaosPlan,
     dir: &Path,
-    paths: (&Path, &Path),
+    program: &Path,
     trace: Trace,
 ) -> anyhow::Result<ChaosReport> {
     let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
@@ -74,8 +74,7 @@ pub async fn run_rounds(
     let context = ProcessContext {
         sandbox: sandbox.clone(),
         trace_reader: watch.clone(),
-        program: paths.0.to_owned(),
-        faketime: paths.1.to_owned(),
+        program: program.to_owned(),
     };
     let mut machines = Vec::new();
     for id in 1..=NODES {
@@ -84,7 +83,10 @@ pub async fn run_rounds(
         machines.push(machine);
     }
     let members = machines.iter().map(NodeProcess::member).collect();
-    operator::form_cluster(&*sandbox, members).await?;
+    tokio::select! {
+        formed = operator::form_cluster(&*sandbox, members) => formed?,
+        exited = machines[0].wait_unexpected_exit() => return Err(exited),
+    }
     trace.log_event("the cluster is formed");
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
     let begins = Instant::now();

@@ -6,6 +6,7 @@ use std::net::Ipv4Addr;
 use std::os::unix::fs::PermissionsExt as _;
 
 use serde_json::json;
+use tokio::process::Child;
 
 use super::*;
 
@@ -137,7 +138,7 @@ impl AcmeWorld {
         let client = SocketAddr::from((Ipv4Addr::new(127, 0, 0, id), self.https_port));
         let peer = meridian_local_cluster::free_ports(1).unwrap()[0];
 
-        let mut node = Command::new(node_binary());
+        let mut node = std::process::Command::new(node_binary());
         node.args(["--acme", "--acme-email", "ops@example.com"])
             .arg(format!("--acme-directory=https://{}/dir", self.directory))
             .arg(format!("--node-url=https://{}", host_of(id)))
@@ -197,8 +198,8 @@ impl AcmeWorld {
 }
 
 /// Kills a node and returns its data directory.
-async fn kill_node(mut node: TlsTestNode) -> tempfile::TempDir {
-    node.child.kill().await.unwrap();
+fn kill_node(node: TlsTestNode) -> tempfile::TempDir {
+    drop(node.real);
     node.data
 }
 
@@ -230,7 +231,7 @@ async fn a_node_without_a_cluster_obtains_certificates_and_keeps_them() {
     }
 
     world.stop_ca().await;
-    let node = world.start_node_in(kill_node(node).await, 1, &flags);
+    let node = world.start_node_in(kill_node(node), 1, &flags);
     node.wait_for_log(0, &["node started"]).await;
     assert_eq!(world.visit(&host_of(1), &node).await, Ok(own));
     assert_eq!(world.visit(SHARED, &node).await, Ok(shared));
@@ -238,7 +239,7 @@ async fn a_node_without_a_cluster_obtains_certificates_and_keeps_them() {
     world.initialize(&[&node]).await;
     let report = world.run_doctor(&node).await;
     assert!(!report.contains("certificate"), "{report}");
-    assert!(!node.log.borrow().contains("requesting a public"));
+    assert!(!node.read_log().contains("requesting a public"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -274,7 +275,7 @@ async fn one_node_answers_the_simultaneous_challenges_of_the_others() {
     let fourth = world.start_node(4, &[&shared_url, &join, "--join-token", token.trim()]);
     fourth.wait_for_log(0, &[ISSUED, &shared]).await;
     world.visit(SHARED, &fourth).await.unwrap();
-    assert!(!fourth.log.borrow().contains(FAILED));
+    assert!(!fourth.read_log().contains(FAILED));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -308,18 +309,17 @@ async fn doctor_explains_a_wrong_dns_record_and_a_restart_retries() {
     world.initialize(&[&node]).await;
 
     // The new cluster is a reason for one more attempt. After that, the node backs off.
-    let mut log = node.log.clone();
-    let failed_twice = log.wait_for(|log| log.matches(FAILED).count() == 2);
-    timeout(TIMEOUT, failed_twice).await.unwrap().unwrap();
+    node.wait_until_logged("a second failure", |log| log.matches(FAILED).count() == 2)
+        .await;
     let report = world.run_doctor(&node).await;
     let report = report.split_whitespace().collect::<Vec<_>>().join(" ");
     for words in ["browsers reject it", &host_of(1), "DNS records"] {
         assert!(report.contains(words), "{report}");
     }
-    assert_eq!(log.borrow().matches("requesting a public").count(), 2);
+    assert_eq!(node.read_log().matches("requesting a public").count(), 2);
 
     world.point_host(&host_of(1), 1).await;
-    let node = world.start_node_in(kill_node(node).await, 1, &[]);
+    let node = world.start_node_in(kill_node(node), 1, &[]);
     node.wait_for_log(0, &[ISSUED]).await;
     world.visit(&host_of(1), &node).await.unwrap();
 }

@@ -2,6 +2,7 @@
 
 use std::process::Stdio;
 
+use meridian_local_cluster::{Signal, send_signal};
 use meridian_proto::time::ToMillis as _;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
@@ -35,10 +36,8 @@ impl PythonBot {
         Self { process, port }
     }
 
-    async fn signal(&self, name: &str) {
-        let pid = self.process.id().unwrap().to_string();
-        let status = Command::new("kill").args([name, &pid]).status().await;
-        assert!(status.unwrap().success());
+    fn freeze(&self) {
+        send_signal(self.process.id().unwrap(), Signal::STOP).unwrap();
     }
 
     /// Returns true if an open connection holds a request that the bot has not read.
@@ -93,7 +92,7 @@ async fn the_documented_bot_answers_hands_over_and_dies() {
     assert_eq!(anna.accept_next().await, chat.id);
     assert_eq!(chat.read().await.note, "Lost parcel");
 
-    bot.signal("-STOP").await;
+    bot.freeze();
     let frozen = TestChat::start(node, "hasty", "frozen").await;
     let deadline = read_deadline(&frozen, 2_000).await;
     let late_ms = time_takeover(&frozen, &mut anna, deadline).await;
