@@ -13,6 +13,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use meridian_local_cluster::free_ports;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::to_duration;
 use tokio::net::TcpListener;
@@ -79,7 +80,7 @@ pub struct MockNode {
 impl MockNode {
     /// Starts a mock node on a free loopback port.
     pub async fn start(script: Script) -> Self {
-        Self::start_at(script, ([127, 0, 0, 1], 0).into()).await
+        Self::start_at(script, free_ports(1).unwrap()[0]).await
     }
 
     /// Starts a mock node on `address`.
@@ -165,6 +166,5 @@ pub fn single_node_status(node_id: u64, state_hash: u64) -> ClusterStatusRespons
 
 /// Returns an endpoint with no listener.
 pub async fn dead_url() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    format!("http://{}", listener.local_addr().unwrap())
+    format!("http://{}", free_ports(1).unwrap()[0])
 }

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
+use meridian_local_cluster::free_ports;
 use meridian_storage::RocksStorage;
 use parking_lot::Mutex;
 use tempfile::TempDir;
@@ -14,16 +14,10 @@ use tokio::runtime::Runtime;
 use tonic::Status as GrpcStatus;
 
 use super::Counter;
-use crate::Connector;
-use crate::GroupConfig;
-use crate::NodeId;
-use crate::PeerHandler;
-use crate::RaftGroup;
-use crate::RaftNode;
-use crate::RaftRole;
-use crate::RaftStatus;
-use crate::Timing;
-use crate::peers;
+use crate::{
+    Connector, GroupConfig, NodeId, PeerHandler, RaftGroup, RaftNode, RaftRole, RaftStatus, Timing,
+    peers,
+};
 
 /// The UUID of every test cluster.
 const CLUSTER_UUID: &str = "f";
@@ -195,7 +189,7 @@ impl RaftTestCluster {
             .entry(id)
             .or_insert_with(|| TempDir::new().unwrap());
         let known = self.addresses.get(&id).copied();
-        let address = known.unwrap_or_else(make_private_address);
+        let address = known.unwrap_or_else(|| free_ports(1).unwrap()[0]);
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -329,14 +323,6 @@ impl RaftTestCluster {
             self.kill(id).await;
         }
     }
-}
-
-/// Returns a loopback address that no other test uses, so that none takes a killed node's port.
-fn make_private_address() -> SocketAddr {
-    static COUNT: AtomicU16 = AtomicU16::new(1);
-
-    let [high, low] = COUNT.fetch_add(1, Ordering::Relaxed).to_be_bytes();
-    SocketAddr::from(([127, 1, high, low], 0))
 }
 
 /// Binds the address. A killed node's runtime closes its listener in the background.
