@@ -81,7 +81,7 @@ test-openapi: build ## send a node requests that its OpenAPI schema allows; OPEN
 	@bash tests/openapi/run.sh $(OPENAPI)
 
 test-flood: setup ## attack real nodes beside an honest chat, and check memory and disk; FLOOD_SECONDS=300
-	cargo test --workspace --locked --test hostile flood:: -- --ignored --nocapture
+	cargo test --workspace --locked --test integration hostile::flood:: -- --ignored --nocapture
 
 test-books: setup ## play 3,000 chats with transfers, bots and a killed leader, and compare the reports with the test's own books
 	cargo test --workspace --locked --test integration books:: -- --ignored

@@ -66,8 +66,8 @@ const COMMANDS_TESTED_ELSEWHERE: &[(&str, &str)] = &[
     ("apt-get install", "make test-deploy"),
     ("meridian deploy", "make test-deploy"),
     ("meridian try", "cli/tests/integration/trial.rs"),
-    ("meridian drill node", "cli/tests/drill.rs"),
-    ("meridian drill region", "cli/tests/drill.rs"),
+    ("meridian drill node", "cli/tests/integration/drill.rs"),
+    ("meridian drill region", "cli/tests/integration/drill.rs"),
     (
         "meridian email test",
         "node/tests/integration/files/delivery.rs",

@@ -1,9 +1,7 @@
 //! Tests of the `meridian` program.
 //!
-//! They share one test program, which compiles faster than many. Tests that need the machine or
-//! the process to themselves have their own programs.
+//! They share one test program, which compiles faster than many.
 
-#[path = "../support/mod.rs"]
 mod support;
 
 mod backup_store;
@@ -12,7 +10,9 @@ mod channels;
 mod commands;
 mod conversation;
 mod coverage;
+mod demo;
 mod docs;
+mod drill;
 mod files;
 mod hooks;
 mod json;

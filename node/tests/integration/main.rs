@@ -1,17 +1,14 @@
 //! Tests of real node processes.
 //!
-//! They share one test program, which compiles faster than many. Tests that need the machine or
-//! the process to themselves have their own programs.
+//! They share one test program, which compiles faster than many. Tests that call into a running
+//! node belong to `in_process`, so that this program need not link the server.
 
-mod browser;
-#[allow(dead_code)] // Shared with the hostile tests.
-#[path = "../cluster/mod.rs"]
 mod cluster;
 mod collector;
-mod curl;
 mod prometheus;
+#[path = "../support/mod.rs"]
+mod support;
 
-mod access;
 mod archive;
 mod backup;
 mod books;
@@ -20,6 +17,7 @@ mod clients;
 mod dashboards;
 mod files;
 mod hooks;
+mod hostile;
 mod isolation;
 mod kill;
 mod lag;
@@ -27,11 +25,11 @@ mod languages;
 mod leadership;
 mod lifecycle;
 mod logging;
+mod observe;
 mod oidc;
 mod pages;
 mod replay;
 mod reports;
-mod runtimes;
 mod scenarios;
 mod search;
 mod sessions;
@@ -40,3 +38,5 @@ mod stolen_backup;
 mod trace;
 mod visitors;
 mod web;
+
+use support::{browser, curl};

@@ -1,12 +1,10 @@
 //! Tests OTLP export from real nodes, and that no secret reaches the collector or the logs.
 
 use std::collections::BTreeMap;
+use std::process::Command;
 use std::time::Duration;
 
-use meridian_local_cluster::Signal;
-use meridian_node::app::node::Node;
-use meridian_node::base::env::Environment;
-use meridian_node::base::settings::NodeSettings;
+use meridian_local_cluster::{NodeChild, Signal};
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
@@ -131,23 +129,23 @@ async fn exports_over_mutual_tls() {
     let tls = config::server_config(own, ca.root_store().expect("one"), true, &["h2"]);
     let collector = Collector::start(Some(tls.expect("TLS"))).await;
 
-    let [ca, cert, key] = files.map(Some);
-    let settings = NodeSettings {
-        data_dir: dir.path().join("data"),
-        listen: "127.0.0.1:0".parse().expect("an address"),
-        peer_listen: "127.0.0.1:0".parse().expect("an address"),
-        ca,
-        cert,
-        key,
-        otlp: collector.address.clone(),
-        ..<NodeSettings as clap::Parser>::parse_from([
-            "meridian-node",
-            "--node-id=1",
-            "--data-dir=.",
-        ])
-    };
-    let node = Node::start(&settings, Environment::real()).await;
-    node.expect("a node").stop().await;
+    let mut node = Command::new(cluster::PROGRAM);
+    node.args([
+        "--node-id=1",
+        "--data-dir=data",
+        "--otlp",
+        &collector.address,
+    ])
+    .args(["--listen=127.0.0.1:0", "--peer-listen=127.0.0.1:0"])
+    .args(["--ca=ca.pem", "--cert=node.pem", "--key=node.key"])
+    .env("OTEL_METRIC_EXPORT_INTERVAL", "200")
+    .current_dir(dir.path());
+    let _node = NodeChild::spawn(&mut node, &dir.path().join("log")).expect("a node");
+
+    wait_until("the node exports its metrics", async || {
+        !nodes_reporting(&collector.metrics.borrow(), "process.uptime").is_empty()
+    })
+    .await;
     let senders = nodes_reporting(&collector.metrics.borrow(), "process.uptime");
     assert_eq!(senders, [1]);
 }

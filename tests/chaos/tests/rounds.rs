@@ -1,5 +1,9 @@
 //! One round of each kind of fault on real processes; `make chaos` goes on for longer.
 
+// Its unit test runs here, so that the program is not compiled a second time.
+#[path = "../src/artifacts.rs"]
+mod artifacts;
+
 use std::path::Path;
 use std::process::Command;
 

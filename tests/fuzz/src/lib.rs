@@ -24,6 +24,8 @@ mod generators;
 mod pages;
 mod raft;
 mod source;
+#[cfg(test)]
+mod tests;
 mod words;
 
 pub use access::{certificate, shown, sign_on};

@@ -38,8 +38,10 @@ const MINUTES_MIN: f64 = 0.1;
 /// Parameters of runs that differ only by seed.
 #[derive(Clone, Debug)]
 pub struct BatchConfig {
-    minutes: f64,
-    faults: Vec<SimFault>,
+    /// The simulated length of a run.
+    pub minutes: f64,
+    /// The faults that may be injected.
+    pub faults: Vec<SimFault>,
     /// Additional command-line arguments.
     extra_args: Vec<String>,
 }
@@ -295,7 +297,7 @@ pub fn shrink(seed: u64, config: BatchConfig) -> ExitCode {
 /// Removes kinds of faults, then shortens the run, as long as it still fails.
 ///
 /// Returns the smallest run and its failure, or `None` if the original run passes.
-fn minimize_run(
+pub fn minimize_run(
     mut config: BatchConfig,
     fails: impl Fn(&BatchConfig) -> Option<String>,
 ) -> Option<(BatchConfig, String)> {
@@ -316,26 +318,4 @@ fn minimize_run(
         (config, why) = (shorter, still);
     }
     Some((config, why))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn shrinks_to_the_minimal_failing_run() {
-        let config = BatchConfig::new(1.0, SimFault::value_variants().to_vec());
-        // Pretend that a kill after a third of a minute causes the failure.
-        let fails = |config: &BatchConfig| {
-            let killed = config.faults.contains(&SimFault::Killed) && config.minutes > 0.34;
-            killed.then(|| format!("{} kinds", config.faults.len()))
-        };
-        let (config, why) = minimize_run(config, fails).expect("it fails");
-        assert_eq!(
-            (config.faults, why.as_str()),
-            (vec![SimFault::Killed], "1 kinds")
-        );
-        assert!((0.34..0.51).contains(&config.minutes), "{}", config.minutes);
-        assert!(minimize_run(BatchConfig::new(0.2, vec![SimFault::Killed]), fails).is_none());
-    }
 }

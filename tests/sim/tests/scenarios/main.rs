@@ -1,7 +1,12 @@
 //! Scripted scenarios on three simulated nodes, one per region.
+//!
+//! The tests of the `sim` and `sun` programs share this test program, which saves a link.
 
 mod conversation;
 mod leadership;
+mod seeds;
+mod shrinking;
+mod sun;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -17,7 +17,7 @@ use super::ui_state::{Overlay, UiState};
 use super::{buffer_to_text, supports_unicode};
 use crate::output::DisplayClock;
 
-#[path = "../../../../tests/support/golden.rs"]
+#[path = "../../../../tests/integration/support/golden.rs"]
 mod golden;
 
 const PLAIN: Theme = Theme {

@@ -1,7 +1,7 @@
 //! Tests the backlog, pending chats and late notes through the public API.
 
 use super::*;
-use crate::cluster::wait_until;
+use crate::support::wait_until;
 
 async fn get_chat(fixture: &AuthFixture, visitor: &JsonCaller) -> Value {
     let operator = fixture.json_caller("operator", json!({"chatId": visitor.chat_id()}));

@@ -1,7 +1,7 @@
 //! Tests restricted queues, escalations, previous chats and the audit of reads.
 
 use super::*;
-use crate::cluster::wait_until;
+use crate::support::wait_until;
 
 const ALL: (bool, bool) = (true, true);
 const NONE: (bool, bool) = (false, false);

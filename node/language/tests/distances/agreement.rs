@@ -14,7 +14,7 @@ const REGIONS: [&str; 30] = [
 ];
 
 fn source() -> Value {
-    serde_json::from_str(include_str!("../data/source.json")).unwrap()
+    serde_json::from_str(include_str!("../../data/source.json")).unwrap()
 }
 
 /// Returns all rule patterns with this number of subtags and no wildcard.

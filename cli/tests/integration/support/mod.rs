@@ -1,5 +1,4 @@
 //! Helpers that run the `meridian` binary.
-#![allow(dead_code)] // Each test file uses its own part.
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};

@@ -73,7 +73,7 @@ async fn rejects_a_flood_of_new_chats_unread_and_serves_open_ones() {
 
     // Cancelled starts must return their permits.
     flood.shutdown().await;
-    cluster::desktop::start_chat(&nodes[0], "after").await;
+    crate::cluster::desktop::start_chat(&nodes[0], "after").await;
 }
 
 /// Encodes a small HTTP/2 frame: RFC 9113, section 4.1.

@@ -1,7 +1,6 @@
 //! Tests that the bundled data matches its documented format.
 
-use jiff::civil::Weekday;
-use jiff::civil::{Date, date};
+use jiff::civil::{Date, Weekday, date};
 use meridian_traffic::world::{Demographics, RegionId};
 
 fn world() -> Demographics {

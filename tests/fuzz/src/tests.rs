@@ -5,9 +5,10 @@ use std::path::Path;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
-use meridian_fuzz::TARGETS;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
+
+use crate::TARGETS;
 
 /// Limits on the number of mutated inputs per target and the time spent on them.
 const MUTATIONS_MAX: usize = 20_000;
@@ -108,10 +109,12 @@ fn hold(name: &'static str) {
 
 macro_rules! targets {
     ($($name:ident)*) => {
-        $(#[test]
-        fn $name() {
-            hold(stringify!($name));
-        })*
+        mod slow_mutations {
+            $(#[test]
+            fn $name() {
+                super::hold(stringify!($name));
+            })*
+        }
 
         /// Every target has a test here, a libFuzzer program and a corpus.
         #[test]

@@ -18,9 +18,9 @@ use tonic::codegen::Bytes;
 use tonic::codegen::http::Request;
 use tonic::{Code, Status, Streaming};
 
+use super::public::*;
+use super::{connect_from, connect_h2};
 use crate::cluster::Process;
-use crate::public::*;
-use crate::{connect_from, connect_h2};
 
 /// The last bytes of the attackers' addresses.
 const ATTACKERS: [u8; 2] = [2, 3];

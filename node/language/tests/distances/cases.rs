@@ -286,7 +286,7 @@ fn a_browser_list_leads_to_varieties() {
 
 #[test]
 fn the_examples_of_the_documentation() {
-    let rows = include_str!("../src/lib.rs")
+    let rows = include_str!("../../src/lib.rs")
         .lines()
         .filter_map(|line| line.strip_prefix("//! | "));
     let mut seen = 0;

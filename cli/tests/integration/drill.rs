@@ -1,18 +1,13 @@
 //! Runs drills on real nodes. Checks that they report latency and restore the cluster.
 
-mod support;
-
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Output};
 
 use meridian_local_cluster::{Signal, send_signal};
 use serde_json::{Value, json};
-use support::real::RealNode;
-use support::{command, err, meridian, out, read_millis, read_u64};
-use tokio::sync::{Mutex, MutexGuard};
 
-/// Serialises the tests, because drills measure latency.
-static SERIAL: Mutex<()> = Mutex::const_new(());
+use crate::support::real::RealNode;
+use crate::support::{command, err, meridian, out, read_millis, read_u64};
 
 /// Three nodes: one in `eu` and a majority of two in `us`. Node 1 leads.
 struct DrillTestCluster {
@@ -20,12 +15,10 @@ struct DrillTestCluster {
     urls: Vec<String>,
     /// One pid file per node, for the stop and start commands.
     pids: tempfile::TempDir,
-    _machine: MutexGuard<'static, ()>,
 }
 
 impl DrillTestCluster {
     async fn start() -> Self {
-        let machine = SERIAL.lock().await;
         let places = [(1, "eu"), (2, "us"), (3, "us")];
         let nodes = places.map(|(id, place)| RealNode::start_as(id, place));
         let member =
@@ -35,7 +28,6 @@ impl DrillTestCluster {
             urls: nodes.iter().map(RealNode::url).collect(),
             nodes: nodes.into(),
             pids: tempfile::tempdir().unwrap(),
-            _machine: machine,
         };
         for (id, node) in (1..).zip(&cluster.nodes) {
             let file = cluster.pids.path().join(format!("{id}"));

@@ -1,9 +1,6 @@
 //! Tests clients that send too much or never finish a request. They must get errors, memory must
 //! stay bounded, and other clients must be unaffected.
 
-#[allow(dead_code)] // Each test binary uses only some of the helpers.
-#[path = "../cluster/mod.rs"]
-mod cluster;
 mod flood;
 mod overload;
 mod public;
@@ -13,9 +10,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use cluster::desktop::Desktop;
-use cluster::world::{anna_state, apply_anna_config};
-use cluster::{Process, start_cluster, start_cluster_with, wait_until};
 use futures::future::join_all;
 use h2::RecvStream;
 use h2::client::SendRequest;
@@ -38,6 +32,10 @@ use tonic::codegen::http::{Request, Response, StatusCode};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status, Streaming};
 use tonic_types::StatusExt as _;
+
+use crate::cluster::desktop::Desktop;
+use crate::cluster::world::{anna_state, apply_anna_config};
+use crate::cluster::{Process, start_cluster, start_cluster_with, wait_until};
 
 /// Long enough for anything on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);

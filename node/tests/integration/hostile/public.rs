@@ -16,10 +16,10 @@ use tonic::codegen::Bytes;
 use tonic::codegen::http::{Request, Response};
 use tonic::transport::Channel;
 
+use super::{connect_from, connect_h2, tcp_from};
 use crate::cluster::desktop::Desktop;
 use crate::cluster::world::{always_open, apply_config, support_agent};
 use crate::cluster::{Process, start_cluster_with_each, wait_until};
-use crate::{connect_from, connect_h2, tcp_from};
 
 /// Indexes of the nodes that require authentication. The first node serves the test's operator.
 pub const PUBLIC_NODES: [usize; 2] = [1, 2];

@@ -9,9 +9,9 @@ use tokio::time::timeout;
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
+use super::public::*;
+use super::{TIMEOUT, connect_h2, is_overloaded};
 use crate::cluster::wait_until;
-use crate::public::*;
-use crate::{TIMEOUT, connect_h2, is_overloaded};
 
 /// Lifts the limits on rates, so that a test reaches the other limits quickly.
 const NO_RATE_LIMITS: [&str; 2] = ["--messages-per-second=10000", "--calls-per-second=10000"];

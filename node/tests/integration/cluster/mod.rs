@@ -18,6 +18,8 @@ use tokio::time::{sleep, timeout};
 use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
 
+pub use crate::support::wait_until;
+
 /// Path of the node binary.
 pub const PROGRAM: &str = env!("CARGO_BIN_EXE_meridian-node");
 
@@ -214,17 +216,6 @@ pub async fn wait_ready(node: &Process) {
         response.is_ok_and(|response| response.status() == 200)
     })
     .await;
-}
-
-pub async fn wait_until(what: &str, condition: impl AsyncFn() -> bool) {
-    let polling = async {
-        while !condition().await {
-            sleep(Duration::from_millis(20)).await;
-        }
-    };
-    timeout(Duration::from_secs(60), polling)
-        .await
-        .unwrap_or_else(|_| panic!("timed out after 60 s waiting until: {what}"));
 }
 
 /// Retries a call on each node in turn until one responds. The request id stays the same.

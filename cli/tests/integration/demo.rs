@@ -1,22 +1,17 @@
 //! Runs a short demo on real nodes, including the region outage and the audit.
 
-mod support;
-
 use std::io::BufRead as _;
 
 use meridian_local_cluster::{Signal, send_signal};
 use serde_json::Value;
-use support::real::node_binary;
-use support::{command, err, meridian, out, read_millis, run};
 
-/// Serialises the tests, because each starts three nodes.
-static SERIAL: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+use crate::support::real::node_binary;
+use crate::support::{command, err, meridian, out, read_millis, run};
 
 const SMALL: [&str; 7] = ["demo", "--seconds", "20", "--chats", "80", "--agents", "60"];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn region_outage_loses_no_chat() {
-    let _one = SERIAL.lock().await;
     node_binary();
     let output = meridian(&[&SMALL[..], &["--json"]].concat()).await;
     assert_eq!(
@@ -64,7 +59,6 @@ async fn region_outage_loses_no_chat() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_signal_stops_the_nodes_and_leaves_nothing_behind() {
-    let _one = SERIAL.lock().await;
     node_binary();
     let temp_dir = tempfile::tempdir().unwrap();
     let mut demo = command(&SMALL);

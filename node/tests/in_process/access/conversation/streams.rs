@@ -6,7 +6,7 @@ use meridian_routing::limits::MESSAGE_BYTES_MAX;
 use meridian_routing::model::{PageState, Presence};
 
 use super::*;
-use crate::cluster::wait_until;
+use crate::support::wait_until;
 
 async fn watch_as_visitor(
     fixture: &AuthFixture,

@@ -99,7 +99,7 @@ impl Website {
         let index = run.expect("a run").index;
 
         let reader = driver.group().expect("a group").state_reader();
-        crate::cluster::wait_until("the run is complete", async || {
+        crate::support::wait_until("the run is complete", async || {
             reader.read_archive_progress().expect("progress").0.index >= index
         })
         .await;

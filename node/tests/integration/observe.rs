@@ -1,66 +1,48 @@
-//! Tests a real node's metrics, health checks, reflection and admin calls.
+//! Tests a real node's metrics, reflection and admin calls.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
-use meridian_node::app::node::Node;
-use meridian_node::base::env::Environment;
-use meridian_node::base::settings::NodeSettings;
+use meridian_local_cluster::free_ports;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::to_duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::timeout;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
-use tonic_health::pb::HealthCheckRequest;
-use tonic_health::pb::health_check_response::ServingStatus;
-use tonic_health::pb::health_client::HealthClient;
 use tonic_types::StatusExt as _;
+
+use crate::cluster::{Process, spawn_node, wait_ready, wait_until};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 struct SingleNodeFixture {
-    node: Node,
+    node: Process,
     channel: Channel,
+    metrics: SocketAddr,
     dir: tempfile::TempDir,
-    _guard: MutexGuard<'static, ()>,
 }
-
-/// Serializes these tests, because metrics are global to the process.
-static TEST_LOCK: Mutex<()> = Mutex::const_new(());
 
 impl SingleNodeFixture {
     async fn start() -> Self {
-        let guard = TEST_LOCK.lock().await;
         let dir = tempfile::tempdir().expect("a directory");
-        let settings = NodeSettings {
-            node_id: 1,
-            region: "eu".into(),
-            cluster: "test".into(),
-            data_dir: dir.path().join("data"),
-            listen: "127.0.0.1:0".parse().expect("an address"),
-            peer_listen: "127.0.0.1:0".parse().expect("an address"),
-            metrics_listen: Some("127.0.0.1:0".parse().expect("an address")),
-            ..<NodeSettings as clap::Parser>::parse_from([
-                "meridian-node",
-                "--node-id=1",
-                "--data-dir=.",
-            ])
-        };
-        let node = Node::start(&settings, Environment::real())
-            .await
-            .expect("a node");
-        let channel = Channel::from_shared(format!("http://{}", node.listen))
-            .expect("an address")
-            .connect_lazy();
+        let ports = free_ports(3).expect("ports");
+        let metrics = ports[2];
+        let flags = ["--cluster=test", &format!("--metrics-listen={metrics}")];
+        let node = spawn_node(dir.path(), 1, ports[0], ports[1], &flags);
+        wait_until("the node starts", async || {
+            node.log().contains("node started")
+        })
+        .await;
+
         Self {
+            channel: node.channel.clone(),
             node,
-            channel,
+            metrics,
             dir,
-            _guard: guard,
         }
     }
 
@@ -76,7 +58,7 @@ impl SingleNodeFixture {
     async fn initialize(&self) {
         let member = Member {
             node_id: 1,
-            region_id: "eu".into(),
+            region_id: "r1".into(),
             peer_address: self.node.peer_listen.to_string(),
             ..Default::default()
         };
@@ -87,14 +69,13 @@ impl SingleNodeFixture {
             .initialize_cluster(request)
             .await
             .expect("a cluster");
-        let mut ready = self.node.driver().lifecycle().readiness();
-        let joined = timeout(TIMEOUT, ready.wait_for(|ready| *ready)).await;
-        joined.expect("in time").expect("a driver");
+        wait_ready(&self.node).await;
     }
 
     async fn http_get(&self, path: &str) -> String {
-        let at = self.node.metrics_listen.expect("an address");
-        let mut stream = tokio::net::TcpStream::connect(at).await.expect("HTTP");
+        let mut stream = tokio::net::TcpStream::connect(self.metrics)
+            .await
+            .expect("HTTP");
         let request = format!("GET {path} HTTP/1.1\r\nHost: test\r\nConnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).await.expect("sent");
         let mut page = String::new();
@@ -122,7 +103,7 @@ fn minimal_config() -> Configuration {
             ..Default::default()
         }],
         regions: vec![Region {
-            id: "eu".into(),
+            id: "r1".into(),
             time_zone: "Europe/Berlin".into(),
             schedule: "always".into(),
             ..Default::default()
@@ -212,7 +193,7 @@ async fn exports_the_metrics_that_dashboards_use() {
     );
     let page = fixture.http_get("/metrics").await;
     // Every series has labels that identify the node.
-    let node_labels = r#"meridian_cluster="test",meridian_node="1",meridian_region="eu"}"#;
+    let node_labels = r#"meridian_cluster="test",meridian_node="1",meridian_region="r1"}"#;
     for line in [
         r#"meridian_chats{phase="waiting",queue="q",} 1"#,
         r#"meridian_chats{phase="escalated",queue="q",} 0"#,
@@ -227,7 +208,7 @@ async fn exports_the_metrics_that_dashboards_use() {
         r#"meridian_raft_leader_changes_total{group="1",} 1"#,
         r#"meridian_rejected_total{kind="call",reason="node",} 0"#,
         r#"meridian_rejected_total{kind="call",reason="waiting_limit",} 0"#,
-        r#"meridian_region_sun_rank{region="eu",} 1"#,
+        r#"meridian_region_sun_rank{region="r1",} 1"#,
         r#"meridian_ready{} 1"#,
         r#"meridian_sessions{} 0"#,
         r#"meridian_chats_received_total{} 2"#,
@@ -249,58 +230,12 @@ async fn exports_the_metrics_that_dashboards_use() {
     );
 
     drop(stream);
-    let unwatched = async {
-        while fixture.node.driver().subscriptions().counts().0 > 0 {
-            tokio::task::yield_now().await;
-        }
-    };
-    timeout(TIMEOUT, unwatched)
-        .await
-        .expect("the stream is released");
-    fixture.node.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn health_follows_readiness_service_by_service() {
-    let fixture = SingleNodeFixture::start().await;
-    let mut health = HealthClient::new(fixture.channel.clone());
-    let mut check = async |service: &str| {
-        let service = service.to_owned();
-        let answer = health.check(HealthCheckRequest { service }).await;
-        answer.map(|a| a.into_inner().status())
-    };
-    let admin = check("livechat.v1.AdminService").await.expect("health");
-    assert_eq!(admin, ServingStatus::Serving, "a cluster can be formed");
-    for service in ["", "livechat.v1.AgentService", "livechat.v1.VisitorService"] {
-        let status = check(service).await.expect("health");
-        assert_eq!(status, ServingStatus::NotServing, "'{service}'");
-    }
-    assert_eq!(
-        check("livechat.v1.Nobody")
-            .await
-            .expect_err("unknown")
-            .code(),
-        Code::NotFound
-    );
-    let request = HealthCheckRequest {
-        service: "livechat.v1.SupervisorService".into(),
-    };
-    let mut watch = HealthClient::new(fixture.channel.clone())
-        .watch(request)
-        .await
-        .expect("a watch")
-        .into_inner();
-    let mut next = async || {
-        let response = timeout(TIMEOUT, watch.message()).await.expect("in time");
-        response.expect("a message").expect("a status").status()
-    };
-    assert_eq!(next().await, ServingStatus::NotServing);
-    fixture.initialize().await;
-    assert_eq!(next().await, ServingStatus::Serving);
-    // Simulate a Raft shutdown or an isolated node.
-    fixture.node.driver().lifecycle().set_not_ready();
-    assert_eq!(next().await, ServingStatus::NotServing);
-    fixture.node.stop().await;
+    let released = r#"meridian_subscriptions{kind="chat",} 0"#.replace('}', node_labels);
+    wait_until("the stream is released", async || {
+        let page = fixture.http_get("/metrics").await;
+        page.lines().any(|line| line == released)
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -348,7 +283,6 @@ async fn reflection_lists_only_the_public_api() {
             .collect::<Vec<_>>()
         );
     }
-    fixture.node.stop().await;
 }
 
 /// Lists the services with each version of the reflection API.
@@ -450,7 +384,6 @@ async fn retried_apply_returns_the_original_index() {
     };
     let rejected = admin.apply(prune).await.expect_err("no put");
     assert_eq!(field(&rejected), "prune");
-    fixture.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -556,7 +489,6 @@ async fn errors_name_the_unknown_or_invalid_field() {
         .remove_member(RemoveMemberRequest { node_id: 1 })
         .await;
     assert_eq!(reason(&last.expect_err("the last voter")), "CONFLICT");
-    fixture.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -589,14 +521,13 @@ async fn watch_reports_removals() {
     let gone = next().await;
     assert!(gone.queue_id == "q" && gone.removed, "{gone:?}");
     assert!(gone.log_index >= removed.log_index);
-    fixture.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn snapshot_fails_fast_on_a_full_disk() {
     let fixture = SingleNodeFixture::start().await;
     fixture.initialize().await;
-    let file = "data/snapshots/1-incoming-0.tmp";
+    let file = "1/snapshots/1-incoming-0.tmp";
     std::os::unix::fs::symlink("/dev/full", fixture.dir.path().join(file)).expect("a link");
     let mut admin = fixture.admin();
     let rejected = timeout(TIMEOUT, admin.snapshot(SnapshotRequest {})).await;

@@ -13,9 +13,10 @@ use meridian_routing::command::Command;
 use tokio::runtime::{Builder, Handle};
 use tokio::time::timeout;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
-async fn start_node(id: u64, dir: &Path, client_runtime: &Handle) -> Node {
+/// Starts a node without a cluster, which serves its clients on `client_runtime`.
+pub async fn start_node(id: u64, dir: &Path, client_runtime: &Handle) -> Node {
     let settings = NodeSettings::parse_from([
         "meridian-node",
         &format!("--node-id={id}"),
@@ -30,7 +31,8 @@ async fn start_node(id: u64, dir: &Path, client_runtime: &Handle) -> Node {
     Node::start(&settings, environment).await.expect("a node")
 }
 
-async fn form_cluster(nodes: &[Node]) {
+/// Forms a cluster, and waits until every node is ready.
+pub async fn form_cluster(nodes: &[Node]) {
     let voters = (1..).zip(nodes).map(|(id, node)| {
         let member = RaftNode {
             address: node.peer_listen.to_string(),

@@ -1,0 +1,4 @@
+//! Tests the distances between languages.
+
+mod agreement;
+mod cases;
