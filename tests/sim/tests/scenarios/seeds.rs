@@ -1,6 +1,34 @@
 //! Tests that the simulation is deterministic and that runs with faults keep the invariants.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::process::{Command, Output};
+use std::time::Duration;
+
+use meridian_sim::plan::SimPlan;
+use serde_json::Value;
+
+/// The seeds of the slow tests. The quick tests run the seeds below them.
+///
+/// They are the same every time, so that a failure can be repeated. `make sim` tries new ones.
+const SLOW_SEEDS: RangeInclusive<u64> = 5..=200;
+/// The number of tests that share the slow seeds without bots.
+const PARTS: usize = 3;
+
+/// The counts that the slow seeds must exceed together, so that idle runs cannot pass.
+const ACTIVITY_MIN: [(&str, u64); 8] = [
+    ("faults", 1_000),
+    ("commands", 20_000),
+    ("commands.archive_chats", 200),
+    ("commands.erase_chats", 200),
+    ("commands.set_pending", 50),
+    ("messages", 2_000),
+    ("emails", 200),
+    ("lost", 100),
+];
+
+/// The sums of the reports' counts, by field and by `field.kind`.
+type Totals = BTreeMap<String, u64>;
 
 fn sim(args: &[&str]) -> Output {
     let run = Command::new(env!("CARGO_BIN_EXE_sim")).args(args).output();
@@ -30,10 +58,9 @@ fn seed_determines_the_trace() {
 /// Seeds do not carry over between builds. Mutants (`meridian_mutants`) and tests next to each fix
 /// guard against regressions.
 #[test]
-fn formerly_failing_seeds_pass() {
+fn slow_formerly_failing_seeds_pass() {
     for seed in [
-        101_u64,
-        2000,
+        2000_u64,
         2012,
         2013,
         2021,
@@ -52,35 +79,91 @@ fn formerly_failing_seeds_pass() {
     }
 }
 
-/// Runs the same seeds every time, so that a failure can be repeated. `make sim` tries new ones.
+/// Asserts that each seed passes, and sums up the reports.
+fn run_seeds(seeds: &[u64]) -> Totals {
+    let mut totals = Totals::new();
+    for seed in seeds {
+        // A batch detects hangs, checks determinism and shrinks a failure.
+        let outcome = sim(&["--seed", &seed.to_string(), "--seeds", "1"]);
+        assert!(
+            outcome.status.success(),
+            "{}{}",
+            lossy_utf8(&outcome.stdout),
+            lossy_utf8(&outcome.stderr)
+        );
+
+        let report = serde_json::from_slice(&outcome.stdout).expect("a report");
+        add_report(&mut totals, report);
+    }
+
+    assert_eq!(totals["seeds"], seeds.len() as u64);
+    totals
+}
+
+fn add_report(totals: &mut Totals, report: BTreeMap<String, Value>) {
+    for (field, value) in report {
+        let mut sum = value.as_u64().unwrap_or(0);
+        for (kind, count) in value.as_object().into_iter().flatten() {
+            let count = count.as_u64().unwrap_or(0);
+            *totals.entry(format!("{field}.{kind}")).or_default() += count;
+            sum += count;
+        }
+        *totals.entry(field).or_default() += sum;
+    }
+}
+
+/// Asserts that some of the slow seeds contribute their share of [`ACTIVITY_MIN`].
+fn assert_active(totals: &Totals) {
+    for (field, of_all) in ACTIVITY_MIN {
+        let share = (of_all * totals["seeds"]).div_ceil(SLOW_SEEDS.count() as u64);
+        assert!(totals.get(field) > Some(&share), "{field}: {totals:?}");
+    }
+}
+
+fn has_bots(seed: u64) -> bool {
+    let plan = SimPlan {
+        seed,
+        duration: Duration::ZERO,
+        faults: BTreeSet::new(),
+    };
+    plan.bot_rng().is_some()
+}
+
+fn check_seeds_without_bots(part: usize) {
+    let seeds = SLOW_SEEDS.filter(|seed| !has_bots(*seed));
+    let seeds: Vec<u64> = seeds.skip(part).step_by(PARTS).collect();
+    assert_active(&run_seeds(&seeds));
+}
+
+/// Runs the quick seeds that [`seed_determines_the_trace`] leaves.
 #[test]
 fn first_seeds_pass() {
-    let outcome = sim(&["--seed", "1", "--seeds", "200"]);
-    assert!(
-        outcome.status.success(),
-        "{}{}",
-        lossy_utf8(&outcome.stdout),
-        lossy_utf8(&outcome.stderr)
-    );
-    let report: serde_json::Value = serde_json::from_slice(&outcome.stdout).expect("a report");
-    let count = |field: &str| -> u64 {
-        let counts = report[field].as_object().into_iter().flatten();
-        counts.filter_map(|(_, n)| n.as_u64()).sum()
-    };
-    assert_eq!(report["seeds"], 200);
-    // A run in which nothing happens must not pass.
-    assert!(
-        count("faults") > 1_000
-            && count("commands") > 20_000
-            && report["commands"]["archive_chats"].as_u64() > Some(200)
-            && report["messages"].as_u64() > Some(2_000)
-            && report["emails"].as_u64() > Some(200)
-            && report["commands"]["erase_chats"].as_u64() > Some(200)
-            && report["commands"]["set_pending"].as_u64() > Some(50)
-            && report["lost"].as_u64() > Some(100),
-        "{report}"
-    );
+    run_seeds(&[1, 2]);
+}
+
+#[test]
+fn slow_seeds_with_bots_pass() {
+    let seeds: Vec<u64> = SLOW_SEEDS.filter(|seed| has_bots(*seed)).collect();
+    let totals = run_seeds(&seeds);
+
+    assert_active(&totals);
     for incident in ["answered", "late", "silent", "double", "dead"] {
-        assert!(report["bots"][incident].as_u64() > Some(0), "{report}");
+        let count = totals.get(&format!("bots.{incident}"));
+        assert!(count > Some(&5), "{incident}: {totals:?}");
     }
+}
+
+#[test]
+fn slow_first_third_of_seeds_without_bots_passes() {
+    check_seeds_without_bots(0);
+}
+
+#[test]
+fn slow_second_third_of_seeds_without_bots_passes() {
+    check_seeds_without_bots(1);
+}
+
+#[test]
+fn slow_last_third_of_seeds_without_bots_passes() {
+    check_seeds_without_bots(2);
 }
