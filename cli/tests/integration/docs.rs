@@ -349,42 +349,80 @@ impl PageHarness {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn every_command_of_the_documentation_works() {
+/// A page with commands that no other test runs.
+struct PageRun {
+    /// Selects the addresses of the page's nodes.
+    number: usize,
+    name: String,
+    text: String,
+    commands: Vec<String>,
+}
+
+impl PageRun {
+    fn has_drill(&self) -> bool {
+        let mut commands = self.commands.iter();
+        commands.any(|command| command.starts_with("meridian drill"))
+    }
+
+    /// Runs the commands on a new cluster. Returns the first failure.
+    async fn find_fault(self) -> Option<String> {
+        let harness = PageHarness::start(self.number, &self.text).await;
+        let played = harness.run_commands(&self.commands).await;
+        played.err().map(|why| format!("{}: {why}", self.name))
+    }
+}
+
+/// Returns the pages to run. Asserts that each command tested elsewhere is on some page.
+fn list_page_runs() -> Vec<PageRun> {
     let mut used = vec![false; COMMANDS_TESTED_ELSEWHERE.len()];
     let mut runs = Vec::new();
     for (number, (name, text)) in (1..).zip(read_pages()) {
         let text = untested_sections(&name, &text);
-        let mut here = extract_commands(&text);
-        here.retain(|command| {
+        let mut commands = extract_commands(&text);
+        commands.retain(|command| {
             let elsewhere = COMMANDS_TESTED_ELSEWHERE
                 .iter()
                 .position(|(b, _)| command.starts_with(b));
             elsewhere.inspect(|at| used[*at] = true).is_none()
         });
-        if !here.is_empty() {
-            runs.push((number, name, text, here));
+        if !commands.is_empty() {
+            runs.push(PageRun {
+                number,
+                name,
+                text,
+                commands,
+            });
         }
     }
+
     let unused = COMMANDS_TESTED_ELSEWHERE
         .iter()
         .zip(used)
         .find(|(_, used)| !used);
     assert!(unused.is_none(), "no page has {unused:?}");
     assert!(runs.len() > 20, "{} pages have commands", runs.len());
-    let play = async |(number, name, text, here): (usize, String, String, Vec<String>)| {
-        let harness = PageHarness::start(number, &text).await;
-        let played = harness.run_commands(&here).await;
-        played.err().map(|why| format!("{name}: {why}"))
-    };
-    // Drills measure latency, so their pages run alone.
-    let (timed, others): (Vec<_>, Vec<_>) = runs
-        .into_iter()
-        .partition(|(.., here)| here.iter().any(|c| c.starts_with("meridian drill")));
-    let faults = futures::stream::iter(others)
-        .map(&play)
-        .buffer_unordered(CONCURRENCY)
-        .chain(futures::stream::iter(timed).then(&play));
-    let faults: Vec<String> = faults.filter_map(async |fault| fault).collect().await;
+    runs
+}
+
+async fn assert_pages_work(runs: impl Iterator<Item = PageRun>, concurrency: usize) {
+    let faults: Vec<String> = futures::stream::iter(runs)
+        .map(PageRun::find_fault)
+        .buffer_unordered(concurrency)
+        .filter_map(async |fault| fault)
+        .collect()
+        .await;
     assert!(faults.is_empty(), "{}", faults.join("\n\n"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_commands_of_the_documentation_work() {
+    let runs = list_page_runs().into_iter().filter(|run| !run.has_drill());
+    assert_pages_work(runs, CONCURRENCY).await;
+}
+
+/// Drills measure latency, so their pages run one at a time.
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_drills_of_the_documentation_work() {
+    let runs = list_page_runs().into_iter().filter(PageRun::has_drill);
+    assert_pages_work(runs, 1).await;
 }

@@ -84,7 +84,7 @@ fn read_report(path: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn runs_a_scenario_and_writes_all_report_formats() {
+async fn slow_runs_a_scenario_and_writes_all_report_formats() {
     let cluster = LoadTestCluster::start().await;
     let scenario = cluster.write_scenario("short.toml", SHORT);
     let (page, json) = (
@@ -267,7 +267,7 @@ async fn validates_arguments_before_connecting() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn sends_messages_on_request() {
+async fn slow_sends_messages_on_request() {
     let cluster = LoadTestCluster::start().await;
     let patient = format!("{SHORT}[visitors]\npatience = {{ median = '30m', deviation = 0.0 }}\n");
     let scenario = cluster.write_scenario("patient.toml", &patient);
@@ -288,7 +288,7 @@ async fn sends_messages_on_request() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn browsers_talk_and_return_after_a_disconnect() {
+async fn slow_browsers_talk_and_return_after_a_disconnect() {
     let cluster = LoadTestCluster::start().await;
     let text = "
         name = 'Browsers'

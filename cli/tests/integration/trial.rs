@@ -161,7 +161,7 @@ fn a_restart_keeps_chats_addresses_and_configuration() {
 }
 
 #[test]
-fn the_example_week_is_generated_once_and_only_in_a_new_directory() {
+fn slow_the_example_week_is_generated_once_and_only_in_a_new_directory() {
     let temporary = tempfile::tempdir().unwrap();
     let dir = temporary.path();
     let first = Trial::start(dir, "--data-dir data");

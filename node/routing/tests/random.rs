@@ -402,7 +402,7 @@ fn choose_cases() -> ProptestConfig {
 proptest! {
     #![proptest_config(choose_cases())]
     #[test]
-    fn random_commands_preserve_invariants(steps in prop::collection::vec(arbitrary_step(), 1..400)) {
+    fn slow_random_commands_preserve_invariants(steps in prop::collection::vec(arbitrary_step(), 1..400)) {
         let (mut one, mut two) = (configured_runner(), configured_runner());
         let mut seen = invariants::TransitionChecker::default();
         for (n, step) in steps.iter().enumerate() {
@@ -469,7 +469,7 @@ proptest! {
     /// Two clusters apply the same commands, one with a clock 8 hours ahead. After the time is
     /// corrected, their states are identical.
     #[test]
-    fn corrected_clock_matches_accurate_clock(steps in prop::collection::vec(arbitrary_step(), 1..200), corrected in 0..200usize) {
+    fn slow_corrected_clock_matches_accurate_clock(steps in prop::collection::vec(arbitrary_step(), 1..200), corrected in 0..200usize) {
         // User-chosen times do not shift, so skip commands that depend on them.
         let chosen = |line: &str| ["schedule", "absence", "clock", "emergency-close queue", "settime"].iter().any(|word| line.starts_with(word));
         let (mut right, mut wrong) = (Play::default(), Play::default());

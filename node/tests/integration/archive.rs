@@ -218,7 +218,7 @@ fn restore_from(dir: &Path, id: u64, backup: &Path) -> Process {
 }
 
 #[tokio::test]
-async fn erased_word_is_in_no_file_and_no_restored_backup() {
+async fn slow_erased_word_is_in_no_file_and_no_restored_backup() {
     let [dir, backups, restored] = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
     let [dir, backups, restored] = [&dir, &backups, &restored].map(|dir| dir.path());
     let mut nodes = start_cluster(dir).await;
@@ -362,7 +362,7 @@ async fn wait_repaired(node: &Process, repairs: usize) {
 }
 
 #[tokio::test]
-async fn damaged_files_are_repaired_from_other_nodes() {
+async fn slow_damaged_files_are_repaired_from_other_nodes() {
     let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path();
     let mut nodes = start_cluster(dir).await;
@@ -427,7 +427,7 @@ async fn damaged_files_are_repaired_from_other_nodes() {
 /// A start reads the snapshot and the state, so their size stands for its time. The benchmark
 /// `growth` measures the times with a million chats.
 #[tokio::test]
-async fn snapshots_do_not_grow_and_new_nodes_copy_the_archive() {
+async fn slow_snapshots_do_not_grow_and_new_nodes_copy_the_archive() {
     const CHATS: u64 = 200;
     let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path();
@@ -511,7 +511,7 @@ async fn assert_shorter_retention_asks(node: &Process) {
 }
 
 #[tokio::test]
-async fn retention_deletes_only_its_queue_and_past_backups_unpack_chats() {
+async fn slow_retention_deletes_only_its_queue_and_past_backups_unpack_chats() {
     let [dir, restored] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
     let (dir, restored) = (dir.path(), restored.path());
     let mut nodes = start_cluster(dir).await;

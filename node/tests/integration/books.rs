@@ -89,7 +89,7 @@ async fn check_day(dir: &std::path::Path, mut nodes: Vec<Process>, chats: u64) {
 }
 
 #[tokio::test]
-async fn reports_equal_the_books_of_a_short_day() {
+async fn slow_reports_equal_the_books_of_a_short_day() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start_cluster(dir.path()).await;
     check_day(dir.path(), nodes, 88).await;

@@ -52,7 +52,7 @@ async fn start_example_cluster(dir: &Path) -> Vec<Process> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn documented_examples_work() {
+async fn slow_documented_examples_work() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start_example_cluster(dir.path()).await;
     let address = nodes[0].listen.to_string();

@@ -152,7 +152,7 @@ async fn generate_traffic(nodes: Vec<Channel>, mut anna: Desktop) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn panels_and_alerts_query_existing_metrics() {
+async fn slow_panels_and_alerts_query_existing_metrics() {
     let dir = tempfile::tempdir().expect("a directory");
     let ports = meridian_local_cluster::free_ports(4).expect("ports");
     let recipient = meridian_blob_store::create_key_file(&dir.path().join("backup.key"));

@@ -296,7 +296,7 @@ fn end_chat_message(
 }
 
 #[tokio::test]
-async fn twenty_kills_lose_nothing() {
+async fn slow_twenty_kills_lose_nothing() {
     tokio::task::LocalSet::new()
         .run_until(kill_twenty_times())
         .await;

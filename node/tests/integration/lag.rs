@@ -85,7 +85,7 @@ async fn list_local_chats(node: &Process) -> tonic::Response<ListChatsResponse> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lagging_node_sends_clients_away_and_still_gets_entries() {
+async fn slow_lagging_node_sends_clients_away_and_still_gets_entries() {
     let cluster = LinkedCluster::start(0).await;
     let (leader, follower) = cluster.find_roles().await;
     let chat_id = start_chat(follower, "first").await.chat_id;
@@ -158,7 +158,7 @@ async fn check_prompt_isolation(cluster: &LinkedCluster, node: &Process) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn default_timing_replaces_a_frozen_leader_across_continents() {
+async fn slow_default_timing_replaces_a_frozen_leader_across_continents() {
     let cluster = LinkedCluster::start(110).await;
     let (leader, follower) = cluster.find_roles().await;
     start_chat(follower, "before").await;
@@ -174,7 +174,7 @@ async fn default_timing_replaces_a_frozen_leader_across_continents() {
 
 /// A new leader commits a blank entry, which no command follows in an idle cluster.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn idle_nodes_do_not_lag_after_an_election() {
+async fn slow_idle_nodes_do_not_lag_after_an_election() {
     let cluster = LinkedCluster::start(0).await;
     let (leader, follower) = cluster.find_roles().await;
     leader.signal(Signal::KILL);

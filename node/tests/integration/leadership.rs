@@ -132,7 +132,7 @@ async fn clock_findings(node: &Process) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn cluster_time_ignores_one_wrong_clock_and_can_be_corrected() {
+async fn slow_cluster_time_ignores_one_wrong_clock_and_can_be_corrected() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start_cluster(dir.path()).await;
     world::apply_anna_config(&nodes).await;

@@ -92,7 +92,7 @@ fn join_arguments(nodes: &[Process]) -> [String; 2] {
 }
 
 #[tokio::test]
-async fn chats_survive_node_replacement_and_drain() {
+async fn slow_chats_survive_node_replacement_and_drain() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start_cluster(dir.path()).await;
     apply_anna_config(&nodes).await;

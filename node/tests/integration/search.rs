@@ -157,7 +157,7 @@ async fn all_nodes_find_the_same_chats_and_forget_erased_and_expired_words() {
 }
 
 #[tokio::test]
-async fn a_store_catches_up_after_a_snapshot_a_full_disk_and_a_restore() {
+async fn slow_a_store_catches_up_after_a_snapshot_a_full_disk_and_a_restore() {
     let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path();
     let mut nodes = start_cluster(dir).await;

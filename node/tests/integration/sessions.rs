@@ -62,7 +62,7 @@ async fn sessions_of_a_frozen_node_resume_elsewhere() {
 }
 
 #[tokio::test]
-async fn region_loss_keeps_resumed_chats_and_requeues_the_rest() {
+async fn slow_region_loss_keeps_resumed_chats_and_requeues_the_rest() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start_cluster(dir.path()).await;
     let queue = Queue {

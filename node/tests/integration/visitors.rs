@@ -129,7 +129,7 @@ async fn live_chat_expires_one_lease_after_its_last_watcher() {
 }
 
 #[tokio::test]
-async fn live_chat_survives_killed_and_frozen_nodes() {
+async fn slow_live_chat_survives_killed_and_frozen_nodes() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start_cluster(dir.path()).await;
     apply_anna_config(&nodes).await;

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::Command;
 
 #[test]
-fn invariants_hold_under_every_fault() {
+fn slow_invariants_hold_under_every_fault() {
     let run = Command::new(env!("CARGO_BIN_EXE_chaos"))
         .args(["--rounds", "19", "--out"])
         .arg(Path::new(env!("CARGO_TARGET_TMPDIR")).join("chaos"))

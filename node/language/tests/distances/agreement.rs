@@ -60,7 +60,7 @@ fn all_agree(tags: &BTreeSet<String>) -> usize {
 }
 
 #[test]
-fn for_every_language_that_cldr_names() {
+fn slow_for_every_language_that_cldr_names() {
     let languages = rule_patterns(1);
     let abroad = languages.iter().map(|language| format!("{language}-GB"));
     let agents: BTreeSet<String> = abroad
@@ -73,7 +73,7 @@ fn for_every_language_that_cldr_names() {
 }
 
 #[test]
-fn for_every_language_in_every_script() {
+fn slow_for_every_language_in_every_script() {
     let keys = rule_patterns(2);
     let scripts: BTreeSet<&str> = keys
         .iter()
@@ -92,7 +92,7 @@ fn for_every_language_in_every_script() {
 }
 
 #[test]
-fn for_every_region_and_script_that_matters() {
+fn slow_for_every_region_and_script_that_matters() {
     let mut tags = BTreeSet::new();
     for key in [
         "en", "en-Shaw", "es", "pt", "ar", "ar-Latn", "zh-Hans", "zh-Hant", "yue", "sr-Latn", "gl",
@@ -105,7 +105,7 @@ fn for_every_region_and_script_that_matters() {
 }
 
 #[test]
-fn for_every_region_of_grouped_languages() {
+fn slow_for_every_region_of_grouped_languages() {
     let letters = || 'A'..='Z';
     for key in ["en", "es", "pt", "ar", "zh-Hant"] {
         // Among all pairs of letters is every country.

@@ -231,7 +231,7 @@ impl DisasterFixture {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_directory_brings_back_chats_and_files() {
+async fn slow_a_directory_brings_back_chats_and_files() {
     let dir = tempfile::tempdir().unwrap();
     let backups = dir.path().join("backups");
     let location = backups.display().to_string();
@@ -281,7 +281,7 @@ fn read_manifest(backup: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn backups_keep_lost_files_until_they_are_erased() {
+async fn slow_backups_keep_lost_files_until_they_are_erased() {
     let dir = tempfile::tempdir().unwrap();
     let backups = dir.path().join("backups");
     let recipient = create_key_file(&dir.path().join("backup.key")).unwrap();

@@ -61,7 +61,7 @@ async fn only_unread_replies_are_emailed_and_only_over_verified_tls() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_leader_repeats_an_unconfirmed_email_with_its_id() {
+async fn slow_a_new_leader_repeats_an_unconfirmed_email_with_its_id() {
     let dir = tempfile::tempdir().unwrap();
     let mut smtp = SmtpServer::new(dir.path());
     smtp.listen("tls", "smtp").await;

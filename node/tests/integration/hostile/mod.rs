@@ -99,7 +99,7 @@ fn is_overloaded(status: &Status) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn write_flood_does_not_starve_other_clients() {
+async fn slow_write_flood_does_not_starve_other_clients() {
     // More than the 2,048 writes in flight and the 4,096 queued ones. A much larger burst can stall
     // a small machine until its node counts as isolated.
     const FLOOD: usize = 8_000;
@@ -190,7 +190,7 @@ async fn watch_chat(channel: &Channel, chat_id: &str) -> Result<Streaming<Visito
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn idle_streams_and_slow_readers_cost_little() {
+async fn slow_idle_streams_and_slow_readers_cost_little() {
     const STREAMS: u64 = 4_000;
     const CHANGES: usize = 6;
     let dir = tempfile::tempdir().expect("a directory");
@@ -300,7 +300,7 @@ async fn send_partial_request(client: SendRequest<Bytes>, topic: usize, missing:
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn partial_requests_time_out_with_bounded_memory() {
+async fn slow_partial_requests_time_out_with_bounded_memory() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start_cluster(dir.path()).await;
     apply_anna_config(&nodes).await;
@@ -369,7 +369,7 @@ async fn request_unknown_path(client: &SendRequest<Bytes>) -> Response<RecvStrea
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn unread_responses_count_until_dropped() {
+async fn slow_unread_responses_count_until_dropped() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start_cluster_with(dir.path(), &["--calls-max", "20"]).await;
     apply_anna_config(&nodes).await;
@@ -496,7 +496,7 @@ async fn accepts_connection(node: &Process) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn dead_connections_release_their_resources() {
+async fn slow_dead_connections_release_their_resources() {
     let dir = tempfile::tempdir().expect("a directory");
     // This address gets six calls and two connections, including the test's own.
     let limits = ["--connections-max", "4", "--calls-max", "12"];

@@ -37,7 +37,7 @@ fn assert_limit(status: &Status, part: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_address_has_a_budget_until_an_agent_answers() {
+async fn slow_an_address_has_a_budget_until_an_agent_answers() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut cluster = PublicCluster::start(dir.path(), &NO_RATE_LIMITS).await;
     let flooder = cluster.start_chat(2).await;
@@ -80,7 +80,7 @@ async fn an_address_has_a_budget_until_an_agent_answers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rejected_messages_and_closed_chats_count_too() {
+async fn slow_rejected_messages_and_closed_chats_count_too() {
     let dir = tempfile::tempdir().expect("a directory");
     let cluster = PublicCluster::start(dir.path(), &NO_RATE_LIMITS).await;
     let first = cluster.start_chat(2).await;
@@ -130,7 +130,7 @@ async fn a_nearly_full_disk_stops_new_text_but_not_answered_chats() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn stalled_transfers_block_only_their_own_chat() {
+async fn slow_stalled_transfers_block_only_their_own_chat() {
     const FILE_BYTES: usize = 300_000;
     let dir = tempfile::tempdir().expect("a directory");
     let cluster = PublicCluster::start(dir.path(), &NO_RATE_LIMITS).await;

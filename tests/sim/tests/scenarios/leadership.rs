@@ -7,7 +7,7 @@ use meridian_raft::Timing;
 use super::*;
 
 #[tokio::test(start_paused = true)]
-async fn leadership_follows_writes_without_flapping() {
+async fn slow_leadership_follows_writes_without_flapping() {
     let cluster = ThreeRegionCluster::start().await;
     cluster.wait_leader_in(EU, 240).await;
     cluster.assert_stable_for(120).await;

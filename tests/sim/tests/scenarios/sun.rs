@@ -3,7 +3,7 @@
 use std::process::Command;
 
 #[test]
-fn write_latency_is_forwarding_plus_replication() {
+fn slow_write_latency_is_forwarding_plus_replication() {
     let args = ["--stays", "us", "--hours", "0.1", "--chats", "300"];
     let outcome = Command::new(env!("CARGO_BIN_EXE_sun")).args(args).output();
     let outcome = outcome.expect("it runs");
