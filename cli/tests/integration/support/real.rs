@@ -27,7 +27,7 @@ pub struct RealNode {
     pub client: SocketAddr,
     /// Address for peers.
     pub peer: SocketAddr,
-    data: Option<TempDir>,
+    _data: Option<TempDir>,
     _log: NamedTempFile,
 }
 
@@ -41,7 +41,7 @@ impl RealNode {
     pub fn start_as(id: u64, region: &str) -> Self {
         let data = tempfile::tempdir().unwrap();
         let mut started = Self::start_on(id, region, data.path());
-        started.data = Some(data);
+        started._data = Some(data);
         started
     }
 
@@ -84,7 +84,7 @@ impl RealNode {
             process,
             client,
             peer,
-            data: None,
+            _data: None,
             _log: log,
         }
     }
