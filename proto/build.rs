@@ -2,7 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use heck::ToSnakeCase as _;
 use prost::Message as _;
+use prost_types::{FileDescriptorProto, FileDescriptorSet};
 
 /// The files of the public API whose messages nodes store.
 const STORED_FILES: [&str; 2] = ["livechat/v1/config.proto", "livechat/v1/events.proto"];
@@ -35,14 +37,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let schema = crc32c::crc32c(&durable.encode_to_vec());
     std::fs::write(out.join("schema.rs"), schema.to_string())?;
 
-    let public = descriptors
-        .file
-        .iter()
-        .filter(|file| file.package() == "livechat.v1");
-    let messages = public.flat_map(|file| &file.message_type);
+    let messages = list_public_files(&descriptors).flat_map(|file| &file.message_type);
     let names: Vec<_> = messages.map(|message| message.name()).collect();
     let call = format!("impl_serialize!({});", names.join(" "));
     std::fs::write(out.join("serialize.rs"), call)?;
+    std::fs::write(out.join("servers.rs"), list_servers(&descriptors))?;
 
     tonic_prost_build::configure()
         .btree_map(".")
@@ -52,7 +51,37 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         // A chat is by far the largest entity, and the most common one.
         .boxed(".meridian.log.v1.Entity.entity.chat")
         .compile_fds(descriptors)?;
+
+    for package in ["livechat.v1", "meridian.peer.v1"] {
+        use_native_async(&out.join(format!("{package}.rs")))?;
+    }
     Ok(())
+}
+
+/// Makes the servers' traits in a generated file take plain `async fn`.
+///
+/// `async_trait` adds lifetime bounds to each method. Under those, the compiler proves `Send` anew
+/// for every handler, which takes most of its time.
+fn use_native_async(file: &Path) -> std::io::Result<()> {
+    let code = std::fs::read_to_string(file)?;
+    let code = code.replace("#[async_trait]", "#[trait_variant::make(Send)]");
+    std::fs::write(file, code)
+}
+
+/// Returns a macro call that lists the server of each public service.
+fn list_servers(descriptors: &FileDescriptorSet) -> String {
+    let services = list_public_files(descriptors).flat_map(|file| &file.service);
+    let servers = services.map(|service| {
+        let module = service.name().to_snake_case();
+        format!("{module}_server::{}Server", service.name())
+    });
+    format!("impl_grpc_server!({});", Vec::from_iter(servers).join(", "))
+}
+
+fn list_public_files(set: &FileDescriptorSet) -> impl Iterator<Item = &FileDescriptorProto> {
+    set.file
+        .iter()
+        .filter(|file| file.package() == "livechat.v1")
 }
 
 fn collect_proto_files(dir: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()> {

@@ -17,9 +17,6 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 SUFFIXES = (".rs", ".proto")
-SERVER = "node"
-# The folders of the server, from top to bottom.
-LAYERS = ("app", "api", "ops", "admission", "features", "engine", "base")
 
 
 def run_git(*args):
@@ -94,26 +91,12 @@ def list_imports(product):
                 yield crate, module, parent + target
 
 
-def find_upward_imports(product):
-    """Finds the server's modules that are in no layer, or import from a higher one."""
-    tops = {path.split("/")[2] for path in product if path.startswith(f"{SERVER}/src/")}
-    strays = tops - {*LAYERS, "lib.rs", "main.rs"}
-    findings = {f"{SERVER}/src/{name} is in no layer" for name in strays}
-
-    for crate, module, target in list_imports(product):
-        if crate == SERVER and module[0] in LAYERS:
-            if target[0] in LAYERS[: LAYERS.index(module[0])]:
-                findings.add(f"{crate}/src/{'/'.join(module)} imports {'::'.join(target[:2])}")
-    return list(findings)
-
-
 def find_import_cycles(product):
-    """Finds the modules at the top of a crate or layer that import themselves through others."""
+    """Finds the modules at the top of a crate that import themselves through others."""
     imports = defaultdict(set)
     for crate, module, target in list_imports(product):
-        depth = 2 if crate == SERVER and module[0] in LAYERS else 1
-        if module[:depth] != target[:depth]:
-            imports[crate, "/".join(module[:depth])].add((crate, "/".join(target[:depth])))
+        if module[:1] != target[:1]:
+            imports[crate, "".join(module[:1])].add((crate, "".join(target[:1])))
 
     def find_reachable(start):
         reached, pending = set(), [start]
@@ -173,7 +156,6 @@ def measure(sources):
         ("comment lines over 100 columns", 0, wide),
         ("type names in three or more files", 30, find_repeated_types(rust)),
         ("product modules in import cycles", 0, find_import_cycles(product)),
-        ("imports from a higher layer of the server", 0, find_upward_imports(product)),
         ("product files with auto_accept", 3, setting),
     ]
     percent = round(100 * len(questions) / len(docs), 1)

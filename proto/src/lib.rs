@@ -6,6 +6,7 @@
 
 mod codec;
 pub mod json;
+pub mod server;
 pub mod time;
 
 pub use meridian::{log, peer};

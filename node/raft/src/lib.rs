@@ -14,7 +14,6 @@ pub mod convert;
 pub mod error;
 mod forwarder;
 pub mod group;
-mod inline_runner;
 mod log_cache;
 pub mod log_store;
 pub mod machine;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use meridian_runtime::spawn_task;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -43,7 +44,7 @@ pub(crate) async fn probe_members(
                 let monitor = peers
                     .clone()
                     .monitor_lag(id, member.node.clone(), time_limit);
-                lag_monitors.insert(id, AbortOnDropHandle::new(tokio::spawn(monitor)));
+                lag_monitors.insert(id, AbortOnDropHandle::new(spawn_task(monitor)));
             }
 
             let failure = answer.err().map(|error| PingFailure {

@@ -2,6 +2,7 @@
 
 use futures::StreamExt as _;
 use futures::stream::{BoxStream, FuturesUnordered};
+use meridian_runtime::spawn_task;
 use openraft::Raft;
 use openraft::errors::{Fatal, RaftError};
 use openraft::raft::WriteResult;
@@ -33,7 +34,7 @@ impl Proposer {
     /// Starts the task on the current runtime.
     pub(crate) fn start(raft: Raft<Config, StateMachineStore>) -> Self {
         let (commands, receiver) = mpsc::unbounded_channel();
-        tokio::spawn(run_proposer(raft, Batcher::new(receiver)));
+        spawn_task(run_proposer(raft, Batcher::new(receiver)));
         Self { commands }
     }
 

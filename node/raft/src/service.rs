@@ -19,11 +19,10 @@ use parking_lot::Mutex;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::campaign::LeaderContact;
-use crate::convert;
 use crate::peers::{CLUSTER_HEADER, CLUSTER_UUID_HEADER, Peers};
 use crate::state_machine::{StateMachineStore, StateReader};
 use crate::types::{Config, LogId, NodeId, Vote};
-use crate::wire;
+use crate::{convert, wire};
 
 /// Maximum number of commands in flight per forwarding stream. Further ones wait in the stream.
 const FORWARDED_MAX: usize = 4_096;
@@ -178,7 +177,6 @@ fn stopped_status(error: impl std::fmt::Display) -> Status {
     Status::unavailable(format!("Raft has stopped on this node: {error}"))
 }
 
-#[tonic::async_trait]
 impl peer_server::Peer for PeerService {
     type AppendStream = Pin<Box<dyn Stream<Item = Result<pb::AppendReply, Status>> + Send>>;
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use meridian_runtime::spawn_task;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::metrics::RaftMetrics;
 use openraft::type_config::alias::{InstantOf, WatchReceiverOf};
@@ -231,7 +232,7 @@ pub(crate) fn spawn_watcher(
     timing: Timing,
 ) -> watch::Receiver<RaftStatus> {
     let (sender, status) = watch::channel(RaftStatus::from_metrics(&metrics, &peers, &timing));
-    tokio::spawn(async move {
+    spawn_task(async move {
         let mut known: BTreeMap<NodeId, RaftNode> = BTreeMap::new();
         // The term and start time of this node's leadership.
         let mut leadership = None;

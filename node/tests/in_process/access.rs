@@ -9,13 +9,12 @@ mod visitors;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meridian_node::admission::access::methods::{AccessRule, AccessRules};
-use meridian_node::app::node::{Node, NodeError};
-use meridian_node::base::credentials::AccessRole;
-use meridian_node::base::env::Environment;
-use meridian_node::base::settings::NodeSettings;
-use meridian_node::engine::driver::WriteOrigin;
-use meridian_node::engine::prepare::prepare_command;
+use meridian_admission::access::methods::{AccessRule, AccessRules};
+use meridian_base::credentials::AccessRole;
+use meridian_base::env::Environment;
+use meridian_base::settings::NodeSettings;
+use meridian_engine::driver::WriteOrigin;
+use meridian_node::{Node, NodeError};
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::agent_action::Action;
@@ -109,7 +108,6 @@ impl AuthFixture {
         };
         let command = Command::PutApiKey(key);
         let (id, operator) = (driver.new_id().into(), "operator:test".into());
-        let command = prepare_command(driver.replica(), command);
         let put = driver.write(id, operator, WriteOrigin::default(), command);
         put.await.expect("a key");
     }

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Parser as _;
-use meridian_node::app::node::Node;
-use meridian_node::base::env::Environment;
-use meridian_node::base::settings::NodeSettings;
+use meridian_base::env::Environment;
+use meridian_base::settings::NodeSettings;
+use meridian_node::Node;
 use meridian_raft::RaftNode;
 use meridian_routing::command::Command;
 use tokio::runtime::{Builder, Handle};

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::path::Path;
 
-use meridian_node::engine::convert::entity;
+use meridian_engine::convert::entity;
 use meridian_proto::livechat::v1::backup_request::AsOf;
 use meridian_proto::log::v1::Family;
 use meridian_routing::state::Entity;

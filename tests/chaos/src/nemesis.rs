@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_node::ops::background::isolation::isolation_rejection_bound;
+use meridian_ops::isolation::isolation_rejection_bound;
 use meridian_proto::livechat::v1::ClusterStatusResponse;
 use meridian_proto::time::ToMillis as _;
 use meridian_workload::harness::WorkloadHarness;
@@ -15,13 +15,11 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::fault::ChaosFault;
-use crate::load;
-use crate::minority;
 use crate::packets::PacketFaults;
 use crate::partitions::Partitions;
 use crate::process::{NodeProcess, ProcessContext, timing};
-use crate::recovery;
 use crate::sessions::{self, SessionExpiry};
+use crate::{load, minority, recovery};
 
 /// Time limit for replacing a node.
 const REPLACE_TIMEOUT: Duration = Duration::from_secs(90);

@@ -6,9 +6,9 @@ use std::io::{ErrorKind, Read as _};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-use meridian_node::base::apply_observer::ApplyTraceRecord;
-use meridian_node::engine::replica::RoutingStateMachine;
-use meridian_node::engine::subscriptions::Subscriptions;
+use meridian_base::apply_observer::ApplyTraceRecord;
+use meridian_engine::replica::RoutingStateMachine;
+use meridian_engine::subscriptions::Subscriptions;
 use meridian_raft::StateMachine as _;
 use meridian_routing::admin::feature_level;
 use meridian_workload::history_checker::HistoryChecker;

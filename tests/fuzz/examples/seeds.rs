@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use meridian_cli::config_file::ConfigFile;
-use meridian_node::engine::convert::{api, command, entity};
+use meridian_engine::convert::{api, command, entity};
 use meridian_proto::{log::v1 as log, peer::v1 as peer};
 use meridian_routing::command::{Command, NewChat, StampedCommand};
 use meridian_routing::model::WantedLanguage;

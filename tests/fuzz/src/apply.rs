@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::convert::identity;
 
-use meridian_node::engine::convert::{command as commands, entity, history};
+use meridian_engine::convert::{command as commands, entity, history};
 use meridian_routing::apply::Outcome;
 use meridian_routing::command::{Command, StampedCommand};
 use meridian_routing::ids::*;

@@ -1,10 +1,10 @@
 //! Fuzzes the configuration file and the configuration message.
 
+use meridian_admin::plan::ApplyPlan;
 use meridian_cli::config_file::{ConfigFile, ConfigYaml, calendar};
 use meridian_cli::error::CliError;
 use meridian_cli::output::encode_yaml;
-use meridian_node::api::services::plan::ApplyPlan;
-use meridian_node::engine::convert::api as convert;
+use meridian_engine::convert::api as convert;
 use meridian_proto::livechat::v1 as proto;
 use meridian_routing::command::{Command, ConfigChange, StampedCommand};
 use meridian_routing::invariants;

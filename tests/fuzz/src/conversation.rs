@@ -1,9 +1,7 @@
 //! Fuzzes the masking of card numbers and the event ids of streams.
 
-use meridian_node::api::services::conversation::cursor::{
-    apply_staff_id, format_staff_id, parse_visitor_id,
-};
-use meridian_node::engine::card_numbers::mask_text;
+use meridian_chats::conversation::cursor::{apply_staff_id, format_staff_id, parse_visitor_id};
+use meridian_engine::card_numbers::mask_text;
 use meridian_proto::livechat::v1::ConversationCursor;
 
 use crate::source::FuzzInput;

@@ -4,9 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use futures::executor::block_on;
-use meridian_node::engine::convert::entity;
-use meridian_node::engine::replica;
-use meridian_node::ops::backup::{VerifiedBackup, ensure_empty};
+use meridian_engine::convert::entity;
+use meridian_engine::replica;
+use meridian_ops::backup::{VerifiedBackup, ensure_empty};
 use meridian_proto::log::{SCHEMA, v1 as pb};
 use meridian_raft::backup::RestoreError;
 use meridian_raft::convert;

@@ -2,7 +2,7 @@
 
 use std::convert::identity;
 
-use meridian_node::engine::convert::{CodecError, command as commands, entity, history};
+use meridian_engine::convert::{CodecError, command as commands, entity, history};
 use meridian_routing::command::version::ConfigVersion;
 use meridian_routing::model::effect::Reject;
 

@@ -1,6 +1,6 @@
 //! Fuzzes the parser of incoming email.
 
-use meridian_node::features::email::incoming::{IncomingEmail, split_into_messages};
+use meridian_features::email::incoming::{IncomingEmail, split_into_messages};
 use meridian_routing::limits::{FILE_NAME_BYTES_MAX, MESSAGE_BYTES_MAX};
 
 /// Bounds the text that one byte can become, through a charset and the marks of nested quotes.

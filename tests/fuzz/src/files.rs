@@ -1,10 +1,10 @@
 //! Fuzzes the inputs of attachments, transcripts and email.
 
-use meridian_node::api::services::files::query::AttachmentQuery;
-use meridian_node::base::address::parse_recipient;
-use meridian_node::engine::grants::{TranscriptLink, UploadScope};
-use meridian_node::features::attachments::file_type::*;
-use meridian_node::features::transcript::TranscriptCursor;
+use meridian_base::address::parse_recipient;
+use meridian_engine::grants::{TranscriptLink, UploadScope};
+use meridian_features::attachments::file_type::*;
+use meridian_features::files::query::AttachmentQuery;
+use meridian_features::transcript::TranscriptCursor;
 use meridian_routing::model::access::Secret;
 use meridian_routing::model::conversation::{Attachment, EntryList, Person};
 use meridian_routing::state::{Entity, State};

@@ -1,9 +1,9 @@
 //! Fuzzes the input of the web pages: paths, cookies, origins, public keys and visitors' tokens.
 
-use meridian_node::api::web::cookies::WebPage;
-use meridian_node::base::credentials::visitor_jwt::{parse_public_key, verify_visitor};
-use meridian_node::base::origins::normalize_pattern;
+use meridian_base::credentials::visitor_jwt::{parse_public_key, verify_visitor};
+use meridian_base::origins::normalize_pattern;
 use meridian_routing::model::Widget;
+use meridian_web::cookies::WebPage;
 use tonic::codegen::http::{HeaderMap, HeaderValue, header};
 
 const PUBLIC_KEY: &str = include_str!("../corpus/pages/public-key");

@@ -1,10 +1,10 @@
 //! Fuzzes short text values: language tags, durations and time zones.
 
 use meridian_cli::time;
+use meridian_engine::convert::api;
 use meridian_language::{
     canonical, cldr_distance, distance, resolve_desired, resolve_spoken, visitor_languages,
 };
-use meridian_node::engine::convert::api;
 use meridian_routing::limits;
 use meridian_routing::model::effect::Reject;
 

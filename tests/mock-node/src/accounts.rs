@@ -15,7 +15,6 @@ fn build_account(name: &str, email: &str) -> Account {
     }
 }
 
-#[tonic::async_trait]
 impl AccountService for MockServices {
     async fn invite_person(
         &self,

@@ -7,7 +7,6 @@ use tonic::{Request, Response, Status};
 /// Implements `HistoryService`. The queue `rebuilding` gets the response of a rebuilding store.
 pub struct MockHistory;
 
-#[tonic::async_trait]
 impl HistoryService for MockHistory {
     async fn search_chats(
         &self,

@@ -47,7 +47,6 @@ fn build_group(visitors: u32, conversions: u32, range: [f64; 2]) -> Option<Conve
     })
 }
 
-#[tonic::async_trait]
 impl InvitationService for MockReports {
     async fn get_invitation_report(
         &self,
@@ -85,7 +84,6 @@ impl InvitationService for MockReports {
     }
 }
 
-#[tonic::async_trait]
 impl ReportService for MockReports {
     async fn get_report(
         &self,

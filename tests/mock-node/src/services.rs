@@ -84,7 +84,6 @@ fn leadership() -> Leadership {
     }
 }
 
-#[tonic::async_trait]
 impl AdminService for MockServices {
     async fn set_emergency_close(
         &self,
@@ -297,7 +296,6 @@ impl AdminService for MockServices {
     }
 }
 
-#[tonic::async_trait]
 impl SupervisorService for MockServices {
     type WatchAgentsStream = MockStream<AgentState>;
     type WatchQueuesStream = MockStream<QueueState>;
@@ -453,7 +451,6 @@ impl SupervisorService for MockServices {
     }
 }
 
-#[tonic::async_trait]
 impl VisitorService for MockServices {
     type WatchChatStream = MockStream<VisitorChat>;
 
@@ -543,7 +540,6 @@ impl VisitorService for MockServices {
     }
 }
 
-#[tonic::async_trait]
 impl AgentService for MockServices {
     type WorkStream = MockStream<ServerMessage>;
     type SubscribeStream = MockStream<ServerMessage>;

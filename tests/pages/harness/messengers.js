@@ -22,7 +22,7 @@ export class MessengerOffice extends Office {
     const secrets = mkdtempSync(join(tmpdir(), "secrets-"));
     super({
       size: 3,
-      environment: { RUST_LOG: "info,meridian_node=debug,meridian_connectors=debug" },
+      environment: { RUST_LOG: "info,meridian=debug" },
       flags: () => [
         `--secrets=${secrets}`,
         "--allow-private-destinations=127.0.0.1",

@@ -6,12 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_node::app::node::Node;
-use meridian_node::base::env::{
-    ApplyObserver, Environment, MailServer, Network as _, SeededRandom,
-};
-use meridian_node::base::settings::NodeSettings;
-use meridian_node::base::settings::join::JoinSettings;
+use meridian_base::env::{ApplyObserver, Environment, MailServer, Network as _, SeededRandom};
+use meridian_base::settings::NodeSettings;
+use meridian_base::settings::join::JoinSettings;
+use meridian_node::Node;
 use meridian_proto::livechat::v1::*;
 use meridian_raft::{RaftRole, RaftStatus};
 use meridian_routing::admin::feature_level;

@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_node::base::env::{ApplyEvent, ApplyObserver};
+use meridian_base::env::{ApplyEvent, ApplyObserver};
 use meridian_routing::command::Command;
 use meridian_routing::invariants::{self, EntryChecker, TransitionChecker};
 use meridian_routing::state::EntityKey;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use meridian_proto::log::v1 as log_pb;
 use meridian_runtime::blocking::spawn_blocking;
 use meridian_runtime::clock::{Clock, WallClock};
+use meridian_runtime::spawn_task;
 use meridian_storage::{Db, Storage, StorageError};
 use openraft::Raft;
 use tokio::sync::Semaphore;
@@ -139,7 +140,7 @@ impl RaftGroup {
         .await?;
 
         let status = status::spawn_watcher(raft.metrics(), peers.clone(), config.timing.clone());
-        tokio::spawn(probe_members(
+        spawn_task(probe_members(
             peers.clone(),
             status.clone(),
             config.timing.clone(),
@@ -162,9 +163,9 @@ impl RaftGroup {
             proposer: Proposer::start(raft.clone()),
             raft,
             membership_lock,
-            _membership_task: Arc::new(AbortOnDropHandle::new(tokio::spawn(finisher))),
+            _membership_task: Arc::new(AbortOnDropHandle::new(spawn_task(finisher))),
             _campaign_task: Arc::new(AbortOnDropHandle::new(tokio::spawn(campaigns))),
-            _snapshot_task: Arc::new(AbortOnDropHandle::new(tokio::spawn(snapshots))),
+            _snapshot_task: Arc::new(AbortOnDropHandle::new(spawn_task(snapshots))),
             leader_contact,
             timing: config.timing,
             forwarder: Forwarder::new(peers.clone()),

@@ -18,12 +18,10 @@ use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::cluster::expect_soon;
-use crate::DirectConnector;
-use crate::Timing;
-use crate::convert;
 use crate::network::PeerNetwork;
 use crate::peers::Peers;
 use crate::types::{Config, Entry, LogId, Proposal, RaftNode, Vote};
+use crate::{DirectConnector, Timing, convert};
 
 type AppendReplySender = mpsc::Sender<Result<pb::AppendReply, Status>>;
 
@@ -34,7 +32,6 @@ fn not_mocked<T>() -> Result<Response<T>, Status> {
     Err(Status::unimplemented("not mocked"))
 }
 
-#[tonic::async_trait]
 impl peer_server::Peer for MockFollower {
     type AppendStream = Pin<Box<dyn Stream<Item = Result<pb::AppendReply, Status>> + Send>>;
 

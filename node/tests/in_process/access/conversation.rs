@@ -11,7 +11,7 @@ mod sessions;
 mod streams;
 mod waiting;
 
-use meridian_node::engine::convert::command::{self, RequestKey};
+use meridian_engine::convert::command::{self, RequestKey};
 use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
 use meridian_proto::livechat::v1::server_message::Event;
 use serde_json::{Value, json};

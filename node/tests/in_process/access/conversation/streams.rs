@@ -1,6 +1,6 @@
 //! Tests positions, sizes, leases and the end of streams.
 
-use meridian_node::base::credentials::sessions::StaffSession;
+use meridian_base::credentials::sessions::StaffSession;
 use meridian_routing::ids::AgentId;
 use meridian_routing::limits::MESSAGE_BYTES_MAX;
 use meridian_routing::model::{PageState, Presence};

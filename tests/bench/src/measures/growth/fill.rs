@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use meridian_node::engine::convert::{archive, conversation, history};
-use meridian_node::engine::replica::RoutingStateMachine;
+use meridian_engine::convert::{archive, conversation, history};
+use meridian_engine::replica::RoutingStateMachine;
 use meridian_proto::log::v1 as log;
 use meridian_raft::state_machine::{ArchiveEditor, StateMachineStore};
 use meridian_routing::admin::feature_level;

@@ -5,7 +5,7 @@ mod identity;
 mod links;
 mod records;
 
-use meridian_node::engine::grants::issue_chat_link;
+use meridian_engine::grants::issue_chat_link;
 
 use super::super::pages::WebsiteKey;
 use super::*;

@@ -1,0 +1,31 @@
+//! Records in the audit log that a caller has read or passed on a conversation.
+
+use data_encoding::HEXLOWER;
+use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
+use meridian_routing::command::Command;
+use meridian_routing::limits::REQUEST_KEPT_MS;
+use sha2::{Digest as _, Sha256};
+
+/// Bytes of a digest that make a request id.
+const ID_BYTES: usize = 16;
+
+/// Appends a record, unless the actor repeats an action and `occasion` within some minutes.
+///
+/// The cache of requests finds the repetitions, so paging through a chat on any nodes is one read.
+pub(super) async fn record_action(
+    driver: &Driver,
+    actor: String,
+    action: String,
+    occasion: &str,
+) -> Result<(), WriteError> {
+    let period = driver.now() / REQUEST_KEPT_MS;
+    let digest = Sha256::digest(format!("{period}\0{action}\0{occasion}"));
+    let id = HEXLOWER.encode(&digest[..ID_BYTES]);
+    if driver.state().requests().find(&actor, &id).is_some() {
+        return Ok(());
+    }
+
+    let command = Command::Record { what: action };
+    let written = driver.write(id.into(), actor, WriteOrigin::default(), command);
+    written.await.map(drop)
+}

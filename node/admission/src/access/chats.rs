@@ -1,0 +1,438 @@
+//! The permission to read a conversation. The routing core decides the permission to write.
+
+use std::sync::Arc;
+
+use meridian_base::credentials::AccessRole;
+use meridian_base::identity::{join_contact_id, split_contact_id};
+use meridian_base::status::{
+    invalid, not_found, permission_denied, reject_status, unauthenticated,
+};
+use meridian_engine::contacts::is_in_thread;
+use meridian_engine::driver::Driver;
+use meridian_engine::history::HistoryReader;
+use meridian_proto::livechat::v1::StaffMember;
+use meridian_reporting::QueueScope;
+use meridian_routing::command::Command;
+use meridian_routing::ids::{AgentId, ChatId};
+use meridian_routing::limits::AUDIT_BYTES_MAX;
+use meridian_routing::model::conversation::{EntryList, Participant, Person};
+use meridian_routing::model::timeline::EventKind;
+use meridian_routing::state::{Chat, State};
+use tonic::Status;
+
+use super::audit::record_action;
+use super::{Principal, Scope};
+
+/// Precedes a supervisor's name in their actor.
+const SUPERVISOR_PREFIX: &str = "supervisor:";
+
+impl Principal {
+    /// Returns false if the principal's API key is made for other queues.
+    pub fn covers_queue(&self, queue: &str) -> bool {
+        self.queues.is_empty() || self.queues.iter().any(|own| own.as_str() == queue)
+    }
+
+    /// Returns true if the principal, acting under `name`, may read and manage a queue's chats.
+    pub fn supervises_queue(&self, state: &State, name: &str, queue: &str) -> bool {
+        if self.role != AccessRole::Supervisor {
+            return self.role == AccessRole::Operator;
+        }
+        // Deleting a queue must not open its chats to all supervisors.
+        let listed = state.queues().get(&queue.into()).map(|q| &q.supervisors);
+        self.covers_queue(queue)
+            && listed.is_some_and(|names| names.is_empty() || names.iter().any(|n| n == name))
+    }
+
+    /// Returns the queues whose past the principal may see.
+    pub fn queue_scope(&self, state: &State) -> QueueScope {
+        match self.role {
+            AccessRole::Operator => QueueScope::All,
+            AccessRole::Supervisor => QueueScope::Only(self.list_supervised_queues(state)),
+            _ if self.queues.is_empty() => QueueScope::All,
+            _ => {
+                let all = state.queues().keys().map(ToString::to_string);
+                QueueScope::Only(all.filter(|queue| self.covers_queue(queue)).collect())
+            }
+        }
+    }
+
+    /// Returns the queues that the principal supervises. A name in a request cannot add any.
+    pub fn list_supervised_queues(&self, state: &State) -> Vec<String> {
+        let name = self.audit_name(String::new());
+        let all = state.queues().keys().map(ToString::to_string);
+        all.filter(|queue| self.supervises_queue(state, &name, queue))
+            .collect()
+    }
+
+    /// Audits that the principal reads excerpts of chats.
+    ///
+    /// # Errors
+    /// A record cannot be written. The excerpts must then not be shown.
+    pub async fn audit_excerpts(&self, driver: &Driver, chats: &[&str]) -> Result<(), Status> {
+        // An unauthenticated caller has no name for the audit record.
+        if self.name.is_empty() {
+            return Ok(());
+        }
+
+        let mut actions: Vec<String> = Vec::new();
+        for chat in chats {
+            let addition = format!(", '{chat}'");
+            match actions.last_mut() {
+                Some(last) if last.len() + addition.len() <= AUDIT_BYTES_MAX => *last += &addition,
+                _ => actions.push(format!("read excerpts of chats '{chat}'")),
+            }
+        }
+
+        let actor = format!("{}:{}", self.role.as_str(), self.audit_name(String::new()));
+        let records = actions
+            .into_iter()
+            .map(|action| record_action(driver, actor.clone(), action, ""));
+        futures::future::try_join_all(records).await?;
+        Ok(())
+    }
+}
+
+/// A principal that acts as a visitor, an agent or a supervisor.
+#[derive(Clone, Debug)]
+pub struct ChatCaller {
+    principal: Arc<Principal>,
+    /// The person that the principal acts as.
+    pub participant: Participant,
+}
+
+impl ChatCaller {
+    /// Checks that a principal may act as `staff`, or as a visitor if that is `None`.
+    ///
+    /// # Errors
+    /// PERMISSION_DENIED, or INVALID_FIELD if a staff member does not fill in `staff`.
+    pub fn identify(principal: Arc<Principal>, staff: Option<StaffMember>) -> Result<Self, Status> {
+        use AccessRole::{Agent, Operator, Supervisor, Visitor};
+        let participant = match (principal.role, staff) {
+            (Visitor | Operator, None) => Participant::VISITOR,
+            (Agent | Supervisor | Operator, Some(staff)) if !staff.agent_id.is_empty() => {
+                principal.check_agent(&staff.agent_id)?;
+                Participant {
+                    person: Person::Agent(staff.agent_id.into()),
+                    epoch: staff.epoch,
+                }
+            }
+            (Supervisor | Operator, Some(staff)) => {
+                let actor = format!("{SUPERVISOR_PREFIX}{}", principal.audit_name(staff.actor));
+                Participant {
+                    person: Person::Supervisor(actor),
+                    epoch: 0,
+                }
+            }
+            (Agent, _) => return Err(invalid("staff.agent_id", "is missing; give your agent id")),
+            (Supervisor, None) => {
+                return Err(invalid("staff", "is missing; only visitors omit it"));
+            }
+            _ => {
+                return Err(permission_denied(
+                    "your role cannot act as this participant",
+                ));
+            }
+        };
+        Ok(Self {
+            principal,
+            participant,
+        })
+    }
+
+    /// Returns true if the credential may learn which chats exist.
+    pub fn is_unrestricted(&self) -> bool {
+        let Principal {
+            role,
+            scope,
+            queues,
+            ..
+        } = &*self.principal;
+        *role == AccessRole::Operator || *scope == Scope::Any && queues.is_empty()
+    }
+
+    /// Returns true if the caller may read a list of an open or closed chat.
+    pub fn may_read(&self, state: &State, chat: &Chat, list: EntryList) -> bool {
+        let public = list == EntryList::Public;
+        self.covers_chat(state, chat)
+            && match &self.participant.person {
+                Person::Visitor => public,
+                Person::Agent(id) => state.agents().get(id).is_some_and(|agent| {
+                    (public || !agent.config.bot) && concerns_agent(state, chat, id)
+                }),
+                Person::Supervisor(_) => true,
+            }
+    }
+
+    /// Returns true if the credential extends to a chat, whatever the caller's part in it.
+    fn covers_chat(&self, state: &State, chat: &Chat) -> bool {
+        let (principal, queue) = (&self.principal, chat.queue.as_str());
+        principal.covers_queue(queue)
+            && match (&self.participant.person, &principal.scope) {
+                _ if principal.role == AccessRole::Operator => true,
+                (Person::Supervisor(actor), _) => {
+                    let name = actor.strip_prefix(SUPERVISOR_PREFIX).unwrap_or_default();
+                    principal.supervises_queue(state, name, queue)
+                }
+                (Person::Agent(_), _) => true,
+                (Person::Visitor, Scope::Any) => {
+                    let (namespace, _) = split_contact_id(&chat.visitor);
+                    namespace.is_empty() || namespace == principal.namespace
+                }
+                (Person::Visitor, Scope::Chat(own)) => *own == chat.id,
+                (Person::Visitor, Scope::One(visitor)) => {
+                    join_contact_id(&principal.namespace, visitor) == chat.visitor
+                }
+                (Person::Visitor, Scope::Widget(access)) => access.covers(chat),
+                (Person::Visitor, _) => false,
+            }
+    }
+
+    /// Returns true if the caller takes part in a chat, or did so.
+    fn takes_part(&self, state: &State, chat: &Chat) -> bool {
+        let principal = &self.principal;
+        let person = &self.participant.person;
+        let is_own_name =
+            matches!(person, Person::Agent(id) if principal.scope == Scope::One(id.to_string()));
+        // An operator can pose as anybody. Only operators name contacts without a namespace.
+        let is_operators_chat =
+            !chat.visitor.is_empty() && split_contact_id(&chat.visitor).0.is_empty();
+        let is_genuine = principal.role != AccessRole::Operator || is_own_name || is_operators_chat;
+
+        match person {
+            Person::Visitor => is_genuine,
+            Person::Agent(id) => {
+                is_genuine && (holds_chat(state, chat, id) || has_answered(chat, id))
+            }
+            Person::Supervisor(actor) => chat.supervisions.iter().any(|own| own.who == *actor),
+        }
+    }
+
+    /// Audits that the caller passes a conversation on, unless they are its visitor.
+    ///
+    /// `occasion` tells a new action from a retry.
+    ///
+    /// # Errors
+    /// The record cannot be written. The action must then not happen.
+    pub async fn audit_sharing(
+        &self,
+        driver: &Driver,
+        chat: &Chat,
+        action: &str,
+        occasion: &str,
+    ) -> Result<(), Status> {
+        if self.participant.person == Person::Visitor && self.takes_part(&driver.state(), chat) {
+            return Ok(());
+        }
+        self.audit_action(driver, chat, action, occasion).await
+    }
+
+    async fn audit_action(
+        &self,
+        driver: &Driver,
+        chat: &Chat,
+        action: &str,
+        occasion: &str,
+    ) -> Result<(), Status> {
+        // An unauthenticated caller has no name for the audit record.
+        if self.principal.name.is_empty() {
+            return Ok(());
+        }
+
+        let given = match &self.participant.person {
+            Person::Visitor => "",
+            Person::Agent(id) => id.as_str(),
+            Person::Supervisor(actor) => actor.strip_prefix(SUPERVISOR_PREFIX).unwrap_or_default(),
+        };
+        let name = self.principal.audit_name(given.to_owned());
+        let actor = format!("{}:{name}", self.principal.role.as_str());
+        let action = format!("{action} chat '{}'", chat.id);
+        // Boxed to keep the future of a participant's read small.
+        Ok(Box::pin(record_action(driver, actor, action, occasion)).await?)
+    }
+
+    /// Returns an open or closed chat if the caller may read one of its lists.
+    ///
+    /// The audit log records the read first, unless the caller takes part in the chat.
+    ///
+    /// # Errors
+    /// - PERMISSION_DENIED. Only unrestricted callers get NOT_FOUND for an unknown chat.
+    /// - UNAUTHENTICATED for a visitor's token, 30 days after the chat has closed.
+    pub async fn authorize_read(
+        &self,
+        driver: &Driver,
+        history: &HistoryReader,
+        id: &ChatId,
+        list: EntryList,
+    ) -> Result<Arc<Chat>, Status> {
+        let now = driver.now();
+        let expires = matches!(self.principal.scope, Scope::Chat(_) | Scope::Widget(_));
+        let check = |state: &State, chat: &Chat| {
+            require_access(self.may_read(state, chat, list))?;
+            if expires && !is_in_thread(chat, now) {
+                return Err(expired_token());
+            }
+            Ok(())
+        };
+        let chat = self.find_checked_chat(driver, history, id, check).await?;
+
+        let takes_part = self.takes_part(&driver.state(), &chat);
+        if !takes_part {
+            self.audit_action(driver, &chat, "read", "").await?;
+        }
+        Ok(chat)
+    }
+
+    /// Returns a chat if the caller may append to a list now. For work that bypasses the log.
+    ///
+    /// # Errors
+    /// PERMISSION_DENIED, NOT_FOUND, NOT_PARTICIPANT, CHAT_CLOSED or SESSION_FENCED.
+    pub async fn authorize_write(
+        &self,
+        driver: &Driver,
+        history: &HistoryReader,
+        id: &ChatId,
+        list: EntryList,
+    ) -> Result<Arc<Chat>, Status> {
+        let check = |state: &State, chat: &Chat| {
+            require_access(self.covers_chat(state, chat))?;
+            let allowed = state.check_may_write(chat, &self.participant, list);
+            allowed.map_err(|r| reject_status(&r))
+        };
+        self.find_checked_chat(driver, history, id, check).await
+    }
+
+    /// Returns an open or closed chat if the caller may propose a command for it.
+    ///
+    /// # Errors
+    /// PERMISSION_DENIED or NOT_FOUND.
+    pub async fn authorize_proposal(
+        &self,
+        driver: &Driver,
+        history: &HistoryReader,
+        id: &ChatId,
+    ) -> Result<Arc<Chat>, Status> {
+        let check = |state: &State, chat: &Chat| require_access(self.covers_chat(state, chat));
+        self.find_checked_chat(driver, history, id, check).await
+    }
+
+    /// Returns a chat that passes `check`. Catches up before it rejects, because this replica may
+    /// lag.
+    async fn find_checked_chat(
+        &self,
+        driver: &Driver,
+        history: &HistoryReader,
+        id: &ChatId,
+        check: impl Fn(&State, &Chat) -> Result<(), Status>,
+    ) -> Result<Arc<Chat>, Status> {
+        require_access(!matches!(&self.principal.scope, Scope::Chat(own) if own != id))?;
+        {
+            let state = driver.state();
+            if let Some(chat) = state.chats().get(id)
+                && chat.assist.is_none()
+                && check(&state, chat).is_ok()
+            {
+                return Ok(chat.clone());
+            }
+        }
+        let named = Command::LeaveChat { chat: id.clone() };
+        named.validate().map_err(|r| reject_status(&r))?;
+        // Boxed to keep the future of the common case small.
+        let found = Box::pin(async {
+            driver.wait_linearizable().await?;
+            Ok::<_, Status>(history.find_chat(id).await?)
+        });
+        match found.await? {
+            Some(chat) if chat.assist.is_none() => check(&driver.state(), &chat).map(|()| chat),
+            _ if self.is_unrestricted() => Err(not_found("chat_id", "chat", id.as_str())),
+            _ if matches!(self.principal.scope, Scope::Chat(_)) => Err(expired_token()),
+            _ => Err(foreign_chat()),
+        }
+    }
+}
+
+/// Returns true if an agent holds, assists or answered a chat, or serves its visitor in a later
+/// one. In a restricted queue, the last two count only for the queue's own agents.
+fn concerns_agent(state: &State, chat: &Chat, agent: &AgentId) -> bool {
+    if holds_chat(state, chat, agent) || is_last_owner(chat, agent) {
+        return true;
+    }
+
+    // Deleting a queue must not open its chats.
+    let queue = state.queues().get(&chat.queue);
+    let is_open = queue.is_some_and(|queue| queue.supervisors.is_empty());
+    let mut assignments = state
+        .agents()
+        .get(agent)
+        .into_iter()
+        .flat_map(|own| &own.config.queues);
+    let is_member = assignments.any(|assignment| assignment.queue == chat.queue);
+    (is_open || is_member) && (has_answered(chat, agent) || serves_visitor(state, chat, agent))
+}
+
+/// Returns true if an agent has a chat or one of its assists now, or an offer of either.
+fn holds_chat(state: &State, chat: &Chat, agent: &AgentId) -> bool {
+    let holds = |chat: &Chat| chat.holders().contains(agent);
+    holds(chat) || chat.parked_by() == Some(agent) || state.assists_of(&chat.id).any(holds)
+}
+
+/// Returns true if the agent was the chat's last owner, with no transfer or move since.
+fn is_last_owner(chat: &Chat, agent: &AgentId) -> bool {
+    let mut events = chat.events.iter().rev();
+    let is_kept = events.find_map(|event| match event.kind {
+        EventKind::Accepted | EventKind::HandedOver => Some(true),
+        EventKind::Transferred | EventKind::Moved => Some(false),
+        _ => None,
+    });
+    chat.answered_by.as_ref() == Some(agent) && is_kept == Some(true)
+}
+
+fn has_answered(chat: &Chat, agent: &AgentId) -> bool {
+    chat.answered_by.as_ref() == Some(agent)
+        || chat.events.iter().any(|event| {
+            event.agent.as_ref() == Some(agent)
+                && matches!(event.kind, EventKind::Accepted | EventKind::HandedOver)
+        })
+}
+
+/// Returns true if an agent owns a later chat of the same visitor.
+fn serves_visitor(state: &State, chat: &Chat, agent: &AgentId) -> bool {
+    !chat.visitor.is_empty()
+        && state.held_chats(agent).any(|later| {
+            later.agent() == Some(agent)
+                && later.assist.is_none()
+                && later.visitor == chat.visitor
+                && later.arrived >= chat.arrived
+        })
+}
+
+fn require_access(allowed: bool) -> Result<(), Status> {
+    allowed.then_some(()).ok_or_else(foreign_chat)
+}
+
+/// Returns the error for a chat or list that the caller may not read.
+pub fn foreign_chat() -> Status {
+    permission_denied("this is not your chat")
+}
+
+fn expired_token() -> Status {
+    unauthenticated("the chat of this token was deleted, or closed more than 30 days ago")
+}
+
+/// Returns a chat that a staff member may read. An assist stands for its original chat.
+pub async fn authorize_staff_read(
+    driver: &Driver,
+    history: &HistoryReader,
+    principal: Arc<Principal>,
+    staff: Option<StaffMember>,
+    id: ChatId,
+) -> Result<Arc<Chat>, Status> {
+    let caller = ChatCaller::identify(principal, Some(staff.unwrap_or_default()))?;
+
+    driver.wait_linearizable().await?;
+    let named = driver.state().chats().get(&id).cloned();
+    let assist = named.and_then(|chat| chat.assist.clone());
+    let id = assist.map_or(id, |(original, _)| original);
+    caller
+        .authorize_read(driver, history, &id, EntryList::Public)
+        .await
+}

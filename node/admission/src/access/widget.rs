@@ -1,0 +1,215 @@
+//! Identifies the visitor of a widget, and the chats that they may open.
+
+use std::sync::{Arc, OnceLock};
+
+use meridian_base::credentials::visitor_jwt::{VisitorClaims, verify_visitor};
+use meridian_base::credentials::widget_tokens::{
+    BrowserToken, LINK_TOKEN_PREFIX, LINK_WIDGET, LinkToken,
+};
+use meridian_base::identity::{join_contact_id, widget_namespace};
+use meridian_base::metrics;
+use meridian_base::status::{invalid, not_found, unauthenticated};
+use meridian_engine::driver::{Driver, WriteError};
+use meridian_routing::ids::Millis;
+use meridian_routing::model::Widget;
+use meridian_routing::state::Chat;
+use sha2::{Digest as _, Sha256};
+use tonic::Status;
+
+/// Returns a widget's settings.
+pub fn find_widget(driver: &Driver, id: &str) -> Result<Widget, Status> {
+    if id == LINK_WIDGET {
+        return Ok(Widget {
+            id: id.to_owned(),
+            require_token: true,
+            ..Widget::default()
+        });
+    }
+
+    let found = driver
+        .state()
+        .workspace()
+        .widgets
+        .iter()
+        .find(|widget| widget.id == id)
+        .cloned();
+    found.ok_or_else(|| match driver.lifecycle().is_ready() {
+        true => not_found("data-widget", "widget", id),
+        false => WriteError::Starting.into(),
+    })
+}
+
+/// The proof with which a widget's visitor opens chats.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum VisitorAccess {
+    /// A website's token for this contact.
+    Signed(String),
+    /// A browser's identity.
+    Browser(BrowserToken),
+    /// A mail's link.
+    Link(LinkToken),
+}
+
+impl VisitorAccess {
+    /// Returns true if the proof opens a chat.
+    pub fn covers(&self, chat: &Chat) -> bool {
+        match self {
+            Self::Signed(contact) => *contact == chat.visitor,
+            Self::Browser(token) => {
+                token.browser == chat.visitor
+                    && !chat.visit.signed_out
+                    && token.chat.as_ref().is_none_or(|id| id == chat.id.as_str())
+            }
+            Self::Link(link) => {
+                link.chat == chat.id.as_str() && link.was_sent_to(&chat.details.email)
+            }
+        }
+    }
+
+    /// Returns a name for rate limits and logs. Erasure cannot reach logs, so it is a digest.
+    pub(super) fn disguise_name(&self) -> String {
+        let name = match self {
+            Self::Signed(contact) => contact,
+            Self::Browser(token) => &token.browser,
+            Self::Link(link) => &link.chat,
+        };
+        let digest = Sha256::digest(name);
+        digest[..8].iter().map(|b| format!("{b:02x}")).collect()
+    }
+}
+
+/// The unverified credentials of a widget's call.
+pub struct WidgetCredentials<'a> {
+    /// The website's token.
+    pub jwt: Option<&'a [u8]>,
+    /// A link's token, or the token of a browser that keeps no cookie.
+    pub bearer: Option<&'a str>,
+    /// The token in the cookie.
+    pub cookie: Option<String>,
+}
+
+/// A call from a widget. Until it names a chat, it has the rights and limits of an anonymous
+/// visitor.
+pub struct WidgetVisit {
+    /// The widget's configuration.
+    pub widget: Widget,
+    /// The strongest proof: a link, else the website's token, else the browser.
+    pub access: Option<VisitorAccess>,
+    /// The claims of the website's token.
+    pub claims: Option<VisitorClaims>,
+    /// The browser's identity. It may belong to the previous user of the computer.
+    pub browser: Option<BrowserToken>,
+    /// The cookie's new token; `None` deletes the cookie.
+    pub new_cookie: OnceLock<Option<String>>,
+}
+
+impl WidgetVisit {
+    /// Verifies a call's credentials. An invalid token of a browser is ignored.
+    pub fn new(
+        driver: &Driver,
+        widget: &str,
+        credentials: &WidgetCredentials<'_>,
+    ) -> Result<Self, Status> {
+        let mut visit = Self {
+            widget: find_widget(driver, widget)?,
+            access: None,
+            claims: None,
+            browser: None,
+            new_cookie: OnceLock::new(),
+        };
+
+        match credentials.bearer {
+            Some(token) if token.starts_with(LINK_TOKEN_PREFIX) => {
+                visit.open_link(driver, token)?
+            }
+            _ => visit.identify_visitor(driver, credentials)?,
+        }
+        Ok(visit)
+    }
+
+    fn open_link(&mut self, driver: &Driver, token: &str) -> Result<(), Status> {
+        let now = driver.now();
+        let state = driver.state();
+        let link = LinkToken::verify(token, &self.widget.id, &state, now);
+        let link = link.ok_or_else(invalid_link)?;
+
+        let queue = link.queue.as_str().into();
+        if state.queues().contains_key(&queue) {
+            self.widget.queues = vec![queue];
+        }
+        self.access = Some(VisitorAccess::Link(link));
+        Ok(())
+    }
+
+    fn identify_visitor(
+        &mut self,
+        driver: &Driver,
+        credentials: &WidgetCredentials<'_>,
+    ) -> Result<(), Status> {
+        let now = driver.now();
+        self.claims = match credentials.jwt.filter(|jwt| !jwt.is_empty()) {
+            Some(jwt) => {
+                let claims = verify_visitor(jwt, &self.widget, now);
+                Some(claims.map_err(|error| reject_visitor(error.to_string()))?)
+            }
+            None if self.widget.id == LINK_WIDGET => return Err(invalid_link()),
+            None if self.widget.require_token => {
+                return Err(reject_visitor(
+                    "this widget needs a signed token in data-visitor",
+                ));
+            }
+            None => None,
+        };
+
+        let mut tokens = credentials
+            .cookie
+            .as_deref()
+            .into_iter()
+            .chain(credentials.bearer);
+        self.browser = tokens
+            .find_map(|token| BrowserToken::verify(token, &self.widget.id, &driver.state(), now));
+
+        self.access = match &self.claims {
+            Some(claims) => {
+                let contact = join_contact_id(&widget_namespace(&self.widget), &claims.sub);
+                Some(VisitorAccess::Signed(contact))
+            }
+            None => self.browser.clone().map(VisitorAccess::Browser),
+        };
+        Ok(())
+    }
+
+    /// Returns the expiry of the website's token or the link.
+    pub(super) fn find_expiry(&self) -> Option<Millis> {
+        match &self.access {
+            Some(VisitorAccess::Link(link)) => Some(link.until),
+            _ => self.claims.as_ref().map(VisitorClaims::expiry),
+        }
+    }
+
+    /// Returns the visit of a call that came from a widget.
+    pub fn from_request<T>(request: &tonic::Request<T>) -> Option<Arc<Self>> {
+        request.extensions().get().cloned()
+    }
+
+    /// Rejects a queue that the widget does not list.
+    pub fn check_queue(&self, id: &str) -> Result<(), Status> {
+        match self.widget.queues.iter().any(|queue| queue.as_str() == id) {
+            true => Ok(()),
+            false => Err(invalid(
+                "queue_id",
+                "is not a queue of this widget; add it to the widget's `queues`",
+            )),
+        }
+    }
+}
+
+/// Returns the error for a link that opens nothing.
+pub fn invalid_link() -> Status {
+    reject_visitor("the link is not valid or has expired; open the chat on the website")
+}
+
+fn reject_visitor(reason: impl Into<String>) -> Status {
+    metrics::observe_rejection("call", "unknown");
+    unauthenticated(reason)
+}

@@ -1,0 +1,319 @@
+//! Enforces the schema's bounds on the lists and maps of requests, before they are decoded.
+//!
+//! An empty entry takes two bytes on the wire, and may take hundreds in memory or in a response.
+
+use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::sync::LazyLock;
+use std::task::{Context, Poll, ready};
+
+use axum::body::Body;
+use axum::extract::Request;
+use http_body::Frame;
+use meridian_base::protocol::request_bytes_max;
+use meridian_base::status::invalid;
+use meridian_schema::{Setting, find_message, list_settings};
+use prost::bytes::{Bytes, BytesMut};
+use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
+use tonic::Status;
+
+use super::calls::PREFIX_BYTES;
+
+/// The method whose lists the routing core checks, so that its errors name the object. Only
+/// operators may call it.
+const APPLY: &str = "/livechat.v1.AdminService/Apply";
+
+/// The rules of each method whose request has lists, by path.
+static METHODS: LazyLock<BTreeMap<String, MethodRules>> = LazyLock::new(build_method_rules);
+
+struct MethodRules {
+    bytes_max: usize,
+    fields: Vec<FieldRule>,
+}
+
+/// A list, or a message that contains one.
+struct FieldRule {
+    setting: &'static Setting,
+    /// The names from the request down to this field, joined by dots.
+    path: String,
+    children: Vec<FieldRule>,
+}
+
+fn build_method_rules() -> BTreeMap<String, MethodRules> {
+    let pool = find_message("StartChatRequest").parent_pool().clone();
+    let mut methods = BTreeMap::new();
+
+    for service in pool.services() {
+        for method in service.methods() {
+            let path = format!("/{}/{}", service.full_name(), method.name());
+            let fields = build_field_rules(list_settings(&method.input()), "");
+            if path != APPLY && !fields.is_empty() {
+                let bytes_max = request_bytes_max(service.full_name());
+                methods.insert(path, MethodRules { bytes_max, fields });
+            }
+        }
+    }
+    methods
+}
+
+fn build_field_rules(settings: &'static [Setting], prefix: &str) -> Vec<FieldRule> {
+    let rules = settings.iter().map(|setting| FieldRule {
+        setting,
+        path: format!("{prefix}{}", setting.name),
+        children: build_field_rules(setting.children(), &format!("{prefix}{}.", setting.name)),
+    });
+
+    rules
+        .filter(|rule| rule.is_repeated() || !rule.children.is_empty())
+        .collect()
+}
+
+impl FieldRule {
+    fn is_repeated(&self) -> bool {
+        self.setting.field.is_list() || self.setting.field.is_map()
+    }
+
+    fn entries_max(&self) -> u32 {
+        self.setting.entries.map_or(u32::MAX, |(_, max)| max)
+    }
+
+    /// Counts the entries in one occurrence of the field. A packed one holds many varints.
+    fn count_entries(&self, content: &[u8]) -> u32 {
+        if !self.setting.field.is_packed() {
+            return 1;
+        }
+
+        let last_bytes = content.iter().filter(|byte| **byte < 0x80);
+        last_bytes.count().max(1) as u32
+    }
+}
+
+/// Counts the entries of an encoded message. Leaves malformed input to the decoder.
+fn check_message<'a>(
+    rules: &'a [FieldRule],
+    mut message: &[u8],
+    counts: &mut BTreeMap<&'a str, u32>,
+) -> Result<(), Status> {
+    while let Some((number, content)) = read_field(&mut message) {
+        let Some(rule) = rules.iter().find(|r| r.setting.field.number() == number) else {
+            continue;
+        };
+        if !rule.is_repeated() {
+            // A decoder joins the lists of a message that occurs twice.
+            check_message(&rule.children, content, counts)?;
+            continue;
+        }
+
+        let count = counts.entry(&rule.path).or_default();
+        *count += rule.count_entries(content);
+        let max = rule.entries_max();
+        if *count > max {
+            let problem = format!("has too many entries; give at most {max}");
+            return Err(invalid(&rule.path, &problem));
+        }
+
+        if !rule.children.is_empty() {
+            check_message(&rule.children, content, &mut BTreeMap::new())?;
+        }
+    }
+    Ok(())
+}
+
+/// Takes the next field. Returns its number, and its content if that has a length prefix.
+fn read_field<'a>(message: &mut &'a [u8]) -> Option<(u32, &'a [u8])> {
+    if message.is_empty() {
+        return None;
+    }
+
+    let (number, wire_type) = decode_key(message).ok()?;
+    if wire_type != WireType::LengthDelimited {
+        skip_field(wire_type, number, message, DecodeContext::default()).ok()?;
+        return Some((number, &[]));
+    }
+
+    let length = usize::try_from(decode_varint(message).ok()?).ok()?;
+    Some((number, message.split_off(..length)?))
+}
+
+/// Makes the body of a gRPC request fail at a message with too many entries in a list.
+pub fn limit_lists(request: Request) -> Request {
+    let Some(rules) = METHODS.get(request.uri().path()) else {
+        return request;
+    };
+
+    request.map(|body| {
+        Body::new(CheckedBody {
+            body,
+            rules,
+            received: BytesMut::new(),
+        })
+    })
+}
+
+/// A request body that yields only checked messages.
+struct CheckedBody {
+    body: Body,
+    rules: &'static MethodRules,
+    received: BytesMut,
+}
+
+impl CheckedBody {
+    /// Takes the next message with its prefix. Returns `None` until it has arrived.
+    fn take_message(&mut self) -> Option<Result<Bytes, Status>> {
+        let [_, length @ ..] = *self.received.first_chunk::<PREFIX_BYTES>()?;
+        let length = u32::from_be_bytes(length) as usize;
+        if length > self.rules.bytes_max {
+            // The service rejects the message by its prefix.
+            return Some(Ok(std::mem::take(&mut self.received).freeze()));
+        }
+
+        let message = self.received.get(PREFIX_BYTES..PREFIX_BYTES + length)?;
+        if let Err(status) = check_message(&self.rules.fields, message, &mut BTreeMap::new()) {
+            return Some(Err(status));
+        }
+
+        // A fresh buffer keeps an idle stream from holding the memory of its last message.
+        let rest = BytesMut::from(&self.received[PREFIX_BYTES + length..]);
+        self.received.truncate(PREFIX_BYTES + length);
+        Some(Ok(std::mem::replace(&mut self.received, rest).freeze()))
+    }
+}
+
+impl http_body::Body for CheckedBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        loop {
+            if let Some(message) = self.take_message() {
+                return Poll::Ready(Some(message.map(Frame::data)));
+            }
+
+            match ready!(Pin::new(&mut self.body).poll_frame(cx)) {
+                Some(Ok(frame)) => {
+                    let data = frame.into_data().unwrap_or_default();
+                    self.received.extend_from_slice(&data);
+                }
+                Some(Err(error)) => {
+                    return Poll::Ready(Some(Err(Status::from_error(error.into_inner()))));
+                }
+                None if self.received.is_empty() => return Poll::Ready(None),
+                // The service reports the truncated message.
+                None => {
+                    let rest = std::mem::take(&mut self.received).freeze();
+                    return Poll::Ready(Some(Ok(Frame::data(rest))));
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use meridian_proto::livechat::v1::{
+        EstimateWaitRequest, ReviewChatRequest, StartChatRequest, UpdateContactRequest,
+    };
+    use prost::Message as _;
+
+    use super::*;
+
+    const ESTIMATE_WAIT: &str = "/livechat.v1.VisitorService/EstimateWait";
+
+    fn list_unbounded(rules: &[FieldRule]) -> Vec<String> {
+        let mut names = Vec::new();
+        for rule in rules {
+            // `count_entries` cannot count packed numbers of a fixed width.
+            let field = &rule.setting.field;
+            let is_countable = !field.is_packed() || field.kind().as_enum().is_some();
+            if rule.is_repeated() && (rule.entries_max() > 1_000 || !is_countable) {
+                names.push(field.full_name().to_owned());
+            }
+            names.extend(list_unbounded(&rule.children));
+        }
+        names
+    }
+
+    fn encode_estimate(languages: usize) -> Vec<u8> {
+        let chat = StartChatRequest {
+            languages: vec![String::new(); languages],
+            priority: 1,
+            ..Default::default()
+        };
+        let request = EstimateWaitRequest {
+            chat: Some(chat),
+            ..Default::default()
+        };
+        request.encode_to_vec()
+    }
+
+    /// Sends a message twice, in small pieces, and checks that it arrives unchanged.
+    async fn pass_message(path: &str, message: Vec<u8>) -> Result<(), String> {
+        let length = (message.len() as u32).to_be_bytes();
+        let sent = [&[0][..], &length, &message].concat().repeat(2);
+        let pieces: Vec<Result<_, Status>> = sent.chunks(7).map(|p| Ok(p.to_vec())).collect();
+        let body = Body::from_stream(futures::stream::iter(pieces));
+        let request = Request::post(path).body(body).unwrap();
+
+        let received = axum::body::to_bytes(limit_lists(request).into_body(), usize::MAX).await;
+        let received = received.map_err(|e| Status::from_error(e.into()).message().to_owned())?;
+        assert_eq!(received, sent);
+        Ok(())
+    }
+
+    #[test]
+    fn every_list_and_map_of_a_request_has_a_bound() {
+        let methods = METHODS.values();
+        let unbounded: Vec<_> = methods.flat_map(|m| list_unbounded(&m.fields)).collect();
+
+        assert!(METHODS.contains_key(ESTIMATE_WAIT));
+        assert!(
+            unbounded.is_empty(),
+            "give {unbounded:?} a `repeated.max_items` or `map.max_pairs` of at most 1000"
+        );
+    }
+
+    #[tokio::test]
+    async fn rejects_a_long_list_even_in_parts() {
+        let too_long = Err("chat.languages: has too many entries; give at most 64".to_owned());
+        let in_parts = encode_estimate(40).repeat(2);
+
+        assert_eq!(
+            pass_message(ESTIMATE_WAIT, encode_estimate(64)).await,
+            Ok(())
+        );
+        assert_eq!(
+            pass_message(ESTIMATE_WAIT, encode_estimate(65)).await,
+            too_long
+        );
+        assert_eq!(pass_message(ESTIMATE_WAIT, in_parts).await, too_long);
+    }
+
+    #[tokio::test]
+    async fn counts_the_entries_of_a_packed_list() {
+        let path = "/livechat.v1.QualityService/ReviewChat";
+
+        for (count, is_allowed) in [(20, true), (21, false)] {
+            let request = ReviewChatRequest {
+                grades: vec![300; count],
+                ..Default::default()
+            };
+            let passed = pass_message(path, request.encode_to_vec()).await;
+            assert_eq!(passed.is_ok(), is_allowed, "{count}: {passed:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn rejects_a_large_map() {
+        let request = UpdateContactRequest {
+            set_attributes: (0..33).map(|n| (n.to_string(), String::new())).collect(),
+            ..Default::default()
+        };
+
+        let path = "/livechat.v1.ContactService/UpdateContact";
+        let problem = pass_message(path, request.encode_to_vec()).await;
+        assert!(problem.unwrap_err().starts_with("set_attributes: "));
+    }
+}

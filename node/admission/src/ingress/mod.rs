@@ -1,0 +1,187 @@
+//! Protects the node from clients that send too much or never finish a request.
+//!
+//! - [`connection_limiter`] limits connections, and [`serve`] the memory of each.
+//! - [`calls`] limits concurrent calls and partly received requests, and [`lists`] their entries.
+//! - [`overload`] rejects a flood of new chats before it costs much.
+//! - [`arrival_pace`] makes new clients wait while the node lags.
+//! - [`pings`] detects dead clients.
+//! - [`unsent`] limits responses that clients do not read.
+//! - [`transfers`] shares the slots for uploads and downloads.
+//!
+//! Clients are identified by source address, or by `X-Forwarded-For` from a trusted proxy
+//! ([`proxies`]). One address gets at most half of each limit. Clients behind other proxies share
+//! an address, so writes are also queued per connection ([`meridian_engine::driver::write_queue`]).
+
+mod arrival_pace;
+pub mod calls;
+pub mod connection_limiter;
+pub mod lists;
+mod overload;
+pub mod peers;
+mod pings;
+pub mod proxies;
+pub mod serve;
+pub mod transfers;
+mod unread;
+pub mod unsent;
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use meridian_engine::driver::CallSource;
+use meridian_tls::Identity;
+use parking_lot::Mutex;
+use tonic::codegen::http::HeaderMap;
+
+use self::overload::PauseSignal;
+use self::proxies::TrustedProxies;
+
+/// The source and identity of a caller.
+///
+/// [`calls::CallLimitLayer`] splits it into request extensions: a [`CallSource`], and an
+/// `Arc<Identity>` if a certificate was presented.
+#[derive(Clone, Debug)]
+pub struct Caller {
+    source: CallSource,
+    identity: Option<Arc<Identity>>,
+    /// Set if the connection comes from a trusted proxy.
+    proxies: Option<TrustedProxies>,
+    /// Asks the connection to pause its reads.
+    pause: Arc<PauseSignal>,
+}
+
+impl Caller {
+    /// Returns the caller of one request, using the address that a trusted proxy reports.
+    fn for_request(&self, headers: &HeaderMap) -> Self {
+        let mut caller = self.clone();
+        let proxies = caller.proxies.as_ref();
+        if let Some(address) = proxies.and_then(|proxies| proxies.client_address(headers)) {
+            caller.source.address = Some(address);
+        }
+        caller
+    }
+}
+
+/// Returns the client's address, for a request that has not passed [`calls::CallLimitLayer`].
+pub fn find_client_address(request: &axum::extract::Request) -> Option<IpAddr> {
+    let caller = request.extensions().get::<Caller>()?;
+    caller.for_request(request.headers()).source.address
+}
+
+/// A concurrency limit of which one address gets only a share.
+#[derive(Clone)]
+pub struct PerAddressLimit {
+    counts: Arc<Mutex<PermitCounts>>,
+    max: usize,
+    share: usize,
+}
+
+#[derive(Default)]
+struct PermitCounts {
+    all: usize,
+    by_address: BTreeMap<Option<IpAddr>, usize>,
+}
+
+/// One unit of a [`PerAddressLimit`], released on drop.
+pub struct Permit {
+    limit: PerAddressLimit,
+    address: Option<IpAddr>,
+}
+
+/// The limit that prevented a permit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LimitExceeded {
+    /// The address has reached its share.
+    Address(usize),
+    /// The total limit is reached.
+    All(usize),
+}
+
+impl PerAddressLimit {
+    /// Creates a limit of `max` permits. One address gets half.
+    pub fn new(max: usize) -> Self {
+        Self {
+            counts: Arc::default(),
+            max,
+            share: max.div_ceil(2),
+        }
+    }
+
+    /// Creates a limit of `share` permits for each address.
+    pub fn without_total(share: usize) -> Self {
+        Self {
+            share,
+            ..Self::new(usize::MAX)
+        }
+    }
+
+    /// Acquires a permit without waiting.
+    ///
+    /// # Errors
+    /// [`LimitExceeded`].
+    pub fn try_acquire(&self, address: Option<IpAddr>) -> Result<Permit, LimitExceeded> {
+        let mut counts = self.counts.lock();
+        if counts.all >= self.max {
+            return Err(LimitExceeded::All(self.max));
+        }
+        let count = counts.by_address.entry(address).or_default();
+        if *count >= self.share {
+            return Err(LimitExceeded::Address(self.share));
+        }
+        *count += 1;
+        counts.all += 1;
+        Ok(Permit {
+            limit: self.clone(),
+            address,
+        })
+    }
+
+    /// Returns the number of permits in use.
+    pub fn in_use(&self) -> usize {
+        self.counts.lock().all
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        let mut counts = self.limit.counts.lock();
+        counts.all -= 1;
+        if let Some(count) = counts.by_address.get_mut(&self.address) {
+            *count -= 1;
+            if *count == 0 {
+                counts.by_address.remove(&self.address);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_address_gets_at_most_half() {
+        let address = |last| Some(IpAddr::from([10, 0, 0, last]));
+        let limit = PerAddressLimit::new(4);
+        let mut permits = vec![
+            limit.try_acquire(address(1)).ok(),
+            limit.try_acquire(address(1)).ok(),
+        ];
+        assert!(permits.iter().all(Option::is_some));
+        assert_eq!(
+            limit.try_acquire(address(1)).err(),
+            Some(LimitExceeded::Address(2))
+        );
+        permits.push(limit.try_acquire(address(2)).ok());
+        permits.push(limit.try_acquire(address(3)).ok());
+        assert_eq!(
+            limit.try_acquire(address(4)).err(),
+            Some(LimitExceeded::All(4))
+        );
+        assert_eq!(limit.in_use(), 4);
+        permits.clear();
+        assert_eq!(limit.in_use(), 0);
+        assert!(limit.counts.lock().by_address.is_empty());
+    }
+}

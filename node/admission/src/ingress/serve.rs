@@ -1,0 +1,308 @@
+//! Serves HTTP/2 and HTTP/1.1, which browsers need without TLS.
+//!
+//! tonic's server cannot bound a connection's memory for endless request headers or unread
+//! responses. So this module uses hyper directly.
+
+use std::convert::Infallible;
+use std::future::{Future, ready};
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures::future::{AbortHandle, Abortable};
+use futures::stream::BoxStream;
+use futures::{FutureExt as _, StreamExt as _};
+use http_body::{Frame, SizeHint};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::server::conn::auto::Builder;
+use hyper_util::server::graceful::GracefulShutdown;
+use hyper_util::service::TowerToHyperService;
+use jiff::Timestamp;
+use jiff::fmt::rfc2822::DateTimePrinter;
+use meridian_base::metrics;
+use meridian_engine::driver::write_queue::FairWriteQueue;
+use meridian_runtime::spawn_task;
+use tokio_util::task::AbortOnDropHandle;
+use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::http::header::{CONTENT_TYPE, DATE};
+use tonic::codegen::http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
+use tonic::codegen::{Bytes, StdError};
+use tonic::metadata::GRPC_CONTENT_TYPE;
+use tower::{Service, ServiceExt as _, service_fn};
+
+use super::arrival_pace::{ArrivalPace, is_paced_chat};
+use super::connection_limiter::{ClientConnection, limit_label};
+use super::overload::reject_new_chat;
+use super::pings::{PING_INTERVAL, PingTimer};
+use super::unsent::{SEND_TIMEOUT, SendBudget, StreamExecutor};
+use super::{Caller, PerAddressLimit, unread};
+
+/// Maximum concurrent streams per HTTP/2 connection. A gateway may multiplex many agents and
+/// visitors.
+const STREAMS_MAX: u32 = 10_000;
+/// Calls of one connection that may be cancelled before the node has begun them. More close it, as
+/// a defence against rapid resets. h2's default of 20 would disconnect the gateways of a busy node.
+const CANCELLED_STREAMS_MAX: usize = 1_000;
+/// The HTTP/2 connection window. Unauthenticated requests do not fill it: they are read or rejected
+/// immediately.
+///
+/// A smaller window would disconnect gateways. h2 uses half of it to limit bursts of small
+/// messages, here to about 2,000. When a gateway reconnects, all its clients send at once.
+const UNREAD_BYTES_MAX: u32 = 1 << 20;
+/// Maximum header size for HTTP/1.1. hyper allows 16 KiB for HTTP/2.
+const HEADER_BYTES_MAX: usize = 32 << 10;
+/// Send buffer per response. One message may exceed it.
+const UNSENT_BYTES_MAX: usize = 64 << 10;
+/// The method that streams the state of a backup.
+const BACKUP: &str = "/livechat.v1.AdminService/Backup";
+/// The method whose client stops reading while it uploads to a store.
+const READ_BACKUP_PART: &str = "/livechat.v1.AdminService/ReadBackupPart";
+/// Time for the client of a backup to take the next chunk.
+const BACKUP_SEND_TIMEOUT: Duration = Duration::from_secs(600);
+/// Maximum size of an error's message in a header. Errors may quote the request.
+const ERROR_BYTES_MAX: usize = 4 << 10;
+/// Size to which a longer message is cut.
+const ERROR_START_BYTES: usize = 200;
+
+/// The limits on the responses of one connection.
+#[derive(Clone)]
+struct ResponseLimits {
+    count: PerAddressLimit,
+    bytes: SendBudget,
+    connection: AbortHandle,
+    new_chats: ArrivalPace,
+}
+
+/// Serves `clients` until `stopped`, then waits for their connections to close.
+///
+/// Requests beyond `response_limit` responses in flight get a plain HTTP 503. New chats over gRPC
+/// never reach `service` while `writes` has no room for them.
+pub async fn serve_http<S>(
+    service: S,
+    clients: BoxStream<'static, ClientConnection>,
+    response_limit: PerAddressLimit,
+    writes: Option<FairWriteQueue>,
+    stopped: impl Future<Output = ()>,
+) where
+    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>
+        + Clone
+        + Send
+        + 'static,
+    S::Future: Send + 'static,
+{
+    let mut http = Builder::new(StreamExecutor);
+    http.http1()
+        .timer(TokioTimer::new())
+        .max_buf_size(HEADER_BYTES_MAX);
+    http.http2()
+        // `add_date` does this at a lower cost.
+        .auto_date_header(false)
+        .max_concurrent_streams(STREAMS_MAX)
+        .initial_connection_window_size(UNREAD_BYTES_MAX)
+        // A client rejected in mid-message keeps sending briefly, which h2 counts as an error.
+        .max_local_error_reset_streams(STREAMS_MAX as usize)
+        .max_pending_accept_reset_streams(CANCELLED_STREAMS_MAX)
+        .max_send_buf_size(UNSENT_BYTES_MAX)
+        .keep_alive_interval(PING_INTERVAL)
+        .keep_alive_timeout(PING_INTERVAL);
+
+    let budget = SendBudget::default();
+    let _sweeps = AbortOnDropHandle::new(spawn_task(budget.clone().run_sweeps()));
+    let new_chats = ArrivalPace::for_new_chats(response_limit.clone());
+    let connections = GracefulShutdown::new();
+    {
+        // Dropped at the end of this block, which closes the listener.
+        let mut clients = pin!(clients.take_until(stopped));
+        while let Some(client) = clients.next().await {
+            let (abort, aborted) = AbortHandle::new_pair();
+            let limits = ResponseLimits {
+                count: response_limit.clone(),
+                bytes: budget.clone(),
+                connection: abort,
+                new_chats: new_chats.clone(),
+            };
+            let service = service.clone();
+            let caller = client.caller();
+            let writes = writes.clone();
+            let pings = PingTimer::default();
+            http.http2().timer(pings.clone());
+            let handler = TowerToHyperService::new(service_fn(move |request: Request<_>| {
+                pings.record_request(request.method(), request.uri().path());
+                let caller = caller.for_request(request.headers());
+                if let Some(writes) = &writes
+                    && request.headers().get(CONTENT_TYPE) == Some(&GRPC_CONTENT_TYPE)
+                    && let Some(response) = reject_new_chat(writes, &caller, request.uri().path())
+                {
+                    return ready(Ok(response)).boxed();
+                }
+
+                // Boxed, so that an open stream does not retain the future's memory.
+                serve_request(service.clone(), caller, limits.clone(), request).boxed()
+            }));
+
+            let connection = http.serve_connection(TokioIo::new(client), handler);
+            let connection = connections.watch(connection.into_owned());
+            spawn_task(async move {
+                if let Ok(Err(error)) = Abortable::new(connection, aborted).await {
+                    tracing::debug!(%error, "a connection failed");
+                }
+            });
+        }
+    }
+    connections.shutdown().await;
+}
+
+/// Serves one request within the limits on responses.
+async fn serve_request<S, B>(
+    service: S,
+    caller: Caller,
+    limits: ResponseLimits,
+    request: Request<B>,
+) -> Result<Response<Body>, Infallible>
+where
+    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
+    B: http_body::Body<Data = Bytes> + Send + Unpin + 'static,
+    B::Error: Into<StdError>,
+{
+    let address = caller.source.address;
+    let permit = match limits.count.try_acquire(address) {
+        Ok(permit) => permit,
+        Err(full) => {
+            metrics::observe_rejection("call", limit_label(full));
+            let mut response = Response::new(Body::empty());
+            *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+            return Ok(response);
+        }
+    };
+    if is_paced_chat(&request) {
+        // Boxed to keep the future of every other request small.
+        Box::pin(limits.new_chats.wait_turn()).await;
+    }
+
+    let timeout = match request.uri().path() {
+        BACKUP | READ_BACKUP_PART => BACKUP_SEND_TIMEOUT,
+        _ => SEND_TIMEOUT,
+    };
+    let exchange = limits
+        .bytes
+        .open_exchange(address, limits.connection, timeout);
+    let (head, body) = request.into_parts();
+    let (body, unread) = unread::track_body(body);
+    let mut request = Request::from_parts(head, Body::new(body));
+    request.extensions_mut().insert(caller);
+    request.extensions_mut().insert(exchange.cancel_handle());
+
+    let mut response = service.oneshot(request).await?;
+    unread.discard_rest().await;
+    shorten_error(response.headers_mut());
+    add_date(response.headers_mut());
+    Ok(response.map(|body| exchange.meter_body(hold_until_sent(permit, body))))
+}
+
+/// Adds the `Date` header that caches need, unless the response is gRPC.
+///
+/// hyper's own dates fill a connection's HPACK table, and h2 searches them all for each response.
+fn add_date(headers: &mut HeaderMap) {
+    if headers.get(CONTENT_TYPE) == Some(&GRPC_CONTENT_TYPE) {
+        return;
+    }
+
+    if let Ok(now) = DateTimePrinter::new().timestamp_to_rfc9110_string(&Timestamp::now())
+        && let Ok(mut date) = HeaderValue::try_from(now)
+    {
+        // A sensitive value stays out of that table.
+        date.set_sensitive(true);
+        headers.insert(DATE, date);
+    }
+}
+
+/// Cuts an overlong error and drops its details. Headers do not count towards the [`SendBudget`].
+fn shorten_error(headers: &mut HeaderMap) {
+    let message = headers.get(Status::GRPC_MESSAGE);
+    if message.is_none_or(|message| message.len() <= ERROR_BYTES_MAX) {
+        return;
+    }
+    let Some(status) = Status::from_header_map(headers) else {
+        return;
+    };
+
+    let message = status.message();
+    let start = &message[..message.floor_char_boundary(ERROR_START_BYTES)];
+    headers.remove(Status::GRPC_STATUS_DETAILS);
+    // Encoding makes every message a valid header.
+    let _ = Status::new(status.code(), format!("{start}...")).add_header(headers);
+}
+
+/// Wraps a body so that it holds `permit` until fully sent. Unread responses thus count against the
+/// client.
+pub fn hold_until_sent(permit: impl Send + Sync + 'static, body: Body) -> Body {
+    let permit = Arc::new(permit);
+    Body::new(PermitBody { body, permit })
+}
+
+struct PermitBody {
+    body: Body,
+    permit: Arc<dyn Send + Sync>,
+}
+
+/// A chunk of a response. The connection drops it after sending.
+struct PermitChunk {
+    data: Bytes,
+    _permit: Arc<dyn Send + Sync>,
+}
+
+impl AsRef<[u8]> for PermitChunk {
+    fn as_ref(&self) -> &[u8] {
+        &self.data
+    }
+}
+
+impl http_body::Body for PermitBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let frame = Pin::new(&mut self.body).poll_frame(cx);
+        let piece = |data| {
+            Bytes::from_owner(PermitChunk {
+                data,
+                _permit: self.permit.clone(),
+            })
+        };
+        frame.map_ok(|frame| frame.map_data(piece))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dates_pages_but_not_grpc() {
+        let mut grpc = HeaderMap::from_iter([(CONTENT_TYPE, GRPC_CONTENT_TYPE)]);
+        add_date(&mut grpc);
+        assert!(!grpc.contains_key(DATE));
+
+        let mut page = HeaderMap::new();
+        add_date(&mut page);
+        let date = jiff::fmt::rfc2822::parse(page[DATE].to_str().unwrap()).unwrap();
+        assert_eq!(
+            Timestamp::now().duration_since(date.timestamp()).as_mins(),
+            0
+        );
+        assert!(page[DATE].is_sensitive());
+    }
+}

@@ -1,0 +1,107 @@
+//! Reads the caller, the origin and the id of a request, for the handlers of all services.
+
+use std::sync::Arc;
+
+use futures::StreamExt as _;
+use meridian_base::credentials::AccessRole;
+use meridian_base::identity::format_actor;
+use meridian_base::{status, telemetry};
+use meridian_engine::convert::command::RequestKey;
+use meridian_engine::driver::{CallSource, WriteOrigin};
+use meridian_engine::storage_budget::Payer;
+use meridian_proto::livechat::v1::Consistency;
+use meridian_routing::limits::{NAME_BYTES_MAX, REQUEST_ID_BYTES_MAX};
+use meridian_routing::model::access::Digest;
+use prost::Message;
+use tonic::{Extensions, Request, Status};
+
+use crate::access::{Principal, Scope};
+
+/// Validates a request id and pairs it with a digest of the request.
+pub fn request_key(id: &str, request: &impl Message) -> Result<RequestKey, Status> {
+    if (1..=REQUEST_ID_BYTES_MAX).contains(&id.len()) {
+        return Ok(RequestKey::new(id, request));
+    }
+    Err(status::invalid(
+        "request_id",
+        &format!(
+            "has {} bytes; give 1 to {REQUEST_ID_BYTES_MAX}, the same for every retry",
+            id.len()
+        ),
+    ))
+}
+
+/// Parses the SHA-256 digest of a secret.
+pub fn parse_digest(field: &str, given: &[u8]) -> Result<Digest, Status> {
+    given.try_into().map_err(|_| {
+        let bytes = given.len();
+        let problem = format!("has {bytes} bytes; give the 32-byte SHA-256 digest of the secret");
+        status::invalid(field, &problem)
+    })
+}
+
+/// Returns the caller's principal, or the default if the request was not authenticated.
+pub fn principal_of<T>(request: &Request<T>) -> Arc<Principal> {
+    request.extensions().get().cloned().unwrap_or_default()
+}
+
+/// Maximum length of an operator's name: the audit log's limit minus the role prefix.
+const ACTOR_NAME_BYTES_MAX: usize = NAME_BYTES_MAX - "operator:".len();
+
+/// Returns the actor for the audit log. `given` is the name that the caller supplied.
+pub fn audit_actor(principal: &Principal, given: String) -> Result<String, Status> {
+    let name = principal.audit_name(given);
+    if name.len() > ACTOR_NAME_BYTES_MAX {
+        let problem = format!(
+            "has {} bytes; give at most {ACTOR_NAME_BYTES_MAX}",
+            name.len()
+        );
+        return Err(status::invalid("actor", &problem));
+    }
+    Ok(format_actor(principal.role.as_str(), &name))
+}
+
+/// Returns a request's source and the W3C trace context for its write.
+///
+/// Uses the current span if it is recorded, otherwise the caller's context, which may be empty.
+pub fn origin_of<T>(request: &Request<T>) -> WriteOrigin {
+    let here = telemetry::traceparent(&tracing::Span::current());
+    let traceparent = if here.is_empty() {
+        telemetry::extract_context(|name| request.metadata().get(name)?.to_str().ok())
+    } else {
+        here
+    };
+    let source = request.extensions().get::<CallSource>().copied();
+    WriteOrigin {
+        // Requests without a connection share one write queue.
+        source: Some(source.unwrap_or_default()),
+        visitor: false,
+        payer: payer_of(request.extensions()),
+        traceparent,
+        reservation: None,
+    }
+}
+
+/// Returns the party whose budget pays for the data of a request with these extensions.
+pub fn payer_of(extensions: &Extensions) -> Payer {
+    let principal = extensions.get::<Arc<Principal>>();
+    let visitor = principal.filter(|principal| principal.role == AccessRole::Visitor);
+
+    match visitor.map(|visitor| &visitor.scope) {
+        None => Payer::Exempt,
+        Some(Scope::Any | Scope::One(_)) => Payer::Contact,
+        Some(_) => Payer::Address(extensions.get::<CallSource>().and_then(|s| s.address)),
+    }
+}
+
+/// True if the read must reflect every write acknowledged before the call.
+pub fn is_linearizable(consistency: i32) -> Result<bool, Status> {
+    match Consistency::try_from(consistency) {
+        Ok(Consistency::Linearizable) => Ok(true),
+        Ok(Consistency::Local | Consistency::Unspecified) => Ok(false),
+        Err(_) => Err(status::invalid(
+            "consistency",
+            &format!("{consistency} is unknown; give LOCAL or LINEARIZABLE"),
+        )),
+    }
+}

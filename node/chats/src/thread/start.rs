@@ -1,0 +1,294 @@
+//! Finds the contact of a new chat, and issues the tokens of a widget's new chat.
+
+use std::sync::Arc;
+
+use meridian_admission::access::chats::foreign_chat;
+use meridian_admission::access::widget::{VisitorAccess, WidgetVisit, invalid_link};
+use meridian_admission::access::{Principal, Scope};
+use meridian_base::credentials::AccessRole;
+use meridian_base::credentials::widget_tokens::{BrowserToken, LinkToken};
+use meridian_base::identity::{
+    UNPROVEN_VISITOR_ACTOR, browser_namespace, format_actor, is_browser, join_contact_id,
+};
+use meridian_base::status::{invalid, permission_denied};
+use meridian_engine::contacts::find_newest_chat;
+use meridian_engine::contacts::input::{TypedDetails, merge_change, read_claims};
+use meridian_engine::driver::{Driver, WriteError};
+use meridian_engine::history::HistoryReader;
+use meridian_proto::livechat::v1::StartChatRequest;
+use meridian_routing::command::NewChat;
+use meridian_routing::ids::ChatId;
+use meridian_routing::model::Phase;
+use meridian_routing::model::contact::{ContactChange, ContactDetails};
+use meridian_routing::state::Chat;
+use tonic::Status;
+
+use super::{VisitorThread, copy_record};
+
+/// Actor kind of visitors, and the whole actor of a visitor without a proven id.
+const VISITOR: &str = UNPROVEN_VISITOR_ACTOR;
+
+/// The visitor who starts a chat.
+pub(crate) struct ChatStarter {
+    /// The scope of the request id.
+    pub(crate) actor: String,
+    /// The contact id; empty = unknown.
+    contact: String,
+    /// The chat that holds the contact's record.
+    newest: Option<Arc<Chat>>,
+    /// The chat that the new one continues.
+    previous: Option<Arc<Chat>>,
+    /// A chat that another tab or device has started.
+    running: Option<ChatId>,
+    /// The details in the request.
+    typed: ContactChange,
+}
+
+impl ChatStarter {
+    /// Identifies the visitor of a call that comes from no widget.
+    pub(crate) async fn from_api(
+        driver: &Driver,
+        history: &HistoryReader,
+        principal: &Principal,
+        request: &StartChatRequest,
+    ) -> Result<Self, Status> {
+        let may_vouch = principal.scope == Scope::Any || principal.role == AccessRole::Operator;
+        let typed = parse_details(request, may_vouch)?;
+        let contact = join_contact_id(&principal.namespace, &request.visitor_id);
+        if !request.previous_chat_id.is_empty() {
+            let previous = ChatId::from(request.previous_chat_id.as_str());
+            check_previous_chat(driver, history, principal, &contact, &previous).await?;
+        }
+
+        Ok(Self {
+            actor: format_actor(VISITOR, &contact),
+            newest: find_newest_chat(driver, history, &contact).await?,
+            contact,
+            previous: None,
+            running: None,
+            typed,
+        })
+    }
+
+    /// Returns true if only the request id proves that a retry comes from the same visitor.
+    pub(crate) fn is_unproven(&self) -> bool {
+        self.actor == VISITOR
+    }
+
+    /// Returns the visitor's running chat, unless the request is the retry of a start.
+    pub(crate) fn find_running(&self, driver: &Driver, request_id: &str) -> Option<&ChatId> {
+        let state = driver.state();
+        let is_retry = state.requests().find(&self.actor, request_id).is_some();
+        self.running.as_ref().filter(|_| !is_retry)
+    }
+
+    /// Returns true if a new chat has an unverified address that its contact did not have.
+    pub(crate) fn has_new_address(&self, new: &NewChat) -> bool {
+        let known = self.newest.as_ref().map_or("", |chat| &chat.details.email);
+        !new.details.email_verified && new.details.email != known
+    }
+
+    /// Gives a new chat its contact and its place in the thread.
+    pub(crate) fn complete_chat(&self, new: &mut NewChat, visit: Option<&WidgetVisit>) {
+        let (mut details, mut profile) = copy_record(self.newest.as_ref());
+        merge_change(&self.typed, &mut details, &mut profile);
+        if let Some(claims) = visit.and_then(|visit| visit.claims.as_ref()) {
+            merge_change(&read_claims(claims), &mut details, &mut profile);
+        }
+        new.visitor.clone_from(&self.contact);
+        *new.details = details;
+        *new.profile = profile;
+        if let Some(newest) = &self.newest {
+            new.visit.contact_chat = newest.id.to_string();
+        }
+
+        if let Some(visit) = visit {
+            let previous = self.previous.as_ref();
+            new.visit.widget.clone_from(&visit.widget.id);
+            new.visit.previous_chat = previous.map(|c| c.id.to_string()).unwrap_or_default();
+            // A link may continue the chat of a revoked browser, which stays without access.
+            new.visit.signed_out = previous.is_some_and(|chat| chat.visit.signed_out);
+            new.last_agent = previous.and_then(|chat| chat.answered_by.clone());
+        }
+    }
+}
+
+impl VisitorThread<'_> {
+    /// Identifies the widget's visitor. A browser without a valid identity gets a new one.
+    pub(crate) async fn identify_starter(
+        self,
+        request: &StartChatRequest,
+    ) -> Result<ChatStarter, Status> {
+        self.visit.check_queue(&request.queue_id)?;
+        let namespace = browser_namespace(&self.visit.widget.id);
+        // A retry may come with or without the new cookie, so all browsers share an actor.
+        let mut starter = ChatStarter {
+            actor: VISITOR.to_owned(),
+            contact: join_contact_id(&namespace, &self.driver.new_id()),
+            newest: None,
+            previous: None,
+            running: None,
+            typed: parse_details(request, false)?,
+        };
+        let Some(access) = &self.visit.access else {
+            return Ok(starter);
+        };
+
+        self.driver.wait_linearizable().await?;
+        let chats = self.list_owned_chats().await?;
+        let mut readable = chats.iter().filter(|chat| access.covers(chat));
+        starter.previous = readable.clone().next().cloned();
+        starter.newest.clone_from(&starter.previous);
+        starter.running = readable
+            .find(|chat| !matches!(chat.phase, Phase::WrapUp { .. } | Phase::Closed(_)))
+            .map(|chat| chat.id.clone());
+
+        match access {
+            VisitorAccess::Signed(contact) => {
+                starter.actor = format_actor(VISITOR, contact);
+                starter.contact.clone_from(contact);
+            }
+            VisitorAccess::Browser(_) if chats.iter().any(|chat| chat.visit.signed_out) => {
+                starter.previous = None;
+                starter.newest = None;
+                starter.running = None;
+            }
+            VisitorAccess::Browser(token) => starter.contact.clone_from(&token.browser),
+            VisitorAccess::Link(link) => self.continue_link(link, &mut starter).await?,
+        }
+        Ok(starter)
+    }
+
+    /// Continues the chat of a link for the same contact, unless that has another address by now.
+    async fn continue_link(
+        self,
+        link: &LinkToken,
+        starter: &mut ChatStarter,
+    ) -> Result<(), Status> {
+        let linked = starter.previous.clone().ok_or_else(invalid_link)?;
+        let newest = find_newest_chat(self.driver, self.history, &linked.visitor).await?;
+        let newest = newest.unwrap_or_else(|| linked.clone());
+        if starter.running.is_none() && !link.was_sent_to(&newest.details.email) {
+            return Err(invalid_link());
+        }
+
+        starter.actor = format_actor("link", &link.chat);
+        starter.contact.clone_from(&linked.visitor);
+        starter.newest = Some(newest);
+        // The linked chat is the only one whose details the holder may learn by guessing.
+        check_link_change(&starter.typed, &linked.details)?;
+        starter.typed = ContactChange::default();
+        Ok(())
+    }
+
+    /// Sets the cookie for a chat that this call started or resumed. Returns a token for that chat
+    /// alone, or an empty one if the website's token opens it.
+    pub(crate) async fn issue_tokens(self, id: &ChatId) -> Result<String, Status> {
+        let chat = self.history.find_chat(id).await?;
+        let chat = chat.ok_or_else(foreign_chat)?;
+
+        match &self.visit.access {
+            Some(VisitorAccess::Signed(_)) => Ok(String::new()),
+            Some(VisitorAccess::Link(link)) => self.issue_link_token(link, &chat),
+            Some(VisitorAccess::Browser(_)) | None => self.issue_browser_tokens(&chat),
+        }
+    }
+
+    fn issue_link_token(self, link: &LinkToken, chat: &Chat) -> Result<String, Status> {
+        if !link.was_sent_to(&chat.details.email) {
+            return Err(invalid_link());
+        }
+
+        let state = self.driver.state();
+        // A link must not extend its own life. Only the next email brings a newer one.
+        let mut next = LinkToken::new(chat, &state, link.until);
+        next.widget.clone_from(&link.widget);
+        Ok(next.sign(&state).ok_or(WriteError::Starting)?)
+    }
+
+    fn issue_browser_tokens(self, chat: &Chat) -> Result<String, Status> {
+        // A late retry must not reopen a chat after its adoption or a sign-out.
+        if !is_browser(&chat.visitor) || chat.visit.signed_out {
+            return Err(foreign_chat());
+        }
+
+        let known = self.visit.browser.clone();
+        let known = known.filter(|token| token.browser == chat.visitor);
+        let mut token = known.unwrap_or_else(|| BrowserToken {
+            browser: chat.visitor.clone(),
+            chat: None,
+            signed_in: None,
+        });
+        self.store_cookie(Some(&token))?;
+
+        token.chat = Some(chat.id.to_string());
+        Ok(self.sign_browser(&token)?)
+    }
+}
+
+/// Rejects new details from the holder of a link. Emails get forwarded, and the contact's next chat
+/// would inherit the change.
+pub(crate) fn check_link_change(
+    change: &ContactChange,
+    known: &ContactDetails,
+) -> Result<(), Status> {
+    let fields = [
+        ("name", &change.name, &known.name),
+        ("email address", &change.email, &known.email),
+        ("phone number", &change.phone, &known.phone),
+    ];
+
+    for (field, given, known) in fields {
+        if given.as_ref().is_some_and(|given| given != known) {
+            return Err(permission_denied(format!(
+                "a link cannot change the {field}; open the chat on the website"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Rejects a previous chat unless it is the same visitor's. The error hides whether it exists.
+async fn check_previous_chat(
+    driver: &Driver,
+    history: &HistoryReader,
+    principal: &Principal,
+    contact: &str,
+    id: &ChatId,
+) -> Result<(), Status> {
+    const FIELD: &str = "previous_chat_id";
+    if principal.scope == Scope::Anonymous {
+        return Err(invalid(
+            FIELD,
+            "cannot be set by anonymous visitors; leave it empty",
+        ));
+    }
+
+    driver.wait_linearizable().await?;
+    let is_own = history.find_chat(id).await?.is_some_and(|chat| {
+        chat.visitor == contact
+            && chat.assist.is_none()
+            && principal.covers_queue(chat.queue.as_str())
+    });
+    if !is_own {
+        let problem = "is not a chat of this visitor; give the same visitor_id, or leave it empty";
+        return Err(invalid(FIELD, problem));
+    }
+    Ok(())
+}
+
+/// Parses the details of a request. An empty field keeps the contact's value.
+fn parse_details(request: &StartChatRequest, may_vouch: bool) -> Result<ContactChange, Status> {
+    let given = request.contact_details.clone().unwrap_or_default();
+    if given.email_verified && !may_vouch {
+        let problem = "can be set only by the website's server; sign a token, or use an API key";
+        return Err(invalid("contact_details.email_verified", problem));
+    }
+
+    let [name, email, phone] = [given.name, given.email, given.phone]
+        .map(|text| Some(text).filter(|text| !text.trim().is_empty()));
+    Ok(ContactChange {
+        email_verified: given.email_verified,
+        ..TypedDetails { name, email, phone }.parse("contact_details.")?
+    })
+}

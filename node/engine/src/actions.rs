@@ -1,0 +1,192 @@
+//! Converts agent actions to routing commands and executes them.
+
+use meridian_base::identity::format_actor;
+use meridian_base::status::{invalid, reject_status};
+use meridian_proto::livechat::v1::agent_action::Action;
+use meridian_proto::livechat::v1::{Presence, Purpose, transfer_chat};
+use meridian_routing::command::{Command, TransferTo};
+use meridian_routing::ids::*;
+use meridian_routing::limits::{ESCALATION_MS, PATIENCE_MS};
+use meridian_routing::model::{self, Escalation};
+use tonic::Status;
+
+use crate::convert::api;
+use crate::convert::command::RequestKey;
+use crate::convert::time_fields::{read_duration, read_timestamp};
+use crate::driver::{Driver, WriteOrigin};
+
+/// Default time until an escalated chat is due, in ms: one day.
+const DEFAULT_ESCALATION_DUE_MS: u32 = 86_400_000;
+
+/// Returns the command for an action in the given session.
+pub fn action_to_command(
+    agent: AgentId,
+    epoch: Epoch,
+    action: Option<Action>,
+) -> Result<Command, Status> {
+    let Some(action) = action else {
+        return Err(invalid("action", "is missing; set one action"));
+    };
+
+    Ok(match action {
+        Action::Hello(_) => {
+            return Err(invalid(
+                "hello",
+                "the session is open already; open another stream for a new one",
+            ));
+        }
+        Action::SetPresence(p) => Command::SetPresence {
+            agent,
+            epoch,
+            presence: parse_presence(p.presence)?,
+            overtime: p.overtime,
+        },
+        Action::AcceptOffer(a) => Command::AcceptOffer {
+            agent,
+            epoch,
+            chat: ChatId::from(a.chat_id),
+            assignment: a.assignment,
+        },
+        Action::DeclineOffer(a) => Command::DeclineOffer {
+            agent,
+            epoch,
+            chat: ChatId::from(a.chat_id),
+            assignment: a.assignment,
+            reason: a.reason,
+        },
+        Action::EndChat(a) => Command::EndChat {
+            agent,
+            epoch,
+            chat: ChatId::from(a.chat_id),
+        },
+        Action::FinishWrapUp(a) => Command::FinishWrapUp {
+            agent,
+            epoch,
+            chat: ChatId::from(a.chat_id),
+        },
+        Action::SetPending(p) => Command::SetPending {
+            agent,
+            epoch,
+            chat: ChatId::from(p.chat_id),
+            snooze_until: read_timestamp("snooze_until", p.snooze_until)?,
+        },
+        Action::ResumeChat(a) => Command::ResumeChat {
+            agent,
+            epoch,
+            chat: ChatId::from(a.chat_id),
+        },
+        Action::SetTags(t) => Command::SetTags {
+            agent,
+            epoch,
+            chat: ChatId::from(t.chat_id),
+            tags: t.tags,
+        },
+        Action::TransferChat(t) => Command::TransferChat {
+            agent,
+            epoch,
+            chat: ChatId::from(t.chat_id),
+            to: parse_transfer_target(t.to)?,
+            note: t.note,
+            take_back: t.take_back,
+        },
+        Action::RequestAssist(a) => Command::RequestAssist {
+            agent,
+            epoch,
+            chat: ChatId::from(a.chat_id),
+            purpose: parse_purpose(a.purpose)?,
+            to: api::destination_from_api(a.to.as_ref()).map_err(|r| reject_status(&r))?,
+            patience_ms: read_duration("max_wait", a.max_wait, PATIENCE_MS)?.unwrap_or(0),
+            note: a.note,
+        },
+        Action::Escalate(e) => Command::Escalate {
+            agent,
+            epoch,
+            chat: ChatId::from(e.chat_id),
+            escalation: Escalation {
+                channel: e.channel,
+                reference: e.reference,
+                due_ms: read_duration("due_in", e.due_in, ESCALATION_MS)?
+                    .unwrap_or(DEFAULT_ESCALATION_DUE_MS),
+                note: e.note,
+            },
+        },
+        Action::ResolveEscalation(c) => Command::ResolveEscalation {
+            agent: Some((agent, epoch)),
+            chat: ChatId::from(c.chat_id),
+            outcome: c.outcome,
+        },
+        Action::SignOff(_) => Command::CloseSession { agent, epoch },
+    })
+}
+
+fn parse_presence(presence: i32) -> Result<model::Presence, Status> {
+    match Presence::try_from(presence) {
+        Ok(Presence::Available) => Ok(model::Presence::Available),
+        Ok(Presence::Break) => Ok(model::Presence::Break),
+        Ok(Presence::Draining) => Ok(model::Presence::Draining),
+        _ => Err(invalid(
+            "presence",
+            "cannot be chosen; give AVAILABLE, BREAK or DRAINING",
+        )),
+    }
+}
+
+fn parse_purpose(purpose: i32) -> Result<model::Purpose, Status> {
+    match Purpose::try_from(purpose) {
+        Ok(Purpose::Handover) => Ok(model::Purpose::Handover),
+        Ok(Purpose::Consult) => Ok(model::Purpose::Consult),
+        Ok(Purpose::Join) => Ok(model::Purpose::Join),
+        _ => Err(invalid(
+            "purpose",
+            "is not allowed; give HANDOVER, CONSULT or JOIN",
+        )),
+    }
+}
+
+fn parse_transfer_target(to: Option<transfer_chat::To>) -> Result<TransferTo, Status> {
+    let Some(to) = to else {
+        let problem = "is missing; name a queue, an agent, skills or a region";
+        return Err(invalid("to", problem));
+    };
+
+    Ok(match to {
+        transfer_chat::To::QueueId(queue) => TransferTo::Queue(QueueId::from(queue)),
+        transfer_chat::To::AgentId(other) => TransferTo::Agent(AgentId::from(other)),
+        transfer_chat::To::Skills(set) => TransferTo::Skills(api::skills_from_api(&set.skills)),
+        transfer_chat::To::Region(region) => {
+            TransferTo::Region(api::target_region_from_api("region.hold_time", &region)?)
+        }
+    })
+}
+
+/// Executes an action of a session, from a stream or a unary call. Returns its log index.
+pub async fn execute_action(
+    driver: &Driver,
+    agent: &AgentId,
+    epoch: Epoch,
+    id: RequestKey,
+    origin: WriteOrigin,
+    command: Command,
+) -> Result<u64, Status> {
+    let origin = with_chat_trace(driver, &command, origin);
+    let actor = session_actor(agent, epoch);
+    let written = driver.write(id, actor, origin, command).await?;
+    Ok(written.index)
+}
+
+/// Returns the actor of a session. Request ids are scoped to it, so each session can restart its
+/// numbering.
+fn session_actor(agent: &AgentId, epoch: Epoch) -> String {
+    format_actor("agent", &format!("{agent}/{epoch}"))
+}
+
+/// Attaches the response to an offer to the chat's trace, if that is known.
+fn with_chat_trace(driver: &Driver, command: &Command, mut origin: WriteOrigin) -> WriteOrigin {
+    if let Command::AcceptOffer { chat, .. } | Command::DeclineOffer { chat, .. } = command {
+        let known = driver.subscriptions().traces().get(chat);
+        if !known.is_empty() {
+            origin.traceparent = known;
+        }
+    }
+    origin
+}

@@ -1,0 +1,271 @@
+//! Masks payment card numbers before a command is proposed, so that no node stores them.
+
+mod identifiers;
+
+use std::ops::{Deref, Range};
+
+use meridian_routing::command::Command;
+use meridian_routing::ids::{ChatId, QueueId};
+use meridian_routing::model::access::Digest;
+use meridian_routing::model::conversation::MessageContent;
+use meridian_routing::state::State;
+use sha2::{Digest as _, Sha256};
+
+use self::identifiers::{find_ibans, is_barcode, is_phone_number};
+
+/// Fewest digits of a card number.
+const DIGITS_MIN: usize = 13;
+/// Most digits of a card number.
+const DIGITS_MAX: usize = 19;
+/// Digits that stay readable at the end.
+const DIGITS_KEPT: usize = 4;
+/// The zeros of ASCII, full-width, Arabic, Persian, Devanagari, Bengali and Thai digits.
+const ZEROS: [char; 7] = [
+    '0', '\u{ff10}', '\u{660}', '\u{6f0}', '\u{966}', '\u{9e6}', '\u{e50}',
+];
+/// Most separators between two groups of digits, as in `1234 - 5678`.
+const SEPARATORS_MAX: usize = 3;
+
+/// The object that leads to a text's queue.
+enum TextOwner<'a> {
+    Queue(&'a QueueId),
+    Chat(&'a ChatId),
+    /// No queue can keep this text's card numbers.
+    Workspace,
+}
+
+/// Masks the card numbers in a command's free text, unless its queue keeps them.
+///
+/// Returns a digest of the masked text if there is a card number. It locks the state only then.
+pub fn mask_command<S: Deref<Target = State>>(
+    command: &mut Command,
+    lock_state: impl FnOnce() -> S,
+) -> Option<Digest> {
+    let name = command.name();
+    let (owner, texts) = match command {
+        Command::StartChat(new) => {
+            let mut texts = vec![&mut new.topic, &mut new.details.name];
+            texts.push(&mut new.details.phone);
+            texts.push(&mut new.visit.email_subject);
+            texts.extend(new.profile.attributes.values_mut());
+            (TextOwner::Queue(&new.queue), texts)
+        }
+        Command::ReceiveMessage(received) => {
+            let received = &mut **received;
+            let texts = received.content.iter_mut().flat_map(list_message_texts);
+            let texts = texts.chain([&mut received.new.details.name]);
+            (TextOwner::Queue(&received.new.queue), texts.collect())
+        }
+        Command::UpdateContact { chat, change, .. } => {
+            let change = &mut **change;
+            let texts = change.name.iter_mut().chain(&mut change.phone);
+            let texts = texts.chain(change.set_attributes.values_mut());
+            (TextOwner::Chat(chat), texts.collect())
+        }
+        Command::AdoptChat(adoption) => {
+            let adoption = &mut **adoption;
+            let mut texts = vec![&mut adoption.details.name, &mut adoption.details.phone];
+            texts.extend(adoption.profile.attributes.values_mut());
+            (TextOwner::Chat(&adoption.chat), texts)
+        }
+        Command::SendMessages(batch) => {
+            let texts = batch.messages.iter_mut().flat_map(list_message_texts);
+            (TextOwner::Chat(&batch.chat), texts.collect())
+        }
+        Command::RecordTranslations(batch) => {
+            let messages = batch.entries.iter_mut().flat_map(|e| &mut e.content);
+            let texts = messages.flat_map(list_message_texts);
+            (TextOwner::Chat(&batch.chat), texts.collect())
+        }
+        Command::Escalate {
+            chat, escalation, ..
+        } => (
+            TextOwner::Chat(chat),
+            vec![&mut escalation.note, &mut escalation.reference],
+        ),
+        Command::AnswerTurn(answer) => {
+            let answer = &mut **answer;
+            let mut texts = vec![&mut answer.say, &mut answer.note];
+            texts.extend(
+                answer
+                    .choices
+                    .iter_mut()
+                    .flat_map(|c| [&mut c.id, &mut c.text]),
+            );
+            (TextOwner::Chat(&answer.chat), texts)
+        }
+        Command::RecordFeedback(new) => {
+            let new = &mut **new;
+            (TextOwner::Chat(&new.chat), new.feedback.texts_mut())
+        }
+        Command::BlockVisitor(new) => (TextOwner::Workspace, vec![&mut new.reason]),
+        Command::EmergencyClose { why, .. } => (TextOwner::Workspace, vec![why]),
+        Command::SetTags { chat, tags, .. } => (TextOwner::Chat(chat), tags.iter_mut().collect()),
+        Command::CloseChat { chat, reason: text }
+        | Command::DeclineOffer {
+            chat, reason: text, ..
+        }
+        | Command::TransferChat {
+            chat, note: text, ..
+        }
+        | Command::RequestAssist {
+            chat, note: text, ..
+        }
+        | Command::MoveChat {
+            chat, note: text, ..
+        }
+        | Command::ResolveEscalation {
+            chat,
+            outcome: text,
+            ..
+        } => (TextOwner::Chat(chat), vec![text]),
+        _ => return None,
+    };
+    let changes: Vec<_> = texts
+        .into_iter()
+        .filter_map(|text| Some((mask_text(text)?, text)))
+        .collect();
+    if changes.is_empty() {
+        return None;
+    }
+    let (id, keeps) = {
+        let state = lock_state();
+        let (id, queue) = match owner {
+            TextOwner::Queue(id) => (id.as_str(), Some(id)),
+            TextOwner::Chat(id) => (id.as_str(), state.chats().get(id).map(|chat| &chat.queue)),
+            TextOwner::Workspace => ("", None),
+        };
+        let queue = queue.and_then(|id| state.queues().get(id));
+        (id, queue.is_some_and(|queue| queue.keep_card_numbers))
+    };
+    let mut digest = Sha256::new_with_prefix(format!("{name} {id} "));
+    for (masked, text) in changes {
+        digest.update(&masked);
+        if !keeps {
+            *text = masked;
+        }
+    }
+    Some(digest.finalize().into())
+}
+
+fn list_message_texts(message: &mut MessageContent) -> impl Iterator<Item = &mut String> {
+    let file_name = message.attachment.as_mut().map(|file| &mut file.name);
+    let translation = message.translation.as_mut().and_then(|t| t.text.as_mut());
+
+    [
+        &mut message.text,
+        &mut message.quoted_text,
+        &mut message.choice_id,
+    ]
+    .into_iter()
+    .chain(file_name)
+    .chain(translation)
+}
+
+/// Replaces all but the last four digits of each card number by `*`. Returns `None` if there is
+/// none.
+pub fn mask_text(text: &str) -> Option<String> {
+    text.chars().filter_map(digit_value).nth(DIGITS_MIN - 1)?;
+    let original: Vec<char> = text.chars().collect();
+    let mut masked = original.clone();
+    let groups = find_digit_groups(&original);
+    // Candidates may overlap, and either may be the real number.
+    for next in 0..groups.len() {
+        let count = count_card_groups(&original, &groups[next..]);
+        let positions = groups[next..next + count].iter().cloned().flatten();
+        positions
+            .rev()
+            .skip(DIGITS_KEPT)
+            .for_each(|at| masked[at] = '*');
+    }
+    (masked != original).then(|| masked.into_iter().collect())
+}
+
+/// Returns the value of a digit in one of the scripts that keyboards give.
+pub fn digit_value(c: char) -> Option<u32> {
+    let mut offsets = ZEROS
+        .iter()
+        .map(|zero| u32::from(c).wrapping_sub(u32::from(*zero)));
+    offsets.find(|offset| *offset < 10)
+}
+
+/// Returns true if `gap` can stand between two groups of a card number.
+fn is_separator(gap: &[char]) -> bool {
+    let is_list = matches!(gap, [',' | ';', ' ', ..]);
+    // Japanese keyboards type a dash as U+30FC, which counts as a letter.
+    let has_word = gap.iter().any(|c| c.is_alphanumeric() && *c != '\u{30fc}');
+
+    gap.len() <= SEPARATORS_MAX && !is_list && !has_word
+}
+
+/// Returns the positions of all runs of digits that are not part of an IBAN.
+fn find_digit_groups(text: &[char]) -> Vec<Range<usize>> {
+    let mut is_digit: Vec<bool> = text.iter().map(|c| digit_value(*c).is_some()).collect();
+    for iban in find_ibans(text) {
+        is_digit[iban].fill(false);
+    }
+
+    let mut groups: Vec<Range<usize>> = Vec::new();
+    for at in (0..text.len()).filter(|at| is_digit[*at]) {
+        match groups.last_mut() {
+            Some(group) if group.end == at => group.end += 1,
+            _ => groups.push(at..at + 1),
+        }
+    }
+    groups
+}
+
+/// Returns how many leading groups form the longest card number; 0 = none.
+fn count_card_groups(text: &[char], groups: &[Range<usize>]) -> usize {
+    let follows_plus = text[..groups[0].start].last() == Some(&'+');
+    let mut digits = Vec::new();
+    let mut found = 0;
+
+    for (i, group) in groups.iter().enumerate() {
+        // Dates and lists of small numbers have shorter groups than a card. Order numbers often
+        // have groups of seven.
+        let continues = groups[..i].last().is_none_or(|previous| {
+            matches!(previous.len(), 4..=6 | 8..)
+                && group.len() <= 8
+                && is_separator(&text[previous.end..group.start])
+        });
+        if !continues || digits.len() + group.len() > DIGITS_MAX {
+            break;
+        }
+        digits.extend(text[group.clone()].iter().copied().filter_map(digit_value));
+
+        let is_phone = is_phone_number(&digits, follows_plus);
+        let is_product = i == 0 && is_barcode(&digits);
+        if is_card_number(&digits) && !is_phone && !is_product {
+            found = i + 1;
+        }
+    }
+    found
+}
+
+/// Checks the network's prefix and length, and the Luhn check digit.
+fn is_card_number(digits: &[u32]) -> bool {
+    let prefix = digits.iter().take(4).fold(0, |sum, digit| sum * 10 + digit);
+    let lengths: &[usize] = match prefix {
+        // Visa.
+        4000..=4999 => &[13, 16, 19],
+        // Mastercard and Troy.
+        2221..=2720 | 5100..=5599 | 9792 => &[16],
+        // American Express.
+        3400..=3499 | 3700..=3799 => &[15],
+        // Diners Club.
+        3000..=3059 | 3600..=3699 | 3800..=3999 => &[14, 16],
+        // Mir, JCB, Maestro, Discover, UnionPay and RuPay.
+        2200..=2204 | 3528..=3589 | 5000..=5099 | 5600..=6999 | 8100..=8299 => &[16, 17, 18, 19],
+        _ => &[],
+    };
+    let weighted = digits
+        .iter()
+        .rev()
+        .zip([1, 2].into_iter().cycle())
+        .map(|(digit, weight)| digit * weight);
+    lengths.contains(&digits.len()) && weighted.map(|n| n / 10 + n % 10).sum::<u32>() % 10 == 0
+}
+
+#[cfg(test)]
+mod tests;

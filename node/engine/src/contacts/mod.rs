@@ -1,0 +1,126 @@
+//! Finds a contact's chats and record, and revokes browsers.
+//!
+//! Each chat carries a copy of its contact's record, and the newest chat's copy counts.
+
+pub mod input;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use meridian_base::credentials::visitor_tokens::VISITOR_TOKEN_MS_MAX;
+use meridian_routing::command::Command;
+use meridian_routing::ids::{ChatId, Millis};
+use meridian_routing::state::Chat;
+use tonic::Status;
+
+use crate::convert::command::RequestKey;
+use crate::driver::{Driver, WriteError, WriteOrigin};
+use crate::history::{HistoryError, HistoryReader};
+use crate::rewrite::rewrite_closed_chat;
+
+/// Time for which a visitor can read a closed chat, and for which a cookie lasts: 30 days.
+pub const THREAD_KEPT_MS: Millis = VISITOR_TOKEN_MS_MAX;
+/// Maximum closed chats in a visitor's thread.
+pub const THREAD_CHATS_MAX: usize = 20;
+
+/// Returns true if a chat is open, or closed so recently that its visitor may read it.
+pub fn is_in_thread(chat: &Chat, now: Millis) -> bool {
+    !chat.is_closed() || now < chat.closed + THREAD_KEPT_MS
+}
+
+/// Returns a contact's open chats and up to `closed_max` closed ones, newest first.
+pub async fn list_chats(
+    driver: &Driver,
+    history: &HistoryReader,
+    contact: &str,
+    closed_max: usize,
+) -> Result<Vec<Arc<Chat>>, HistoryError> {
+    if contact.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    // The state comes first, because chats move from there to the history.
+    let mut known: BTreeMap<ChatId, Arc<Chat>> = driver
+        .state()
+        .chats_of_contact(contact)
+        .map(|chat| (chat.id.clone(), chat.clone()))
+        .collect();
+    for chat in history.read_visitor_chats(contact, closed_max).await? {
+        known.entry(chat.id.clone()).or_insert(Arc::new(chat));
+    }
+
+    // Chat ids sort by the time of their creation.
+    let mut chats: Vec<_> = known.into_values().rev().collect();
+    let mut closed = 0;
+    chats.retain(|chat| {
+        closed += usize::from(chat.is_closed());
+        !chat.is_closed() || closed <= closed_max
+    });
+    Ok(chats)
+}
+
+/// Returns the chat that holds a contact's current record.
+pub async fn find_newest_chat(
+    driver: &Driver,
+    history: &HistoryReader,
+    contact: &str,
+) -> Result<Option<Arc<Chat>>, HistoryError> {
+    let chats = list_chats(driver, history, contact, 1).await?;
+    Ok(chats.into_iter().next())
+}
+
+/// Returns the chat whose record the staff sees beside `chat`. An open chat shows its own, because
+/// its answers go to that address.
+pub async fn find_record(
+    driver: &Driver,
+    history: &HistoryReader,
+    chat: Arc<Chat>,
+) -> Result<Arc<Chat>, HistoryError> {
+    if !chat.is_closed() {
+        return Ok(chat);
+    }
+
+    let newest = find_newest_chat(driver, history, &chat.visitor).await?;
+    Ok(newest.unwrap_or(chat))
+}
+
+/// Proposes a command that is safe to repeat, and so needs no request id.
+pub async fn write_idempotent(
+    driver: &Driver,
+    origin: &WriteOrigin,
+    command: Command,
+) -> Result<(), WriteError> {
+    let written = driver.write(
+        RequestKey::default(),
+        String::new(),
+        origin.clone(),
+        command,
+    );
+    written.await.map(drop)
+}
+
+/// Ends a browser's access to all its chats. The chats record this, so no list grows.
+pub async fn revoke_browser(
+    driver: &Driver,
+    history: &HistoryReader,
+    origin: &WriteOrigin,
+    browser: &str,
+) -> Result<(), Status> {
+    driver.wait_linearizable().await?;
+    let is_valid = |chat: &Arc<Chat>| !chat.visit.signed_out;
+    let has_recent = driver.state().chats_of_contact(browser).any(is_valid);
+    if has_recent {
+        let browser = browser.to_owned();
+        write_idempotent(driver, origin, Command::RevokeBrowser { browser }).await?;
+    }
+
+    let chats = list_chats(driver, history, browser, usize::MAX).await?;
+    let now = driver.now();
+    for (position, chat) in chats.iter().enumerate() {
+        // The newest chat would pass its details on, however old it is.
+        if is_valid(chat) && (position == 0 || is_in_thread(chat, now)) {
+            rewrite_closed_chat(driver, history, &chat.id, |c| c.visit.signed_out = true).await?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,144 @@
+//! The parts of a node that all its features share.
+
+use std::sync::Arc;
+
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use meridian_base::dial::PeerDialer;
+use meridian_base::env::Environment;
+use meridian_base::metrics;
+use meridian_base::secrets::SecretStore;
+use meridian_base::settings::{LeadershipMode, NodeSettings};
+use meridian_base::tls::Tls;
+use meridian_connectors::http::{FilteredHttpClient, HttpClient};
+use meridian_raft::{GroupConfig, RaftGroup, StartError, Timing};
+
+use crate::driver::Driver;
+use crate::history::HistoryReader;
+use crate::leadership::LeadershipTracker;
+use crate::local_replica::LocalReplica;
+use crate::replica::RoutingStateMachine;
+use crate::subscriptions::Subscriptions;
+
+/// The shared parts of a starting node. Each feature takes those that it needs.
+pub struct NodeContext {
+    /// The node's flags.
+    pub settings: NodeSettings,
+    /// The clock, network and storage, which the simulator replaces.
+    pub env: Environment,
+    /// Raft's timeouts.
+    pub timing: Timing,
+    /// The node's certificates; `None` without TLS.
+    pub tls: Option<Arc<Tls>>,
+    /// Connects to other nodes.
+    pub dial: Arc<PeerDialer>,
+    /// Writes commands and reads the state.
+    pub driver: Arc<Driver>,
+    /// Reads messages and closed chats.
+    pub history: HistoryReader,
+    /// Calls hooks, bots, translators and messengers.
+    pub http: Arc<dyn HttpClient>,
+    /// Reads the secrets that the configuration names.
+    pub secrets: SecretStore,
+}
+
+impl NodeContext {
+    /// Creates the context and the state machine for [`NodeContext::start_raft`]. Touches no file.
+    pub fn new(
+        settings: &NodeSettings,
+        env: Environment,
+        timing: Timing,
+        tls: Option<Arc<Tls>>,
+    ) -> (Self, RoutingStateMachine) {
+        let subscriptions = Arc::new(Subscriptions::default());
+        let (machine, state, progress) = RoutingStateMachine::new(
+            (settings.node_id, settings.supported_feature_level),
+            subscriptions.clone(),
+            env.apply_observer.clone(),
+        );
+
+        let replica = LocalReplica::new(state);
+        let driver = Driver::new(
+            settings.node_id,
+            env.clone(),
+            replica.clone(),
+            progress,
+            subscriptions,
+            LeadershipTracker::new(settings.leadership == LeadershipMode::Follow),
+            &timing,
+        );
+        if let Some(mib) = settings.disk_reserve_mib {
+            driver.set_disk_reserve(mib.saturating_mul(1 << 20));
+        }
+
+        let overrides = settings.peer_address_overrides();
+        let dial = PeerDialer::new(overrides, env.network.clone(), tls.clone());
+        let http = env.http_client.clone().unwrap_or_else(|| {
+            let allowed = &settings.allow_private_destinations;
+            Arc::new(FilteredHttpClient::new(allowed))
+        });
+
+        let context = Self {
+            settings: settings.clone(),
+            env,
+            timing,
+            tls,
+            dial: Arc::new(dial),
+            driver,
+            history: HistoryReader::new(replica),
+            http,
+            secrets: SecretStore::new(settings.secrets.clone()),
+        };
+        (context, machine)
+    }
+
+    /// Opens the data directory and starts Raft. The driver can write from then on.
+    ///
+    /// # Errors
+    /// [`StartError`].
+    pub fn start_raft(
+        &self,
+        machine: RoutingStateMachine,
+    ) -> BoxFuture<'_, Result<RaftGroup, StartError>> {
+        let started = async {
+            meridian_storage::set_sync_observer(metrics::observe_sync);
+            let group = RaftGroup::start(self.configure_group(), machine).await?;
+
+            self.driver.replica().attach_group(group.clone());
+            if let Some(tls) = &self.tls {
+                self.driver.attach_challenges(tls.challenges());
+            }
+            Ok(group)
+        };
+        started.boxed()
+    }
+
+    /// Returns the address of the pages in links, if the node has one.
+    pub fn public_url(&self) -> Option<String> {
+        self.settings.web.public_url().map(str::to_owned)
+    }
+
+    /// Returns true if callers must authenticate.
+    pub fn requires_auth(&self) -> bool {
+        self.tls.is_some() || self.settings.access.require_auth
+    }
+
+    fn configure_group(&self) -> GroupConfig {
+        let settings = &self.settings;
+        let mut config = GroupConfig::new(
+            settings.data_dir.clone(),
+            self.env.storage.clone(),
+            settings.cluster.clone(),
+            settings.node_id,
+            self.timing.clone(),
+            self.dial.clone(),
+        );
+
+        config.snapshot_every = settings.snapshot_every;
+        config.log_to_keep = settings.snapshot_every / 2;
+        config.supported_feature_level = settings.supported_feature_level;
+        config.clock = self.env.clock.clone();
+        config.replay_bytes = settings.replay_retention_mib.saturating_mul(1 << 20);
+        config
+    }
+}

@@ -1,0 +1,117 @@
+//! Encodes the archive plan, and the history keys that find and erase closed chats.
+
+use meridian_base::address::normalize_address;
+use meridian_proto::log::v1 as log;
+use meridian_routing::ids::ChatId;
+use meridian_routing::model::retention::{ArchivePlan, QueueRetention};
+use meridian_routing::state::Chat;
+use sha2::{Digest as _, Sha256};
+
+/// Key prefix of tombstones, which mark erased chats.
+pub const TOMBSTONE_PREFIX: u8 = b'x';
+/// Key prefix of the rows that list unpacked chats by contact and by address.
+pub const OWNER_PREFIX: u8 = b'u';
+const VISITOR_DIGEST_BYTES: usize = 16;
+
+/// Returns the stand-in for a visitor id in keys. RocksDB keeps some deleted keys in its metadata.
+pub fn digest_visitor(visitor: &str) -> Vec<u8> {
+    Sha256::digest(visitor)[..VISITOR_DIGEST_BYTES].to_vec()
+}
+
+/// Returns the stand-in for an email address in keys. It ignores letter case.
+pub fn digest_address(address: &str) -> Vec<u8> {
+    // No text contains this byte, so no contact id has the same digest.
+    let digest = Sha256::new_with_prefix([0xff]).chain_update(normalize_address(address));
+    digest.finalize()[..VISITOR_DIGEST_BYTES].to_vec()
+}
+
+/// Returns the key prefix of the rows that list the unpacked chats of a contact or address.
+pub fn owner_prefix(digest: &[u8]) -> Vec<u8> {
+    [&[OWNER_PREFIX], digest].concat()
+}
+
+/// Returns the keys that list a closed chat under its contact and its address.
+pub fn owner_keys(chat: &Chat) -> impl Iterator<Item = Vec<u8>> + use<> {
+    let log::BundleKey { id, owner, alias } = bundle_key(chat);
+    let digests = [owner, alias].into_iter().filter(|key| !key.is_empty());
+    digests.map(move |digest| [&owner_prefix(&digest)[..], &id].concat())
+}
+
+/// Returns the key prefix of both lists of a chat's entries.
+pub fn entries_prefix(chat: &ChatId) -> Vec<u8> {
+    [b"m", chat.as_str().as_bytes(), &[0]].concat()
+}
+
+/// Returns the keys that find a packed chat.
+pub fn bundle_key(chat: &Chat) -> log::BundleKey {
+    log::BundleKey {
+        id: chat.id.as_str().into(),
+        owner: match chat.visitor.as_str() {
+            "" => Vec::new(),
+            visitor => digest_visitor(visitor),
+        },
+        alias: match chat.details.email.as_str() {
+            "" => Vec::new(),
+            address => digest_address(address),
+        },
+    }
+}
+
+/// Returns the key of a chat's tombstone. The value is the erasure's log index, big-endian.
+pub fn tombstone_key(chat: &ChatId) -> Vec<u8> {
+    [&[TOMBSTONE_PREFIX], chat.as_str().as_bytes()].concat()
+}
+
+/// Converts a part of a key to a chat id.
+pub fn parse_chat_id(bytes: &[u8]) -> ChatId {
+    String::from_utf8_lossy(bytes).as_ref().into()
+}
+
+/// Returns the chat whose record, entry or visitor row has this history key.
+pub fn chat_of_key(key: &[u8]) -> Option<ChatId> {
+    let id = match key.split_first()? {
+        (b'c', id) => id,
+        (b'm', rest) => rest.split(|byte| *byte == 0).next()?,
+        (&OWNER_PREFIX, rest) => rest.get(VISITOR_DIGEST_BYTES..)?,
+        _ => return None,
+    };
+    Some(parse_chat_id(id))
+}
+
+pub(super) fn write_plan(plan: &ArchivePlan) -> Option<log::ArchivePlan> {
+    let queues = plan
+        .queues
+        .iter()
+        .map(|(id, &QueueRetention { days, first_day })| {
+            (id.to_string(), log::QueueRetention { days, first_day })
+        });
+    (*plan != ArchivePlan::default()).then(|| log::ArchivePlan {
+        index: plan.index,
+        pack_before: plan.pack_before,
+        expiry_day: plan.expiry_day,
+        queues: queues.collect(),
+        log_days: plan.log_days.clone(),
+        erased_chats: plan.erased_chats,
+        last_event: plan.last_event,
+        first_event_day: plan.first_event_day,
+    })
+}
+
+pub(super) fn read_plan(plan: log::ArchivePlan) -> ArchivePlan {
+    let queues = plan
+        .queues
+        .into_iter()
+        .map(|(id, log::QueueRetention { days, first_day })| {
+            (id.into(), QueueRetention { days, first_day })
+        });
+    ArchivePlan {
+        index: plan.index,
+        pack_before: plan.pack_before,
+        expiry_day: plan.expiry_day,
+        queues: queues.collect(),
+        log_days: plan.log_days,
+        erased_chats: plan.erased_chats,
+        last_event: plan.last_event,
+        first_event_day: plan.first_event_day,
+    }
+}

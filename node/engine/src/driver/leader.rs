@@ -1,0 +1,184 @@
+//! The leader's side: stamps and proposes commands, and handles forwarded requests.
+
+use std::sync::Arc;
+
+use meridian_base::{metrics, telemetry};
+use meridian_proto::peer::v1 as peer;
+use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
+use meridian_raft::{NodeId, PeerHandler, RaftGroup, RaftNode, RaftRole, RaftStatus};
+use prost::Message as _;
+use tonic::Status;
+use tracing::{Instrument as _, Span};
+
+use super::Driver;
+use super::error::{AttemptError, retryable, to_peer_status};
+use crate::convert::{command, typing};
+use crate::history::HistoryReader;
+use crate::membership;
+
+impl Driver {
+    /// Stamps a command with this leader's time and commits it. Its trace continues through `span`,
+    /// if that is traced.
+    pub(super) async fn propose(
+        &self,
+        bytes: &[u8],
+        span: Span,
+    ) -> Result<peer::ForwardedResponse, AttemptError> {
+        let at = self.next_stamp()?;
+        let stamped = command::stamp(bytes, at, |trace| {
+            telemetry::propagate_context(&span, trace)
+        })
+        .map_err(|e| AttemptError::Internal(e.to_string()))?;
+
+        let proposed = self.group().map_err(retryable)?.propose(stamped);
+        let (index, reply) = proposed.instrument(span).await?;
+
+        Ok(peer::ForwardedResponse {
+            index,
+            reply,
+            ..Default::default()
+        })
+    }
+
+    /// Handles a request for the leader, from this node or a peer. A follower returns a leader hint
+    /// and never forwards again.
+    pub(super) async fn handle_forwarded(
+        &self,
+        from: NodeId,
+        request: LeaderRequest,
+    ) -> Result<peer::ForwardedResponse, AttemptError> {
+        let group = self.group().map_err(retryable)?;
+        let mut response = peer::ForwardedResponse::default();
+
+        match request {
+            LeaderRequest::Command(bytes) => return self.propose_from(from, &bytes).await,
+            LeaderRequest::Leadership(_) => {
+                let status = require_leadership(group)?;
+                response.leadership = Some(self.leadership.placement_report(group, &status));
+            }
+            LeaderRequest::AddLearner(node) => {
+                let learner = RaftNode {
+                    address: node.address,
+                    region: node.region,
+                    cluster_uuid: String::new(),
+                };
+                group.add_learner(node.id, learner).await?;
+            }
+            LeaderRequest::Typing(notices) => {
+                for notice in typing::read_notices(notices) {
+                    self.subscriptions.notify_typing(notice);
+                }
+            }
+            LeaderRequest::CopyChats(request) => {
+                let history = HistoryReader::new(self.replica.clone());
+                let copied = history.copy_chats(request).await;
+                response.chats = copied.map_err(|e| AttemptError::Internal(e.to_string()))?;
+            }
+            LeaderRequest::AcmeChallenge(challenge) => {
+                response.challenge_owner = self.store_challenge(from, &challenge);
+            }
+            LeaderRequest::Promote(id) => group.promote(id).await?,
+            LeaderRequest::CheckQuorumWithout(spare) => {
+                let nodes = spare.nodes.into_iter().collect();
+                group.check_quorum_without(&nodes).await?;
+            }
+            LeaderRequest::PendingReason(id) => {
+                let status = require_leadership(group)?;
+                let mut blockers = membership::promotion_blockers(self.state(), group, &status);
+                response.pending_reason = blockers.remove(&id).unwrap_or_default();
+            }
+            LeaderRequest::Remove(id) => group.remove_member(id).await?,
+            LeaderRequest::TransferLeader(id) => {
+                group.transfer_leader(id).await?;
+                if id != self.node {
+                    metrics::observe_leader_transfer("operator");
+                }
+            }
+        }
+
+        Ok(response)
+    }
+
+    /// Proposes a command from a node, and counts it for leader placement.
+    async fn propose_from(
+        &self,
+        from: NodeId,
+        bytes: &[u8],
+    ) -> Result<peer::ForwardedResponse, AttemptError> {
+        // A local request is already inside the span of its write.
+        let span = if from == self.node {
+            Span::none()
+        } else {
+            tracing::info_span!("lead", from)
+        };
+        let response = self.propose(bytes, span).await?;
+
+        // Do not count rejected commands: they change nothing and may be availability probes.
+        if let Ok(Ok(_)) = command::decode_reply(&response.reply) {
+            self.leadership.record_write(from);
+        }
+
+        Ok(response)
+    }
+
+    /// On the leader, rejects a node that was removed from the cluster. That node then accepts no
+    /// writes.
+    fn check_member(&self, id: NodeId) -> Result<(), Status> {
+        let group = self
+            .group()
+            .map_err(|e| Status::unavailable(e.to_string()))?;
+        let status = group.watch_status();
+        let status = status.borrow();
+
+        if status.role != RaftRole::Leader || status.members.contains_key(&id) {
+            return Ok(());
+        }
+        Err(Status::unavailable(format!(
+            "node {id} is not a member of this cluster: stop it"
+        )))
+    }
+}
+
+/// Returns the group's status if this node leads, or else a leader hint.
+fn require_leadership(group: &RaftGroup) -> Result<RaftStatus, AttemptError> {
+    let status = group.status();
+    if status.role != RaftRole::Leader {
+        return Err(AttemptError::NotLeader(status.leader));
+    }
+    Ok(status)
+}
+
+/// Handles forwarded requests and read index requests from peers. Never forwards a second time.
+pub struct ForwardHandler(pub Arc<Driver>);
+
+#[tonic::async_trait]
+impl PeerHandler for ForwardHandler {
+    async fn forward(&self, _group: u32, from: NodeId, bytes: Vec<u8>) -> Result<Vec<u8>, Status> {
+        let forwarded = peer::ForwardedRequest::decode(&bytes[..])
+            .map_err(|e| Status::invalid_argument(e.to_string()))?;
+        let request = forwarded.request.ok_or_else(|| {
+            Status::invalid_argument("the forwarded request is empty or from a newer version")
+        })?;
+        self.0.check_member(from)?;
+
+        let response = self
+            .0
+            .handle_forwarded(from, request)
+            .await
+            .map_err(to_peer_status)?;
+        Ok(response.encode_to_vec())
+    }
+
+    async fn read_index(&self, _group: u32, from: NodeId) -> Result<u64, Status> {
+        self.0.check_member(from)?;
+
+        let group = self
+            .0
+            .group()
+            .map_err(|e| Status::unavailable(e.to_string()))?;
+        group
+            .read_index()
+            .await
+            .map_err(|e| to_peer_status(e.into()))
+    }
+}

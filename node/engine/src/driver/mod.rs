@@ -1,0 +1,187 @@
+//! The path of writes and linearizable reads.
+//!
+//! A write becomes a command and reaches the leader in one hop. It is stamped, committed and
+//! applied once. A linearizable read waits until this replica has applied every write acknowledged
+//! before it.
+
+pub mod adaptive_limit;
+mod challenges;
+mod error;
+mod forward;
+mod leader;
+mod lifecycle;
+mod read;
+mod readiness;
+mod retry_schedule;
+mod round_robin;
+mod storage;
+#[cfg(test)]
+mod tests;
+pub mod ticks;
+mod time;
+mod typing;
+mod write;
+pub mod write_queue;
+
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+
+use meridian_base::env::Environment;
+use meridian_base::tls::challenges::ChallengeBoard;
+use meridian_raft::{NodeId, RaftGroup, RaftRole, Timing};
+use meridian_routing::state::State;
+use meridian_runtime::log_throttle::LogThrottle;
+use parking_lot::RwLockReadGuard;
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+
+use self::retry_schedule::RetrySchedule;
+use self::ticks::WriteGatherer;
+use crate::cluster_time::ClusterTime;
+use crate::driver::write_queue::FairWriteQueue;
+use crate::leadership::LeadershipTracker;
+use crate::local_replica::LocalReplica;
+use crate::replica::ReplicaProgress;
+use crate::sessions::Sessions;
+use crate::storage_budget::StorageBudget;
+use crate::subscriptions::Subscriptions;
+
+pub use self::error::WriteError;
+pub use self::leader::ForwardHandler;
+pub use self::lifecycle::Lifecycle;
+pub use self::write::{CallSource, WriteOrigin, WriteOutcome, WriteReservation};
+
+/// Timeout for getting a write permit, and again for the write itself, including leader changes.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
+/// The shorter timeout on an isolated node, which has had no leader for longer than an election
+/// takes.
+pub const ISOLATED_TIMEOUT: Duration = Duration::from_millis(500);
+/// Bounds for the limit on writes in flight. The minimum allows for a busy machine; the maximum
+/// bounds memory.
+const IN_FLIGHT_BOUNDS: (usize, usize) = (32, 2_048);
+/// Maximum queued writes of each priority.
+const WAITING_MAX: usize = 4_096;
+
+/// Executes the writes and linearizable reads of one group on one node.
+pub struct Driver {
+    /// Lets a write's task own the driver.
+    this: Weak<Self>,
+    /// Raft's runtime, which runs the writes of conversations.
+    runtime: Handle,
+    node: NodeId,
+    env: Environment,
+    replica: Arc<LocalReplica>,
+    lifecycle: Lifecycle,
+    progress: watch::Receiver<ReplicaProgress>,
+    subscriptions: Arc<Subscriptions>,
+    writes: FairWriteQueue,
+    retries: RetrySchedule,
+    gatherer: WriteGatherer,
+    storage: StorageBudget,
+    /// Bytes of each disk that visitors must leave free. Unset = the default.
+    disk_reserve: OnceLock<u64>,
+    log_throttle: LogThrottle,
+    time: ClusterTime,
+    leadership: LeadershipTracker,
+    sessions: Arc<Sessions>,
+    challenges: OnceLock<Arc<ChallengeBoard>>,
+}
+
+impl Driver {
+    /// Creates a driver on the current runtime. Writes fail until the replica has its group.
+    pub fn new(
+        node: NodeId,
+        env: Environment,
+        replica: Arc<LocalReplica>,
+        progress: watch::Receiver<ReplicaProgress>,
+        subscriptions: Arc<Subscriptions>,
+        leadership: LeadershipTracker,
+        timing: &Timing,
+    ) -> Arc<Self> {
+        Arc::new_cyclic(|this| Self {
+            this: this.clone(),
+            runtime: Handle::current(),
+            node,
+            env,
+            replica,
+            lifecycle: Lifecycle::default(),
+            progress,
+            subscriptions,
+            writes: FairWriteQueue::new(
+                timing.write_latency_target(),
+                IN_FLIGHT_BOUNDS,
+                WAITING_MAX,
+            ),
+            retries: RetrySchedule::default(),
+            gatherer: WriteGatherer::default(),
+            storage: StorageBudget::default(),
+            disk_reserve: OnceLock::new(),
+            log_throttle: LogThrottle::default(),
+            time: ClusterTime::default(),
+            leadership,
+            sessions: Arc::default(),
+            challenges: OnceLock::new(),
+        })
+    }
+
+    /// Returns the Raft group.
+    ///
+    /// # Errors
+    /// [`WriteError::Starting`] until the group is attached.
+    pub fn group(&self) -> Result<&RaftGroup, WriteError> {
+        Ok(self.replica.group()?)
+    }
+
+    /// Returns true if this node believes that it leads.
+    pub fn is_leader(&self) -> bool {
+        // Read the watch channel, which may lag behind Raft. Callers wait on that channel, and
+        // would spin if the two disagreed.
+        self.group()
+            .is_ok_and(|g| g.watch_status().borrow().role == RaftRole::Leader)
+    }
+
+    /// Returns the id of this node.
+    pub fn node_id(&self) -> NodeId {
+        self.node
+    }
+
+    /// Locks this replica's state for reading. Hold the guard briefly: it blocks applying commands.
+    pub fn state(&self) -> RwLockReadGuard<'_, State> {
+        self.replica.lock_state()
+    }
+
+    /// Returns this node's replica.
+    pub fn replica(&self) -> &Arc<LocalReplica> {
+        &self.replica
+    }
+
+    /// Returns the signals for readiness, isolation and shutdown.
+    pub fn lifecycle(&self) -> &Lifecycle {
+        &self.lifecycle
+    }
+
+    /// Returns the statistics for leader placement.
+    pub fn leadership(&self) -> &LeadershipTracker {
+        &self.leadership
+    }
+
+    /// Returns the subscriptions on this node.
+    pub fn subscriptions(&self) -> &Subscriptions {
+        &self.subscriptions
+    }
+
+    /// Agents' sessions with a stream on this node.
+    pub fn sessions(&self) -> &Arc<Sessions> {
+        &self.sessions
+    }
+
+    /// Watches the progress of the state machine.
+    pub fn progress(&self) -> watch::Receiver<ReplicaProgress> {
+        self.progress.clone()
+    }
+
+    /// A new id for an object.
+    pub fn new_id(&self) -> String {
+        self.env.new_id()
+    }
+}

@@ -1,0 +1,169 @@
+//! Admits the data of visitors: within the budget of its source, and while the disk has room.
+
+use std::sync::Arc;
+
+use meridian_base::metrics;
+use meridian_routing::command::Command;
+use meridian_routing::ids::ChatId;
+use meridian_routing::model::conversation::Person;
+use rustix::fs::StatVfs;
+use tokio::time::sleep;
+
+use super::{Driver, WriteError, WriteOrigin};
+use crate::convert::command::{self, RequestKey};
+use crate::storage_budget::{
+    Payer, SETTLE_INTERVAL, StorageCharge, StorageClaim, StorageKind, StorageRefusal, is_answered,
+};
+
+/// The default reserve of a disk, as a percentage of its size.
+const RESERVE_PERCENT: u64 = 5;
+/// Maximum of the default reserve.
+const RESERVE_BYTES_MAX: u64 = 2 << 30;
+/// Approximate size of a chat's record, which a new chat costs besides its text.
+const CHAT_OVERHEAD_BYTES: usize = 1_000;
+/// Approximate size of an entry without its text.
+const ENTRY_OVERHEAD_BYTES: usize = 100;
+
+impl Driver {
+    /// Replaces the default reserve of disks. Only the first call counts.
+    pub fn set_disk_reserve(&self, bytes: u64) {
+        self.disk_reserve.get_or_init(|| bytes);
+    }
+
+    /// Charges a visitor's data to its source.
+    ///
+    /// # Errors
+    /// [`WriteError::Storage`] if the budget is used, or this node's disk is nearly full.
+    pub fn admit_storage(
+        &self,
+        payer: Payer,
+        claim: StorageClaim<'_>,
+    ) -> Result<StorageCharge, WriteError> {
+        if let Some(disk) = self.group()?.disk_stats() {
+            self.check_disk(&disk, claim)?;
+        }
+        if payer == Payer::Exempt {
+            return Ok(StorageCharge::default());
+        }
+
+        let nodes = self.count_members();
+        let charged = self.storage.charge(&self.state(), nodes, payer, claim);
+        charged.map_err(|refusal| {
+            metrics::observe_rejection("call", "storage_budget");
+            WriteError::Storage(refusal)
+        })
+    }
+
+    /// Checks that a visitor's data leaves a disk its reserve. Answered chats may use half of it.
+    ///
+    /// # Errors
+    /// [`WriteError::Storage`].
+    pub fn check_disk(&self, disk: &StatVfs, claim: StorageClaim<'_>) -> Result<(), WriteError> {
+        let size = disk.f_blocks.saturating_mul(disk.f_frsize);
+        let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+        let free = free.saturating_sub(claim.bytes);
+        let reserve = self.find_reserve(size);
+
+        // Some network file systems report no size.
+        if size == 0 || free >= reserve || free >= reserve / 2 && self.has_answer(claim.chat) {
+            return Ok(());
+        }
+
+        metrics::observe_rejection("call", "disk_low");
+        if self.log_throttle.should_log("disk_low".to_owned()) {
+            tracing::error!(
+                free,
+                reserve,
+                "a disk is nearly full; rejecting visitors' writes"
+            );
+        }
+        Err(WriteError::Storage(StorageRefusal::DiskLow))
+    }
+
+    /// Returns true if this node's disk has `bytes` free besides its reserve, or does not tell.
+    pub fn has_disk_room(&self, bytes: u64) -> bool {
+        let Some(disk) = self.group().ok().and_then(|group| group.disk_stats()) else {
+            return true;
+        };
+
+        let size = disk.f_blocks.saturating_mul(disk.f_frsize);
+        let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+        size == 0 || free.saturating_sub(bytes) >= self.find_reserve(size)
+    }
+
+    fn find_reserve(&self, disk_size: u64) -> u64 {
+        let default = (disk_size / 100 * RESERVE_PERCENT).min(RESERVE_BYTES_MAX);
+        self.disk_reserve.get().copied().unwrap_or(default)
+    }
+
+    /// Settles the storage budgets periodically. Runs until aborted.
+    pub async fn run_storage_settlements(self: Arc<Self>) {
+        loop {
+            sleep(SETTLE_INTERVAL).await;
+            let nodes = self.count_members();
+            self.storage.settle_accounts(&self.state(), nodes);
+        }
+    }
+
+    /// Charges a visitor's command that stores text. Other commands and retries are free.
+    pub(super) fn admit_text(
+        &self,
+        request: &RequestKey,
+        actor: &str,
+        origin: &WriteOrigin,
+        command: &Command,
+    ) -> Result<StorageCharge, WriteError> {
+        let open;
+        let (chat, contact, overhead) = match command {
+            Command::ReceiveMessage(received) => {
+                let new = &received.new;
+                open = self
+                    .state()
+                    .find_channel_chat(&new.visitor)
+                    .map(|c| c.id.clone());
+                match &open {
+                    Some(chat) => (chat, "", ENTRY_OVERHEAD_BYTES),
+                    None => (&new.chat, new.visitor.as_str(), CHAT_OVERHEAD_BYTES),
+                }
+            }
+            Command::SendMessages(batch) if batch.by.person == Person::Visitor => {
+                (&batch.chat, "", batch.messages.len() * ENTRY_OVERHEAD_BYTES)
+            }
+            _ if !origin.visitor => return Ok(StorageCharge::default()),
+            Command::StartChat(new) => (&new.chat, new.visitor.as_str(), CHAT_OVERHEAD_BYTES),
+            Command::RecordFeedback(new) => (&new.chat, "", 0),
+            // The website's claims are not the visitor's text.
+            Command::UpdateContact { chat, change, .. } if change.claims_digest.is_none() => {
+                (chat, "", 0)
+            }
+            _ => return Ok(StorageCharge::default()),
+        };
+        let earlier = self
+            .state()
+            .requests()
+            .find(actor, &request.id)
+            .map(|r| r.digest);
+        if earlier == Some(request.digest) {
+            return Ok(StorageCharge::default());
+        }
+
+        let claim = StorageClaim {
+            chat,
+            contact,
+            kind: StorageKind::Text,
+            bytes: (command::encode(0, request, actor, "", command).len() + overhead) as u64,
+        };
+        self.admit_storage(origin.payer, claim)
+    }
+
+    fn has_answer(&self, id: &ChatId) -> bool {
+        let state = self.state();
+        let chat = state.chats().get(id);
+        chat.is_some_and(|chat| is_answered(&state, chat))
+    }
+
+    fn count_members(&self) -> usize {
+        self.group()
+            .map_or(1, |group| group.watch_status().borrow().members.len())
+    }
+}

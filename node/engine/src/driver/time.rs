@@ -1,0 +1,63 @@
+//! Reads the cluster time and the wall clock.
+
+use std::time::Duration;
+
+use meridian_raft::RaftGroup;
+use meridian_raft::clocks::ClockReading;
+use meridian_routing::ids::Millis;
+use tokio::time::Instant;
+
+use super::Driver;
+use super::error::AttemptError;
+use crate::cluster_time::LogTime;
+
+impl Driver {
+    /// Returns the cluster time, which governs deadlines, working hours and expiry.
+    pub fn now(&self) -> Millis {
+        self.time_after(self.progress.borrow().log_time)
+    }
+
+    fn time_after(&self, log: LogTime) -> Millis {
+        let group = self.replica.group().ok();
+        let leads = group.and_then(RaftGroup::leader_term);
+        let clocks = group.and_then(RaftGroup::agreed_time);
+        self.time.now(leads, Instant::now(), log, clocks)
+    }
+
+    /// Returns how far cluster time is ahead of a majority of the voters' clocks, if they are
+    /// known.
+    pub fn time_ahead(&self) -> Option<Millis> {
+        let clocks = self.replica.group().ok()?.agreed_time()?;
+        Some(clocks.offset_of(&ClockReading::exact(self.now())))
+    }
+
+    /// Returns the time stamp for a new command on the leader.
+    pub(super) fn next_stamp(&self) -> Result<Millis, AttemptError> {
+        let log = self.progress.borrow().log_time;
+        match self.time_after(log) {
+            // A new cluster takes its first time from its voters.
+            0 => Err(AttemptError::Retryable(
+                "the clocks of a majority are not known yet".to_owned(),
+            )),
+            now => Ok(now.saturating_sub(log.correction)),
+        }
+    }
+
+    /// Returns the time since the last command, by this node's wall clock.
+    pub fn last_command_age(&self) -> Duration {
+        let (last, index) = {
+            let state = self.state();
+            (state.meta().now, state.meta().index)
+        };
+        let ms = self.wall_clock().saturating_sub(last);
+        match index {
+            0 => Duration::ZERO,
+            _ => Duration::from_millis(u64::try_from(ms).unwrap_or(0)),
+        }
+    }
+
+    /// Returns this node's wall clock, which may be wrong, in Unix milliseconds.
+    pub fn wall_clock(&self) -> Millis {
+        self.env.clock.now()
+    }
+}

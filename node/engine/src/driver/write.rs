@@ -1,0 +1,342 @@
+//! Executes writes: validates and queues a command, sends it to the leader, and awaits its result.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use meridian_base::{metrics, telemetry};
+use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
+use meridian_routing::command::Command;
+use meridian_routing::model::effect::Answer;
+use tokio::time::{Instant, sleep_until, timeout};
+use tokio_util::task::AbortOnDropHandle;
+use tracing::{Instrument as _, Span};
+
+use super::error::WriteError;
+use super::ticks::is_conversation_write;
+use super::write_queue::{FairWriteQueue, QueueFull, WritePermit, WritePriority};
+use super::{Driver, WRITE_TIMEOUT};
+use crate::convert::command::{self, RequestKey};
+use crate::prepare::prepare_command;
+use crate::storage_budget::Payer;
+
+/// The address and connection of a call.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct CallSource {
+    /// The client's address, reduced by [`meridian_base::env::client_prefix`]. `None` on a network
+    /// without addresses, as in the simulation.
+    pub address: Option<IpAddr>,
+    /// The connection's number on this node.
+    pub connection: u64,
+}
+
+/// The origin of a write.
+#[derive(Clone, Debug, Default)]
+pub struct WriteOrigin {
+    /// The key for fair queueing. `None` for the node's own writes, which skip the queue.
+    pub source: Option<CallSource>,
+    /// True for visitors, who are served after staff.
+    pub visitor: bool,
+    /// The party whose budget pays for a visitor's text.
+    pub payer: Payer,
+    /// The caller's W3C trace context, or empty.
+    pub traceparent: String,
+    /// The result of [`Driver::reserve_new_chat`], which replaces the wait in the queue.
+    pub reservation: Option<Arc<WriteReservation>>,
+}
+
+/// A permit that a call holds before its command is complete.
+#[derive(Debug)]
+pub struct WriteReservation {
+    _permit: WritePermit,
+    requested_at: Instant,
+}
+
+/// The result of a successful write.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WriteOutcome {
+    /// Its log index; this replica has applied it.
+    pub index: u64,
+    /// The routing core's answer.
+    pub answer: Answer,
+}
+
+impl Driver {
+    /// Prepares and executes a client's write at most once. Retries across leader changes with the
+    /// same request id, which the replicated state deduplicates.
+    ///
+    /// It locks the replica's state, so the caller must hold no guard.
+    ///
+    /// # Errors
+    /// [`WriteError`]. Oversized commands are never proposed.
+    pub async fn write(
+        &self,
+        request: RequestKey,
+        actor: String,
+        origin: WriteOrigin,
+        command: Command,
+    ) -> Result<WriteOutcome, WriteError> {
+        let name = command.name();
+        let is_detached = is_conversation_write(&command);
+        let reservation = origin.reservation.as_ref();
+        let began = reservation.map_or_else(Instant::now, |held| held.requested_at);
+
+        let write = self.prepare_write(request, actor, origin, command)?;
+        // Other writes hold their permits longer while the clients' runtime lags. That keeps a
+        // flood in the fair queue, and out of the runtime's own queue.
+        let written = if is_detached {
+            self.spawn_write(write).await
+        } else {
+            write.await
+        };
+
+        metrics::observe_write(name, label_result(&written), began.elapsed());
+        written
+    }
+
+    /// Returns a write that has not begun. The box keeps the future of each stream small, and
+    /// compiles the write path in this crate alone.
+    fn prepare_write(
+        &self,
+        mut request: RequestKey,
+        actor: String,
+        origin: WriteOrigin,
+        command: Command,
+    ) -> Result<BoxFuture<'static, Result<WriteOutcome, WriteError>>, WriteError> {
+        let prepared = prepare_command(&self.replica, command);
+        request.digest = prepared.request_digest(&request);
+
+        let span = open_write_span(&request, &actor, prepared.command());
+        telemetry::set_parent(&span, &origin.traceparent);
+
+        let driver = self.this.upgrade().ok_or(WriteError::Stopping)?;
+        let write = async move {
+            let command = prepared.command();
+            driver
+                .write_traced(&request, &actor, &origin, command)
+                .await
+        };
+        Ok(Box::pin(write.instrument(span)))
+    }
+
+    /// Runs a write on Raft's runtime, so that a lagging caller does not hold its permit.
+    async fn spawn_write(
+        &self,
+        write: BoxFuture<'static, Result<WriteOutcome, WriteError>>,
+    ) -> Result<WriteOutcome, WriteError> {
+        match AbortOnDropHandle::new(self.runtime.spawn(write)).await {
+            Ok(written) => written,
+            Err(ended) if ended.is_cancelled() => Err(WriteError::Stopping),
+            Err(ended) => Err(WriteError::internal(ended)),
+        }
+    }
+
+    async fn write_traced(
+        &self,
+        request: &RequestKey,
+        actor: &str,
+        origin: &WriteOrigin,
+        command: &Command,
+    ) -> Result<WriteOutcome, WriteError> {
+        command.validate().map_err(WriteError::Rejected)?;
+        let mut charge = self.admit_text(request, actor, origin, command)?;
+
+        let (pressure, now) = (self.writes.pressure(), self.wall_clock());
+        if let Some(tick) = self.gatherer.choose_tick(command, pressure, now) {
+            sleep_until(tick).await;
+        }
+        let _permit = match origin.reservation {
+            Some(_) => None,
+            None => Some(
+                self.acquire_permit(origin, choose_priority(origin, command))
+                    .await?,
+            ),
+        };
+        charge.is_kept = true;
+
+        // Start the timeout after queueing. With only the remainder, the leader would appear slow.
+        let until = self.request_deadline();
+        // The entry carries this span's context, so that every replica's work joins the trace.
+        let traceparent = telemetry::traceparent(&Span::current());
+        let bytes = command::encode(0, request, actor, &traceparent, command);
+        let sent = self
+            .send_to_leader(LeaderRequest::Command(bytes), until)
+            .await;
+        // The retries during an outage must not use up a budget.
+        charge.is_kept = sent.is_ok();
+        let done = sent?;
+
+        // A commit proves contact with a majority. Other responses do not: the leader may be
+        // isolated too.
+        self.lifecycle.set_isolated_since(None);
+
+        let index = done.index;
+        let answer = command::decode_reply(&done.reply).map_err(WriteError::internal)?;
+        // The log stores rejected commands too. A full queue must not use up an office's budget.
+        charge.is_kept = answer.is_ok() || !matches!(command, Command::StartChat(_));
+        // The caller must be able to read its write here, and local streams must see it.
+        self.replica.wait_applied(index).await?;
+
+        answer
+            .map(|answer| WriteOutcome { index, answer })
+            .map_err(WriteError::Rejected)
+    }
+
+    /// Waits for a new chat's turn before its contact is read. Otherwise a flood would cause
+    /// unlimited reads, mostly for chats that are then rejected.
+    ///
+    /// # Errors
+    /// [`WriteError::Busy`], or [`WriteError::NoLeader`] on an isolated node.
+    pub async fn reserve_new_chat(&self, origin: &mut WriteOrigin) -> Result<(), WriteError> {
+        let requested_at = Instant::now();
+        let permit = self.acquire_permit(origin, WritePriority::NewChat).await;
+        if permit.is_err() {
+            metrics::observe_write("start_chat", label_result(&permit), requested_at.elapsed());
+        }
+
+        origin.reservation = Some(Arc::new(WriteReservation {
+            _permit: permit?,
+            requested_at,
+        }));
+        Ok(())
+    }
+
+    /// Waits for a write's turn in the fair queue.
+    async fn acquire_permit(
+        &self,
+        origin: &WriteOrigin,
+        priority: WritePriority,
+    ) -> Result<WritePermit, WriteError> {
+        let Some(source) = origin.source else {
+            return Ok(self.writes.acquire_unqueued());
+        };
+
+        let permit = self.writes.acquire(source, priority);
+        tokio::select! {
+            biased;
+            permit = timeout(WRITE_TIMEOUT, permit) => match permit {
+                Ok(Ok(permit)) => Ok(permit),
+                Ok(Err(QueueFull)) | Err(_) => Err(self.reject_write(source, priority)),
+            },
+            // Fail all queued writes together. Otherwise each would wait for the earlier ones to
+            // time out.
+            () = self.lifecycle.wait_isolated() => {
+                Err(self.no_leader_error("earlier writes are waiting for a leader".to_owned()))
+            }
+        }
+    }
+
+    /// Returns the error for a write that got no permit.
+    fn reject_write(&self, source: CallSource, priority: WritePriority) -> WriteError {
+        // A rejected new chat may never return, and this node's own writes retry at their own pace.
+        let is_talking = matches!(
+            priority,
+            WritePriority::Message | WritePriority::Conversation
+        );
+        if !is_talking || source == CallSource::default() {
+            return WriteError::Busy;
+        }
+        self.retries
+            .assign_delay()
+            .map_or(WriteError::Busy, WriteError::Crowded)
+    }
+
+    /// Prepares and executes a write of the node itself, with a new request id.
+    ///
+    /// # Errors
+    /// [`WriteError`].
+    pub async fn write_as_node(&self, command: Command) -> Result<WriteOutcome, WriteError> {
+        self.write_own(command, WriteOrigin::default()).await
+    }
+
+    /// Writes a command as this node, at the priority of conversations. All such writes share one
+    /// queue, so a mass reconnect does not delay messages.
+    ///
+    /// # Errors
+    /// [`WriteError`].
+    pub async fn write_for_visitor(&self, command: Command) -> Result<WriteOutcome, WriteError> {
+        let origin = WriteOrigin {
+            source: Some(CallSource::default()),
+            visitor: true,
+            ..WriteOrigin::default()
+        };
+        self.write_own(command, origin).await
+    }
+
+    async fn write_own(
+        &self,
+        command: Command,
+        origin: WriteOrigin,
+    ) -> Result<WriteOutcome, WriteError> {
+        let id = self.new_id().into();
+        let actor = format!("node:{}", self.node);
+
+        self.write(id, actor, origin, command).await
+    }
+
+    /// Prepares and proposes a command without forwarding or retrying. For tasks that only the
+    /// leader runs.
+    ///
+    /// # Errors
+    /// [`WriteError`], immediately if this node is not the leader.
+    pub async fn propose_as_leader(&self, command: Command) -> Result<WriteOutcome, WriteError> {
+        // No request id: the command is never retried, so it needs no deduplication.
+        let request = RequestKey::default();
+        let actor = format!("node:{}", self.node);
+        let prepared = prepare_command(&self.replica, command);
+        let bytes = command::encode(0, &request, &actor, "", prepared.command());
+
+        let done = self
+            .propose(&bytes, Span::none())
+            .await
+            .map_err(|e| WriteError::NoLeader(format!("{e:?}")))?;
+
+        let index = done.index;
+        let answer = command::decode_reply(&done.reply).map_err(WriteError::internal)?;
+        answer
+            .map(|answer| WriteOutcome { index, answer })
+            .map_err(WriteError::Rejected)
+    }
+
+    /// Returns the queue of this node's writes.
+    pub fn write_queue(&self) -> &FairWriteQueue {
+        &self.writes
+    }
+}
+
+fn choose_priority(origin: &WriteOrigin, command: &Command) -> WritePriority {
+    match command {
+        Command::StartChat(_) => WritePriority::NewChat,
+        Command::SendMessages(_) | Command::ReceiveMessage(_) => WritePriority::Message,
+        _ if origin.visitor => WritePriority::Conversation,
+        _ => WritePriority::Staff,
+    }
+}
+
+fn open_write_span(request: &RequestKey, actor: &str, command: &Command) -> Span {
+    // Erasure cannot reach logs and traces, so they never name a visitor.
+    let actor = if actor.starts_with("visitor:") {
+        "visitor"
+    } else {
+        actor
+    };
+    tracing::info_span!(
+        "write",
+        request_id = request.id,
+        actor,
+        command = command.name()
+    )
+}
+
+/// Returns the metric label for the result of a write.
+fn label_result<T>(written: &Result<T, WriteError>) -> &'static str {
+    match written {
+        Ok(_) => "done",
+        Err(WriteError::Rejected(_) | WriteError::NotYet(_) | WriteError::ChangeRejected(_)) => {
+            "rejected"
+        }
+        Err(WriteError::Busy | WriteError::Crowded(_) | WriteError::Storage(_)) => "busy",
+        Err(WriteError::Internal(_)) => "fault",
+        Err(_) => "unavailable",
+    }
+}

@@ -1,0 +1,113 @@
+//! Signed upload receipts and transcript links. Every node can verify them, and none stores them.
+//!
+//! The signing functions return `None` until the cluster has its secret.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use meridian_base::credentials::tokens::{sign_value, verify_value};
+use meridian_base::credentials::visitor_tokens::{sign_visitor_value, verify_visitor_value};
+use meridian_base::credentials::widget_tokens::LinkToken;
+use meridian_base::protocol::TRANSCRIPT_PATH;
+use meridian_proto::log::v1 as log;
+use meridian_routing::ids::{ChatId, Millis};
+use meridian_routing::model::conversation::{Attachment, EntryList, Person};
+use meridian_routing::model::outbox::DeliveryId;
+use meridian_routing::state::{Chat, State};
+use prost::Message as _;
+
+use crate::convert::conversation::{read_attachment, write_attachment, write_person};
+
+/// The longest lifetime of a transcript link: seven days.
+pub const LINK_LIFETIME_MS: u32 = 604_800_000;
+const RECEIPT_PREFIX: &str = "mfile.";
+const LINK_PREFIX: &str = "mlink.";
+
+/// The only place where an upload may be sent, and its only sender.
+#[derive(Clone, Copy, Debug)]
+pub struct UploadScope<'a> {
+    /// The chat.
+    pub chat: &'a ChatId,
+    /// The uploader.
+    pub person: &'a Person,
+    /// The list. The file of a note cannot be sent to the visitor by mistake.
+    pub list: EntryList,
+}
+
+impl UploadScope<'_> {
+    /// Signs the receipt of a completed upload. It never expires, so a late retry still succeeds.
+    pub fn sign_receipt(self, state: &State, file: &Attachment) -> Option<String> {
+        let file = BASE64.encode(write_attachment(file).encode_to_vec());
+        // Receipts are always verified for the time 0.
+        sign_value(RECEIPT_PREFIX, &(self.to_claim(), file), state, 1)
+    }
+
+    /// Returns the attachment of a receipt, or `None` if it is forged or has another scope.
+    pub fn verify_receipt(self, state: &State, receipt: &str) -> Option<Attachment> {
+        let (scope, file): (String, String) = verify_value(RECEIPT_PREFIX, receipt, state, 0)?;
+        let file = log::Attachment::decode(&BASE64.decode(file).ok()?[..]).ok()?;
+        read_attachment(file)
+            .ok()
+            .filter(|_| scope == self.to_claim())
+    }
+
+    fn to_claim(self) -> String {
+        let person = BASE64.encode(write_person(self.person).encode_to_vec());
+        format!("{} {person} {}", self.list as u8, self.chat)
+    }
+}
+
+/// Returns the path and fragment that open one chat on any device.
+///
+/// Mail it only to the chat's own address. It stops working when that address changes.
+pub fn issue_chat_link(chat: &Chat, state: &State, until: Millis) -> Option<String> {
+    let link = LinkToken::new(chat, state, until);
+    Some(format!("/embed/{}#link={}", link.widget, link.sign(state)?))
+}
+
+/// The permission to read a visitor's transcript.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TranscriptLink {
+    /// The chat.
+    pub chat: ChatId,
+    /// The last public number shown. A shared link does not reveal later messages.
+    pub last_number: u32,
+}
+
+impl TranscriptLink {
+    /// Returns the signed link below `public_url`, which has no trailing slash.
+    pub fn sign_url(&self, state: &State, public_url: &str, until: Millis) -> Option<String> {
+        let token = sign_visitor_value(
+            LINK_PREFIX,
+            &(self.chat.as_str(), self.last_number),
+            state,
+            until,
+        )?;
+        Some(format!("{public_url}{TRANSCRIPT_PATH}?token={token}"))
+    }
+
+    /// Verifies the query of a link. Returns `None` if it is forged, revoked or expired.
+    pub fn from_query(state: &State, query: &str, now: Millis) -> Option<Self> {
+        // Mail programs may append parameters of their own.
+        let token = query
+            .split('&')
+            .find_map(|pair| pair.strip_prefix("token="))?;
+        let (chat, last_number): (String, u32) =
+            verify_visitor_value(LINK_PREFIX, token, state, now, LINK_LIFETIME_MS.into())?;
+        Some(Self {
+            chat: chat.into(),
+            last_number,
+        })
+    }
+}
+
+/// Returns a digest of a secret that only nodes of this cluster can compute.
+pub fn digest_secret(state: &State, name: &str, secret: &str) -> Option<String> {
+    let token = sign_value("msecret.", &(name, secret), state, 0)?;
+    token.rsplit('.').next().map(str::to_owned)
+}
+
+/// Returns a stable name for an email that hides its log index, and thus the cluster's traffic.
+pub fn disguise_email_id(state: &State, id: &DeliveryId) -> Option<String> {
+    let token = sign_value("mmail.", &(id.chat.as_str(), id.index), state, 0)?;
+    token.rsplit('.').next().map(str::to_owned)
+}

@@ -1,0 +1,145 @@
+//! Reads whole closed chats, and lists all of them. The search index is derived from these.
+
+use meridian_routing::ids::ChatId;
+use meridian_routing::model::conversation::{ConversationEntry, EntryList};
+use meridian_routing::model::retention::day_of;
+use meridian_routing::state::Chat;
+use meridian_storage::archive::HistoryRecords;
+
+use super::closed_chats::read_whole_chat;
+use super::{HistoryError, HistoryReader};
+use crate::convert::archive::{chat_of_key, parse_chat_id, tombstone_key};
+use crate::convert::conversation::{decode_entry, entry_key};
+use crate::convert::history;
+
+/// A read ends with the chat that reaches this size.
+const READ_BYTES: usize = 4 << 20;
+
+/// A closed chat with all its entries.
+pub struct ClosedConversation {
+    /// The record.
+    pub chat: Chat,
+    /// The public entries, in order.
+    pub messages: Vec<ConversationEntry>,
+    /// The internal entries, in order.
+    pub notes: Vec<ConversationEntry>,
+}
+
+impl HistoryReader {
+    /// Reads the first chats of `ids`: at least one, and more while they are small.
+    ///
+    /// The result has `None` for an assist, and for a chat that is open, erased or expired.
+    ///
+    /// # Errors
+    /// [`HistoryError`], also if an archive file is missing.
+    pub async fn read_closed_conversations(
+        &self,
+        ids: Vec<ChatId>,
+    ) -> Result<Vec<Option<ClosedConversation>>, HistoryError> {
+        self.wait_current().await?;
+        let read = self.read_blocking(move |reader| {
+            let view = reader.view_history()?;
+            let mut conversations = Vec::new();
+            let mut bytes = 0;
+
+            for id in ids {
+                let records = match view.read_row(&tombstone_key(&id))? {
+                    Some(_) => HistoryRecords::new(),
+                    None => read_whole_chat(&view, &id)?,
+                };
+                conversations.push(decode_conversation(&id, &records)?);
+
+                bytes += records.values().map(Vec::len).sum::<usize>();
+                if bytes >= READ_BYTES {
+                    break;
+                }
+            }
+            Ok(conversations)
+        });
+        let mut conversations = read.await?;
+
+        let state = self.replica.lock_state();
+        let plan = &state.meta().archive;
+        for found in &mut conversations {
+            found.take_if(|found| plan.is_expired(&found.chat.queue, day_of(found.chat.closed)));
+        }
+        Ok(conversations)
+    }
+
+    /// Returns up to `max` closed chats that have a row, and whose ids sort after `after`.
+    ///
+    /// # Errors
+    /// [`HistoryError`].
+    pub async fn list_unpacked_chats(
+        &self,
+        after: &ChatId,
+        max: usize,
+    ) -> Result<Vec<ChatId>, HistoryError> {
+        let prefix = history::chat_key(&ChatId::default());
+        let after = history::chat_key(after);
+
+        let rows = self.with_history_view(move |view| view.read_rows(&prefix, &after, max));
+        let rows = rows.await?;
+        Ok(rows.keys().filter_map(|key| chat_of_key(key)).collect())
+    }
+
+    /// Returns the digests of all archive files with chats, oldest first.
+    ///
+    /// # Errors
+    /// [`HistoryError`].
+    pub async fn list_archive_digests(&self) -> Result<Vec<Vec<u8>>, HistoryError> {
+        let files = self.with_history_view(|view| view.list_files()).await?;
+        let of_chats = files.into_iter().filter(|file| file.first_event == 0);
+        Ok(of_chats.map(|file| file.digest).collect())
+    }
+
+    /// Returns the ids of an archive file's bundles. A file that was replaced or deleted has none.
+    ///
+    /// # Errors
+    /// [`HistoryError`], also if the file is damaged.
+    pub async fn list_packed_chats(&self, digest: Vec<u8>) -> Result<Vec<ChatId>, HistoryError> {
+        self.read_blocking(move |reader| {
+            // The view keeps the file from being deleted.
+            let view = reader.view_history()?;
+            let mut ids = Vec::new();
+
+            if view.find_file(&digest)?.is_some() {
+                reader.archive().visit_blocks(&digest, |block| {
+                    ids.extend(block.keys.iter().map(|key| parse_chat_id(&key.id)));
+                    Ok(())
+                })?;
+            }
+            ids.dedup();
+            Ok(ids)
+        })
+        .await
+    }
+}
+
+fn decode_conversation(
+    id: &ChatId,
+    records: &HistoryRecords,
+) -> Result<Option<ClosedConversation>, HistoryError> {
+    let Some(record) = records.get(&history::chat_key(id)) else {
+        return Ok(None);
+    };
+    let chat = history::decode_chat(record)?;
+    if chat.assist.is_some() || !chat.is_closed() {
+        return Ok(None);
+    }
+
+    Ok(Some(ClosedConversation {
+        chat,
+        messages: decode_list(id, EntryList::Public, records)?,
+        notes: decode_list(id, EntryList::Internal, records)?,
+    }))
+}
+
+fn decode_list(
+    id: &ChatId,
+    list: EntryList,
+    records: &HistoryRecords,
+) -> Result<Vec<ConversationEntry>, HistoryError> {
+    let rows = records.range(entry_key(id, list, 0)..=entry_key(id, list, u32::MAX));
+    rows.map(|(_, row)| Ok(decode_entry(row)?)).collect()
+}

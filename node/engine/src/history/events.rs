@@ -1,0 +1,135 @@
+//! Reads the event stream from rows and archive files.
+
+use std::time::Duration;
+
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::log::v1 as log;
+use meridian_storage::StorageError;
+use meridian_storage::archive::{HistoryRecords, HistoryView};
+use tokio::time::sleep;
+
+use super::{HistoryError, HistoryReader};
+use crate::convert::event::{
+    BUNDLE_EVENTS, EVENT_PREFIX, bundle_id, decode_event, event_key, number_of_key,
+};
+
+/// The pause of a waiting reader while the Raft group starts or stops.
+const GROUP_PAUSE: Duration = Duration::from_millis(100);
+
+impl HistoryReader {
+    /// Returns the number of this replica's newest event; 0 = none.
+    pub fn last_event(&self) -> u64 {
+        self.replica.lock_state().meta().last_event
+    }
+
+    /// Waits until this replica has an event after the number `after`. It is safe to cancel.
+    pub async fn wait_for_event(&self, after: u64) {
+        let mut awaited = 0;
+        loop {
+            // The index comes first, so that an event in between still ends the wait.
+            let index = self.replica.lock_state().meta().index;
+            if self.last_event() > after {
+                return;
+            }
+
+            // Raft's own entries do not advance the state's index.
+            let next = awaited.max(index) + 1;
+            match self.replica.group() {
+                Ok(group) if group.wait_applied(next).await.is_ok() => awaited = next,
+                _ => sleep(GROUP_PAUSE).await,
+            }
+        }
+    }
+
+    /// Reads up to `limit` consecutive events after the number `after`. Starts at the oldest kept
+    /// event if the next one has expired.
+    ///
+    /// # Errors
+    /// [`HistoryError`], also if an event is missing.
+    pub async fn read_events(
+        &self,
+        after: u64,
+        limit: usize,
+    ) -> Result<Vec<api::Event>, HistoryError> {
+        let last = self.last_event();
+        if after >= last || limit == 0 {
+            return Ok(Vec::new());
+        }
+        self.wait_current().await?;
+
+        self.read_blocking(move |reader| {
+            let view = reader.view_history()?;
+            let mut rows = read_consecutive(&view, after + 1, last, limit)?;
+            if rows.is_empty()
+                && let Some(oldest) = find_oldest(&view)?
+            {
+                if oldest <= after + 1 {
+                    let problem = format!("the history lacks event {}", after + 1);
+                    return Err(HistoryError::Missing(problem));
+                }
+                rows = read_consecutive(&view, oldest, last, limit)?;
+            }
+
+            let events = rows.iter().map(|row| decode_event(&row.value));
+            Ok(events.collect::<Result<_, _>>()?)
+        })
+        .await
+    }
+
+    /// Reads the rows of up to `limit` events for a peer, from `first` through `last`.
+    pub(super) async fn copy_events(
+        &self,
+        first: u64,
+        last: u64,
+        limit: usize,
+    ) -> Result<Vec<log::KeyValue>, HistoryError> {
+        self.read_blocking(move |reader| {
+            Ok(read_consecutive(
+                &reader.view_history()?,
+                first,
+                last,
+                limit,
+            )?)
+        })
+        .await
+    }
+}
+
+/// Reads up to `limit` events from `first` through `last`. Stops at the first that is not stored.
+fn read_consecutive(
+    view: &HistoryView,
+    first: u64,
+    last: u64,
+    limit: usize,
+) -> Result<Vec<log::KeyValue>, StorageError> {
+    let last = last.min(first.saturating_add(limit as u64 - 1));
+    let mut packed = HistoryRecords::new();
+    let mut rows = Vec::new();
+
+    for number in first..=last {
+        let key = event_key(number);
+        let mut value = packed.remove(&key);
+        if value.is_none() {
+            value = view.read_row(&key)?;
+        }
+        if value.is_none() {
+            let end = event_key(number.saturating_add(BUNDLE_EVENTS));
+            packed = view.read_packed(&bundle_id(number), &key[..]..=&end[..])?;
+            value = packed.remove(&key);
+        }
+
+        let Some(value) = value else { break };
+        rows.push(log::KeyValue { key, value });
+    }
+    Ok(rows)
+}
+
+/// Returns the number of the oldest stored event.
+fn find_oldest(view: &HistoryView) -> Result<Option<u64>, StorageError> {
+    let files = view.list_files()?;
+    let rows = view.read_rows(&[EVENT_PREFIX], &[], 1)?;
+
+    let packed = files.iter().map(|file| file.first_event).filter(|n| *n > 0);
+    let unpacked = rows.keys().filter_map(|key| number_of_key(key));
+    Ok(packed.chain(unpacked).min())
+}

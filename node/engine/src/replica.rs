@@ -1,0 +1,388 @@
+//! The routing core as a Raft state machine: decodes commands, applies them, and notifies
+//! subscribers.
+
+use std::borrow::Borrow;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use meridian_base::env::{ApplyEvent, ApplyObserver};
+use meridian_base::{metrics, telemetry};
+use meridian_mutants::{self as mutants, Mutant};
+use meridian_raft::{ApplyOutput, StateMachine, WriteSet};
+use meridian_routing::command::{Command, StampedCommand};
+use meridian_routing::model::effect::Effect;
+use meridian_routing::state::{Entity, EntityKey, State};
+use parking_lot::RwLock;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::cluster_time::LogTime;
+use crate::convert::{command, entity, history};
+use crate::subscriptions::Subscriptions;
+
+/// The state that services read. Only the state machine writes it.
+pub type SharedState = Arc<RwLock<State>>;
+
+/// Applies the log to the routing core.
+pub struct RoutingStateMachine {
+    shared: SharedState,
+    subscriptions: Arc<Subscriptions>,
+    /// Publishes the applied index and the next deadline.
+    progress: watch::Sender<ReplicaProgress>,
+    /// Hash of each entity by key. Their sum is the state hash, which is updated incrementally.
+    hashes: HashMap<Vec<u8>, u64>,
+    hash: u64,
+    /// Keys changed since they were last persisted. The value is true if the state hash includes
+    /// the change.
+    changed: BTreeMap<EntityKey, bool>,
+    pending: Vec<Effect>,
+    /// The minute of the last command.
+    minute: i64,
+    checkpoint: Option<HashCheckpoint>,
+    node: u64,
+    /// The newest feature level it supports.
+    supported_feature_level: u32,
+    apply_observer: Option<Arc<dyn ApplyObserver>>,
+}
+
+/// The progress of the state machine.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReplicaProgress {
+    /// Last index applied.
+    pub index: u64,
+    /// Time of the earliest deadline.
+    pub next_deadline: Option<i64>,
+    /// The time of the last command.
+    pub log_time: LogTime,
+    /// The hash to compare with other replicas. `None` until a minute has ended since this replica
+    /// started.
+    pub checkpoint: Option<HashCheckpoint>,
+}
+
+/// The state hash at the end of a minute, which is the same on every replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HashCheckpoint {
+    /// Minutes since 1970, by the stamps in the log. The hash follows that minute's last command.
+    pub minute: i64,
+    /// The hash.
+    pub hash: u64,
+}
+
+const MINUTE_MS: i64 = 60_000;
+
+impl RoutingStateMachine {
+    /// Creates an empty state machine for a node that supports feature levels up to the given one.
+    pub fn new(
+        (node, supported_feature_level): (u64, u32),
+        subscriptions: Arc<Subscriptions>,
+        apply_observer: Option<Arc<dyn ApplyObserver>>,
+    ) -> (Self, SharedState, watch::Receiver<ReplicaProgress>) {
+        let shared = SharedState::default();
+        let (progress, receiver) = watch::channel(ReplicaProgress::default());
+
+        let machine = Self {
+            shared: shared.clone(),
+            subscriptions,
+            progress,
+            hashes: HashMap::new(),
+            hash: 0,
+            changed: BTreeMap::new(),
+            pending: Vec::new(),
+            minute: 0,
+            checkpoint: None,
+            node,
+            supported_feature_level,
+            apply_observer,
+        };
+        (machine, shared, receiver)
+    }
+
+    fn put_hash(&mut self, key: &[u8], value: Option<&[u8]>) {
+        let old = match value {
+            Some(value) => {
+                let new = fingerprint(key, value);
+                self.hash = self.hash.wrapping_add(new);
+                self.hashes.insert(key.to_vec(), new)
+            }
+            None => self.hashes.remove(key),
+        };
+        self.hash = self.hash.wrapping_sub(old.unwrap_or(0));
+    }
+
+    /// Brings the state hash up to date and returns it.
+    fn refresh_hash(&mut self, state: &State) -> u64 {
+        let mut changed = std::mem::take(&mut self.changed);
+        for (key, hashed) in &mut changed {
+            if !std::mem::replace(hashed, true) {
+                let value = state.entity(key).map(|e| entity::encode(&e));
+                self.put_hash(&entity::encode_key(key), value.as_deref());
+            }
+        }
+        self.changed = changed;
+        self.hash
+    }
+
+    /// Records the hash before the first command of a new minute.
+    fn checkpoint_hash(&mut self, at: i64) {
+        let minute = at.div_euclid(MINUTE_MS);
+        if minute <= self.minute {
+            return;
+        }
+
+        let ended = std::mem::replace(&mut self.minute, minute);
+        // Before the first command there was no minute.
+        if ended > 0 {
+            let hash = self.state_hash();
+            self.checkpoint = Some(HashCheckpoint {
+                minute: ended,
+                hash,
+            });
+        }
+    }
+
+    /// Decodes a committed command and its trace context. Aborts if this node cannot apply it,
+    /// because skipping it would make this replica diverge.
+    fn decode_or_abort(&self, index: u64, bytes: &[u8]) -> (StampedCommand, String) {
+        let (stamped, traceparent) = match command::decode(index, bytes) {
+            Ok(decoded) => decoded,
+            Err(e) => {
+                tracing::error!(index, error = %e, "a committed command cannot be read; aborting");
+                std::process::abort();
+            }
+        };
+
+        if let Command::SetFeatureLevel { level } = stamped.command
+            && let Err(error) = check_feature_level(self.supported_feature_level, level)
+        {
+            tracing::error!(index, error, "unsupported feature level; aborting");
+            std::process::abort();
+        }
+
+        (stamped, traceparent)
+    }
+
+    /// Marks keys as neither hashed nor persisted.
+    fn mark_changed<'a>(&mut self, keys: impl IntoIterator<Item = &'a EntityKey>) {
+        for key in keys {
+            match self.changed.get_mut(key) {
+                Some(hashed) => *hashed = false,
+                None => drop(self.changed.insert(key.clone(), false)),
+            }
+        }
+    }
+
+    fn publish_progress(&self) {
+        let before = self.progress.borrow().log_time;
+        let state = self.shared.read();
+
+        let mut log_time = LogTime {
+            now: state.meta().now,
+            correction: state.meta().correction,
+            applied: before.applied,
+        };
+        if log_time != before || before.applied.is_none() {
+            log_time.applied = Some(Instant::now());
+        }
+        let now = ReplicaProgress {
+            index: state.meta().index,
+            next_deadline: state.next_deadline(),
+            log_time,
+            checkpoint: self.checkpoint,
+        };
+
+        let drain = state.meta().drains.get(&self.node);
+        self.subscriptions
+            .set_drain_deadline(drain.map(|drain| drain.until));
+        drop(state);
+
+        self.progress
+            .send_if_modified(|p| std::mem::replace(p, now) != now);
+    }
+}
+
+/// Encodes the state as key-value records. Lazy, because all records together need as much memory
+/// as the state.
+pub fn encode_records(state: &State) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
+    state.keys().into_iter().filter_map(move |key| {
+        let value = entity::encode(&state.entity(&key)?);
+        Some((entity::encode_key(&key), value))
+    })
+}
+
+/// Computes the state hash from encoded records, in any order.
+pub fn hash_records(records: impl IntoIterator<Item = impl Borrow<(Vec<u8>, Vec<u8>)>>) -> u64 {
+    let hashes = records.into_iter().map(|record| {
+        let (key, value): &(Vec<u8>, Vec<u8>) = record.borrow();
+        fingerprint(key, value)
+    });
+    hashes.fold(0, u64::wrapping_add)
+}
+
+/// FNV-1a over the key's length, the key and the value, then mixed so that sums do not cancel.
+pub fn fingerprint(key: &[u8], value: &[u8]) -> u64 {
+    let length = (key.len() as u64).to_be_bytes();
+    let mut hash = 0xcbf2_9ce4_8422_2325_u64;
+    for byte in length.iter().chain(key).chain(value) {
+        hash = (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
+    }
+    hash = (hash ^ (hash >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
+    hash ^ (hash >> 33)
+}
+
+/// Checks that a program which supports feature levels up to `supported` can apply commands at
+/// `level`.
+///
+/// # Errors
+/// The level is newer.
+pub fn check_feature_level(supported: u32, level: u32) -> Result<(), String> {
+    if level <= supported {
+        return Ok(());
+    }
+    Err(format!(
+        "the data has feature level {level}, this version supports up to {supported}: start a newer version"
+    ))
+}
+
+impl StateMachine for RoutingStateMachine {
+    fn apply(&mut self, index: u64, bytes: &[u8]) -> ApplyOutput {
+        let (mut stamped, traceparent) = self.decode_or_abort(index, bytes);
+        if mutants::is(Mutant::ReplicasDiffer) {
+            stamped.at += self.node as i64;
+        }
+        self.checkpoint_hash(stamped.at);
+
+        let began = std::time::Instant::now();
+        let span = tracing::info_span!("apply", index, request_id = %stamped.request_id);
+        telemetry::set_parent(&span, &traceparent);
+        let _entered = span.enter();
+
+        let shared = self.shared.clone();
+        let mut state = shared.write();
+        let outcome = state.apply(&stamped);
+
+        // Record the trace before any stream can see the chat.
+        if let (Command::StartChat(new), Ok(_)) = (&stamped.command, &outcome.result) {
+            self.subscriptions.traces().record_span(&new.chat, &span);
+        }
+        metrics::observe_answers(&state, &outcome.events);
+        metrics::observe_messages(&state, &outcome);
+
+        self.mark_changed(&outcome.dirty);
+        if let Some(observer) = self.apply_observer.clone()
+            && let Err(broken) = observer.on_apply(ApplyEvent {
+                node: self.node,
+                entry: bytes,
+                command: &stamped,
+                outcome: &outcome,
+                state: &state,
+                hash: &mut || self.refresh_hash(&state),
+            })
+        {
+            tracing::error!(
+                index,
+                command = stamped.command.name(),
+                broken,
+                "an invariant is broken; aborting"
+            );
+            std::process::abort();
+        }
+        if state.untranslated_chats().next().is_some() {
+            self.subscriptions.notify_translations();
+        }
+        drop(state);
+
+        if let Command::PutApiKey(_)
+        | Command::RemoveApiKey { .. }
+        | Command::SignTokens { .. }
+        | Command::RevokeSessions { .. }
+        | Command::ChangeAccount { .. } = stamped.command
+        {
+            self.subscriptions.notify_credentials();
+        }
+        // The removal of an agent ends their sessions.
+        if outcome.version.is_some() {
+            self.subscriptions.notify_credentials();
+        }
+        if matches!(stamped.command, Command::PauseDeliveries { .. })
+            || outcome
+                .dirty
+                .iter()
+                .any(|key| matches!(key, EntityKey::Delivery(_) | EntityKey::HookCursor(_)))
+        {
+            self.subscriptions.notify_outbox();
+        }
+
+        let history = history::encode_outcome(&outcome);
+        let history = history.map(|(k, v)| (k, Some(v))).collect();
+        self.pending.extend(outcome.effects);
+
+        metrics::observe_apply(stamped.command.name(), began.elapsed());
+        ApplyOutput {
+            reply: command::encode_reply(&outcome.result),
+            history,
+        }
+    }
+
+    fn take_changes(&mut self) -> WriteSet {
+        let shared = self.shared.clone();
+        let state = shared.read();
+
+        let changed = std::mem::take(&mut self.changed).into_iter();
+        let writes = changed.map(|(key, hashed)| {
+            let encoded_key = entity::encode_key(&key);
+            let value = state.entity(&key).map(|e| entity::encode(&e));
+            if !hashed {
+                self.put_hash(&encoded_key, value.as_deref());
+            }
+            (encoded_key, value)
+        });
+        writes.collect()
+    }
+
+    fn restore(&mut self, entries: Vec<(Vec<u8>, Vec<u8>)>) -> Result<(), String> {
+        self.hashes.clear();
+        self.hash = 0;
+        self.changed.clear();
+
+        let mut entities = Vec::with_capacity(entries.len());
+        let skipped = usize::from(mutants::is(Mutant::RestartLacks));
+        let count = entries.len().saturating_sub(skipped);
+        for (key, value) in &entries[..count] {
+            let entity = entity::decode(value)
+                .map_err(|e| format!("state entry {}: {e}", String::from_utf8_lossy(key)))?;
+            if let Entity::Meta(meta) = &entity {
+                check_feature_level(self.supported_feature_level, meta.feature_level)?;
+            }
+            entities.push(entity);
+            self.put_hash(key, Some(value));
+        }
+
+        let state = State::restore(entities);
+        // Use the leaders' stamps, which a time correction does not set back.
+        let last = state.meta().stamp_of(state.meta().now);
+        self.minute = last.div_euclid(MINUTE_MS);
+        self.checkpoint = None;
+        *self.shared.write() = state;
+
+        self.pending.clear();
+        self.subscriptions.notify_all();
+        self.publish_progress();
+        Ok(())
+    }
+
+    fn last_index(&self) -> Option<u64> {
+        Some(self.shared.read().meta().index)
+    }
+
+    fn state_hash(&mut self) -> u64 {
+        let shared = self.shared.clone();
+        let state = shared.read();
+        self.refresh_hash(&state)
+    }
+
+    fn publish_effects(&mut self) {
+        self.publish_progress();
+        self.subscriptions
+            .notify_effects(&std::mem::take(&mut self.pending));
+    }
+}

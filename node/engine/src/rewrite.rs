@@ -1,0 +1,172 @@
+//! Changes the record of a closed chat that has left the state.
+
+use meridian_base::status::{not_found, reject_status};
+use meridian_routing::command::Command;
+use meridian_routing::ids::ChatId;
+use meridian_routing::model::effect::Reject;
+use meridian_routing::model::quality::{ChatFeedback, EvictedChat, Feedback};
+use meridian_routing::state::Chat;
+use sha2::{Digest as _, Sha256};
+use tonic::Status;
+
+use crate::card_numbers::mask_text;
+use crate::convert::command::RequestKey;
+use crate::convert::history::encode_chat;
+use crate::driver::{Driver, WriteError, WriteOrigin};
+use crate::history::HistoryReader;
+
+/// Attempts before a rewrite gives up. Each failure means that another rewrite succeeded.
+const ATTEMPTS_MAX: usize = 16;
+
+/// Applies `edit` to the stored record of a chat. Does nothing if the chat is erased or expired.
+///
+/// Returns false if the chat is still in the state, where only commands change it.
+///
+/// # Errors
+/// The history is unreadable, or the write fails.
+pub async fn rewrite_closed_chat(
+    driver: &Driver,
+    history: &HistoryReader,
+    id: &ChatId,
+    edit: impl Fn(&mut Chat),
+) -> Result<bool, Status> {
+    for _ in 0..ATTEMPTS_MAX {
+        driver.wait_linearizable().await?;
+        if driver.state().chats().contains_key(id) {
+            return Ok(false);
+        }
+        let Some(stored) = history.read_closed_chat(id).await? else {
+            return Ok(true);
+        };
+
+        let mut changed = stored.clone();
+        edit(&mut changed);
+        if changed == stored {
+            return Ok(true);
+        }
+
+        let chat = id.clone();
+        let queue = changed.queue.clone();
+        let build = |record| Command::RewriteClosedChat {
+            chat,
+            queue,
+            record,
+        };
+        if replace_record(driver, WriteOrigin::default(), changed, build).await? {
+            return Ok(true);
+        }
+    }
+    Err(WriteError::Busy.into())
+}
+
+/// Adds feedback to a chat, in the state or in the history. A retry is safe.
+///
+/// `key` and `actor` identify the request while the chat is in the state.
+///
+/// # Errors
+/// The chat is unknown or rejects the feedback, the history is unreadable, or the write fails.
+pub async fn record_feedback(
+    driver: &Driver,
+    history: &HistoryReader,
+    key: RequestKey,
+    actor: String,
+    origin: WriteOrigin,
+    new: ChatFeedback,
+) -> Result<(), Status> {
+    let command = Command::RecordFeedback(Box::new(new.clone()));
+    command.validate().map_err(|r| reject_status(&r))?;
+
+    // This replica may not know the chat yet.
+    if !driver.state().chats().contains_key(&new.chat) {
+        driver.wait_linearizable().await?;
+    }
+    if driver.state().chats().contains_key(&new.chat) {
+        match driver
+            .write(key, actor.clone(), origin.clone(), command)
+            .await
+        {
+            Ok(_) => return Ok(()),
+            Err(WriteError::Rejected(Reject::Unknown { .. })) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+
+    // Boxed to keep the future of the common case small.
+    let late = record_late_feedback(driver, history, &actor, origin, &new.chat, new.feedback);
+    Box::pin(late).await
+}
+
+async fn record_late_feedback(
+    driver: &Driver,
+    history: &HistoryReader,
+    actor: &str,
+    origin: WriteOrigin,
+    id: &ChatId,
+    mut feedback: Feedback,
+) -> Result<(), Status> {
+    // The record is opaque to the usual masking.
+    for text in feedback.texts_mut() {
+        if let Some(masked) = mask_text(text) {
+            *text = masked;
+        }
+    }
+
+    for _ in 0..ATTEMPTS_MAX {
+        driver.wait_linearizable().await?;
+        let stored = history.read_closed_chat(id).await?;
+        let stored = stored.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))?;
+
+        let now = driver.now();
+        let changed = stored.add_feedback(&feedback, driver.state().meta(), now);
+        let Some(changed) = changed.map_err(|r| reject_status(&r))? else {
+            return Ok(());
+        };
+
+        let subject = changed.feedback_subject();
+        // A visitor's answer is not audited, and their id stays out of the command.
+        let is_answer = matches!(feedback, Feedback::Answer { .. });
+        let actor = if is_answer { "" } else { actor }.to_owned();
+        let build = |record| {
+            Command::RecordFeedback(Box::new(ChatFeedback {
+                chat: id.clone(),
+                feedback: feedback.clone(),
+                evicted: Some(EvictedChat {
+                    record,
+                    actor,
+                    subject,
+                }),
+            }))
+        };
+        if replace_record(driver, origin.clone(), changed, build).await? {
+            return Ok(());
+        }
+    }
+    Err(WriteError::Busy.into())
+}
+
+/// Writes a changed copy of a stored chat, with the command that `build` makes from its record.
+///
+/// Returns false if another rewrite of the same version came first.
+async fn replace_record(
+    driver: &Driver,
+    origin: WriteOrigin,
+    mut changed: Chat,
+    build: impl FnOnce(Vec<u8>) -> Command,
+) -> Result<bool, WriteError> {
+    let version = changed.index;
+    changed.index = driver.state().meta().index;
+    let (_, record) = encode_chat(&changed);
+
+    // Rewrites of one version share a request id, so the core accepts only the first.
+    let key = RequestKey {
+        id: version.to_string(),
+        digest: Sha256::digest(&record).into(),
+    };
+    let actor = format!("rewrite:{}", changed.id);
+    let command = build(record);
+    match driver.write(key, actor, origin, command).await {
+        Ok(_) => Ok(true),
+        Err(WriteError::Rejected(Reject::Conflict(_))) => Ok(false),
+        Err(error) => Err(error),
+    }
+}

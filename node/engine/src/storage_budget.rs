@@ -1,0 +1,307 @@
+//! Limits the text and files that one source stores in chats that no person has answered.
+//!
+//! An answer refunds a chat. The bytes of a chat that closes unanswered return within a day. Each
+//! node counts for itself and grants an equal part of the budget, so using all nodes gains nothing.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use meridian_routing::ids::ChatId;
+use meridian_routing::state::{Chat, State};
+use parking_lot::Mutex;
+
+/// Time between two calls of [`StorageBudget::settle_accounts`].
+pub const SETTLE_INTERVAL: Duration = Duration::from_secs(60);
+/// Number of settlements in which a whole budget returns: those of one day.
+const SETTLEMENTS_PER_BUDGET: u64 = 24 * 60;
+
+/// The party whose budget pays for a visitor's write.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Payer {
+    /// The staff, operators and the node itself have no budget.
+    #[default]
+    Exempt,
+    /// A browser's address.
+    Address(Option<IpAddr>),
+    /// The chat's contact, for a gateway or a mail server that serves many visitors.
+    Contact,
+}
+
+/// A kind of stored data. Each has its own budget.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum StorageKind {
+    /// New chats, messages, comments and contact details.
+    Text,
+    /// Attachments.
+    Files,
+}
+
+impl StorageKind {
+    /// Returns the budget of one source in the whole cluster.
+    fn cluster_bytes(self) -> u64 {
+        match self {
+            Self::Text => 8_000_000,
+            Self::Files => 100_000_000,
+        }
+    }
+
+    /// Returns the size up to which a chat may use the last quarter of a budget. One flooded chat
+    /// thus leaves a question and a screenshot to each colleague at the same address.
+    fn small_chat_bytes(self) -> u64 {
+        match self {
+            Self::Text => 8_000,
+            Self::Files => 2_000_000,
+        }
+    }
+}
+
+/// The reason for which a visitor may store nothing now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum StorageRefusal {
+    /// The source has used its budget for text.
+    #[error("too much text from you or your network is unanswered; wait for an answer")]
+    Text,
+    /// The source has used its budget for files.
+    #[error("too many files from you or your network are unanswered; wait for an answer")]
+    Files,
+    /// A disk has reached its reserve.
+    #[error("the server is short of disk space; retry later (--disk-reserve-mib)")]
+    DiskLow,
+}
+
+/// A request to store data in a chat.
+#[derive(Clone, Copy)]
+pub struct StorageClaim<'a> {
+    /// The chat. It need not exist yet.
+    pub chat: &'a ChatId,
+    /// The contact of a new chat. An existing chat has its own.
+    pub contact: &'a str,
+    /// The kind of data.
+    pub kind: StorageKind,
+    /// The size.
+    pub bytes: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Source {
+    Address(Option<IpAddr>),
+    Contact(String),
+    Chat(ChatId),
+}
+
+type AccountKey = (Source, StorageKind);
+
+/// The unanswered bytes of one source.
+#[derive(Default)]
+struct Account {
+    open: BTreeMap<ChatId, u64>,
+    closed: u64,
+}
+
+/// The accounts of all sources on this node. Clones share them.
+#[derive(Clone, Default)]
+pub struct StorageBudget(Arc<Mutex<BTreeMap<AccountKey, Account>>>);
+
+/// Bytes charged to a source. Dropping it refunds them, unless they are kept.
+#[derive(Default)]
+pub struct StorageCharge {
+    /// `None` for a free claim.
+    account: Option<(StorageBudget, AccountKey, ChatId)>,
+    bytes: u64,
+    /// Set it before the data may be stored, so that a client gains nothing by disconnecting.
+    pub is_kept: bool,
+}
+
+/// Returns true if a person has written to the visitor. A bot answers everybody.
+pub fn is_answered(state: &State, chat: &Chat) -> bool {
+    let agent = chat.agent().or(chat.answered_by.as_ref());
+    let agent = agent.and_then(|id| state.agents().get(id));
+
+    chat.conversation.last_staff_number > 0 && !agent.is_some_and(|agent| agent.config.bot)
+}
+
+impl StorageBudget {
+    /// Charges a claim to its source, in a cluster of `nodes` members.
+    ///
+    /// # Errors
+    /// The source has used this node's part of its budget.
+    pub fn charge(
+        &self,
+        state: &State,
+        nodes: usize,
+        payer: Payer,
+        claim: StorageClaim<'_>,
+    ) -> Result<StorageCharge, StorageRefusal> {
+        let chat = state.chats().get(claim.chat);
+        let contact = chat.map_or(claim.contact, |chat| chat.visitor.as_str());
+        let source = match payer {
+            _ if chat.is_some_and(|chat| is_answered(state, chat)) => None,
+            Payer::Exempt => None,
+            Payer::Address(address) => Some(Source::Address(address)),
+            Payer::Contact if contact.is_empty() => Some(Source::Chat(claim.chat.clone())),
+            Payer::Contact => Some(Source::Contact(contact.to_owned())),
+        };
+        let Some(source) = source else {
+            return Ok(StorageCharge::default());
+        };
+
+        let key = (source, claim.kind);
+        let mut accounts = self.0.lock();
+        let account = accounts.entry(key.clone()).or_default();
+        account.refund_answered(state);
+        if !account.has_room(claim, node_bytes(claim.kind, nodes)) {
+            return Err(match claim.kind {
+                StorageKind::Text => StorageRefusal::Text,
+                StorageKind::Files => StorageRefusal::Files,
+            });
+        }
+
+        *account.open.entry(claim.chat.clone()).or_default() += claim.bytes;
+        Ok(StorageCharge {
+            account: Some((self.clone(), key, claim.chat.clone())),
+            bytes: claim.bytes,
+            is_kept: false,
+        })
+    }
+
+    /// Refunds answered chats before they leave the state, and a part of the closed ones.
+    pub fn settle_accounts(&self, state: &State, nodes: usize) {
+        self.0.lock().retain(|(_, kind), account| {
+            account.refund_answered(state);
+            let refund = node_bytes(*kind, nodes).div_ceil(SETTLEMENTS_PER_BUDGET);
+            account.closed = account.closed.saturating_sub(refund);
+
+            account.open.retain(|id, bytes| {
+                let is_open = state.chats().get(id).is_some_and(|chat| !chat.is_closed());
+                if !is_open {
+                    account.closed += *bytes;
+                }
+                is_open
+            });
+            account.closed > 0 || !account.open.is_empty()
+        });
+    }
+}
+
+fn node_bytes(kind: StorageKind, nodes: usize) -> u64 {
+    kind.cluster_bytes() / nodes.max(1) as u64
+}
+
+impl Account {
+    fn refund_answered(&mut self, state: &State) {
+        let chats = state.chats();
+        self.open
+            .retain(|id, _| !chats.get(id).is_some_and(|chat| is_answered(state, chat)));
+    }
+
+    fn has_room(&self, claim: StorageClaim<'_>, budget: u64) -> bool {
+        let used = self.closed + self.open.values().sum::<u64>();
+        let own = self.open.get(claim.chat).copied().unwrap_or(0);
+        let is_small = own + claim.bytes <= claim.kind.small_chat_bytes();
+        let limit = if is_small { budget } else { budget / 4 * 3 };
+
+        // One file of the maximum size must fit, however many nodes share the budget.
+        used == 0 || used + claim.bytes <= limit
+    }
+}
+
+impl Drop for StorageCharge {
+    fn drop(&mut self) {
+        let Some((budget, key, chat)) = self.account.as_ref().filter(|_| !self.is_kept) else {
+            return;
+        };
+
+        if let Some(account) = budget.0.lock().get_mut(key)
+            && let Some(bytes) = account.open.get_mut(chat)
+        {
+            *bytes = bytes.saturating_sub(self.bytes);
+            if *bytes == 0 {
+                account.open.remove(chat);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::convert::tests::support::Play;
+
+    const OFFICE: Payer = Payer::Address(None);
+
+    fn start_chats() -> Play {
+        let mut play = Play::default();
+        for line in [
+            "schedule always spans=0s-900h",
+            "region eu always",
+            "workspace acme",
+            "queue q",
+            "chat c1 q langs=en",
+            "chat c2 q langs=en",
+        ] {
+            play.line(line);
+        }
+        play
+    }
+
+    /// Stores text in pieces until a node of four refuses it. Returns the stored bytes.
+    fn fill_chat(budget: &StorageBudget, state: &State, payer: Payer, chat: &str) -> u64 {
+        let claim = StorageClaim {
+            chat: &chat.into(),
+            contact: "",
+            kind: StorageKind::Text,
+            bytes: 1_000,
+        };
+
+        let charges = (0..10_000).map_while(|_| budget.charge(state, 4, payer, claim).ok());
+        let kept = charges.map(|mut charge| {
+            charge.is_kept = true;
+            claim.bytes
+        });
+        kept.sum()
+    }
+
+    #[test]
+    fn a_flooded_chat_leaves_room_for_colleagues() {
+        let state = start_chats().state;
+        let budget = StorageBudget::default();
+
+        assert_eq!(fill_chat(&budget, &state, OFFICE, "c1"), 1_500_000);
+        assert_eq!(fill_chat(&budget, &state, OFFICE, "c2"), 8_000);
+
+        let others = (0..100).map(|n| fill_chat(&budget, &state, OFFICE, &format!("new{n}")));
+        assert_eq!(others.sum::<u64>(), 492_000);
+    }
+
+    #[test]
+    fn visitors_of_a_gateway_have_separate_budgets() {
+        let state = start_chats().state;
+        let budget = StorageBudget::default();
+
+        for chat in ["c1", "c2"] {
+            assert_eq!(fill_chat(&budget, &state, Payer::Contact, chat), 1_500_000);
+        }
+    }
+
+    #[test]
+    fn only_closed_chats_stop_counting_and_only_with_time() {
+        let mut play = start_chats();
+        let budget = StorageBudget::default();
+        fill_chat(&budget, &play.state, OFFICE, "c1");
+
+        for _ in 0..SETTLEMENTS_PER_BUDGET {
+            budget.settle_accounts(&play.state, 4);
+        }
+        play.line("leave c1");
+        budget.settle_accounts(&play.state, 4);
+        assert_eq!(fill_chat(&budget, &play.state, OFFICE, "c2"), 8_000);
+
+        play.line("leave c2");
+        for _ in 0..SETTLEMENTS_PER_BUDGET {
+            budget.settle_accounts(&play.state, 4);
+        }
+        assert!(budget.0.lock().is_empty());
+    }
+}

@@ -1,0 +1,239 @@
+//! Wakes this node's streams when their data changes.
+//!
+//! Nothing is queued: a woken stream compares the state with what it last sent. So a slow client
+//! costs no memory and misses nothing.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
+
+use meridian_base::telemetry::ChatTraces;
+use meridian_routing::ids::*;
+use meridian_routing::model::effect::Effect;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+
+use crate::typing::{TypingNotice, TypingTable};
+
+/// All subscriptions on this node.
+#[derive(Default)]
+pub struct Subscriptions {
+    chats: Mutex<HashMap<ChatId, Vec<Weak<Notify>>>>,
+    agents: Mutex<HashMap<AgentId, Vec<Weak<Notify>>>>,
+    /// Counts batches of changes, for subscribers to all changes.
+    changes: watch::Sender<u64>,
+    /// The deadline for streams to end, while this node is drained.
+    drained: watch::Sender<Option<Millis>>,
+    turns: watch::Sender<()>,
+    credentials: watch::Sender<()>,
+    outbox: watch::Sender<()>,
+    translations: watch::Sender<()>,
+    traces: ChatTraces,
+    typing: TypingTable,
+}
+
+/// Signals that a subscribed object may have changed. A signal sent before the wait is not lost.
+pub type ChangeSignal = Arc<Notify>;
+
+fn register<K: std::hash::Hash + Eq>(
+    map: &Mutex<HashMap<K, Vec<Weak<Notify>>>>,
+    key: K,
+    wake: ChangeSignal,
+) -> ChangeSignal {
+    let mut map = map.lock();
+    let list = map.entry(key).or_default();
+    list.retain(|w| w.strong_count() > 0);
+    list.push(Arc::downgrade(&wake));
+
+    // Streams that ended without anything changing leave empty entries; sweep as the map grows.
+    if map.len().is_power_of_two() {
+        map.retain(|_, list| has_subscriber(list));
+    }
+    wake
+}
+
+fn count_subscribed<K>(map: &Mutex<HashMap<K, Vec<Weak<Notify>>>>) -> usize {
+    map.lock()
+        .values()
+        .filter(|list| has_subscriber(list))
+        .count()
+}
+
+fn has_subscriber(list: &[Weak<Notify>]) -> bool {
+    list.iter().any(|w| w.strong_count() > 0)
+}
+
+fn notify_every_key<K>(map: &HashMap<K, Vec<Weak<Notify>>>) {
+    for wake in map.values().flatten().filter_map(Weak::upgrade) {
+        wake.notify_one();
+    }
+}
+
+fn notify_key<K: std::hash::Hash + Eq>(map: &mut HashMap<K, Vec<Weak<Notify>>>, key: &K) {
+    if let Some(list) = map.get_mut(key) {
+        list.retain(|w| w.upgrade().inspect(|wake| wake.notify_one()).is_some());
+        if list.is_empty() {
+            map.remove(key);
+        }
+    }
+}
+
+impl Subscriptions {
+    /// Watches one chat.
+    pub fn subscribe_chat(&self, id: ChatId) -> ChangeSignal {
+        register(&self.chats, id, ChangeSignal::default())
+    }
+
+    /// Watches several chats with one signal.
+    pub fn subscribe_chats(&self, ids: impl IntoIterator<Item = ChatId>) -> ChangeSignal {
+        ids.into_iter().fold(ChangeSignal::default(), |wake, id| {
+            register(&self.chats, id, wake)
+        })
+    }
+
+    /// Watches one agent: presence, load, offers and chats held.
+    pub fn subscribe_agent(&self, id: AgentId) -> ChangeSignal {
+        register(&self.agents, id, ChangeSignal::default())
+    }
+
+    /// Watches everything.
+    pub fn subscribe_all(&self) -> watch::Receiver<u64> {
+        self.changes.subscribe()
+    }
+
+    /// Watches the start and the end of bots' turns.
+    pub fn subscribe_turns(&self) -> watch::Receiver<()> {
+        self.turns.subscribe()
+    }
+
+    /// Watches for changes that may revoke a key or a token.
+    pub fn subscribe_credentials(&self) -> watch::Receiver<()> {
+        self.credentials.subscribe()
+    }
+
+    /// Makes all streams verify their tokens again.
+    pub fn notify_credentials(&self) {
+        self.credentials.send_replace(());
+    }
+
+    /// Watches the deliveries and their pause.
+    pub fn subscribe_outbox(&self) -> watch::Receiver<()> {
+        self.outbox.subscribe()
+    }
+
+    /// Wakes the senders of the outbox.
+    pub fn notify_outbox(&self) {
+        self.outbox.send_replace(());
+    }
+
+    /// Watches for visitors' messages that wait for a translation.
+    pub fn subscribe_translations(&self) -> watch::Receiver<()> {
+        self.translations.subscribe()
+    }
+
+    /// Wakes the leader's translation jobs.
+    pub fn notify_translations(&self) {
+        self.translations.send_replace(());
+    }
+
+    /// Watches the drain deadline, in cluster time. `None` if the node is not drained.
+    pub fn drain_deadline(&self) -> watch::Receiver<Option<Millis>> {
+        self.drained.subscribe()
+    }
+
+    /// Sets or clears the drain deadline.
+    pub fn set_drain_deadline(&self, until: Option<Millis>) {
+        let changed = self
+            .drained
+            .send_if_modified(|known| std::mem::replace(known, until) != until);
+        if !changed {
+            return;
+        }
+
+        if until.is_some() {
+            tracing::info!("this node is drained: moving agents and visitors to other nodes");
+        } else {
+            tracing::info!("this node accepts agents and visitors again");
+        }
+    }
+
+    /// Returns the trace contexts of chats.
+    pub fn traces(&self) -> &ChatTraces {
+        &self.traces
+    }
+
+    /// Returns the participants who are typing.
+    pub fn typing(&self) -> &TypingTable {
+        &self.typing
+    }
+
+    /// Records that a participant is typing, and wakes the chat's subscribers.
+    pub fn notify_typing(&self, notice: TypingNotice) {
+        let chat = notice.chat.clone();
+        self.typing.insert(notice);
+        notify_key(&mut self.chats.lock(), &chat);
+    }
+
+    /// Returns the numbers of chats and of agents that have subscribers.
+    pub fn counts(&self) -> (usize, usize) {
+        (
+            count_subscribed(&self.chats),
+            count_subscribed(&self.agents),
+        )
+    }
+
+    /// Wakes the subscribers that the effects concern.
+    pub fn notify_effects(&self, effects: &[Effect]) {
+        if effects.is_empty() {
+            return;
+        }
+
+        let mut chats = self.chats.lock();
+        let mut agents = self.agents.lock();
+        for effect in effects {
+            match effect {
+                Effect::ChatChanged { chat } => notify_key(&mut chats, chat),
+                Effect::TurnChanged { chat } => {
+                    notify_key(&mut chats, chat);
+                    self.turns.send_replace(());
+                }
+                Effect::OfferMade { agent, .. }
+                | Effect::OfferWithdrawn { agent, .. }
+                | Effect::AgentChanged { agent }
+                | Effect::SessionFenced { agent, .. } => notify_key(&mut agents, agent),
+                Effect::ConfigChanged => notify_every_key(&agents),
+            }
+        }
+        drop((chats, agents));
+
+        self.changes.send_modify(|n| *n += 1);
+    }
+
+    /// Wakes all subscribers after the whole state was replaced.
+    pub fn notify_all(&self) {
+        self.turns.send_replace(());
+        self.notify_credentials();
+        self.notify_outbox();
+        self.notify_translations();
+        notify_every_key(&self.chats.lock());
+        notify_every_key(&self.agents.lock());
+        self.changes.send_modify(|n| *n += 1);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn keeps_early_signals_and_removes_dropped_subscribers() {
+        let subscriptions = Subscriptions::default();
+        let wake = subscriptions.subscribe_chat("c1".into());
+        let other = subscriptions.subscribe_chat("c2".into());
+        subscriptions.notify_effects(&[Effect::ChatChanged { chat: "c1".into() }]);
+        wake.notified().await;
+        drop((wake, other));
+        let changed = |id: &str| Effect::ChatChanged { chat: id.into() };
+        subscriptions.notify_effects(&[changed("c1"), changed("c2")]);
+        assert_eq!(subscriptions.counts(), (0, 0));
+    }
+}

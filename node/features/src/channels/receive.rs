@@ -1,0 +1,457 @@
+//! Stores each message of a webhook once.
+//!
+//! The digest of the provider's message id is the request id, which covers simultaneous copies. It
+//! is also a history row, which covers the retries of the following days.
+
+use std::time::Duration;
+
+use axum::body::Body;
+use data_encoding::HEXLOWER;
+use meridian_base::identity::join_contact_id;
+use meridian_base::metrics::channels::count_received;
+use meridian_base::status::{StatusReason, is_disk_low, overloaded, status_with_reason};
+use meridian_base::text::truncate_text;
+use meridian_connectors::channel::*;
+use meridian_engine::contacts::{find_newest_chat, write_idempotent};
+use meridian_engine::convert::api::parse_visitor_languages;
+use meridian_engine::convert::command::RequestKey;
+use meridian_engine::driver::{WriteError, WriteOrigin};
+use meridian_engine::grants::UploadScope;
+use meridian_engine::rewrite::rewrite_closed_chat;
+use meridian_engine::storage_budget::{Payer, StorageRefusal};
+use meridian_routing::command::{Command, NewChat, ReceivedMessage};
+use meridian_routing::ids::ChatId;
+use meridian_routing::limits::NAME_BYTES_MAX;
+use meridian_routing::model::MessengerChannel;
+use meridian_routing::model::bot::CHOICE_PERSON;
+use meridian_routing::model::channel::*;
+use meridian_routing::model::contact::PHONE_BYTES_MAX;
+use meridian_routing::model::conversation::{Attachment, EntryList, MessageContent, Person};
+use meridian_routing::model::effect::{Answer, Reject};
+use sha2::{Digest as _, Sha256};
+use tonic::{Code, Status};
+use tonic_types::StatusExt as _;
+
+use super::send::{parse_button_id, parse_reference};
+use super::words::{ChannelWords, choose_channel_words};
+use super::{CALL_TIMEOUT, ChannelGateway, limit_time};
+use crate::attachments::file_type::check_file_name;
+
+/// Maximum duration of a download.
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A verified webhook.
+#[derive(Clone, Copy)]
+struct Webhook<'a> {
+    channel: &'a MessengerChannel,
+    adapter: &'a dyn ChannelAdapter,
+    origin: &'a WriteOrigin,
+}
+
+/// The reason that a message is not stored now.
+enum ReceiveError {
+    /// No retry can store it. The label is that of the metric.
+    Final(&'static str),
+    /// The message exceeds a limit. Its sender must learn that.
+    Refused,
+    /// The provider should retry.
+    Transient(Status),
+}
+
+impl From<Status> for ReceiveError {
+    fn from(status: Status) -> Self {
+        Self::Transient(status)
+    }
+}
+
+impl From<WriteError> for ReceiveError {
+    fn from(error: WriteError) -> Self {
+        match error {
+            WriteError::Rejected(Reject::Blocked) => Self::Final("blocked"),
+            // An error would make the provider repeat it, and delay other visitors' messages.
+            WriteError::Rejected(Reject::Invalid { .. } | Reject::Full { retry_ms: 0, .. })
+            | WriteError::Storage(StorageRefusal::Text) => {
+                tracing::warn!(%error, "a messenger's message was refused");
+                Self::Refused
+            }
+            WriteError::Rejected(reject) => Self::Transient(overloaded(reject.to_string())),
+            other => Self::Transient(other.into()),
+        }
+    }
+}
+
+impl ChannelGateway {
+    /// Commits the updates of a verified webhook. After an error, the provider repeats them all.
+    pub(crate) async fn receive_updates(
+        &self,
+        channel: &MessengerChannel,
+        adapter: &dyn ChannelAdapter,
+        origin: WriteOrigin,
+        updates: Vec<ChannelUpdate>,
+    ) -> Result<(), Status> {
+        // The provider's address stands for all its users, so each contact has its own budget.
+        let origin = &WriteOrigin {
+            visitor: true,
+            payer: Payer::Contact,
+            ..origin
+        };
+        let webhook = Webhook {
+            channel,
+            adapter,
+            origin,
+        };
+        self.driver.wait_linearizable().await?;
+
+        for update in updates {
+            match update {
+                ChannelUpdate::Message(message) => self.receive_message(webhook, &message).await?,
+                ChannelUpdate::Status { reference, status } => {
+                    self.record_status(webhook, &reference, status).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn receive_message(
+        &self,
+        webhook: Webhook<'_>,
+        message: &InboundMessage,
+    ) -> Result<(), Status> {
+        if message.content == InboundContent::Start {
+            // No chat starts without a question, so nothing is stored.
+            if let Err(error) = self.tell_sender(webhook, message, |w| &w.greeting).await {
+                tracing::debug!(%error, "a greeting was not sent");
+            }
+            return Ok(());
+        }
+
+        match self.store_message(webhook, message).await {
+            Ok(()) => count_received("stored"),
+            Err(ReceiveError::Final(result)) => count_received(result),
+            Err(ReceiveError::Refused) => {
+                match self.tell_sender(webhook, message, |w| &w.refused).await {
+                    Ok(()) | Err(ChannelError::Rejected(_)) => count_received("refused"),
+                    Err(error) => return Err(overloaded(error.to_string())),
+                }
+            }
+            Err(ReceiveError::Transient(status)) => {
+                count_received("postponed");
+                return Err(status);
+            }
+        }
+
+        let _ = tokio::time::timeout(CALL_TIMEOUT, webhook.adapter.acknowledge(message)).await;
+        Ok(())
+    }
+
+    /// Sends a fixed text to a message's sender at once. It belongs to no chat.
+    async fn tell_sender(
+        &self,
+        webhook: Webhook<'_>,
+        message: &InboundMessage,
+        choose_text: fn(&ChannelWords) -> &String,
+    ) -> Result<(), ChannelError> {
+        if self.driver.state().meta().outbox.paused {
+            return Err(ChannelError::Unavailable("deliveries are paused".into()));
+        }
+
+        let fallback = webhook.channel.language.as_ref().map_or("", |l| l.as_str());
+        let words = choose_channel_words([message.language.as_str(), fallback]);
+        let reply = OutboundMessage {
+            recipient: message.sender.clone(),
+            text: choose_text(words).clone(),
+            ..OutboundMessage::default()
+        };
+        limit_time(CALL_TIMEOUT, webhook.adapter.send_message(&reply)).await
+    }
+
+    async fn store_message(
+        &self,
+        webhook: Webhook<'_>,
+        message: &InboundMessage,
+    ) -> Result<(), ReceiveError> {
+        let digest = digest_message(&webhook.channel.id, message);
+        if self
+            .history
+            .has_digest(&digest)
+            .await
+            .map_err(Status::from)?
+        {
+            return Err(ReceiveError::Final("duplicate"));
+        }
+
+        let mut received = ReceivedMessage {
+            new: self.describe_chat(webhook.channel, message).await?,
+            recipient: message.sender.clone(),
+            digest,
+            content: None,
+        };
+        let allowed = self
+            .driver
+            .state()
+            .check_not_blocked(&received.new.visitor, 0);
+        allowed.map_err(WriteError::Rejected)?;
+
+        let content = self.read_content(webhook, message, &mut received).await?;
+        received.content = Some(content);
+        let key = RequestKey::from(HEXLOWER.encode(&digest));
+        let Err(error) = self.write_received(webhook, key, received).await else {
+            return Ok(());
+        };
+
+        // A simultaneous copy has taken the request id if masking gave it another request digest.
+        let is_stored = self.history.has_digest(&digest).await.unwrap_or(false);
+        Err(if is_stored {
+            ReceiveError::Final("duplicate")
+        } else {
+            error
+        })
+    }
+
+    /// Describes the chat that a message starts. It continues the sender's newest chat.
+    async fn describe_chat(
+        &self,
+        channel: &MessengerChannel,
+        message: &InboundMessage,
+    ) -> Result<NewChat, Status> {
+        let namespace = format!("{CHANNEL_NAMESPACE_PREFIX}{}", channel.id);
+        let fallback = channel.language.as_ref().map_or("*", |tag| tag.as_str());
+        let is_known = !meridian_language::visitor_languages(&message.language).is_empty();
+        let language = if is_known {
+            message.language.as_str()
+        } else {
+            fallback
+        };
+
+        let mut new = NewChat {
+            chat: self.driver.new_id().into(),
+            queue: channel.queue.clone(),
+            languages: parse_visitor_languages(&[], language).map_err(WriteError::Rejected)?,
+            visitor: join_contact_id(&namespace, &message.sender),
+            channel: channel.id.clone(),
+            lease_ms: channel.idle_timeout_ms,
+            ..NewChat::default()
+        };
+
+        let open = self
+            .driver
+            .state()
+            .find_channel_chat(&new.visitor)
+            .map(|c| c.queue.clone());
+        if let Some(queue) = open {
+            // The chat's own queue decides whether card numbers are masked.
+            new.queue = queue;
+        } else if let Some(last) =
+            find_newest_chat(&self.driver, &self.history, &new.visitor).await?
+        {
+            new.details.clone_from(&last.details);
+            new.profile.clone_from(&last.profile);
+            new.last_agent.clone_from(&last.answered_by);
+            new.visit.previous_chat = last.id.to_string();
+            new.visit.contact_chat = last.id.to_string();
+        }
+
+        // The staff may have corrected the details.
+        if new.details.name.is_empty() {
+            new.details.name = truncate_text(&message.sender_name, NAME_BYTES_MAX);
+        }
+        if new.details.phone.is_empty() {
+            new.details.phone = truncate_text(&message.phone, PHONE_BYTES_MAX);
+        }
+        Ok(new)
+    }
+
+    /// Converts a message. For a file, it opens the chat and names it in `received`.
+    async fn read_content(
+        &self,
+        webhook: Webhook<'_>,
+        message: &InboundMessage,
+        received: &mut ReceivedMessage,
+    ) -> Result<MessageContent, ReceiveError> {
+        let mut content = MessageContent::from(message.text.as_str());
+        let mut placeholder = "";
+
+        match &message.content {
+            InboundContent::Text | InboundContent::Start => {}
+            InboundContent::Placeholder(kind) => placeholder = *kind,
+            InboundContent::Button(id) => {
+                self.read_choice(&received.new.visitor, id, &mut content)
+                    .await?;
+            }
+            InboundContent::File { id, name } => {
+                content.attachment = self.store_file(webhook, id, name, received).await?;
+                if content.attachment.is_none() {
+                    placeholder = "file";
+                    content.text = format!("{name} {}", content.text);
+                }
+            }
+        }
+
+        if placeholder.is_empty() && content.text.is_empty() && content.attachment.is_none() {
+            placeholder = "unsupported";
+        }
+        if !placeholder.is_empty() {
+            content.text = format!("[{placeholder}] {}", content.text)
+                .trim_end()
+                .to_owned();
+        }
+        content.channel_marks = Some(Box::new(ChannelMarks {
+            sent_at: message.sent_at.clamp(0, self.driver.now()),
+            placeholder: placeholder.to_owned(),
+            edited: message.edited,
+            template: String::new(),
+        }));
+        Ok(content)
+    }
+
+    /// Replaces a button's label by its choice. Keeps the label if the message is gone.
+    async fn read_choice(
+        &self,
+        contact: &str,
+        button: &str,
+        content: &mut MessageContent,
+    ) -> Result<(), Status> {
+        if button == PERSON_BUTTON {
+            CHOICE_PERSON.clone_into(&mut content.choice_id);
+            return Ok(());
+        }
+        let Some((id, number, position)) = parse_button_id(button) else {
+            return Ok(());
+        };
+
+        // An app can send any id, so the chat must be the sender's.
+        let chat = self.history.find_chat(&id).await?;
+        let Some(chat) = chat.filter(|chat| chat.visitor == contact) else {
+            return Ok(());
+        };
+        let entries = self
+            .history
+            .read_entries(&id, EntryList::Public, number..=number);
+        let offered = entries.await?.pop().and_then(|entry| entry.content);
+
+        if let Some(choice) = offered.and_then(|m| m.choices.into_iter().nth(position)) {
+            content.text = choice.text;
+            // The button of a closed chat must not end the next one.
+            if !chat.is_closed() || choice.id == CHOICE_PERSON {
+                content.choice_id = choice.id;
+            }
+        }
+        Ok(())
+    }
+
+    /// Downloads and stores a file. Returns `None` if the rules for attachments refuse it.
+    async fn store_file(
+        &self,
+        webhook: Webhook<'_>,
+        id: &str,
+        name: &str,
+        received: &mut ReceivedMessage,
+    ) -> Result<Option<Attachment>, ReceiveError> {
+        let Some(store) = &self.attachments else {
+            return Ok(None);
+        };
+        if check_file_name(name, &store.settings().attachment_types).is_err() {
+            return Ok(None);
+        }
+
+        let _permit = self.downloads.acquire().await;
+        let bytes_max = store.settings().attachment_bytes_max as usize;
+        let download = webhook.adapter.download_file(id, bytes_max);
+        let content = match limit_time(DOWNLOAD_TIMEOUT, download).await {
+            Ok(content) => content,
+            Err(ChannelError::Rejected(_)) => return Ok(None),
+            Err(error) => {
+                tracing::warn!(%error, "a messenger's file was not downloaded");
+                let problem = "the file cannot be downloaded now; retry later";
+                return Err(status_with_reason(StatusReason::FilesUnavailable, problem).into());
+            }
+        };
+
+        let chat = self
+            .write_received(webhook, RequestKey::default(), received.clone())
+            .await?;
+        let scope = UploadScope {
+            chat: &chat,
+            person: &Person::Visitor,
+            list: EntryList::Public,
+        };
+        let length = content.len() as u64;
+        let body = Body::from(content).into_data_stream();
+        let stored = store.store_upload(scope, Payer::Contact, name.to_owned(), length, body);
+
+        match stored.await {
+            Ok(file) => {
+                received.new.chat = chat;
+                Ok(Some(file))
+            }
+            Err(status) if is_disk_low(&status) => Err(status.into()),
+            Err(status) if status.code() == Code::ResourceExhausted => Ok(None),
+            Err(status) if status.get_details_retry_info().is_some() => Err(status.into()),
+            Err(_) => Ok(None),
+        }
+    }
+
+    /// Writes a message, and returns its chat.
+    async fn write_received(
+        &self,
+        webhook: Webhook<'_>,
+        key: RequestKey,
+        received: ReceivedMessage,
+    ) -> Result<ChatId, ReceiveError> {
+        let command = Command::ReceiveMessage(Box::new(received));
+        let actor = format!("channel:{}", webhook.channel.id);
+
+        let written = self
+            .driver
+            .write(key, actor, webhook.origin.clone(), command);
+        match written.await?.answer {
+            Answer::Chat { chat, .. } => Ok(chat),
+            _ => Err(Status::internal("a message was stored without a chat").into()),
+        }
+    }
+
+    /// Records the progress of a sent message. Ignores the messages of other programs.
+    async fn record_status(
+        &self,
+        webhook: Webhook<'_>,
+        reference: &str,
+        status: MessageStatus,
+    ) -> Result<(), Status> {
+        let Some((chat, number)) = parse_reference(reference) else {
+            return Ok(());
+        };
+        let (progress, reason) = match status {
+            MessageStatus::Sent => (ChannelProgress::Sent, String::new()),
+            MessageStatus::Delivered => (ChannelProgress::Delivered, String::new()),
+            MessageStatus::Read => (ChannelProgress::Read, String::new()),
+            MessageStatus::Failed(reason) => (ChannelProgress::Failed, reason),
+        };
+        let receipt = ChannelReceipt {
+            chat,
+            channel: webhook.channel.id.clone(),
+            number,
+            progress,
+            reason: truncate_text(&reason, REASON_BYTES_MAX),
+        };
+
+        let command = Command::RecordChannelReceipt(receipt.clone());
+        match write_idempotent(&self.driver, webhook.origin, command).await {
+            Ok(()) | Err(WriteError::Rejected(Reject::Invalid { .. })) => return Ok(()),
+            Err(WriteError::Rejected(Reject::Unknown { .. })) => {}
+            Err(error) => return Err(error.into()),
+        }
+
+        let rewritten = rewrite_closed_chat(&self.driver, &self.history, &receipt.chat, |chat| {
+            if chat.channel == receipt.channel {
+                chat.conversation.apply_receipt(&receipt);
+            }
+        });
+        rewritten.await.map(drop)
+    }
+}
+
+fn digest_message(channel: &str, message: &InboundMessage) -> MessageDigest {
+    let hash = Sha256::digest([channel, &message.sender, &message.id].join("\0"));
+    std::array::from_fn(|i| hash[i])
+}

@@ -1,0 +1,345 @@
+//! Parses an email that a mail server has received: its recipients, text, quote and files.
+
+mod html;
+mod mime;
+mod quotes;
+#[cfg(test)]
+mod tests;
+
+use data_encoding::HEXLOWER;
+use mail_parser::Message;
+use meridian_base::credentials::widget_tokens::LINK_TOKEN_PREFIX;
+use meridian_routing::limits::{EMAIL_HEADER_BYTES_MAX, FILE_NAME_BYTES_MAX, MESSAGE_BYTES_MAX};
+use meridian_routing::model::conversation::MessageContent;
+use sha2::{Digest as _, Sha256};
+
+use self::mime::{MimePart, MimeReader};
+
+/// The headers that name a recipient. Mail servers add the last three from the envelope.
+const RECIPIENT_HEADERS: [&str; 5] = ["to", "cc", "delivered-to", "x-original-to", "envelope-to"];
+/// Further recipients are ignored, because each may cost a read of the history.
+const RECIPIENTS_MAX: usize = 100;
+/// Maximum size of all text parts. It leaves room for markup and embedded pictures.
+const BODY_BYTES_MAX: usize = 8 << 20;
+/// Maximum size of the text after conversion. A chat takes far less from one email.
+const TEXT_BYTES_MAX: usize = 1 << 20;
+
+/// The reason an email is not read. Its sender sees it in the bounce.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum IncomingError {
+    /// The input is not an email with a recipient.
+    #[error("names no recipient; give a whole email, with its headers")]
+    NoRecipient,
+    /// Parsing would take far more memory or time than the size suggests.
+    #[error("has too many parts or headers; send fewer files, or put them into an archive")]
+    TooComplex,
+    /// The text is far longer than a chat takes.
+    #[error("has too much text; shorten it, or attach it as a file")]
+    TooLong,
+}
+
+/// A file in a received email.
+#[derive(Debug, PartialEq, Eq)]
+pub struct IncomingFile {
+    /// The sender's name for the file.
+    pub name: String,
+    /// The decoded content.
+    pub content: Vec<u8>,
+}
+
+/// A received email.
+#[derive(Debug)]
+pub struct IncomingEmail {
+    /// Identifies the email across repeated deliveries. It is valid as a sender id.
+    pub(crate) id: String,
+    /// The address in `From`, in lower case. It proves nothing.
+    pub(crate) from: String,
+    /// The name in `From`; may be empty.
+    pub(crate) from_name: String,
+    /// The subject on one line; may be empty.
+    pub(crate) subject: String,
+    /// The `Message-ID` without brackets; empty if an answer cannot refer to it.
+    pub(crate) message_id: String,
+    /// The recipients in lower case.
+    pub(crate) recipients: Vec<String>,
+    /// True if a program wrote it: an absence notice, a delivery report or a newsletter.
+    pub(crate) is_automatic: bool,
+    /// For a report of a failed delivery: the `Reply-To` of the email that failed.
+    pub(crate) bounced_reply_to: Option<String>,
+    /// The new text.
+    pub text: String,
+    /// The text of the earlier email.
+    pub quoted_text: String,
+    /// The attachments.
+    pub files: Vec<IncomingFile>,
+}
+
+impl IncomingEmail {
+    /// Parses an email in the format of RFC 5322.
+    ///
+    /// # Errors
+    /// [`IncomingError`].
+    pub fn parse(raw: &[u8]) -> Result<Self, IncomingError> {
+        let mut reader = MimeReader::default();
+        let root = reader.read_part(skip_mbox_line(raw))?;
+        let message = root.headers.clone().ok_or(IncomingError::NoRecipient)?;
+        let recipients = list_recipients(&message);
+        if recipients.is_empty() {
+            return Err(IncomingError::NoRecipient);
+        }
+
+        let from = message.from().and_then(|from| from.first()?.address());
+        let from = from.unwrap_or_default().to_lowercase();
+        let from_name = message.from().and_then(|from| from.first()?.name());
+        let message_id = message.message_id().filter(|id| is_plain_message_id(id));
+        let content = reader.read_content(root, 0)?;
+        let body = read_body(&content.texts)?;
+        let files: Vec<_> = content.files.iter().filter_map(read_file).collect();
+
+        let (mut text, mut quoted_text) = quotes::split_quote(&body);
+        if text.is_empty() && files.is_empty() {
+            // The answer may be inside the quote.
+            std::mem::swap(&mut text, &mut quoted_text);
+        }
+
+        Ok(Self {
+            id: identify_email(&message, &from, &body, &files),
+            is_automatic: is_automatic(&message, &from),
+            bounced_reply_to: find_bounced_reply_to(&content.files),
+            from,
+            from_name: join_words(from_name.unwrap_or_default()),
+            subject: join_words(message.subject().unwrap_or_default()),
+            message_id: message_id.unwrap_or_default().to_owned(),
+            recipients,
+            text,
+            quoted_text,
+            files,
+        })
+    }
+
+    /// Removes the link and the signature of the reply address that the email quotes. Its readers
+    /// could otherwise write as the visitor.
+    pub fn hide_credentials(&mut self, signature: &str) {
+        for text in [&mut self.text, &mut self.quoted_text] {
+            *text = text.replace(signature, "…");
+        }
+        self.hide_chat_links();
+    }
+
+    /// Removes the links that open a chat.
+    pub(crate) fn hide_chat_links(&mut self) {
+        for text in [&mut self.text, &mut self.quoted_text] {
+            *text = hide_links(text);
+        }
+    }
+
+    /// Makes the subject the first paragraph of the text.
+    pub(crate) fn prepend_subject(&mut self) {
+        let text = format!("{}\n\n{}", self.subject, self.text);
+        text.trim().clone_into(&mut self.text);
+    }
+}
+
+/// Puts a decoded header on one line, without control characters.
+fn join_words(header: &str) -> String {
+    let words = header.split(|c: char| c.is_whitespace() || c.is_control());
+    let words: Vec<_> = words.filter(|word| !word.is_empty()).collect();
+    words.join(" ")
+}
+
+fn is_plain_message_id(id: &str) -> bool {
+    let mut bytes = id.bytes();
+    id.len() <= EMAIL_HEADER_BYTES_MAX && bytes.all(|b| b.is_ascii_graphic() && !b"<>".contains(&b))
+}
+
+/// Replaces each token of a chat link, also inside the redirects that link scanners add.
+fn hide_links(text: &str) -> String {
+    let is_token = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+    let mut parts = text.split(LINK_TOKEN_PREFIX);
+    let mut hidden = parts.next().unwrap_or_default().to_owned();
+
+    for part in parts {
+        let rest = part.trim_start_matches(is_token);
+        // Tokens are JSON in base64. Other text can have their prefix too.
+        match part.strip_prefix("Wz") {
+            Some(_) => hidden.extend(["…", rest]),
+            None => hidden.extend([LINK_TOKEN_PREFIX, part]),
+        }
+    }
+    hidden
+}
+
+/// Reads a delivery report of RFC 3464. A report of a delay or a success names no failure.
+fn find_bounced_reply_to(parts: &[MimePart<'_>]) -> Option<String> {
+    let mut parts = parts.iter();
+    let status = parts.find(|part| part.media_type().1 == "delivery-status")?;
+    let status = String::from_utf8_lossy(&status.decode_bytes()).to_lowercase();
+    if !status.contains("action: failed") {
+        return None;
+    }
+
+    let original = parts.find(|part| matches!(part.media_type().1, "rfc822" | "rfc822-headers"))?;
+    let original = original.decode_bytes();
+    let headers = MimeReader::default().read_part(&original).ok()?.headers?;
+    Some(headers.reply_to()?.first()?.address()?.to_lowercase())
+}
+
+/// Skips the line `From SENDER DATE`, which local delivery agents put before an email.
+fn skip_mbox_line(raw: &[u8]) -> &[u8] {
+    let end = raw.iter().position(|byte| *byte == b'\n');
+    match end {
+        Some(end) if raw.starts_with(b"From ") => &raw[end + 1..],
+        _ => raw,
+    }
+}
+
+fn list_recipients(message: &Message<'_>) -> Vec<String> {
+    let headers = message.headers_raw();
+    let headers = headers.filter(|(name, _)| RECIPIENT_HEADERS.contains(&&*name.to_lowercase()));
+    let words = headers.flat_map(|(_, value)| value.split(is_address_delimiter));
+    let addresses = words.filter(|word| word.contains('@'));
+    addresses
+        .take(RECIPIENTS_MAX)
+        .map(str::to_lowercase)
+        .collect()
+}
+
+fn is_address_delimiter(c: char) -> bool {
+    c.is_whitespace() || "<>,;:\"()".contains(c)
+}
+
+/// Hashes what stays the same in each delivery. Some programs reuse or omit the `Message-ID`.
+fn identify_email(message: &Message<'_>, from: &str, body: &str, files: &[IncomingFile]) -> String {
+    let mut digest = Sha256::new();
+    digest.update(from);
+    digest.update(message.subject().unwrap_or_default());
+    digest.update(message.message_id().unwrap_or_default());
+    digest.update(message.header_raw("Date").unwrap_or_default().trim());
+    digest.update(body.trim_end());
+    for file in files {
+        digest.update(file.content.len().to_be_bytes());
+    }
+    format!("email-{}", HEXLOWER.encode(&digest.finalize()[..16]))
+}
+
+/// Recognizes automatic email by RFC 3834 and by the headers that came before it.
+fn is_automatic(message: &Message<'_>, from: &str) -> bool {
+    let has_header = message.headers_raw().any(|(name, value)| {
+        let value = value.to_lowercase();
+        let value = value.split([';', '(']).next().unwrap_or_default().trim();
+        match name.to_lowercase().as_str() {
+            "auto-submitted" | "x-autoreply" | "x-autorespond" => value != "no",
+            "precedence" | "x-precedence" => {
+                matches!(value, "bulk" | "junk" | "list" | "auto_reply")
+            }
+            "content-type" => value == "multipart/report",
+            "list-unsubscribe" => true,
+            "return-path" => value == "<>",
+            _ => false,
+        }
+    });
+    has_header || from.starts_with("mailer-daemon@")
+}
+
+fn read_body(texts: &[MimePart<'_>]) -> Result<String, IncomingError> {
+    if texts.iter().map(MimePart::size).sum::<usize>() > BODY_BYTES_MAX {
+        return Err(IncomingError::TooLong);
+    }
+
+    let mut parts = Vec::new();
+    let mut bytes = 0;
+    for part in texts {
+        let text = read_text(part);
+        bytes += text.len();
+        if bytes > TEXT_BYTES_MAX {
+            return Err(IncomingError::TooLong);
+        }
+        parts.push(text.replace(['\0', '\u{feff}'], ""));
+    }
+    Ok(parts.join("\n"))
+}
+
+fn read_text(part: &MimePart<'_>) -> String {
+    let text = part.decode_text();
+    if part.media_type().1 == "html" {
+        html::convert_html(&text)
+    } else if has_parameter(part, "format", "flowed") {
+        join_flowed_lines(&text, has_parameter(part, "delsp", "yes"))
+    } else {
+        text.replace("\r\n", "\n")
+    }
+}
+
+fn has_parameter(part: &MimePart<'_>, name: &str, value: &str) -> bool {
+    let given = part.parameter(name);
+    given.is_some_and(|given| given.eq_ignore_ascii_case(value))
+}
+
+/// Undoes the wrapping of RFC 3676, in which a line that ends with a space continues.
+fn join_flowed_lines(text: &str, deletes_space: bool) -> String {
+    let mut joined = String::new();
+    let mut continued_marks = None;
+
+    for line in text.lines() {
+        let (marks, content) = line.split_at(line.len() - line.trim_start_matches('>').len());
+        let content = content.strip_prefix(' ').unwrap_or(content);
+        if continued_marks != Some(marks) {
+            joined.extend(["\n", marks, if marks.is_empty() { "" } else { " " }]);
+        }
+
+        joined += content;
+        continued_marks = (content.ends_with(' ') && content != "-- ").then_some(marks);
+        if continued_marks.is_some() && deletes_space {
+            joined.pop();
+        }
+    }
+    joined
+}
+
+fn read_file(part: &MimePart<'_>) -> Option<IncomingFile> {
+    let extension = match part.media_type().1 {
+        // The signature of a signed email is not for the reader.
+        "pkcs7-signature" | "x-pkcs7-signature" | "pgp-signature" => return None,
+        "plain" => "txt",
+        "rfc822" => "eml",
+        other => other,
+    };
+
+    let name = part.file_name().map(str::to_owned);
+    let name = name.unwrap_or_else(|| format!("attachment.{extension}"));
+
+    // A long name keeps its end, which has the extension.
+    let start = name.ceil_char_boundary(name.len().saturating_sub(FILE_NAME_BYTES_MAX));
+    Some(IncomingFile {
+        name: name[start..].to_owned(),
+        content: part.decode_bytes().into_owned(),
+    })
+}
+
+/// Divides a text and its quote among messages that respect the limit on one message.
+pub fn split_into_messages(mut text: &str, mut quote: &str) -> Vec<MessageContent> {
+    let mut messages = Vec::new();
+
+    while !text.is_empty() || !quote.is_empty() {
+        let mut message = MessageContent::from(take_part(&mut text, MESSAGE_BYTES_MAX));
+        let room = MESSAGE_BYTES_MAX - message.text.len();
+        if text.is_empty() && (quote.len() <= room || message.text.is_empty()) {
+            message.quoted_text = take_part(&mut quote, room).to_owned();
+        }
+        messages.push(message);
+    }
+    messages
+}
+
+/// Takes up to `max` bytes from the start of `text`. Ends with a line or a word if one is near.
+fn take_part<'a>(text: &mut &'a str, max: usize) -> &'a str {
+    let mut end = text.floor_char_boundary(max);
+    if end < text.len() {
+        let mut breaks = ['\n', ' '].into_iter().filter_map(|c| text[..end].rfind(c));
+        end = breaks.find(|at| *at > max / 2).map_or(end, |at| at + 1);
+    }
+
+    let (part, rest) = text.split_at(end);
+    *text = rest;
+    part
+}

@@ -1,0 +1,53 @@
+//! Receives, composes and sends email.
+
+mod brand;
+pub(crate) mod code;
+mod compose;
+mod deliveries;
+mod enclosures;
+pub mod incoming;
+mod letter;
+pub(crate) mod reply_address;
+mod sender;
+pub mod service;
+mod sign_in;
+pub mod smtp;
+pub(crate) mod survey;
+pub(crate) mod words;
+
+use std::sync::Arc;
+
+use meridian_admission::registry::Registry;
+use meridian_base::env::MailServer;
+use meridian_engine::context::NodeContext;
+
+pub(crate) use self::brand::choose_words;
+pub(crate) use self::compose::Mailer;
+use self::sender::{EmailSender, announce_email_node};
+use self::service::EmailHandler;
+use self::smtp::SmtpRelay;
+use crate::attachments::AttachmentStore;
+use crate::outbox;
+
+/// The channel of the chats that an email starts.
+pub(crate) const EMAIL_CHANNEL: &str = "email";
+
+/// Adds the services and routes of email to a node, and the leader's deliveries.
+pub(crate) fn install(
+    context: &NodeContext,
+    attachments: Option<Arc<AttachmentStore>>,
+    relay: Option<Arc<SmtpRelay>>,
+    registry: &mut Registry,
+) -> Arc<EmailHandler> {
+    let mailer = Mailer::new(context, attachments.clone());
+    let smtp_server = relay.clone().map(|relay| relay as Arc<dyn MailServer>);
+    let server = context.env.mail_server.clone().or(smtp_server);
+
+    registry.add_task(announce_email_node(
+        context.driver.clone(),
+        mailer.is_some(),
+    ));
+    outbox::install(context, EmailSender::new(mailer, server), registry);
+    deliveries::install(context, relay, registry);
+    service::install(context, attachments, registry)
+}

@@ -1,0 +1,80 @@
+//! Converts a closed chat to its searchable form.
+
+use meridian_engine::convert::view::close_reason;
+use meridian_engine::history::ClosedConversation;
+use meridian_proto::livechat::v1::{ChatHit, ContactDetails, TextSource};
+use meridian_proto::time::to_timestamp;
+use meridian_reporting::{ChatDocument, ChatText};
+use meridian_routing::model::conversation::ConversationEntry;
+use meridian_routing::state::Chat;
+
+/// Returns the properties and texts of a chat. Removed messages have no text.
+pub fn build_document(conversation: ClosedConversation) -> ChatDocument {
+    let chat = &conversation.chat;
+    let mut texts = Vec::new();
+
+    push_entries(&mut texts, TextSource::Messages, conversation.messages);
+    if texts.first().is_none_or(|first| first.text != chat.topic) {
+        push_text(&mut texts, TextSource::Messages, 0, chat.topic.clone());
+    }
+    push_entries(&mut texts, TextSource::Notes, conversation.notes);
+    push_text(&mut texts, TextSource::Notes, 0, chat.note.clone());
+    push_text(&mut texts, TextSource::Comment, 0, chat.comment.clone());
+    for detail in [&chat.details.name, &chat.details.email, &chat.details.phone] {
+        push_text(&mut texts, TextSource::Contact, 0, detail.clone());
+    }
+
+    ChatDocument {
+        hit: build_hit(chat),
+        texts,
+    }
+}
+
+fn push_entries(texts: &mut Vec<ChatText>, source: TextSource, entries: Vec<ConversationEntry>) {
+    for entry in entries {
+        let Some(content) = entry.content else {
+            continue;
+        };
+
+        let translation = content.translation.and_then(|t| t.text);
+        let translation = translation.filter(|text| *text != content.text);
+        push_text(texts, source, entry.number, content.text);
+        push_text(texts, source, entry.number, translation.unwrap_or_default());
+        if let Some(file) = content.attachment {
+            push_text(texts, source, entry.number, file.name);
+        }
+    }
+}
+
+fn push_text(texts: &mut Vec<ChatText>, source: TextSource, number: u32, text: String) {
+    if !text.is_empty() {
+        texts.push(ChatText {
+            source,
+            number,
+            text,
+        });
+    }
+}
+
+fn build_hit(chat: &Chat) -> ChatHit {
+    ChatHit {
+        chat_id: chat.id.to_string(),
+        queue_id: chat.queue.to_string(),
+        arrived_at: to_timestamp(chat.arrived),
+        closed_at: to_timestamp(chat.closed),
+        close_reason: close_reason(chat).into(),
+        agent_ids: chat.list_owners().iter().map(ToString::to_string).collect(),
+        contact_id: chat.visitor.clone(),
+        contact_details: Some(ContactDetails {
+            name: chat.details.name.clone(),
+            email: chat.details.email.clone(),
+            email_verified: chat.details.email_verified,
+            phone: chat.details.phone.clone(),
+        }),
+        language: chat.first_language(),
+        tags: chat.tags.clone(),
+        rating: chat.rating,
+        comment: chat.comment.clone(),
+        snippet: None,
+    }
+}

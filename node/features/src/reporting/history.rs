@@ -1,0 +1,158 @@
+//! Lists and searches closed chats. Queries are personal data: no log or audit record has them.
+
+use std::sync::Arc;
+
+use meridian_admission::registry::Registry;
+use meridian_admission::request::principal_of;
+use meridian_base::status::{StatusReason, invalid, status_with_reason};
+use meridian_engine::context::NodeContext;
+use meridian_engine::driver::Driver;
+use meridian_engine::history::HistoryReader;
+use meridian_proto::livechat::v1::history_service_server::{HistoryService, HistoryServiceServer};
+use meridian_proto::livechat::v1::{ChatHit, SearchChatsRequest, SearchChatsResponse};
+use meridian_reporting::{Candidate, ChatSearch};
+use meridian_runtime::blocking::spawn_blocking;
+use tonic::{Request, Response, Status};
+
+use super::{Reporting, StoreView, build_document, store_status};
+
+const PAGE_SIZE_DEFAULT: usize = 20;
+const PAGE_SIZE_MAX: u32 = 100;
+
+/// Serves `HistoryService`.
+pub(super) fn install(context: &NodeContext, reporting: Arc<Reporting>, registry: &mut Registry) {
+    let handler = HistoryHandler {
+        driver: context.driver.clone(),
+        history: context.history.clone(),
+        reporting,
+    };
+    registry.add_service(HistoryServiceServer::new(handler));
+}
+
+/// Implements `HistoryService`.
+pub struct HistoryHandler {
+    driver: Arc<Driver>,
+    history: HistoryReader,
+    reporting: Arc<Reporting>,
+}
+
+/// A matching chat and its key in the index.
+struct KeyedHit {
+    key: i64,
+    hit: ChatHit,
+}
+
+impl HistoryHandler {
+    /// Returns the first `count` matching chats with keys below `before`.
+    ///
+    /// Hidden chats take no place, so neither a page's length nor its token reveals them.
+    async fn find_hits(
+        &self,
+        view: &StoreView<'_>,
+        search: Arc<ChatSearch>,
+        mut before: i64,
+        count: usize,
+    ) -> Result<Vec<KeyedHit>, Status> {
+        let mut hits = Vec::new();
+        loop {
+            let shared = search.clone();
+            let found = view.read(move |store| store.find_candidates(&shared, before, count));
+            let mut candidates = found.await?;
+            let is_last = candidates.len() < count;
+            before = candidates.last().map_or(before, |last| last.key);
+
+            while !candidates.is_empty() && hits.len() < count {
+                hits.extend(self.check_candidates(&search, &mut candidates).await?);
+            }
+            if is_last || hits.len() >= count {
+                hits.truncate(count);
+                return Ok(hits);
+            }
+        }
+    }
+
+    /// Takes the first candidates, and returns those that match as the history has them now.
+    async fn check_candidates(
+        &self,
+        search: &Arc<ChatSearch>,
+        candidates: &mut Vec<Candidate>,
+    ) -> Result<Vec<KeyedHit>, Status> {
+        let ids = candidates.iter().map(|c| c.chat_id.as_str().into());
+        let read = self
+            .history
+            .read_closed_conversations(ids.collect())
+            .await?;
+        let keys: Vec<_> = candidates.drain(..read.len()).map(|c| c.key).collect();
+
+        let search = search.clone();
+        let checked = spawn_blocking(move || {
+            let hits = keys.into_iter().zip(read).filter_map(|(key, found)| {
+                let hit = search.match_chat(build_document(found?))?;
+                Some(KeyedHit { key, hit })
+            });
+            hits.collect()
+        });
+        checked
+            .await
+            .map_err(|error| status_with_reason(StatusReason::Internal, error.to_string()))
+    }
+}
+
+impl HistoryService for HistoryHandler {
+    async fn search_chats(
+        &self,
+        request: Request<SearchChatsRequest>,
+    ) -> Result<Response<SearchChatsResponse>, Status> {
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let size = parse_page_size(request.page_size)?;
+        let before = parse_page_token(&request.page_token)?;
+
+        let view = self.reporting.open_view().await?;
+        let scope = principal.queue_scope(&self.driver.state());
+        let search = ChatSearch::parse(&request, scope, self.driver.now()).map_err(store_status)?;
+        let mut hits = self
+            .find_hits(&view, Arc::new(search), before, size + 1)
+            .await?;
+
+        let mut next_page_token = String::new();
+        if hits.len() > size {
+            hits.truncate(size);
+            next_page_token = format!("{:x}", hits[size - 1].key);
+        }
+        let chats: Vec<_> = hits.into_iter().map(|found| found.hit).collect();
+
+        let shown: Vec<_> = chats.iter().map(|chat| chat.chat_id.as_str()).collect();
+        principal.audit_excerpts(&self.driver, &shown).await?;
+        Ok(Response::new(SearchChatsResponse {
+            chats,
+            next_page_token,
+            store: Some(view.status),
+        }))
+    }
+}
+
+fn parse_page_size(size: u32) -> Result<usize, Status> {
+    match size {
+        0 => Ok(PAGE_SIZE_DEFAULT),
+        1..=PAGE_SIZE_MAX => Ok(size as usize),
+        _ => {
+            let problem = format!(
+                "{size} is out of bounds; give 1 to {PAGE_SIZE_MAX}, or 0 for {PAGE_SIZE_DEFAULT}"
+            );
+            Err(invalid("page_size", &problem))
+        }
+    }
+}
+
+/// Returns the key of the previous page's last chat. It is valid on every node.
+fn parse_page_token(token: &str) -> Result<i64, Status> {
+    if token.is_empty() {
+        return Ok(i64::MAX);
+    }
+
+    i64::from_str_radix(token, 16).map_err(|_| {
+        let problem = "is malformed; use next_page_token from the last response, or omit it";
+        invalid("page_token", problem)
+    })
+}

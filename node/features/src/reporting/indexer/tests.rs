@@ -1,0 +1,49 @@
+//! Tests how the indexer yields to writes.
+
+use futures::future::try_join_all;
+use meridian_engine::test_util::{TestNode, put_queue, start_chat};
+
+use super::*;
+
+#[tokio::test]
+async fn pauses_in_a_flood_and_then_catches_up() {
+    let node = TestNode::start().await;
+    let driver = &node.context.driver;
+    driver.write_as_node(put_queue("q")).await.unwrap();
+
+    let history = &node.context.history;
+    let reporting = Reporting::new(&node.context);
+    reporting.open_store().await.unwrap();
+
+    let ids = (0..=2 * BATCH_EVENTS).map(|number| format!("c{number}"));
+    let starts = ids.map(|id| driver.write_as_node(start_chat(&id)));
+    try_join_all(starts).await.unwrap();
+    if let Some(plan) = reporting.find_due_plan() {
+        reporting.purge_store(plan).await.unwrap();
+    }
+
+    tokio::time::pause();
+    let flooded = reporting.yield_to_writes(|| WritePressure::Flooded);
+    assert!(timeout(3 * SLOW_BATCH_PAUSE, flooded).await.is_err());
+    tokio::time::resume();
+
+    // A query ends the pause at once.
+    reporting.wake.notify_one();
+    let flooded = reporting.yield_to_writes(|| WritePressure::Flooded);
+    flooded.await.unwrap();
+    assert_eq!(reporting.read_cursor().event, 0);
+
+    // A flood also interrupts a pass that has begun.
+    reporting.wake.notify_one();
+    let interrupted = reporting.record_backlog(|| match reporting.read_cursor().event {
+        0 => WritePressure::Calm,
+        _ => WritePressure::Flooded,
+    });
+    interrupted.await.unwrap();
+    assert_eq!(reporting.read_cursor().event, BATCH_EVENTS as u64);
+
+    let calm = reporting.yield_to_writes(|| WritePressure::Calm);
+    calm.await.unwrap();
+    assert!(history.last_event() - reporting.read_cursor().event <= BATCH_EVENTS as u64);
+    node.stop().await;
+}

@@ -1,0 +1,400 @@
+//! Serves the files of the web pages, with their cache and security headers.
+//!
+//! docs/internals/serving.md describes the placeholders of the HTML files.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Write as _};
+use std::path::Path;
+use std::sync::OnceLock;
+
+use axum::body::Bytes;
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse as _, Response};
+use base64::Engine as _;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use meridian_base::settings::web::PageFiles;
+use sha2::{Digest as _, Sha256};
+
+use crate::failover::NodeOrigins;
+
+/// Content types by extension. HTML is absent, because it must never be served without its policy.
+const CONTENT_TYPES: [(&str, &str); 8] = [
+    (".js", "text/javascript; charset=utf-8"),
+    (".mjs", "text/javascript; charset=utf-8"),
+    (".css", "text/css; charset=utf-8"),
+    (".json", "application/json"),
+    (".svg", "image/svg+xml"),
+    (".png", "image/png"),
+    (".woff2", "font/woff2"),
+    (".txt", "text/plain; charset=utf-8"),
+];
+
+/// The part of the content security policy that all pages share.
+const POLICY: &str = "default-src 'none'; media-src blob:; font-src 'self'; \
+    base-uri 'none'; form-action 'none'; \
+    require-trusted-types-for 'script'; trusted-types 'none'";
+
+/// The settings that shape a page's HTML and its security headers.
+#[derive(Default)]
+pub(super) struct DocumentOptions {
+    /// The websites that may frame the page.
+    pub(super) origins: Vec<String>,
+    /// The other nodes that the page may use.
+    pub(super) failover: NodeOrigins,
+    pub(super) has_oidc: bool,
+    /// True if a person can ask for a sign-in link by email.
+    pub(super) emails_links: bool,
+    /// True if the page shows images from other servers.
+    pub(super) has_remote_images: bool,
+}
+
+struct Asset {
+    plain: Bytes,
+    gzip: OnceLock<Option<Bytes>>,
+}
+
+impl Asset {
+    fn new(plain: impl Into<Bytes>) -> Self {
+        Self {
+            plain: plain.into(),
+            gzip: OnceLock::new(),
+        }
+    }
+
+    fn to_response(&self, request: &HeaderMap, content_type: &str, caching: &str) -> Response {
+        let headers = [
+            ("content-type", content_type),
+            ("cache-control", caching),
+            ("vary", "accept-encoding"),
+            ("x-content-type-options", "nosniff"),
+            // Cross-origin isolated websites load only resources that opt in.
+            ("cross-origin-resource-policy", "cross-origin"),
+        ];
+        if accepts_gzip(request)
+            && let Some(gzip) = self.gzip.get_or_init(|| compress_asset(&self.plain))
+        {
+            return (headers, [(header::CONTENT_ENCODING, "gzip")], gzip.clone()).into_response();
+        }
+        (headers, self.plain.clone()).into_response()
+    }
+}
+
+/// Returns `None` if compression saves nothing.
+fn compress_asset(plain: &[u8]) -> Option<Bytes> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
+    encoder.write_all(plain).ok()?;
+    let gzip = encoder.finish().ok()?;
+    (gzip.len() < plain.len()).then(|| gzip.into())
+}
+
+fn accepts_gzip(request: &HeaderMap) -> bool {
+    let codings = request
+        .get(header::ACCEPT_ENCODING)
+        .and_then(|value| value.to_str().ok());
+    codings.unwrap_or_default().split(',').any(|coding| {
+        let (name, weight) = coding.split_once(';').unwrap_or((coding, ""));
+        name.trim() == "gzip" && weight.trim().trim_start_matches("q=").parse() != Ok(0.0)
+    })
+}
+
+/// One version of all files.
+pub(super) struct Assets {
+    /// A hash of all names and contents.
+    pub(super) version: String,
+    files: BTreeMap<String, Asset>,
+    /// The HTML of each page, by its folder.
+    documents: BTreeMap<String, String>,
+}
+
+impl Assets {
+    pub(super) fn new(files: PageFiles) -> Self {
+        let mut hash = Sha256::new();
+        for (name, content) in &files {
+            hash.update(Sha256::digest(name));
+            hash.update(Sha256::digest(content));
+        }
+        let version = URL_SAFE_NO_PAD.encode(&hash.finalize()[..9]);
+        let documents = files.keys().filter_map(|name| {
+            let folder = name.strip_suffix("/index.html")?;
+            Some((folder.to_owned(), expand_template(&files, name, &version)))
+        });
+        Self {
+            documents: documents.collect(),
+            files: files
+                .into_iter()
+                .map(|(name, content)| {
+                    let asset = Asset::new(drop_comment_lines(&name, content));
+                    (name, asset)
+                })
+                .collect(),
+            version,
+        }
+    }
+
+    /// Serves `VERSION/NAME`. Returns `None` for another version, so that a page never mixes two.
+    pub(super) fn serve_versioned(&self, path: &str, request: &HeaderMap) -> Option<Response> {
+        let name = path.strip_prefix(&self.version)?.strip_prefix('/')?;
+        let response = self.serve_file(name, request, "public, max-age=31536000, immutable")?;
+
+        // A page whose node has failed loads its remaining modules from another.
+        Some(([("access-control-allow-origin", "*")], response).into_response())
+    }
+
+    /// Serves the script that websites embed. Browsers revalidate it on every page view.
+    pub(super) fn serve_loader(&self, request: &HeaderMap) -> Option<Response> {
+        let tag = format!("W/\"{}\"", self.version);
+        let mut response = self.serve_file("widget.js", request, "no-cache")?;
+        if request
+            .get(header::IF_NONE_MATCH)
+            .is_some_and(|cached| *cached == tag)
+        {
+            *response.status_mut() = StatusCode::NOT_MODIFIED;
+            *response.body_mut() = Default::default();
+        }
+        let headers = [("etag", tag.as_str()), ("access-control-allow-origin", "*")];
+        Some((headers, response).into_response())
+    }
+
+    fn serve_file(&self, name: &str, request: &HeaderMap, caching: &str) -> Option<Response> {
+        let (_, content_type) = CONTENT_TYPES.iter().find(|(end, _)| name.ends_with(end))?;
+        Some(
+            self.files
+                .get(name)?
+                .to_response(request, content_type, caching),
+        )
+    }
+
+    /// Serves a page's HTML.
+    pub(super) fn serve_document(
+        &self,
+        folder: &str,
+        options: &DocumentOptions,
+        request: &HeaderMap,
+    ) -> Option<Response> {
+        let origins = options.origins.join(" ");
+        let html = self.documents.get(folder)?.replace("{{origins}}", &origins);
+        let html = html.replace("{{oidc}}", &options.has_oidc.to_string());
+        let html = html.replace("{{links}}", &options.emails_links.to_string());
+        let NodeOrigins { nodes, public } = &options.failover;
+        let sources: String = nodes.iter().flat_map(|node| [" ", node.as_str()]).collect();
+        let html = html.replace("{{nodes}}", sources.trim_start());
+        let html = html.replace("{{public}}", public);
+        let (scripts, styles) = (hash_inline(&html, "script"), hash_inline(&html, "style"));
+        let ancestors = if origins.is_empty() {
+            "'none'"
+        } else {
+            &origins
+        };
+        // Few image servers opt in to `require-corp`. `credentialless` asks them without cookies.
+        let (images, embedder) = if options.has_remote_images {
+            (" https:", "credentialless")
+        } else {
+            ("", "require-corp")
+        };
+        let policy = format!(
+            "{POLICY}; connect-src 'self'{sources}; img-src 'self' blob: data:{images}{sources}; \
+             script-src 'self'{sources}{scripts}; style-src 'self'{styles}; \
+             frame-ancestors {ancestors}"
+        );
+        let headers = [
+            ("content-security-policy", policy.as_str()),
+            ("cross-origin-embedder-policy", embedder),
+            ("cross-origin-opener-policy", "same-origin"),
+            ("referrer-policy", "same-origin"),
+        ];
+        let response =
+            Asset::new(html).to_response(request, "text/html; charset=utf-8", "no-cache");
+        Some((headers, response).into_response())
+    }
+}
+
+/// Empties the lines of a script that hold only a comment. The other lines keep their numbers.
+fn drop_comment_lines(name: &str, content: Vec<u8>) -> Vec<u8> {
+    if !name.ends_with(".js") {
+        return content;
+    }
+
+    let script = String::from_utf8_lossy(&content);
+    let lines = script.split('\n').map(|line| {
+        let text = line.trim();
+        let after_block = text.split_once("*/").map(|(_, rest)| rest);
+        let is_comment =
+            text.starts_with("// ") || (text.starts_with("/**") && after_block == Some(""));
+        if is_comment { "" } else { line }
+    });
+    Vec::from_iter(lines).join("\n").into_bytes()
+}
+
+/// Reads all regular files below `root`.
+pub(super) fn read_page_files(root: &Path) -> io::Result<PageFiles> {
+    let (mut files, mut folders) = (PageFiles::new(), vec![String::new()]);
+    while let Some(folder) = folders.pop() {
+        for entry in std::fs::read_dir(root.join(&folder))? {
+            let entry = entry?;
+            let name = format!("{folder}{}", entry.file_name().display());
+            if entry.file_type()?.is_dir() {
+                folders.push(name + "/");
+            } else if entry.file_type()?.is_file() {
+                files.insert(name, std::fs::read(entry.path())?);
+            }
+        }
+    }
+    Ok(files)
+}
+
+/// Replaces the placeholders that depend only on the files, and drops the indentation.
+fn expand_template(files: &PageFiles, template: &str, version: &str) -> String {
+    let mut html = String::from_utf8_lossy(&files[template]).into_owned();
+    for (name, content) in files {
+        html = html.replace(
+            &["{{include ", name, "}}"].concat(),
+            &String::from_utf8_lossy(content),
+        );
+        let preload = ["{{preload ", name, "}}"].concat();
+        if html.contains(&preload) {
+            let link = |module| {
+                format!("<link rel=\"modulepreload\" href=\"/assets/{version}/{module}\">")
+            };
+            let links: String = list_modules(files, name).into_iter().map(link).collect();
+            html = html.replace(&preload, &links);
+        }
+    }
+
+    let lines = html.lines().map(str::trim_start);
+    let html = Vec::from_iter(lines.filter(|line| !line.is_empty())).join("\n");
+    html.replace("{{assets}}", "/assets/{{version}}")
+        .replace("{{version}}", version)
+}
+
+/// Returns a module and all modules that it imports statically, by relative path.
+fn list_modules(files: &PageFiles, entry: &str) -> BTreeSet<String> {
+    let (mut modules, mut pending) = (BTreeSet::new(), vec![entry.to_owned()]);
+    while let Some(name) = pending.pop() {
+        if !files.contains_key(&name) || !modules.insert(name.clone()) {
+            continue;
+        }
+        for line in String::from_utf8_lossy(&files[&name]).lines() {
+            let mut parts = line.split(['"', '\'']).map(str::trim_end);
+            if let (Some(before), Some(target)) = (parts.next(), parts.next())
+                && (before == "import" || before.ends_with(" from"))
+                && !before.contains("@import")
+            {
+                pending.push(resolve_import(&name, target));
+            }
+        }
+    }
+    modules
+}
+
+fn resolve_import(importer: &str, target: &str) -> String {
+    let mut path: Vec<_> = importer.split('/').collect();
+    path.pop();
+    for segment in target.split('/') {
+        match segment {
+            "." => {}
+            ".." => drop(path.pop()),
+            name => path.push(name),
+        }
+    }
+    path.join("/")
+}
+
+/// Returns the policy sources that allow the page's inline elements named `tag`.
+fn hash_inline(html: &str, tag: &str) -> String {
+    let (open, close) = (format!("<{tag}"), format!("</{tag}>"));
+    let sources = html.split(&close).filter_map(|part| {
+        let (_, content) = part.split_once(&open)?.1.split_once('>')?;
+        let hash = STANDARD.encode(Sha256::digest(content));
+        (!content.is_empty()).then(|| format!(" 'sha256-{hash}'"))
+    });
+    sources.collect()
+}
+
+/// Serves a JSON value as a module that any website may import.
+pub(super) fn serve_module(value: &str, caching: &'static str) -> Response {
+    let headers = [
+        ("access-control-allow-origin", "*"),
+        ("cache-control", caching),
+        ("content-type", "text/javascript; charset=utf-8"),
+        ("cross-origin-resource-policy", "cross-origin"),
+        ("vary", "origin"),
+        ("x-content-type-options", "nosniff"),
+    ];
+    (headers, format!("export default {value}")).into_response()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn build_files(files: &[(&str, &str)]) -> PageFiles {
+        files
+            .iter()
+            .map(|&(name, text)| (name.into(), text.into()))
+            .collect()
+    }
+
+    #[test]
+    fn preloads_only_static_imports() {
+        let main = "import {\n a\n} from '../shared/a.js';\nimport { h } from 'preact';\n\
+                    /** @import {T} from './lazy.js' */\nawait import('./lazy.js');";
+        let files = build_files(&[
+            ("desk/main.js", main),
+            ("desk/lazy.js", ""),
+            ("shared/a.js", "import \"./b.js\";"),
+            ("shared/b.js", "export * from \"./a.js\";"),
+        ]);
+        let modules = Vec::from_iter(list_modules(&files, "desk/main.js"));
+        assert_eq!(modules, ["desk/main.js", "shared/a.js", "shared/b.js"]);
+    }
+
+    #[test]
+    fn policy_allows_exactly_the_inline_scripts() {
+        let html = "<script src=x></script><script type=module>{{include a.js}}</script>";
+        let assets = Assets::new(build_files(&[("desk/index.html", html), ("a.js", "abc")]));
+        let page = assets
+            .serve_document("desk", &DocumentOptions::default(), &HeaderMap::new())
+            .unwrap();
+        let policy = page.headers()["content-security-policy"].to_str().unwrap();
+        let scripts = "script-src 'self' 'sha256-ungWv48Bz+pBQUDeXa4iI7ADYaOWF3qctBD/YfIAFa0=';";
+        assert!(policy.contains(scripts), "{policy}");
+    }
+
+    #[test]
+    fn serves_neither_other_versions_nor_templates() {
+        let build = |text| Assets::new(build_files(&[("a.js", text), ("a/index.html", "")]));
+        let (old, new) = (build("1"), build("2"));
+        let serve =
+            |version, name| new.serve_versioned(&format!("{version}/{name}"), &HeaderMap::new());
+        assert!(serve(&new.version, "a.js").is_some());
+        assert!(serve(&old.version, "a.js").is_none());
+        assert!(serve(&new.version, "a/index.html").is_none());
+        assert!(serve(&new.version, "a/../a.js").is_none());
+    }
+
+    #[test]
+    fn scripts_lose_only_whole_comment_lines() {
+        let code = "/** @type {A} */ (a) /** b */\n/**\n * c\n */\n  open('https://d'); // e\n";
+        let script = format!("// One\n  /** Two */\n{code}").into_bytes();
+
+        let served = drop_comment_lines("a.js", script.clone());
+        assert_eq!(served, format!("\n\n{code}").into_bytes());
+        assert_eq!(drop_comment_lines("a.mjs", script.clone()), script);
+    }
+
+    #[test]
+    fn compresses_only_on_request() {
+        for (codings, expected) in [
+            ("br, gzip", true),
+            ("gzip;q=0.5", true),
+            ("gzip; q=0", false),
+            ("br", false),
+        ] {
+            let request =
+                HeaderMap::from_iter([(header::ACCEPT_ENCODING, codings.parse().unwrap())]);
+            assert_eq!(accepts_gzip(&request), expected, "{codings}");
+        }
+    }
+}

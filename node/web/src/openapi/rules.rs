@@ -1,0 +1,154 @@
+//! Rules of requests that the options of a single field cannot express.
+//!
+//! The handlers enforce them. `make test-openapi` finds those that are missing here.
+
+use meridian_base::credentials::AccessRole;
+use meridian_schema::{ValueFormat, list_settings};
+use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor, OneofDescriptor};
+use serde_json::{Map, Value, json};
+
+/// Returns the rules that a message follows in every request.
+pub(super) fn list_message_rules(message: &MessageDescriptor) -> Vec<Value> {
+    let fields = FieldRules(message);
+    let choices = message.oneofs().filter(|choice| !choice.is_synthetic());
+    let mut rules: Vec<_> = choices.map(|choice| describe_oneof(&choice)).collect();
+    for setting in list_settings(message) {
+        if let Some((other, ..)) = setting.find_excluded() {
+            let either = [setting, other].map(|s| fields.leave_unset(&[s.field.name()]));
+            rules.push(json!({"anyOf": either}));
+        }
+    }
+    rules.extend(find_special_rule(&fields));
+    rules
+}
+
+/// Returns a rule that applies to one method, although others share its request message.
+pub(super) fn find_method_rule(method: &MethodDescriptor) -> Option<Value> {
+    let fields = FieldRules(&method.input());
+    (method.name() == "StartChat").then(|| {
+        let random =
+            fields.restrict_value("request_id", json!({"pattern": "^[A-Za-z0-9_-]{32,64}$"}));
+        let mut rule = fields.require_value("request_id");
+        rule["anyOf"] = json!([fields.require_value("visitor_id"), random]);
+        rule
+    })
+}
+
+fn find_special_rule(fields: &FieldRules) -> Option<Value> {
+    let set = |name| fields.require_value(name);
+    let unset = |name| fields.leave_unset(&[name]);
+    let among = |name, values: &[&str]| fields.restrict_value(name, json!({"enum": values}));
+    Some(match fields.0.name() {
+        "ApiKey" => {
+            let mut rule = among("role", &AccessRole::ALL.map(AccessRole::as_str));
+            rule["properties"]["queueIds"] =
+                json!({"items": {"pattern": ValueFormat::Queue.pattern()}});
+            rule["anyOf"] = json!([
+                among("role", &["visitor", "supervisor"]),
+                unset("queue_ids")
+            ]);
+            rule["allOf"] = json!([{"anyOf": [among("role", &["visitor"]), unset("namespace")]}]);
+            rule
+        }
+        "ApplyRequest" => json!({"anyOf": [set("put"), unset("prune")]}),
+        "EmailTranscriptRequest" => fields.restrict_value("address", json!({"format": "email"})),
+        "EraseVisitorRequest" | "ExportVisitorRequest" => {
+            json!({"oneOf": [set("visitor_id"), set("email"), set("chat_id")]})
+        }
+        "InviteNodeRequest" => {
+            json!({"anyOf": [set("undo"), {"allOf": [set("secret_sha256"), set("expires_at")]}]})
+        }
+        "Member" => {
+            let address = r"^([A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+\]):[1-9][0-9]{0,4}$";
+            fields.restrict_value("peer_address", json!({"pattern": address}))
+        }
+        "OutgoingMessage" => json!({"anyOf": [set("text"), set("attachment_receipt")]}),
+        "PerformActionRequest" => {
+            fields.restrict_value("message", json!({"not": {"required": ["hello"]}}))
+        }
+        "PinLeaderRequest" => json!({"oneOf": [set("region_id"), set("unpin")]}),
+        "Queue" => {
+            let first = json!({"properties": {"after": {"pattern": r"^0{1,7}(\.0{1,9})?s$"}}});
+            fields.restrict_value("steps", json!({"prefixItems": [first]}))
+        }
+        "RateChatRequest" => {
+            let asks = |name: &str| json!({"allOf": [set("survey"), among("survey", &[name])]});
+            let up_to = |max: u32| {
+                let range = fields.restrict_value("rating", json!({"minimum": 1, "maximum": max}));
+                json!({"allOf": [set("rating"), range]})
+            };
+            let effort = json!({"allOf": [asks("SURVEY_KIND_CES"), up_to(7)]});
+            json!({"anyOf": [up_to(5), effort, asks("SURVEY_KIND_NPS")]})
+        }
+        "RequestAssist" => among(
+            "purpose",
+            &["PURPOSE_HANDOVER", "PURPOSE_CONSULT", "PURPOSE_JOIN"],
+        ),
+        "Schedule" => {
+            let no_plan =
+                fields.leave_unset(&["week", "holidays", "exceptions", "breaks", "closures"]);
+            json!({"anyOf": [{"allOf": [set("time_zone"), unset("spans")]}, {"allOf": [set("spans"), no_plan]}]})
+        }
+        "SetPresence" => among(
+            "presence",
+            &["PRESENCE_AVAILABLE", "PRESENCE_BREAK", "PRESENCE_DRAINING"],
+        ),
+        _ => return None,
+    })
+}
+
+/// Requires exactly one field of a oneof. Only `as_of` may also be left out, which means now.
+fn describe_oneof(choice: &OneofDescriptor) -> Value {
+    let require = |field: FieldDescriptor| json!({"required": [field.json_name()]});
+    let mut options: Vec<_> = choice.fields().map(require).collect();
+    if choice.name() == "as_of" {
+        options.push(json!({"not": {"anyOf": options}}));
+    }
+    json!({"oneOf": options})
+}
+
+/// Builds conditions on the fields of a message. In protobuf, a zero value counts as unset.
+struct FieldRules<'a>(&'a MessageDescriptor);
+
+impl FieldRules<'_> {
+    fn find_field(&self, name: &str) -> FieldDescriptor {
+        let field = self.0.get_field_by_name(name);
+        field.expect("the tests build every rule")
+    }
+
+    fn restrict_value(&self, name: &str, schema: Value) -> Value {
+        json!({"properties": {self.find_field(name).json_name(): schema}})
+    }
+
+    fn require_value(&self, name: &str) -> Value {
+        let field = self.find_field(name);
+        let schema = match field.kind() {
+            _ if field.is_list() => json!({"minItems": 1}),
+            Kind::Bool => json!({"const": true}),
+            Kind::String => json!({"minLength": 1}),
+            _ => json!({}),
+        };
+        json!({"required": [field.json_name()], "properties": {field.json_name(): schema}})
+    }
+
+    fn leave_unset(&self, names: &[&str]) -> Value {
+        let describe = |name: &&str| {
+            let field = self.find_field(name);
+            let setting = list_settings(self.0)
+                .iter()
+                .find(|s| s.field.name() == *name);
+            let schema = match field.kind() {
+                _ if field.is_list() => json!({"maxItems": 0}),
+                _ if field.supports_presence() => json!(false),
+                Kind::Bool => json!({"const": false}),
+                Kind::String => json!({"const": ""}),
+                Kind::Uint32 => {
+                    json!({"anyOf": [{"const": 0}, {"const": setting.map(|s| s.default)}]})
+                }
+                _ => json!({"const": "0"}),
+            };
+            (field.json_name().to_owned(), schema)
+        };
+        json!({"properties": names.iter().map(describe).collect::<Map<_, _>>()})
+    }
+}

@@ -1,0 +1,341 @@
+//! Routes the requests of the web pages.
+//!
+//! This layer runs before the origin check, because any website may link to a page. It turns a
+//! page's cookie into a bearer token or a visit, so the inner layers never read cookies.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use axum::extract::{Request, State};
+use axum::http::{HeaderMap, HeaderValue, Method, Uri, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse as _, NoContent, Redirect, Response};
+use meridian_admission::access::oidc::code_flow::{CALLBACK_PATH, CodeFlow};
+use meridian_admission::access::widget::{WidgetCredentials, WidgetVisit, find_widget};
+use meridian_admission::access::{AccessControl, parse_bearer};
+use meridian_admission::ingress::find_client_address;
+use meridian_base::credentials::widget_tokens::{
+    BROWSER_TOKEN_PREFIX, BrowserToken, LINK_TOKEN_PREFIX,
+};
+use meridian_base::status::{invalid, not_found, permission_denied};
+use meridian_engine::contacts::{THREAD_KEPT_MS, revoke_browser};
+use meridian_engine::context::NodeContext;
+use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
+use meridian_engine::history::HistoryReader;
+use meridian_engine::images::{IMAGES_PATH, is_remote};
+use meridian_features::Features;
+use meridian_features::invitations::Inviter;
+use meridian_runtime::blocking::block_in_place;
+use parking_lot::RwLock;
+use tokio::time::timeout;
+use tonic::Status;
+
+use crate::assets::{Assets, DocumentOptions, read_page_files};
+use crate::branding::{has_remote_pictures, serve_image, serve_launcher};
+use crate::cookies::{WebPage, is_same_origin};
+use crate::errors::error_response;
+use crate::failover::{Failover, answer_preflight};
+use crate::invitations::serve_invitation;
+use crate::sign_in::links::LinkRequestLimit;
+use crate::sign_in::{SIGN_OUT_TIMEOUT, SignIn};
+
+/// Request header with the website's signed token for a known visitor.
+const VISITOR_HEADER: &str = "meridian-visitor";
+/// Response header with the version of this node's pages.
+const VERSION_HEADER: &str = "meridian-pages";
+/// The method whose token would outlast a visitor's sign-out.
+const ISSUE_TOKEN: &str = "/livechat.v1.VisitorService/IssueToken";
+
+/// Serves the desk, the wallboard and the widget.
+pub struct PageServer {
+    driver: Arc<Driver>,
+    history: HistoryReader,
+    sign_in: SignIn,
+    failover: Failover,
+    inviter: Arc<Inviter>,
+    assets: RwLock<Arc<Assets>>,
+    /// Replaces the embedded files during development.
+    directory: Option<PathBuf>,
+}
+
+impl PageServer {
+    /// Creates the server. Without `code_flow`, the staff signs in with keys only.
+    pub fn new(
+        context: &NodeContext,
+        features: &Features,
+        access: Arc<AccessControl>,
+        code_flow: Option<CodeFlow>,
+    ) -> Self {
+        let driver = context.driver.clone();
+        let settings = &context.settings.web;
+        let files = match &settings.pages_dir {
+            // Each page load reads the directory again and reports errors.
+            Some(directory) => read_page_files(directory).ok(),
+            None => settings.embedded_pages.map(|load| load()),
+        };
+        Self {
+            sign_in: SignIn {
+                driver: driver.clone(),
+                access,
+                code_flow,
+                link_requests: LinkRequestLimit::new(),
+                link_lookups: LinkRequestLimit::new(),
+            },
+            failover: Failover::new(driver.clone(), settings),
+            inviter: features.inviter.clone(),
+            driver,
+            history: context.history.clone(),
+            assets: RwLock::new(Arc::new(Assets::new(files.unwrap_or_default()))),
+            directory: settings.pages_dir.clone(),
+        }
+    }
+
+    fn reload_assets(&self) -> Result<Arc<Assets>, Status> {
+        if let Some(directory) = &self.directory {
+            let files = block_in_place(|| read_page_files(directory));
+            let files = files.map_err(|e| Status::internal(format!("--pages-dir: {e}")))?;
+            *self.assets.write() = Arc::new(Assets::new(files));
+        }
+        Ok(self.assets.read().clone())
+    }
+
+    async fn route_request(&self, request: Request, next: Next) -> Result<Response, Status> {
+        let uri = request.uri().clone();
+        let (path, headers) = (uri.path(), request.headers());
+        let missing = || not_found("path", "page", path);
+        let reads = matches!(*request.method(), Method::GET | Method::HEAD);
+        let Some((page, rest)) = WebPage::split_path(path) else {
+            return match (path, path.strip_prefix("/assets/")) {
+                ("/", _) => Ok(Redirect::to("/desk").into_response()),
+                ("/favicon.ico", _) => Ok(NoContent.into_response()),
+                ("/widget.js", _) => self
+                    .reload_assets()?
+                    .serve_loader(headers)
+                    .ok_or_else(missing),
+                (CALLBACK_PATH, _) => Ok(self.sign_in.finish_oidc(&uri, headers).await),
+                (_, Some(file)) => self
+                    .assets
+                    .read()
+                    .serve_versioned(file, headers)
+                    .ok_or_else(missing),
+                _ if path.starts_with(IMAGES_PATH) => serve_image(&self.driver, path),
+                _ => Err(missing()),
+            };
+        };
+        if request.method() == Method::OPTIONS && is_same_origin(headers) {
+            return Ok(answer_preflight(headers));
+        }
+        if let Some(call) = rest
+            .strip_prefix("/api")
+            .filter(|call| call.starts_with('/'))
+        {
+            return self.forward_call(page, call, request, next).await;
+        }
+        if !reads && !is_same_origin(headers) {
+            return Err(permission_denied(
+                "only the node's own pages may sign in or out",
+            ));
+        }
+        match (page, rest, reads) {
+            (_, "", true) => self.serve_page(page, headers)?.ok_or_else(missing),
+            (_, "/", true) => Ok(Redirect::to(path.trim_end_matches('/')).into_response()),
+            (WebPage::Embed(widget), "/sign-out", false) => {
+                Ok(self.sign_out_visitor(widget, headers).await)
+            }
+            (_, "/sign-out", false) => Ok(self.sign_in.sign_out(page, headers).await),
+            (WebPage::Embed(widget), "/launcher", true) => {
+                let nodes = self.failover.list_origins().nodes;
+                let assets = self.assets.read().clone();
+                Ok(serve_launcher(
+                    &self.driver,
+                    widget,
+                    &nodes,
+                    &assets.version,
+                    headers,
+                ))
+            }
+            (WebPage::Embed(widget), "/invitation", true) => Ok(serve_invitation(
+                &self.driver,
+                &self.inviter,
+                widget,
+                &request,
+            )),
+            (_, "/node", true) => Ok(self.failover.describe_node(page, headers)),
+            (_, "/ticket", false) => Ok(self.failover.offer_ticket(page, headers)),
+            (_, "/redeem", false) => self.failover.redeem_ticket(page, request).await,
+            (WebPage::Embed(_), ..) => Err(missing()),
+            (_, "/session", true) => self.sign_in.describe_session(page, request),
+            (_, "/sign-in", true) => match self.failover.redirect_sign_in(&uri) {
+                Some(redirect) => Ok(redirect),
+                None => Ok(self.sign_in.start_oidc(page).await),
+            },
+            (WebPage::Desk, "/link", false) => {
+                let token = headers.get(header::AUTHORIZATION).and_then(parse_bearer);
+                let former = page.read_token(headers);
+                let token = token.unwrap_or_default();
+                let source = find_client_address(&request);
+                self.sign_in.redeem_link(token, former, source).await
+            }
+            (WebPage::Desk, "/new-link", false) => self.sign_in.request_link(request).await,
+            (_, "/sign-in", false) => self.sign_in.accept_key(page, &request),
+            _ => Err(missing()),
+        }
+    }
+
+    fn serve_page(
+        &self,
+        page: WebPage<'_>,
+        request: &HeaderMap,
+    ) -> Result<Option<Response>, Status> {
+        let sends_email = self.driver.state().sends_email();
+        let mut options = DocumentOptions {
+            origins: Vec::new(),
+            failover: self.failover.list_origins(),
+            has_oidc: self.sign_in.code_flow.is_some(),
+            emails_links: self.sign_in.access.allows_links() && sends_email,
+            has_remote_images: page != WebPage::Wall && has_remote_pictures(&self.driver),
+        };
+        if let WebPage::Embed(widget) = page {
+            let widget = find_widget(&self.driver, widget)?;
+            options.has_remote_images |= is_remote(&widget.logo);
+            options.origins = widget.origins;
+        }
+
+        let assets = self.reload_assets()?;
+        Ok(assets.serve_document(page.folder(), &options, request))
+    }
+
+    /// Passes an API call to the inner layers, with the page's credential.
+    async fn forward_call(
+        &self,
+        page: WebPage<'_>,
+        path: &str,
+        mut request: Request,
+        next: Next,
+    ) -> Result<Response, Status> {
+        let uri = replace_path(request.uri(), path);
+        *request.uri_mut() = uri.ok_or_else(|| invalid("path", "is malformed"))?;
+        let visit = match page {
+            WebPage::Embed(_) if path == ISSUE_TOKEN => {
+                return Err(permission_denied("a widget cannot issue tokens"));
+            }
+            WebPage::Embed(widget) => Some(self.attach_visit(widget, &mut request)?),
+            _ => {
+                page.attach_token(request.headers_mut());
+                None
+            }
+        };
+
+        let response = next.run(request).await;
+        let token = visit.as_ref().and_then(|visit| visit.new_cookie.get());
+        let cookie = token.map(|token| match token {
+            Some(token) => page.store_token(token, THREAD_KEPT_MS),
+            None => page.store_token("", 0),
+        });
+        let version = [(VERSION_HEADER, self.assets.read().version.clone())];
+        Ok((cookie, version, response).into_response())
+    }
+
+    /// Verifies the credentials of a widget's call, and replaces them by its visit.
+    fn attach_visit(
+        &self,
+        widget: &str,
+        request: &mut Request,
+    ) -> Result<Arc<WidgetVisit>, Status> {
+        let credentials = read_credentials(widget, request.headers());
+        let visit = Arc::new(WidgetVisit::new(&self.driver, widget, &credentials)?);
+
+        if credentials.bearer.is_some() {
+            request.headers_mut().remove(header::AUTHORIZATION);
+        }
+        request.extensions_mut().insert(visit.clone());
+        Ok(visit)
+    }
+
+    /// Revokes the browser's identity. Deletes its cookie even if that fails.
+    async fn sign_out_visitor(&self, widget: &str, request: &HeaderMap) -> Response {
+        let credentials = read_credentials(widget, request);
+        let now = self.driver.now();
+        let tokens = credentials
+            .cookie
+            .as_deref()
+            .into_iter()
+            .chain(credentials.bearer);
+        let browsers: Vec<_> = tokens
+            .filter_map(|token| BrowserToken::verify(token, widget, &self.driver.state(), now))
+            .collect();
+
+        let driver = self.driver.clone();
+        let history = self.history.clone();
+        // A task goes on after the page has closed.
+        let revocation = tokio::spawn(async move {
+            for token in browsers {
+                revoke_browser(&driver, &history, &WriteOrigin::default(), &token.browser).await?;
+            }
+            Ok::<_, Status>(())
+        });
+
+        let cookie = WebPage::Embed(widget).store_token("", 0);
+        let status = match timeout(SIGN_OUT_TIMEOUT, revocation).await {
+            Ok(Ok(Ok(()))) => return (cookie, NoContent).into_response(),
+            Ok(Ok(Err(status))) => status,
+            Ok(Err(_)) | Err(_) => WriteError::Busy.into(),
+        };
+        (cookie, error_response(&status)).into_response()
+    }
+}
+
+fn read_credentials<'a>(widget: &str, request: &'a HeaderMap) -> WidgetCredentials<'a> {
+    let bearer = request.get(header::AUTHORIZATION).and_then(parse_bearer);
+    WidgetCredentials {
+        jwt: request.get(VISITOR_HEADER).map(HeaderValue::as_bytes),
+        bearer: bearer.filter(|token| {
+            token.starts_with(BROWSER_TOKEN_PREFIX) || token.starts_with(LINK_TOKEN_PREFIX)
+        }),
+        cookie: WebPage::Embed(widget).read_token(request),
+    }
+}
+
+fn replace_path(uri: &Uri, path: &str) -> Option<Uri> {
+    let query = uri
+        .query()
+        .map(|query| format!("?{query}"))
+        .unwrap_or_default();
+    let mut parts = uri.clone().into_parts();
+    parts.path_and_query = Some(format!("{path}{query}").parse().ok()?);
+    Uri::from_parts(parts).ok()
+}
+
+fn is_page_request(request: &Request) -> bool {
+    let path = request.uri().path();
+    let is_shared = matches!(path, "/" | "/favicon.ico" | "/widget.js" | CALLBACK_PATH)
+        || path.starts_with("/assets/")
+        || path.starts_with(IMAGES_PATH);
+    is_shared && request.method().is_safe() || WebPage::split_path(path).is_some()
+}
+
+/// Middleware that serves the pages and their calls. Other requests pass unchanged.
+pub async fn serve_pages(
+    State(pages): State<Arc<PageServer>>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    if !is_page_request(&request) {
+        return next.run(request).await;
+    }
+    let is_head = request.method() == Method::HEAD;
+    let caller = pages.failover.admit_page(&mut request);
+    // Boxed, so that gRPC calls do not allocate this large future.
+    let routed = Box::pin(pages.route_request(request, next)).await;
+    let mut response = routed.unwrap_or_else(|status| error_response(&status).into_response());
+    if let Some(caller) = caller {
+        pages.failover.finish_response(caller, &mut response);
+    }
+    // A shared cache does not know that a cookie makes a response private.
+    let caching = response.headers_mut().entry(header::CACHE_CONTROL);
+    caching.or_insert(HeaderValue::from_static("no-store"));
+    if is_head {
+        *response.body_mut() = Default::default();
+    }
+    response
+}

@@ -1,0 +1,308 @@
+//! Signs the staff in to the desk and the wallboard, with a key or with OpenID Connect.
+//!
+//! Nodes store only sign-outs. All other state is in cookies, so any node can continue a sign-in.
+
+pub(crate) mod links;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::Request;
+use axum::http::{HeaderMap, Uri, header};
+use axum::response::{AppendHeaders, IntoResponse as _, NoContent, Redirect, Response};
+use cookie::SameSite;
+use meridian_admission::access::oidc::OidcError;
+use meridian_admission::access::oidc::code_flow::{CodeFlow, SignInAttempt, SignInError};
+use meridian_admission::access::{AccessControl, Principal, Scope, parse_bearer};
+use meridian_base::credentials::AccessRole;
+use meridian_base::credentials::sessions::{
+    SESSION_MS, SESSION_PREFIX, SESSION_ROLE_MAX, StaffSession,
+};
+use meridian_base::credentials::tokens::{self, API_KEY_PREFIX};
+use meridian_base::status::{permission_denied, unauthenticated};
+use meridian_engine::driver::{Driver, WriteError};
+use meridian_routing::command::Command;
+use meridian_routing::ids::Millis;
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+use tonic::{Code, Status};
+
+use self::links::LinkRequestLimit;
+use crate::cookies::{SetCookie, WebPage, read_cookie, set_cookie};
+use crate::errors::{JSON, error_response};
+
+/// Longest wait for a revocation. The cookie must go even while the cluster has no leader.
+pub(super) const SIGN_OUT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Pause between the attempts to revoke a session.
+const REVOCATION_PAUSE: Duration = Duration::from_secs(1);
+/// The query of a sign-in by link, which must not replace a session unasked.
+const KEEP_SESSION_QUERY: &str = "keep-session";
+/// Lifetime of a wallboard's cookie: the longest that browsers allow.
+pub(super) const WALLBOARD_COOKIE_MS: Millis = 400 * 86_400_000;
+/// Time allowed at the provider.
+const ATTEMPT_MS: Millis = 600_000;
+/// Holds a sign-in attempt. It is `Lax`, because a `Strict` cookie does not reach the callback.
+const ATTEMPT_COOKIE: &str = "__Host-sign-in";
+/// Prefix of the token in [`ATTEMPT_COOKIE`].
+const ATTEMPT_PREFIX: &str = "mattempt.";
+
+pub(super) struct SignIn {
+    pub(super) driver: Arc<Driver>,
+    pub(super) access: Arc<AccessControl>,
+    pub(super) code_flow: Option<CodeFlow>,
+    pub(super) link_requests: LinkRequestLimit,
+    /// Limits the unknown links for which this node asks the leader.
+    pub(super) link_lookups: LinkRequestLimit,
+}
+
+impl SignIn {
+    /// Reports whether the page is signed in. Browsers would log a 401 as an error.
+    pub(super) fn describe_session(
+        &self,
+        page: WebPage<'_>,
+        mut request: Request,
+    ) -> Result<Response, Status> {
+        page.attach_token(request.headers_mut());
+        let signed_in = !self.access.requires_auth()
+            || match self.access.authenticate(&request) {
+                Ok(principal) => principal.role >= AccessRole::Wallboard,
+                Err(status) if status.code() == Code::Unavailable => return Err(status),
+                Err(_) => false,
+            };
+        let body = serde_json::json!({ "signedIn": signed_in }).to_string();
+        Ok(([(header::CONTENT_TYPE, JSON)], body).into_response())
+    }
+
+    /// Exchanges a key for the page's cookie. Deleting the key ends the session.
+    ///
+    /// A link leaves another session as it is, and gets both names for a question to the user.
+    pub(super) fn accept_key(
+        &self,
+        page: WebPage<'_>,
+        request: &Request,
+    ) -> Result<Response, Status> {
+        let key = request
+            .headers()
+            .get(header::AUTHORIZATION)
+            .and_then(parse_bearer);
+        let key = key.filter(|key| !key.contains(';'));
+        let key = key.ok_or_else(|| unauthenticated("send the key as `authorization: Bearer`"))?;
+        let principal = self.access.authenticate(request)?;
+        if page == WebPage::Wall {
+            if principal.role != AccessRole::Wallboard {
+                return Err(permission_denied(
+                    "an unattended screen needs a key that can only watch: meridian keys create \
+                     NAME --role wallboard",
+                ));
+            }
+            return Ok((page.store_token(key, WALLBOARD_COOKIE_MS), NoContent).into_response());
+        }
+        if !principal.role.is_staff() || principal.scope == Scope::Any {
+            return Err(permission_denied(
+                "the desk needs a personal key: meridian keys create NAME --role agent --for ID",
+            ));
+        }
+
+        let former = page
+            .read_token(request.headers())
+            .filter(|former| former != key);
+        if request.uri().query() == Some(KEEP_SESSION_QUERY)
+            && let Some(former) = &former
+            && let Some(current) = self.find_principal(former)?
+        {
+            return Ok(describe_switch(&current, &principal));
+        }
+
+        let token = self.exchange_key(key, &principal);
+        let token = token.ok_or(WriteError::Starting)?;
+        if let Some(former) = former {
+            // Other nodes' cookies may hold copies, which the next sign-out would not end.
+            self.revoke_session(&former);
+        }
+        Ok((page.store_token(&token, SESSION_MS), NoContent).into_response())
+    }
+
+    /// Returns the principal of a cookie's token, or `None` if that is no longer valid.
+    fn find_principal(&self, token: &str) -> Result<Option<Principal>, Status> {
+        match self.access.authenticate_token(token) {
+            Ok(principal) => Ok(Some(principal)),
+            Err(status) if status.code() == Code::Unavailable => Err(status),
+            Err(_) => Ok(None),
+        }
+    }
+
+    /// Returns a session for an API key or an OIDC token, or `None` without a signing secret.
+    fn exchange_key(&self, key: &str, principal: &Principal) -> Option<String> {
+        // A session must not extend its own life.
+        if key.starts_with(SESSION_PREFIX) {
+            return Some(key.to_owned());
+        }
+
+        let now = self.driver.now();
+        let state = self.driver.state();
+        let name = principal.audit_name(String::new());
+        let mut session = StaffSession::new(name, principal.role, &state);
+        if key.starts_with(API_KEY_PREFIX) {
+            session = session.with_key(key, &state)?;
+        }
+        session.sign(&state, now)
+    }
+
+    /// Ends the page's session on every node. Deletes the cookie even if that takes longer.
+    pub(super) async fn sign_out(&self, page: WebPage<'_>, request: &HeaderMap) -> Response {
+        let cookie = page.store_token("", 0);
+        let token = page.read_token(request).unwrap_or_default();
+        let Some(revocation) = self.revoke_session(&token) else {
+            return (cookie, NoContent).into_response();
+        };
+
+        match timeout(SIGN_OUT_TIMEOUT, revocation).await {
+            Ok(Ok(true)) => (cookie, NoContent).into_response(),
+            _ => (cookie, error_response(&WriteError::Busy.into())).into_response(),
+        }
+    }
+
+    /// Starts the task that revokes a session. Returns `None` if the token is no valid session.
+    pub(super) fn revoke_session(&self, token: &str) -> Option<JoinHandle<bool>> {
+        let now = self.driver.now();
+        let session = StaffSession::verify(token, &self.driver.state(), now)?;
+        let until = now + session.lifetime();
+        let revocation = write_revocation(self.driver.clone(), session, until);
+        Some(tokio::spawn(revocation))
+    }
+
+    /// Redirects the browser to the provider.
+    pub(super) async fn start_oidc(&self, page: WebPage<'_>) -> Response {
+        let started = async {
+            let attempt = SignInAttempt::generate();
+            let url = self
+                .require_code_flow()?
+                .build_authorization_url(&attempt)
+                .await?;
+            let token = self.sign_token(
+                ATTEMPT_PREFIX,
+                &(page == WebPage::Wall, attempt),
+                ATTEMPT_MS,
+            )?;
+            let cookie = set_cookie(ATTEMPT_COOKIE, &token, SameSite::Lax, ATTEMPT_MS);
+            Ok((cookie, Redirect::to(url.as_str())).into_response())
+        };
+        started
+            .await
+            .unwrap_or_else(|error| self.redirect_with_error(page, &error))
+    }
+
+    /// Handles the browser's return from the provider.
+    pub(super) async fn finish_oidc(&self, uri: &Uri, request: &HeaderMap) -> Response {
+        let (token, now) = (
+            read_cookie(request, ATTEMPT_COOKIE).unwrap_or_default(),
+            self.driver.now(),
+        );
+        let pending = tokens::verify_value(ATTEMPT_PREFIX, &token, &self.driver.state(), now);
+        let Some((is_wall, attempt)) = pending else {
+            return self.redirect_with_error(WebPage::Desk, &SignInError::UnknownAttempt);
+        };
+        let page = if is_wall {
+            WebPage::Wall
+        } else {
+            WebPage::Desk
+        };
+        match self
+            .open_session(page, &attempt, uri.query().unwrap_or_default())
+            .await
+        {
+            Ok([session]) => {
+                let [attempt] = set_cookie(ATTEMPT_COOKIE, "", SameSite::Lax, 0);
+                let target = Redirect::to(&format!("/{}", page.folder()));
+                (AppendHeaders([session, attempt]), target).into_response()
+            }
+            Err(error) => self.redirect_with_error(page, &error),
+        }
+    }
+
+    async fn open_session(
+        &self,
+        page: WebPage<'_>,
+        attempt: &SignInAttempt,
+        query: &str,
+    ) -> Result<SetCookie, SignInError> {
+        let principal = self
+            .require_code_flow()?
+            .redeem_code(attempt, query, self.driver.now())
+            .await?;
+        let role = match page {
+            // An unattended screen must not hold the person's own role.
+            WebPage::Wall => AccessRole::Wallboard,
+            _ => principal.role.min(SESSION_ROLE_MAX),
+        };
+        let session = StaffSession::new(principal.name, role, &self.driver.state());
+        let token = self.sign_token(SESSION_PREFIX, &session, SESSION_MS)?;
+        tracing::info!(name = session.name, role = session.role, "signed in");
+        Ok(page.store_token(&token, SESSION_MS))
+    }
+
+    fn require_code_flow(&self) -> Result<&CodeFlow, SignInError> {
+        let missing = || SignInError::Unavailable("set --oidc-issuer and --public-url".to_owned());
+        self.code_flow.as_ref().ok_or_else(missing)
+    }
+
+    fn sign_token(
+        &self,
+        prefix: &str,
+        value: &impl serde::Serialize,
+        lifetime: Millis,
+    ) -> Result<String, SignInError> {
+        let until = self.driver.now() + lifetime;
+        let token = tokens::sign_value(prefix, value, &self.driver.state(), until);
+        token.ok_or_else(|| SignInError::Unavailable("the cluster is starting".to_owned()))
+    }
+
+    /// Logs the error and sends the page a code that it can translate.
+    fn redirect_with_error(&self, page: WebPage<'_>, error: &SignInError) -> Response {
+        self.access
+            .log_rejection(format!("sign-in failed: {error}"));
+        let code = match error {
+            SignInError::UnknownAttempt => "expired",
+            SignInError::Denied => "denied",
+            SignInError::Token(OidcError::NoRole { .. } | OidcError::TooManyGroups { .. }) => {
+                "no_role"
+            }
+            SignInError::Token(_) | SignInError::Unavailable(_) => "provider",
+        };
+        Redirect::to(&format!("/{}#error={code}", page.folder())).into_response()
+    }
+}
+
+/// Responds to a link that would replace a session: with both names, unless nothing would change.
+fn describe_switch(current: &Principal, next: &Principal) -> Response {
+    if current == next {
+        return NoContent.into_response();
+    }
+
+    let body = serde_json::json!({
+        "current": current.audit_name(String::new()),
+        "next": next.audit_name(String::new()),
+    });
+    ([(header::CONTENT_TYPE, JSON)], body.to_string()).into_response()
+}
+
+/// Revokes a session, and returns true if that succeeded. Retries until the session has expired.
+async fn write_revocation(driver: Arc<Driver>, session: StaffSession, until: Millis) -> bool {
+    let command = Command::RevokeSessions {
+        name: session.name,
+        session: Some(session.id),
+    };
+
+    while driver.now() < until {
+        match driver.write_as_node(command.clone()).await {
+            Ok(_) => return true,
+            Err(WriteError::Rejected(_)) => break,
+            Err(error) => tracing::debug!(%error, "a session is not revoked yet"),
+        }
+        tokio::select! {
+            () = sleep(REVOCATION_PAUSE) => {}
+            () = driver.lifecycle().stopped() => break,
+        }
+    }
+    false
+}
