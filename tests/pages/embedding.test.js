@@ -99,24 +99,19 @@ describe("the widget on a website", () => {
   });
 
   it("counts a message that arrives while a busy website minimises the panel", async (test) => {
-    const [agent] = await shop.openQueue();
-    const page = await openPage(test, shop.browser);
     // This listener precedes the loader's, which therefore never confirms the click.
-    await page.addInitScript(() =>
-      addEventListener("message", (event) => {
-        if (event.data.type === "close") event.stopImmediatePropagation();
-      }),
-    );
-    await page.goto(shop.website.publish());
-    const visitor = await Visitor.openWidget(page);
-    await visitor.say("Hello");
-    await agent.accept();
-    await visitor.waitForText("Bruno joined");
+    const prepare = (page) =>
+      page.addInitScript(() =>
+        addEventListener("message", (event) => {
+          if (event.data.type === "close") event.stopImmediatePropagation();
+        }),
+      );
+    const { visitor, agent } = await shop.startChat(test, { prepare });
 
     await visitor.click("Minimise");
     await agent.say("Still there?");
     await visitor.waitForThread(["Hello", "Still there?"]);
-    await page.waitForFunction(() => document.title === "(1) Shop");
+    await visitor.page.waitForFunction(() => document.title === "(1) Shop");
   });
 
   it("shows a badge for an answer in a chat that closed while the visitor was away", async (test) => {

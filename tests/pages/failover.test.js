@@ -252,7 +252,7 @@ describe("pages that change their node", () => {
   });
 
   it("loses and repeats nothing if the node that leads and serves is killed", async (test) => {
-    await office.cluster.run("cluster", "leader", `--move-to=${eu.id}`);
+    await office.cluster.moveLeader(eu);
     const { desk, visitor } = await startChat(test, "killed");
     const texts = ["Hello", "0", "1", "2", "3", "4"];
     for (const text of texts.slice(1)) {

@@ -70,28 +70,34 @@ describe("the widget on a bad network", () => {
     const visitor = await shop.visit(test, faulty);
     await visitor.frame.evaluate(() => {
       const original = fetch;
-      let streams = 0;
       Math.random = () => 0.5;
-      window.earlyStreams = new Promise((resolve) => {
-        window.fetch = async (url, options) => {
-          if (url.endsWith("WatchConversation") && !streams++) {
-            // An ordinary retry would follow within 250 ms.
-            setTimeout(() => resolve(streams), 1000);
-            return new Response('event: alive\ndata: {"intervalMs":600000}\n\n');
-          }
+      window.streams = [];
+      window.fetch = async (url, options) => {
+        if (url.endsWith("WatchConversation")) {
+          streams.push(options.signal);
+          if (streams.length > 1) return original(url, options);
+          return new Response('event: alive\ndata: {"intervalMs":600000}\n\n');
+        }
 
-          const response = await original(url, options);
-          // A call that succeeds meanwhile would end the wait.
-          if (streams) await window.earlyStreams;
-          return response;
-        };
-      });
+        const response = await original(url, options);
+        // Any other call that succeeds would also end the wait.
+        if (streams.length === 1 && !url.endsWith("SendMessages")) await new Promise(() => {});
+        return response;
+      };
     });
     await visitor.say("0");
-    assert.equal(await visitor.frame.evaluate(() => window.earlyStreams), 1);
+    await visitor.frame.waitForFunction(() => streams.length);
+    const earlyStreams = await visitor.frame.evaluate(async () => {
+      // An ordinary retry would follow within 250 ms.
+      await new Promise((resolve) => setTimeout(resolve, 1000));
+      return streams.length;
+    });
+    assert.equal(earlyStreams, 1);
 
     await visitor.say("1");
     await visitor.waitForThread(listNumbers(2));
+    // A stream that lags behind a write also returns, but only after an abort.
+    assert.equal(await visitor.frame.evaluate(() => streams[0].aborted), false);
   });
 
   it("does not take a crowded node's slow start for a buffering proxy", async (test) => {

@@ -93,7 +93,7 @@ function testFaults(shop, startProxy) {
   it("leaves a frozen node within seconds", async (test) => {
     const { node, visitor, agent } = await startChat(test);
     // The time of an election is not the proxy's.
-    await shop.cluster.run("cluster", "leader", `--move-to=${shop.cluster.nodes[0].id}`);
+    await shop.cluster.moveLeader(shop.cluster.nodes[0]);
     test.after(async () => {
       node.child.kill("SIGCONT");
       await shop.cluster.run("wait", "cluster", "--for", "ready");

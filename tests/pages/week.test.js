@@ -14,6 +14,7 @@ import { SIGNING_WIDGET, signVisitor } from "./harness/tokens.js";
 import { eventually } from "./harness/wait.js";
 
 const TEAM = new URL("../../deploy/examples/team.yaml", import.meta.url);
+const HOST = "www.shop.test";
 const DAYS = ["Fri", "Sat", "Sun", "Mon", "Tue", "Wed", "Thu"];
 const [LISBON, DENVER, TOKYO] = ["Europe/Lisbon", "America/Denver", "Asia/Tokyo"];
 const SHIFTS = { [LISBON]: [8, 16], [DENVER]: [8, 18], [TOKYO]: [9, 17] };
@@ -59,7 +60,7 @@ describe("the week", () => {
 
   const moveClock = (...time) => clock.advanceTo(office.cluster, findTime(...time));
   const passMinutes = (minutes) => clock.advanceTo(office.cluster, clock.now() + minutes * 60_000);
-  const publish = (site) => office.website.publish({ host: "www.shop.test", ...site });
+  const publish = (site) => office.website.publish({ host: HOST, ...site });
 
   function signIn(sub, claims) {
     return signVisitor(sub, { exp: Math.floor(clock.now() / 1000) + 3600, ...claims });
@@ -70,15 +71,15 @@ describe("the week", () => {
   }
 
   /** Opens the widget in a new browser with the given languages. */
-  async function visit(test, languages = ["en-GB"], site = {}) {
-    const viewport = { width: 640, height: 720 };
-    const options = { viewport, locale: languages[0], expectedErrors };
-    const page = await openPage(test, office.browser, options);
-    await page.context().addInitScript((value) => {
-      Object.defineProperty(navigator, "languages", { value });
-    }, languages);
-    await page.goto(publish(site));
-    return Visitor.openWidget(page);
+  function visit(test, languages = ["en-GB"], site = {}) {
+    const setLanguages = (value) => void Object.defineProperty(navigator, "languages", { value });
+    return office.visit(test, {
+      site: { host: HOST, ...site },
+      prepare: (page) => page.context().addInitScript(setLanguages, languages),
+      viewport: { width: 640, height: 720 },
+      locale: languages[0],
+      expectedErrors,
+    });
   }
 
   /** Waits until the chat with this first message has the given fields, and returns it. */

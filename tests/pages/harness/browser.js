@@ -1,17 +1,22 @@
 import assert from "node:assert/strict";
 import { X509Certificate, createHash } from "node:crypto";
-import { existsSync, mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { gzipSync } from "node:zlib";
-import axe from "axe-core";
 import { chromium } from "playwright-core";
+import { chromiumSwitches } from "../node_modules/playwright-core/lib/server/chromium/chromiumSwitches.js";
 import { TARGET } from "./cluster.js";
 import { TIMEOUT_MS } from "./wait.js";
 
 export const PICTURES = process.env.PAGES_PICTURES ?? join(TARGET, "pictures");
 
+const AXE = readFileSync(new URL("../node_modules/axe-core/axe.min.js", import.meta.url), "utf8");
+
 /** Chromium logs every failed request. Tests that inject faults expect these lines. */
 export const NETWORK_ERRORS = /net::ERR_|status of 50[34]/;
+
+/** Each window would load the address bar's popups, which cost more than most tests. */
+const UNUSED_FEATURES = ["WebUIOmniboxPopup", "WebUIOmniboxAimPopup"];
 
 /** Returns the path of a program in PATH. */
 export function findProgram(name) {
@@ -46,6 +51,8 @@ function describeLaunch(cluster) {
       .update(publicKey.export({ type: "spki", format: "der" }))
       .digest("base64");
   });
+  // Chromium reads only the last such switch, so it must repeat Playwright's features.
+  const disableFeatures = chromiumSwitches().find((name) => name.startsWith("--disable-features="));
   return {
     executablePath: findProgram("chromium"),
     chromiumSandbox: process.getuid?.() !== 0,
@@ -53,6 +60,7 @@ function describeLaunch(cluster) {
       ...["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking"],
       ...["--disable-component-update", "--disable-sync", "--no-proxy-server"],
       "--disable-audio-output",
+      [disableFeatures, ...UNUSED_FEATURES].join(),
       // With frames in other processes, a click right after a layout change can hit the wrong frame.
       "--disable-site-isolation-trials",
       "--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1",
@@ -98,7 +106,7 @@ export async function openPage(test, browser, { expectedErrors, ...options } = {
 export async function inspect(target, name) {
   const page = target.page?.() ?? target;
   const pictured = target === page ? page : await target.frameElement();
-  if (!(await target.evaluate(() => "axe" in window))) await target.evaluate(axe.source);
+  if (!(await target.evaluate(() => "axe" in window))) await target.evaluate(AXE);
   for (const [time, colorScheme] of Object.entries({ night: "dark", day: "light" })) {
     await page.emulateMedia({ colorScheme });
     await pictured.screenshot({ path: join(PICTURES, `${name}-${time}.png`), caret: "initial" });

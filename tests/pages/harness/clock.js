@@ -57,9 +57,7 @@ export class MovableClock {
 
     // A new leader follows its voters' clocks at once. An old one would wait for half a minute.
     const leader = await cluster.findLeader();
-    const nodeId = cluster.nodes.find((node) => node !== leader).id;
-    // On a busy machine, the node's round trip may be too long for a moment.
-    await eventually(() => cluster.call("AdminService/TransferLeader", { nodeId }));
+    await cluster.moveLeader(cluster.nodes.find((node) => node !== leader));
 
     // The leader stamps commands. A follower may learn the new time before it does.
     await eventually(async () => {

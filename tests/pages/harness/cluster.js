@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { request } from "node:https";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { json } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
@@ -14,8 +14,10 @@ import { TIMEOUT_MS, eventually } from "./wait.js";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 export const TARGET = process.env.CARGO_TARGET_DIR ?? join(ROOT, "target");
-export const BINARIES = process.env.MERIDIAN_BIN ?? join(TARGET, "debug");
+export const BINARIES = resolve(ROOT, process.env.MERIDIAN_BIN || join(TARGET, "debug"));
 const REGIONS = ["eu", "us", "ap"];
+/** Avoids elections and refused leader changes while other programs take all processors. */
+const PATIENT_FLAGS = ["--leadership=stay", "--fsync-p999-ms=500", "--round-trip-ms=250"];
 
 /** Real nodes with TLS. Browsers reach them at `origin`, through the forwarder `network`. */
 export class Cluster {
@@ -92,8 +94,7 @@ export class Cluster {
       ...["--listen=127.0.0.1:0", "--peer-listen=127.0.0.1:0"],
       ...[`--cert=certs/node-${id}.pem`, `--key=certs/node-${id}.key`, "--ca=certs/ca.pem"],
     ];
-    // Avoids elections while the browser takes all processors.
-    if (this.tuned) settings.push("--leadership=stay", "--fsync-p999-ms=500");
+    if (this.tuned) settings.push(...PATIENT_FLAGS);
     if (this.nodeUrls) settings.push(await this.#addOrigin(node, host));
     node.flags = [...settings, ...flags(this.origin, node)];
     await this.launch(node);
@@ -199,6 +200,11 @@ export class Cluster {
       const { leaderId } = await this.call("AdminService/ClusterStatus");
       return this.nodes.find((node) => node.id === Number(leaderId)) ?? assert.fail("no leader");
     });
+  }
+
+  /** Makes a node the leader. On a busy machine, its round trip may be too long for a moment. */
+  moveLeader(node) {
+    return eventually(() => this.call("AdminService/TransferLeader", { nodeId: node.id }));
   }
 
   /** Sends new connections to this node. */

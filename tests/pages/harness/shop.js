@@ -127,12 +127,16 @@ export class Shop {
     return signedOn;
   }
 
-  /** Opens a page of the website. `site` goes to `publish`, and the rest to `openPage`. */
-  async browse(test, { site, browser = this.browser, ...options } = {}) {
+  /**
+   * Opens a page of the website. `prepare` gets the page before it loads.
+   * `site` goes to `publish`, and the rest to `openPage`.
+   */
+  async browse(test, { site, prepare, browser = this.browser, ...options } = {}) {
     const page = await openPage(test, browser, {
       viewport: { width: 640, height: 680 },
       ...options,
     });
+    await prepare?.(page);
     await page.goto(this.website.publish(site));
     return page;
   }
