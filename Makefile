@@ -4,87 +4,146 @@ SHELL := /bin/bash
 TARGET := $(or $(CARGO_TARGET_DIR),$(CURDIR)/target)
 INSTALL := bash tests/scripts/install-tools.sh
 
-# Tests use programs from sbin, which an ordinary user's PATH lacks.
-export PATH := $(PATH):/usr/sbin:/sbin
+# Tests use programs from sbin, which an ordinary user's PATH lacks, and the installed nextest.
+export PATH := $(PATH):/usr/sbin:/sbin:$(TARGET)/tools/nextest/bin
 
-# --workspace selects the same features as the tests, so that both share the compiled dependencies.
-BUILD = cargo build --locked --workspace --bin meridian --bin meridian-node
+# The profile of builds and tests: dev, or ci. The latter is optimised, and includes the benchmarks.
+PROFILE = dev
+CARGO_FLAGS = --locked --profile $(PROFILE) $(if $(filter ci,$(PROFILE)),--workspace)
+BIN = $(TARGET)/$(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 
 # Release builds ignore the prebuilt RocksDB and its library path. They compile it and link it statically.
 RELEASE = ROCKSDB_COMPILE=1 RUSTFLAGS="$(RUSTFLAGS)" cargo build --locked --release
 
+RUST_TESTS = bash tests/scripts/rust-tests.sh
+BROWSER_TESTS = cd tests/pages && MERIDIAN_BIN=$(BIN) timeout --foreground --kill-after=10 30m node run.js
+# The main path in a browser, and all other files.
+PAGES_QUICK = try.test.js
+PAGES_SLOW = $(filter-out $(PAGES_QUICK),$(notdir $(wildcard tests/pages/*.test.js)))
+
 .PHONY: $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' Makefile)
 
-help: ## list the targets
-	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/'
+help:
+	@sed -n -e 's/^##@ \(.*\)/\n\1/p' -e 's/^\([a-z-]*\):.*## /  \1\t/p' Makefile | expand -t 22
+
+##@ Every day
+
+try: build ## run an example team and website, and answer a visitor in your browser; TRY="--data-dir DIR"
+	$(BIN)/meridian try $(TRY)
+
+demo: build ## simulate a day on three nodes, fail a region, and check every chat; DEMO="--seed 2 --stay"
+	$(BIN)/meridian demo $(DEMO)
+
+build: setup ## build meridian and meridian-node for development
+	cargo build $(CARGO_FLAGS) --bin meridian --bin meridian-node
+
+test: setup-tests setup-browser build ## run the quick tests, a few simulations, and the main path in a browser
+	cargo test $(CARGO_FLAGS) --doc
+	$(RUST_TESTS) quick $(CARGO_FLAGS)
+	$(BROWSER_TESTS) $(PAGES_QUICK)
+
+test-all: ## run the quick and the slow tests on an optimised build
+	$(MAKE) test test-slow PROFILE=ci
+
+test-pages: setup-browser build ## test the web pages in Chromium; PAGES=wall.test.js
+	$(BROWSER_TESTS) $(PAGES)
+
+check: lint-quick lint ## run all lints
+
+fmt: ## format the sources
+	cargo fmt --all
+
+trial: setup ## build both programs in target/trial: nearly as fast as a release, and quick to rebuild
+	cargo build --locked --profile trial -p meridian-node -p meridian-cli --features jemalloc
+
+sim: setup ## run 10,000 simulations with faults and new seeds; SIM="--seeds 200", "--seed 7 --trace" or "--seed 7 --shrink"
+	$(SIMULATION)
+	$(TARGET)/release/sim $(or $(SIM),--seeds 10000)
+
+##@ Setup and parts of the above
 
 setup: ## install what the build needs, and a prebuilt RocksDB if a conda client is present
 	@bash tests/scripts/setup.sh
 
-setup-tests: setup ## install the tools that `cargo test` needs
-	@$(INSTALL) system prometheus clients
+setup-tests: setup ## install the tools that the Rust tests need
+	@$(INSTALL) system prometheus clients nextest
 
-build: setup ## build meridian and meridian-node for development
-	$(BUILD)
+setup-browser: setup ## install the tools that the browser tests need
+	@$(INSTALL) system pages browser
 
-try: build ## run an example team and website, and answer a visitor in your browser; TRY="--data-dir DIR"
-	$(TARGET)/debug/meridian try $(TRY)
-
-demo: build ## simulate a day on three nodes, fail a region, and check every chat; DEMO="--seed 2 --stay"
-	$(TARGET)/debug/meridian demo $(DEMO)
-
-test: test-rust test-pages ## run all tests
-
-check: lint-quick lint ## run all lints
+test-slow: setup-tests setup-browser build ## run the tests that `make test` leaves out
+	$(RUST_TESTS) slow $(CARGO_FLAGS)
+	$(BROWSER_TESTS) $(PAGES_SLOW)
 
 lint-quick: setup style schema pages chart pure deny ## run all lints except clippy
 
-test-rust: setup-tests ## run the tests of all crates
-	cargo test --workspace --locked
+lint: setup ## run clippy with warnings as errors
+	cargo clippy --workspace --all-targets --locked --profile $(PROFILE) -- -D warnings
 
-test-pages: setup ## test the web pages in Chromium; PAGES=wall.test.js; PROFILE=dev compiles faster
-	$(BUILD) --profile $(or $(PROFILE),test)
-	@$(INSTALL) system pages browser
-	cd tests/pages && timeout --foreground --kill-after=10 30m \
-	node --test --test-concurrency=2 --test-reporter=spec $(or $(PAGES),*.test.js)
+style: ## check the format of the Rust sources, and the rules of CONTRIBUTING.md
+	cargo fmt --all --check
+	@python3 tests/style.py
 
-test-apertium: setup ## talk in Chromium through a real Apertium translator
-	$(BUILD) --profile $(or $(PROFILE),test)
-	@$(INSTALL) system pages browser apertium
-	cd tests/pages && timeout --foreground --kill-after=10 10m \
-	node --test --test-reporter=spec apertium/talk.js
+schema: ## lint the protos
+	@$(INSTALL) pages
+	cd proto && ../tests/pages/node_modules/.bin/buf lint
 
-test-failover: setup ## time failovers in Chromium across three regions; about 7 minutes; ROUNDS=10 FAULTS="killed frozen dropped"
-	$(BUILD) --profile $(or $(PROFILE),test)
-	@$(INSTALL) system pages browser
-	cd tests/pages && ROUNDS="$(ROUNDS)" FAULTS="$(FAULTS)" unshare --map-root-user --net \
+pages: ## check the format, types and translations of the web pages; REWRITE=1 formats them
+	@bash tests/pages/check.sh
+
+chart: ## check the Helm chart
+	@bash tests/deploy/chart.sh
+
+pure: ## check that the routing core needs no runtime, clock or randomness, and releases no test aids
+	@tree=$$(cargo tree --locked -e normal -p meridian-routing --prefix none) || exit 1; \
+	if grep -E '^(tokio|mio|rand[a-z_]*|getrandom|chrono|time|jiff|rocksdb|tonic|openraft) ' <<<"$$tree"; \
+	then echo "the routing core must stay pure" >&2; exit 1; fi
+	@tree=$$(cargo tree --locked -e normal -p meridian-node -p meridian-cli --prefix none -f '{p} {f}') || exit 1; \
+	if grep -E '[ ,](test-util|simulated-disk|mutants)(,| |$$)' <<<"$$tree"; \
+	then echo "releases must not contain test aids" >&2; exit 1; fi
+
+deny: ## check the licences, sources, versions and security advisories of all crates
+	@bash tests/scripts/deny.sh
+
+workflows: ## lint the release workflow; needs a conda client
+	@$(INSTALL) actionlint
+	$(TARGET)/tools/actionlint/bin/actionlint .github/workflows/*.yml
+
+##@ Tests that need more time or other programs
+
+test-apertium: setup-browser build ## talk in Chromium through a real Apertium translator
+	@$(INSTALL) apertium
+	$(BROWSER_TESTS) apertium/talk.js
+
+test-failover: setup-browser build ## time failovers in Chromium across three regions; about 7 minutes; ROUNDS=10 FAULTS="killed frozen dropped"
+	cd tests/pages && MERIDIAN_BIN=$(BIN) ROUNDS="$(ROUNDS)" FAULTS="$(FAULTS)" unshare --map-root-user --net \
 	node --test --test-reporter=spec outage/rounds.js
 
 test-observe: setup-tests ## test dashboards, alerts and the metrics table with Prometheus; REWRITE=1 updates the table
-	cargo test --workspace --locked --test integration dashboards
+	cargo test $(CARGO_FLAGS) --test integration dashboards
 
 test-backup-s3: setup-tests ## destroy all nodes and attachments, and restore the newest scheduled backup from a real S3 server
 	@$(INSTALL) seaweedfs
-	bash tests/scripts/with-s3.sh cargo test --workspace --locked --test integration files::disaster -- --ignored
+	bash tests/scripts/with-s3.sh cargo test $(CARGO_FLAGS) --test integration files::disaster -- --ignored
 
 test-acme: setup ## test the issue and renewal of public certificates against pebble
 	@$(INSTALL) system pebble
-	cargo test --workspace --locked --test integration tls::acme -- --ignored
+	cargo test $(CARGO_FLAGS) --test integration tls::acme -- --ignored
 
 test-bot-model: setup ## let a real language model answer turns; MODEL=FILE.gguf (needs llama-server) or MODEL=http://127.0.0.1:8080/v1
-	MODEL="$(if $(findstring ://,$(MODEL)),$(MODEL),$(abspath $(MODEL)))" cargo test --workspace --locked --test integration bot_calls::model -- --ignored --nocapture
+	MODEL="$(if $(findstring ://,$(MODEL)),$(MODEL),$(abspath $(MODEL)))" cargo test $(CARGO_FLAGS) --test integration bot_calls::model -- --ignored --nocapture
 
 test-bench-bots: build ## check that the benchmark of a dead bot runs, with development binaries
-	cargo test --workspace --locked --test smoke -- --ignored
+	cargo test --locked --workspace --test smoke -- --ignored
 
 test-openapi: build ## send a node requests that its OpenAPI schema allows; OPENAPI="--examples 500 --seed 2 --only StartChat"
 	@bash tests/openapi/run.sh $(OPENAPI)
 
 test-flood: setup ## attack real nodes beside an honest chat, and check memory and disk; FLOOD_SECONDS=300
-	cargo test --workspace --locked --test integration hostile::flood:: -- --ignored --nocapture
+	cargo test $(CARGO_FLAGS) --test integration hostile::flood:: -- --ignored --nocapture
 
 test-books: setup ## play 3,000 chats with transfers, bots and a killed leader, and compare the reports with the test's own books
-	cargo test --workspace --locked --test integration books:: -- --ignored
+	cargo test $(CARGO_FLAGS) --test integration books:: -- --ignored
 
 test-telegram: ## check the Telegram stub against the schema that tests/telegram_schema.py names; SCHEMA=FILE
 	@test -f "$(SCHEMA)" || { echo "give SCHEMA=FILE; tests/telegram_schema.py says which"; exit 2; }
@@ -93,7 +152,7 @@ test-telegram: ## check the Telegram stub against the schema that tests/telegram
 	python3 tests/telegram_schema.py "$(SCHEMA)" $(TARGET)/telegram.jsonl
 
 test-call-records: setup ## compare reports of real calls with tests/call_records.py, which names the file; CALLS=FILE
-	CALLS=$(abspath $(CALLS)) cargo test --workspace --locked --lib report::tests::call_records -- --ignored --nocapture
+	CALLS=$(abspath $(CALLS)) cargo test $(CARGO_FLAGS) --lib report::tests::call_records -- --ignored --nocapture
 
 test-whatsapp: ## check the WhatsApp stub against Meta's schema, which tests/whatsapp_schema.py names; SCHEMA=FILE
 	@test -f "$(SCHEMA)" || { echo "give SCHEMA=FILE; tests/whatsapp_schema.py says which"; exit 2; }
@@ -103,10 +162,15 @@ test-whatsapp: ## check the WhatsApp stub against Meta's schema, which tests/wha
 	$(TARGET)/tools/clients/python/bin/python tests/whatsapp_schema.py "$(SCHEMA)" $(TARGET)/whatsapp.jsonl
 
 test-answers: setup ## measure the answer bot on banking77's train.csv and test.csv; BANKING77=DIRECTORY
-	BANKING77=$(abspath $(BANKING77)) cargo test --workspace --locked --lib answers::banking77 -- --ignored --nocapture
+	BANKING77=$(abspath $(BANKING77)) cargo test $(CARGO_FLAGS) --lib answers::banking77 -- --ignored --nocapture
+
+##@ Releases
 
 # To use prebuilt binaries: make test-deploy MERIDIAN_BIN=DIRECTORY
 SHIPPED = $(if $(MERIDIAN_BIN),,release)
+
+release: setup ## build the release binaries
+	$(RELEASE) -p meridian-node -p meridian-cli --features jemalloc
 
 deb: $(SHIPPED) ## build the Debian package
 	@bash deploy/deb/build.sh
@@ -122,10 +186,6 @@ test-dist: dist ## check the files of `make dist`, and run their programs
 	@$(INSTALL) podman
 	@bash tests/deploy/dist.sh
 
-workflows: ## lint the release workflow; needs a conda client
-	@$(INSTALL) actionlint
-	$(TARGET)/tools/actionlint/bin/actionlint .github/workflows/*.yml
-
 test-kubernetes: ## install and upgrade the chart on a real API server; needs a conda client
 	@$(INSTALL) kubernetes
 	@bash tests/deploy/kubernetes.sh
@@ -133,26 +193,10 @@ test-kubernetes: ## install and upgrade the chart on a real API server; needs a 
 test-deploy: $(SHIPPED) ## test the quick start and runbooks on clean machines, and the Compose cluster; needs root; DEPLOY=single
 	@bash tests/deploy/run.sh $(DEPLOY)
 
-chart: ## check the Helm chart
-	@bash tests/deploy/chart.sh
-
-schema: ## lint the protos
-	@$(INSTALL) pages
-	cd proto && ../tests/pages/node_modules/.bin/buf lint
-
-pages: ## check the format, types and translations of the web pages; REWRITE=1 formats them
-	@bash tests/pages/check.sh
-
-style: ## check the format of the Rust sources, and the rules of CONTRIBUTING.md
-	cargo fmt --all --check
-	@python3 tests/style.py
+##@ Long proofs and benchmarks
 
 # The simulator uses simulated disks, so it does not need RocksDB.
 SIMULATION = $(RELEASE) -p meridian-sim --bin sim
-
-sim: setup ## run 10,000 simulations with faults and new seeds; SIM="--seeds 200", "--seed 7 --trace" or "--seed 7 --shrink"
-	$(SIMULATION)
-	$(TARGET)/release/sim $(or $(SIM),--seeds 10000)
 
 sim-mutants: setup ## check that the simulator catches each deliberate bug; RUNS=1000 at most per bug
 	$(SIMULATION) --features mutants
@@ -178,11 +222,8 @@ measured: release
 	@$(INSTALL) system
 	$(RELEASE) -p meridian-bench -p meridian-chaos -p meridian-sim --bin bench --bin chaos --bin sun
 
-release: setup ## build the release binaries
-	$(RELEASE) -p meridian-node -p meridian-cli --features jemalloc
-
 million: setup ## check the routing invariants after each of a million random commands; about 30 minutes
-	PROPTEST_CASES=5000 cargo test --locked --workspace --test random
+	PROPTEST_CASES=5000 cargo test --locked --profile ci --workspace --test random
 
 # Findings are stored outside the checkout. Copy inputs worth keeping to tests/fuzz/corpus.
 FUZZED := $(TARGET)/fuzzed
@@ -194,20 +235,3 @@ fuzz: ## run coverage-guided fuzzing on the parsers and decoders; FUZZ="apply ra
 	CARGO_TARGET_DIR=$(TARGET)/fuzz cargo fuzz run --fuzz-dir . -s none $$target $$found/corpus ../corpus/$$target -- \
 	-artifact_prefix=$$found/ -max_total_time=$(or $(SECONDS),60) -max_len=4096 -timeout=10 -rss_limit_mb=2048 -print_final_stats=1 \
 	|| exit 1; done
-
-pure: ## check that the routing core needs no runtime, clock or randomness, and releases no test aids
-	@tree=$$(cargo tree --locked -e normal -p meridian-routing --prefix none) || exit 1; \
-	if grep -E '^(tokio|mio|rand[a-z_]*|getrandom|chrono|time|jiff|rocksdb|tonic|openraft) ' <<<"$$tree"; \
-	then echo "the routing core must stay pure" >&2; exit 1; fi
-	@tree=$$(cargo tree --locked -e normal -p meridian-node -p meridian-cli --prefix none -f '{p} {f}') || exit 1; \
-	if grep -E '[ ,](test-util|simulated-disk|mutants)(,| |$$)' <<<"$$tree"; \
-	then echo "releases must not contain test aids" >&2; exit 1; fi
-
-fmt: ## format the sources
-	cargo fmt --all
-
-lint: setup ## run clippy with warnings as errors
-	cargo clippy --workspace --all-targets --locked -- -D warnings
-
-deny: ## check the licences, sources, versions and security advisories of all crates
-	@bash tests/scripts/deny.sh

@@ -1,6 +1,6 @@
 //! Generates the command reference in docs/reference/cli.md from clap.
 //!
-//! Update it with `REWRITE=1 cargo test --workspace --lib reference`.
+//! Update it with `REWRITE=1 cargo test --lib reference`.
 
 use std::fmt::Write as _;
 

@@ -25,6 +25,11 @@ install_system() {
   install_packages "${packages[@]}"
 }
 
+# Installs nextest if a conda client is present. The tests also run without it.
+install_nextest() {
+  has_command cargo-nextest || try_install_from_conda "$TOOLS/nextest" cargo-nextest || true
+}
+
 # Unpacks Prometheus and promtool from Debian's package, for the tests of deploy/observe.
 install_prometheus() (
   local tools="$TOOLS/prometheus"

@@ -1,6 +1,6 @@
 //! Generates the reference of the configuration file in docs/reference/settings.md from the protos.
 //!
-//! Regenerate it with `REWRITE=1 cargo test --workspace --lib reference`.
+//! Regenerate it with `REWRITE=1 cargo test --lib reference`.
 
 use meridian_schema::{
     Setting, ValueFormat, find_message, format_duration, list_choices, list_settings, proto_comment,

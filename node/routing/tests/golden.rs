@@ -4,7 +4,7 @@
 //! Invariants are checked after every command.
 //!
 //! To regenerate the transcripts, run this and review the diff:
-//! `REWRITE=1 cargo test --workspace --test golden`
+//! `REWRITE=1 cargo test --test golden`
 
 #[allow(dead_code)] // each test uses its part
 mod support;

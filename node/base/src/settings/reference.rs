@@ -1,5 +1,5 @@
 //! Checks docs/reference/settings.md against the clap definitions.
-//! `REWRITE=1 cargo test --workspace --lib reference` regenerates it.
+//! `REWRITE=1 cargo test --lib reference` regenerates it.
 
 use clap::CommandFactory as _;
 
