@@ -4,9 +4,8 @@
 //! Nothing is recorded before that.
 
 mod calls;
-pub mod channels;
-pub mod files;
 mod messages;
+mod results;
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -21,6 +20,7 @@ use parking_lot::{Mutex, RwLock};
 
 pub use self::calls::measure_call;
 use self::messages::MessageInstruments;
+pub use self::results::{Operation, count_result};
 
 static INSTRUMENTS: RwLock<Option<Instruments>> = RwLock::new(None);
 
@@ -40,8 +40,7 @@ const WAIT_BUCKETS: [f64; 14] = [
 ];
 
 struct Instruments {
-    channels: channels::ChannelInstruments,
-    files: files::FileInstruments,
+    results: Vec<(Operation, Counter<u64>)>,
     calls: Histogram<f64>,
     writes: Histogram<f64>,
     applied: Histogram<f64>,
@@ -63,8 +62,7 @@ pub fn install_instruments(meter: &Meter) {
             .build()
     };
     let instruments = Instruments {
-        channels: channels::ChannelInstruments::new(meter),
-        files: files::FileInstruments::new(meter),
+        results: results::build_counters(meter),
         messages: MessageInstruments::new(meter, &WAIT_BUCKETS),
         calls: seconds(
             // The name and labels follow OpenTelemetry's RPC conventions.
@@ -157,10 +155,6 @@ fn rejection_labels(kind: &'static str, reason: &'static str) -> [KeyValue; 2] {
     [KeyValue::new("kind", kind), KeyValue::new("reason", reason)]
 }
 
-fn seconds(took: Duration) -> f64 {
-    took.as_secs_f64()
-}
-
 /// Records a finished write. `result` is a fixed label such as `done`, `rejected` or `unavailable`.
 pub fn observe_write(command: &'static str, result: &'static str, took: Duration) {
     if let Some(m) = &*INSTRUMENTS.read() {
@@ -168,7 +162,7 @@ pub fn observe_write(command: &'static str, result: &'static str, took: Duration
             KeyValue::new("command", command),
             KeyValue::new("result", result),
         ];
-        m.writes.record(seconds(took), &labels);
+        m.writes.record(took.as_secs_f64(), &labels);
     }
 }
 
@@ -190,7 +184,7 @@ pub fn observe_leader_transfer(reason: &'static str) {
 pub fn observe_apply(command: &'static str, took: Duration) {
     if let Some(m) = &*INSTRUMENTS.read() {
         m.applied
-            .record(seconds(took), &[KeyValue::new("command", command)]);
+            .record(took.as_secs_f64(), &[KeyValue::new("command", command)]);
     }
 }
 
@@ -202,7 +196,7 @@ pub fn observe_sync(took: Duration) {
         syncs.push_front(took);
     }
     if let Some(m) = &*INSTRUMENTS.read() {
-        m.syncs.record(seconds(took), &[]);
+        m.syncs.record(took.as_secs_f64(), &[]);
     }
 }
 
@@ -220,7 +214,7 @@ fn observe_call(method: String, code: &'static str, took: Duration) {
             KeyValue::new("rpc.method", method),
             KeyValue::new("rpc.response.status_code", code),
         ];
-        m.calls.record(seconds(took), &labels);
+        m.calls.record(took.as_secs_f64(), &labels);
     }
 }
 

@@ -17,7 +17,7 @@ use std::time::Duration;
 use axum::body::BodyDataStream;
 use futures::StreamExt as _;
 use meridian_admission::registry::Registry;
-use meridian_base::metrics::files::count_attachment;
+use meridian_base::metrics::{Operation, count_result};
 use meridian_base::settings::files::AttachmentSettings;
 use meridian_base::status::{
     StatusReason, file_too_large, invalid, reject_status, status_with_reason,
@@ -130,14 +130,14 @@ impl AttachmentStore {
             name,
         };
         if attachment.verdict == ScanVerdict::Blocked {
-            count_attachment("blocked");
+            count_result(Operation::Attachment, "blocked");
         } else {
             let key = file_key(scope.chat, &attachment.id);
             charge.is_kept = true;
             let stored = self.blobs.put_blob(&key, content).await;
             charge.is_kept = stored.is_ok();
             stored.map_err(store_failure)?;
-            count_attachment("stored");
+            count_result(Operation::Attachment, "stored");
         }
         Ok(attachment)
     }
@@ -221,7 +221,7 @@ impl AttachmentStore {
                 error,
                 "the attachment scanner failed; check --attachment-scanner"
             );
-            count_attachment("scanner_failed");
+            count_result(Operation::Attachment, "scanner_failed");
             status_with_reason(
                 StatusReason::FilesUnavailable,
                 "the file cannot be scanned now; retry later",
@@ -263,7 +263,7 @@ impl AttachmentStore {
     /// Deletes the file of a removed message. After a failure, a sweep deletes it.
     pub async fn delete_file(&self, chat: &ChatId, id: &str) {
         match self.blobs.delete_blob(&file_key(chat, id)).await {
-            Ok(()) => count_attachment("deleted"),
+            Ok(()) => count_result(Operation::Attachment, "deleted"),
             Err(error) => record_store_failure(error),
         }
     }
@@ -287,7 +287,7 @@ pub fn file_key(chat: &ChatId, id: &str) -> String {
 
 fn record_store_failure(error: impl Display) {
     tracing::warn!(%error, "the attachment store failed");
-    count_attachment("store_failed");
+    count_result(Operation::Attachment, "store_failed");
 }
 
 /// Records a failure and returns a status that hides the store's location.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_base::metrics::files::count_bot_call;
+use meridian_base::metrics::{Operation, count_result};
 use meridian_base::text::truncate_text;
 use meridian_duration::Backoff;
 use meridian_engine::driver::{Driver, WriteError};
@@ -84,7 +84,7 @@ impl BotJobs {
 
         let asked = tokio::select! {
             biased;
-            () = open.wait_end(driver) => return count_bot_call("abandoned"),
+            () = open.wait_end(driver) => return count_result(Operation::BotCall, "abandoned"),
             asked = self.ask_bot(driver, &open) => asked,
         };
         let result = match asked {
@@ -94,7 +94,7 @@ impl BotJobs {
         };
 
         match result {
-            Ok(label) => count_bot_call(label),
+            Ok(label) => count_result(Operation::BotCall, label),
             Err(error) => open.report_failure(driver, &error).await,
         }
         open.wait_end(driver).await;
@@ -205,7 +205,7 @@ impl OpenTurn {
     }
 
     async fn report_failure(&self, driver: &Driver, error: &TurnError) {
-        count_bot_call("failed");
+        count_result(Operation::BotCall, "failed");
         let bot = &self.bot.responder.agent;
         tracing::warn!(%bot, chat = %self.chat.id, %error, "a bot's turn failed");
 

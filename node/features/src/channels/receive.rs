@@ -8,7 +8,7 @@ use std::time::Duration;
 use axum::body::Body;
 use data_encoding::HEXLOWER;
 use meridian_base::identity::join_contact_id;
-use meridian_base::metrics::channels::count_received;
+use meridian_base::metrics::{Operation, count_result};
 use meridian_base::status::{StatusReason, is_disk_low, overloaded, status_with_reason};
 use meridian_base::text::truncate_text;
 use meridian_connectors::channel::*;
@@ -127,16 +127,18 @@ impl ChannelGateway {
         }
 
         match self.store_message(webhook, message).await {
-            Ok(()) => count_received("stored"),
-            Err(ReceiveError::Final(result)) => count_received(result),
+            Ok(()) => count_result(Operation::ChannelReceive, "stored"),
+            Err(ReceiveError::Final(result)) => count_result(Operation::ChannelReceive, result),
             Err(ReceiveError::Refused) => {
                 match self.tell_sender(webhook, message, |w| &w.refused).await {
-                    Ok(()) | Err(ChannelError::Rejected(_)) => count_received("refused"),
+                    Ok(()) | Err(ChannelError::Rejected(_)) => {
+                        count_result(Operation::ChannelReceive, "refused")
+                    }
                     Err(error) => return Err(overloaded(error.to_string())),
                 }
             }
             Err(ReceiveError::Transient(status)) => {
-                count_received("postponed");
+                count_result(Operation::ChannelReceive, "postponed");
                 return Err(status);
             }
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::TryStreamExt as _;
 use meridian_base::delivery::DeliveryError;
-use meridian_base::metrics::channels::count_sent;
+use meridian_base::metrics::{Operation, count_result};
 use meridian_connectors::channel::*;
 use meridian_engine::driver::Driver;
 use meridian_routing::ids::ChatId;
@@ -40,7 +40,7 @@ impl DeliverySender for Arc<ChannelGateway> {
     }
 
     fn count_attempt(result: &'static str) {
-        count_sent(result);
+        count_result(Operation::ChannelSend, result);
     }
 }
 

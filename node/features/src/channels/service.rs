@@ -7,7 +7,7 @@ use axum::response::IntoResponse as _;
 use axum::routing::any;
 use meridian_admission::registry::Registry;
 use meridian_admission::request::origin_of;
-use meridian_base::metrics::channels::count_received;
+use meridian_base::metrics::{Operation, count_result};
 use meridian_base::protocol::{CHANNELS_PATH, WEBHOOK_BYTES_MAX};
 use meridian_base::status::{conflict, invalid, not_found, overloaded, unauthenticated};
 use meridian_connectors::channel::WebhookError;
@@ -58,7 +58,7 @@ impl ChannelHandler {
         let channel = self.gateway.find_channel(id).ok_or_else(forged)?;
         let adapter = self.gateway.open_adapter(&channel).await;
         let adapter = adapter.map_err(|_| {
-            count_received("postponed");
+            count_result(Operation::ChannelReceive, "postponed");
             Status::unavailable("the channel's secrets cannot be read; run `meridian doctor`")
         })?;
 
@@ -108,7 +108,7 @@ async fn read_body(body: axum::body::Body) -> Result<axum::body::Bytes, Status> 
 }
 
 fn reject_webhook(error: WebhookError) -> Status {
-    count_received("invalid");
+    count_result(Operation::ChannelReceive, "invalid");
     match error {
         WebhookError::Forged => unauthenticated(error.to_string()),
         WebhookError::Malformed => invalid("body", "is not in the provider's format"),

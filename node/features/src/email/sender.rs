@@ -6,7 +6,7 @@ use std::time::Duration;
 use meridian_base::address::normalize_mailbox;
 use meridian_base::delivery::DeliveryError;
 use meridian_base::env::MailServer;
-use meridian_base::metrics::files::count_email;
+use meridian_base::metrics::{Operation, count_result};
 use meridian_base::rate_limit::RateLimiter;
 use meridian_engine::driver::Driver;
 use meridian_routing::command::Command;
@@ -72,7 +72,7 @@ impl DeliverySender for EmailSender {
     }
 
     fn count_attempt(result: &'static str) {
-        count_email(result);
+        count_result(Operation::Email, result);
     }
 }
 

@@ -112,7 +112,7 @@ impl FileHandler {
             .open_file(&chat.id, &file)
             .await?
             .ok_or_else(missing)?;
-        metrics::files::count_attachment("downloaded");
+        metrics::count_result(metrics::Operation::Attachment, "downloaded");
         let headers = [
             (header::CONTENT_TYPE, file.media_type),
             (header::CONTENT_LENGTH, file.size.to_string()),

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use meridian_base::metrics::files::count_hook_call;
+use meridian_base::metrics::{Operation, count_result};
 use meridian_base::text::truncate_text;
 use meridian_engine::driver::Driver;
 use meridian_engine::history::{HistoryError, HistoryReader};
@@ -350,11 +350,11 @@ impl CallBudget {
         match sent {
             Ok(false) => {}
             Ok(true) => {
-                count_hook_call("sent");
+                count_result(Operation::HookCall, "sent");
                 self.has_succeeded.store(true, Ordering::Relaxed);
             }
             Err(error) => {
-                count_hook_call("failed");
+                count_result(Operation::HookCall, "failed");
                 self.outages
                     .fetch_add(error.suggests_outage().into(), Ordering::Relaxed);
             }
