@@ -151,10 +151,7 @@ pub(super) fn read_digest(bytes: &[u8]) -> Result<Digest, CodecError> {
 }
 
 fn decode_envelope(bytes: &[u8]) -> Result<log::StampedCommand, CodecError> {
-    let stamped = log::StampedCommand::decode(bytes).map_err(|e| CodecError::Decode {
-        what: "command",
-        why: e.to_string(),
-    })?;
+    let stamped: log::StampedCommand = model::decode_message(bytes, "command")?;
     match stamped.version {
         1..=VERSION => Ok(stamped),
         found => Err(CodecError::Newer {

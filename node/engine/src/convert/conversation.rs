@@ -11,7 +11,7 @@ use prost::Message as _;
 use super::CodecError;
 use super::access::read_exact_digest;
 use super::channel::{read_channel_marks, read_link, write_channel_marks, write_link};
-use super::model::{CodecResult, require_field};
+use super::model::{CodecResult, decode_message, require_field};
 use super::translation::{read_translation, write_translation};
 
 /// Returns the history key of an entry. Each list is a key range of its own, in number order.
@@ -40,12 +40,7 @@ pub fn encode_row(row: &EntryRow) -> (Vec<u8>, Vec<u8>) {
 /// # Errors
 /// The bytes are not an entry supported by this version.
 pub fn decode_entry(bytes: &[u8]) -> Result<ConversationEntry, CodecError> {
-    read_entry(
-        log::ConversationEntry::decode(bytes).map_err(|e| CodecError::Decode {
-            what: "conversation entry",
-            why: e.to_string(),
-        })?,
-    )
+    read_entry(decode_message(bytes, "conversation entry")?)
 }
 
 fn write_entry(e: &ConversationEntry) -> log::ConversationEntry {

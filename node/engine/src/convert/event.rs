@@ -9,6 +9,7 @@ use prost::Message as _;
 
 use super::CodecError;
 use super::invitation::counts_to_api;
+use super::model::decode_message;
 use super::view::presence_to_api;
 
 /// Key prefix of event rows.
@@ -42,10 +43,7 @@ pub fn encode_event(event: &Event) -> (Vec<u8>, Vec<u8>) {
 /// # Errors
 /// The bytes are not an event.
 pub fn decode_event(bytes: &[u8]) -> Result<api::Event, CodecError> {
-    api::Event::decode(bytes).map_err(|error| CodecError::Decode {
-        what: "event",
-        why: error.to_string(),
-    })
+    decode_message(bytes, "event")
 }
 
 /// Converts an event.

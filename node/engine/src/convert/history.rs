@@ -10,7 +10,7 @@ use prost::Message as _;
 
 use super::access::read_exact_digest;
 use super::command::{read_change, write_change};
-use super::model::require_field;
+use super::model::{decode_message, require_field};
 use super::{CodecError, archive, channel, chat, conversation, event};
 
 /// Encodes all history entries that a command produces.
@@ -75,8 +75,7 @@ pub fn encode_chat(closed: &Chat) -> (Vec<u8>, Vec<u8>) {
 /// # Errors
 /// The bytes are not a chat supported by this version.
 pub fn decode_chat(bytes: &[u8]) -> Result<Chat, CodecError> {
-    let decoded = log::Chat::decode(bytes);
-    chat::read_chat(decoded.map_err(|e| decode_error("closed chat", &e))?)
+    chat::read_chat(decode_message(bytes, "closed chat")?)
 }
 
 /// Returns the storage key of a configuration version. Numbers are big-endian, so keys sort
@@ -116,7 +115,7 @@ pub fn encode_version(version: &ConfigVersion) -> Vec<(Vec<u8>, Vec<u8>)> {
 /// # Errors
 /// The bytes are not a version header.
 pub fn decode_version(bytes: &[u8]) -> Result<(ConfigVersion, u32), CodecError> {
-    let head = log::Version::decode(bytes).map_err(|e| decode_error("version", &e))?;
+    let head: log::Version = decode_message(bytes, "version")?;
     let version = ConfigVersion {
         number: head.number,
         index: head.index,
@@ -132,7 +131,7 @@ pub fn decode_version(bytes: &[u8]) -> Result<(ConfigVersion, u32), CodecError> 
 /// # Errors
 /// The bytes are not a change supported by this version.
 pub fn decode_change(bytes: &[u8]) -> Result<UndoEntry, CodecError> {
-    let decoded = log::VersionChange::decode(bytes).map_err(|e| decode_error("change", &e))?;
+    let decoded: log::VersionChange = decode_message(bytes, "change")?;
     let all = [EditKind::Added, EditKind::Replaced, EditKind::Removed];
     let how = all.into_iter().find(|how| *how as u32 == decoded.kind);
     Ok(UndoEntry {
@@ -164,7 +163,7 @@ pub fn encode_record(record: &AuditEntry) -> (Vec<u8>, Vec<u8>) {
 /// # Errors
 /// The bytes are not an audit record.
 pub fn decode_record(bytes: &[u8]) -> Result<AuditEntry, CodecError> {
-    let read = log::AuditRecord::decode(bytes).map_err(|e| decode_error("record", &e))?;
+    let read: log::AuditRecord = decode_message(bytes, "record")?;
     Ok(AuditEntry {
         number: read.number,
         index: read.index,
@@ -194,12 +193,5 @@ pub fn encode_cluster_origin(number: u64, origin: &log::ClusterOrigin) -> (Vec<u
 /// # Errors
 /// The bytes are not a cluster origin.
 pub fn decode_cluster_origin(bytes: &[u8]) -> Result<log::ClusterOrigin, CodecError> {
-    log::ClusterOrigin::decode(bytes).map_err(|e| decode_error("founding", &e))
-}
-
-fn decode_error(what: &'static str, why: &prost::DecodeError) -> CodecError {
-    CodecError::Decode {
-        what,
-        why: why.to_string(),
-    }
+    decode_message(bytes, "founding")
 }

@@ -17,6 +17,17 @@ pub(super) fn require_field<T>(value: Option<T>, what: &'static str) -> CodecRes
     value.ok_or(CodecError::Missing(what))
 }
 
+/// Decodes a stored message. `what` names it in the error.
+pub(super) fn decode_message<M: prost::Message + Default>(
+    bytes: &[u8],
+    what: &'static str,
+) -> CodecResult<M> {
+    M::decode(bytes).map_err(|error| CodecError::Decode {
+        what,
+        why: error.to_string(),
+    })
+}
+
 pub(super) fn write_presence(presence: Presence) -> i32 {
     match presence {
         Presence::Offline => 1,

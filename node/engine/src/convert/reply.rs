@@ -6,6 +6,7 @@ use meridian_routing::model::conversation::SendReceipt;
 use meridian_routing::model::effect::{Answer, MessageError, Reject, UnmetPreference};
 use prost::Message as _;
 
+use super::model::decode_message;
 use super::{CodecError, chat};
 
 /// Encodes the result of a command.
@@ -18,10 +19,7 @@ pub fn encode_reply(result: &Result<Answer, Reject>) -> Vec<u8> {
 /// # Errors
 /// The bytes are not a reply supported by this version.
 pub fn decode_reply(bytes: &[u8]) -> Result<Result<Answer, Reject>, CodecError> {
-    read_reply(log::Reply::decode(bytes).map_err(|e| CodecError::Decode {
-        what: "reply",
-        why: e.to_string(),
-    })?)
+    read_reply(decode_message(bytes, "reply")?)
 }
 
 pub(super) fn write_reply(result: &Result<Answer, Reject>) -> log::Reply {
