@@ -8,7 +8,6 @@ use meridian_engine::driver::Driver;
 use meridian_routing::command::Command;
 use meridian_routing::ids::*;
 use meridian_routing::model::Presence;
-use tokio::time::sleep;
 
 /// Interval between checks. A session without a stream is marked lost after two checks.
 const ORPHAN_CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -19,11 +18,7 @@ const ORPHAN_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// fails.
 pub async fn reap_orphans(driver: Arc<Driver>) {
     let mut seen = BTreeSet::new();
-    loop {
-        tokio::select! {
-            () = sleep(ORPHAN_CHECK_INTERVAL) => {}
-            () = driver.lifecycle().stopped() => return,
-        }
+    while driver.lifecycle().pause(ORPHAN_CHECK_INTERVAL).await {
         let orphans: BTreeSet<(AgentId, Epoch)> = {
             let state = driver.state();
             let alive = state

@@ -13,18 +13,13 @@ use meridian_raft::{NodeId, RaftGroup, RaftRole, RaftStatus};
 use meridian_routing::command::Command;
 use meridian_routing::ids::Millis;
 use meridian_routing::model::nodes::JoinToken;
-use tokio::time::sleep;
 
 /// Interval at which the leader checks join tokens and joining nodes poll their status.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Promotes invited nodes while this node is the leader. Runs until the node stops.
 pub async fn run_promotions(driver: Arc<Driver>) {
-    loop {
-        tokio::select! {
-            () = sleep(CHECK_INTERVAL) => {}
-            () = driver.lifecycle().stopped() => return,
-        }
+    while driver.lifecycle().pause(CHECK_INTERVAL).await {
         let Ok(group) = driver.group() else { continue };
         let status = group.status();
         if status.role == RaftRole::Leader && !status.joint {

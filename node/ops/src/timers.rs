@@ -79,11 +79,7 @@ pub async fn run_ticks(driver: Arc<Driver>) {
 pub async fn detect_lost_nodes(driver: Arc<Driver>, silence: Duration) {
     // A new leader has had no contact yet, so every node gets the full timeout from the election.
     let mut leading: Option<(u64, Instant)> = None;
-    loop {
-        tokio::select! {
-            () = sleep(silence / 4) => {}
-            () = driver.lifecycle().stopped() => return,
-        }
+    while driver.lifecycle().pause(silence / 4).await {
         let Ok(group) = driver.group() else { continue };
         let status = group.status();
         if status.role != RaftRole::Leader {
@@ -125,9 +121,8 @@ pub async fn run_schedule_refresh(driver: Arc<Driver>) {
         if driver.is_leader() {
             refresh_schedules(&driver).await;
         }
-        tokio::select! {
-            () = sleep(SCHEDULE_REFRESH_INTERVAL) => {}
-            () = driver.lifecycle().stopped() => return,
+        if !driver.lifecycle().pause(SCHEDULE_REFRESH_INTERVAL).await {
+            return;
         }
     }
 }
@@ -197,9 +192,8 @@ pub async fn raise_feature_level(driver: Arc<Driver>) {
         } else {
             LEVEL_CHECK_INTERVAL_INITIAL
         };
-        tokio::select! {
-            () = sleep(pause) => {}
-            () = driver.lifecycle().stopped() => return,
+        if !driver.lifecycle().pause(pause).await {
+            return;
         }
         if !driver.is_leader() {
             continue;

@@ -1,8 +1,10 @@
 //! Tracks whether this node is ready, isolated, lagging or stopping.
 
+use std::time::Duration;
+
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::ISOLATED_TIMEOUT;
 
@@ -95,5 +97,13 @@ impl Lifecycle {
     pub async fn stopped(&self) {
         let mut stop = self.stop.subscribe();
         drop(stop.wait_for(|stop| *stop).await);
+    }
+
+    /// Sleeps for `duration`. Returns false if the node stops first.
+    pub async fn pause(&self, duration: Duration) -> bool {
+        tokio::select! {
+            () = sleep(duration) => true,
+            () = self.stopped() => false,
+        }
     }
 }

@@ -24,7 +24,7 @@ use meridian_engine::driver::{Driver, WriteError};
 use meridian_routing::command::Command;
 use meridian_routing::ids::Millis;
 use tokio::task::JoinHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tonic::{Code, Status};
 
 use self::links::LinkRequestLimit;
@@ -299,9 +299,8 @@ async fn write_revocation(driver: Arc<Driver>, session: StaffSession, until: Mil
             Err(WriteError::Rejected(_)) => break,
             Err(error) => tracing::debug!(%error, "a session is not revoked yet"),
         }
-        tokio::select! {
-            () = sleep(REVOCATION_PAUSE) => {}
-            () = driver.lifecycle().stopped() => break,
+        if !driver.lifecycle().pause(REVOCATION_PAUSE).await {
+            break;
         }
     }
     false
