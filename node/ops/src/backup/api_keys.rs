@@ -4,10 +4,11 @@ use meridian_blob_store::{ApiKeyList, digest_name};
 use meridian_engine::convert::{entity, history};
 use meridian_engine::replica::encode_records;
 use meridian_raft::backup::{RestoreError, StateRecord};
-use meridian_routing::command::{Command, StampedCommand};
+use meridian_routing::command::Command;
 use meridian_routing::model::access::ApiKey;
 use meridian_routing::state::{Entity, State};
 
+use super::erasure::apply_offline;
 use super::pause::read_state;
 use super::{VerifiedBackup, last_applied_index};
 
@@ -68,14 +69,8 @@ pub(super) fn delete_keys(
     let mut state = State::restore(entities.flatten());
     let mut added = Vec::new();
     for name in names {
-        let outcome = state.apply(&StampedCommand {
-            index: state.meta().index,
-            at: state.meta().stamp_of(state.meta().now),
-            request_id: String::new(),
-            request_digest: [0; 32],
-            actor: actor.to_owned(),
-            command: Command::RemoveApiKey { id: name.clone() },
-        });
+        let command = Command::RemoveApiKey { id: name.clone() };
+        let outcome = apply_offline(&mut state, actor, command);
         added.extend(history::encode_outcome(&outcome));
     }
 

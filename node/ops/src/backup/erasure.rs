@@ -8,6 +8,7 @@ use meridian_engine::convert::{entity, history};
 use meridian_engine::replica::encode_records;
 use meridian_proto::log::v1 as log;
 use meridian_raft::backup::{RestoreError, StateRecord, visit_archive_file};
+use meridian_routing::apply::Outcome;
 use meridian_routing::command::{Command, StampedCommand};
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::retention::ERASED_CHATS_MAX;
@@ -21,6 +22,13 @@ pub(super) struct ErasureEdits {
     pub state: Option<Vec<StateRecord>>,
     /// Tombstones, audit records and other new history.
     pub history: Vec<StateRecord>,
+}
+
+/// Applies a command to a backup's state, at that state's index and time.
+pub(super) fn apply_offline(state: &mut State, actor: &str, command: Command) -> Outcome {
+    let at = state.meta().stamp_of(state.meta().now);
+    let stamped = StampedCommand::new(state.meta().index, at, actor, command);
+    state.apply(&stamped)
 }
 
 /// Applies the erasure command to the backup's state, for those of `erased` that need it.
@@ -83,17 +91,11 @@ pub(super) fn erase_from_state(
     let pending: Vec<ChatId> = erased.iter().filter(is_pending).cloned().collect();
     for chats in pending.chunks(ERASED_CHATS_MAX) {
         let visitors = chats.iter().filter_map(|id| sticky.get(owners.get(id)?));
-        let outcome = state.apply(&StampedCommand {
-            index: state.meta().index,
-            at: state.meta().stamp_of(state.meta().now),
-            request_id: String::new(),
-            request_digest: [0; 32],
-            actor: actor.to_owned(),
-            command: Command::EraseChats {
-                chats: chats.to_vec(),
-                visitors: visitors.cloned().collect(),
-            },
-        });
+        let command = Command::EraseChats {
+            chats: chats.to_vec(),
+            visitors: visitors.cloned().collect(),
+        };
+        let outcome = apply_offline(&mut state, actor, command);
         edits.history.extend(history::encode_outcome(&outcome));
         outcome
             .result

@@ -151,14 +151,12 @@ impl WeekPlayer {
 
     /// Applies a command, and plans the answers to its offers. Returns `None` if it was rejected.
     fn execute(&mut self, command: Command) -> Option<Answer> {
-        let stamped = StampedCommand {
-            index: self.state.meta().index + 1,
-            at: self.state.meta().stamp_of(self.now),
-            request_id: String::new(),
-            request_digest: [0; 32],
-            actor: ACTOR.to_owned(),
-            command: attach_resolved_tags(&self.state, command),
-        };
+        let stamped = StampedCommand::new(
+            self.state.meta().index + 1,
+            self.state.meta().stamp_of(self.now),
+            ACTOR,
+            attach_resolved_tags(&self.state, command),
+        );
         let outcome = self.state.apply(&stamped);
 
         // A rejected command still fires the deadlines that are due.
