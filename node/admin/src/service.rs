@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use meridian_admission::access::Principal;
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{
-    audit_actor, is_linearizable, origin_of, principal_of, request_key,
+    audit_actor, origin_of, principal_of, request_key, wait_consistent,
 };
 use meridian_base::dial::PeerDialer;
 use meridian_base::logging::{self, LogError};
@@ -343,9 +343,7 @@ impl AdminService for AdminHandler {
         &self,
         request: Request<ListEmergencyClosesRequest>,
     ) -> Result<Response<ListEmergencyClosesResponse>, Status> {
-        if is_linearizable(request.into_inner().consistency)? {
-            self.driver.wait_linearizable().await?;
-        }
+        wait_consistent(&self.driver, request.into_inner().consistency).await?;
         let state = self.driver.state();
         Ok(Response::new(ListEmergencyClosesResponse {
             emergency_closes: view::emergency_closes_to_api(&state),
@@ -359,9 +357,7 @@ impl AdminService for AdminHandler {
     ) -> Result<Response<GetConfigurationResponse>, Status> {
         let principal = principal_of(&request);
         let ask = request.into_inner();
-        if is_linearizable(ask.consistency)? {
-            self.driver.wait_linearizable().await?;
-        }
+        wait_consistent(&self.driver, ask.consistency).await?;
         let whole = ask.page_size == 0 && ask.page_token.is_empty();
         let show = |state: &State| {
             let (configuration, next) = if whole {
@@ -410,9 +406,7 @@ impl AdminService for AdminHandler {
     ) -> Result<Response<ListConfigurationVersionsResponse>, Status> {
         let ask = request.into_inner();
         let paginator = Paginator::new("versions", &[], ask.page_size, &ask.page_token)?;
-        if is_linearizable(ask.consistency)? {
-            self.driver.wait_linearizable().await?;
-        }
+        wait_consistent(&self.driver, ask.consistency).await?;
         let newest = self.driver.state().meta().version;
         let after = paginator
             .after()

@@ -7,7 +7,7 @@ use meridian_base::credentials::AccessRole;
 use meridian_base::identity::format_actor;
 use meridian_base::{status, telemetry};
 use meridian_engine::convert::command::RequestKey;
-use meridian_engine::driver::{CallSource, WriteOrigin};
+use meridian_engine::driver::{CallSource, Driver, WriteOrigin};
 use meridian_engine::storage_budget::Payer;
 use meridian_proto::livechat::v1::Consistency;
 use meridian_routing::limits::{NAME_BYTES_MAX, REQUEST_ID_BYTES_MAX};
@@ -94,11 +94,11 @@ pub fn payer_of(extensions: &Extensions) -> Payer {
     }
 }
 
-/// True if the read must reflect every write acknowledged before the call.
-pub fn is_linearizable(consistency: i32) -> Result<bool, Status> {
+/// Waits until this replica has the consistency that a read asks for.
+pub async fn wait_consistent(driver: &Driver, consistency: i32) -> Result<(), Status> {
     match Consistency::try_from(consistency) {
-        Ok(Consistency::Linearizable) => Ok(true),
-        Ok(Consistency::Local | Consistency::Unspecified) => Ok(false),
+        Ok(Consistency::Linearizable) => Ok(driver.wait_linearizable().await?),
+        Ok(Consistency::Local | Consistency::Unspecified) => Ok(()),
         Err(_) => Err(status::invalid(
             "consistency",
             &format!("{consistency} is unknown; give LOCAL or LINEARIZABLE"),

@@ -8,7 +8,7 @@ use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
 use meridian_admission::access::Principal;
 use meridian_admission::registry::Registry;
-use meridian_admission::request::{is_linearizable, origin_of, principal_of, request_key};
+use meridian_admission::request::{origin_of, principal_of, request_key, wait_consistent};
 use meridian_base::identity::format_actor;
 use meridian_base::status::{
     invalid, not_found, permission_denied, reject_status, replay_status, stream_ended,
@@ -110,13 +110,6 @@ fn watch_updates<T: WatchUpdate>(sent: &BTreeMap<String, T>, now: &BTreeMap<Stri
 }
 
 impl SupervisorHandler {
-    async fn ensure_consistency(&self, consistency: i32) -> Result<(), Status> {
-        if is_linearizable(consistency)? {
-            self.driver.wait_linearizable().await?;
-        }
-        Ok(())
-    }
-
     /// Writes a supervisor's command and returns the updated chat.
     async fn write_chat_command(
         &self,
@@ -162,8 +155,7 @@ impl SupervisorHandler {
             Some(principal.supervises_queue(&state, name, queue.as_str()))
         };
         if supervises() != Some(true) {
-            self.ensure_consistency(Consistency::Linearizable.into())
-                .await?;
+            self.driver.wait_linearizable().await?;
         }
         Ok(supervises() == Some(false))
     }
@@ -336,7 +328,7 @@ impl SupervisorService for SupervisorHandler {
         }
         let filter = [ask.region_id.as_str(), &ask.presence.to_string()];
         let paginator = Paginator::new("agents", &filter, ask.page_size, &ask.page_token)?;
-        self.ensure_consistency(ask.consistency).await?;
+        wait_consistent(&self.driver, ask.consistency).await?;
         let state = self.driver.state();
         check_region_filter(&state, &ask.region_id)?;
         let items = state
@@ -363,7 +355,7 @@ impl SupervisorService for SupervisorHandler {
         request: Request<GetAgentRequest>,
     ) -> Result<Response<GetAgentResponse>, Status> {
         let ask = request.into_inner();
-        self.ensure_consistency(ask.consistency).await?;
+        wait_consistent(&self.driver, ask.consistency).await?;
         let state = self.driver.state();
         let agent = state.agents().get(&AgentId::from(ask.agent_id.as_str()));
         let agent = agent.ok_or_else(|| not_found("agent_id", "agent", &ask.agent_id))?;
@@ -379,7 +371,7 @@ impl SupervisorService for SupervisorHandler {
     ) -> Result<Response<ListQueuesResponse>, Status> {
         let ask = request.into_inner();
         let paginator = Paginator::new("queues", &[], ask.page_size, &ask.page_token)?;
-        self.ensure_consistency(ask.consistency).await?;
+        wait_consistent(&self.driver, ask.consistency).await?;
         let now = self.driver.now();
         let state = self.driver.state();
         let items = state.queues().range(paginator.remaining_range::<QueueId>());
@@ -409,7 +401,7 @@ impl SupervisorService for SupervisorHandler {
         let kind = format!("{} {:?}", ask.phase, ask.backlog);
         let filter = [ask.queue_id.as_str(), &ask.agent_id, &kind];
         let paginator = Paginator::new("chats", &filter, ask.page_size, &ask.page_token)?;
-        self.ensure_consistency(ask.consistency).await?;
+        wait_consistent(&self.driver, ask.consistency).await?;
         let state = self.driver.state();
         check_queue_filter(&state, &ask.queue_id)?;
         check_filter("agent_id", "agent", &ask.agent_id, |id| {
@@ -441,7 +433,7 @@ impl SupervisorService for SupervisorHandler {
         request: Request<GetChatRequest>,
     ) -> Result<Response<GetChatResponse>, Status> {
         let (principal, ask) = (principal_of(&request), request.into_inner());
-        self.ensure_consistency(ask.consistency).await?;
+        wait_consistent(&self.driver, ask.consistency).await?;
         let id = ChatId::from(ask.chat_id);
         // Read the index first, so that the chat is at least as new.
         let log_index = self.driver.state().meta().index;
@@ -460,7 +452,7 @@ impl SupervisorService for SupervisorHandler {
         request: Request<GetChatRequest>,
     ) -> Result<Response<Self::WatchChatStream>, Status> {
         let (principal, ask) = (principal_of(&request), request.into_inner());
-        self.ensure_consistency(ask.consistency).await?;
+        wait_consistent(&self.driver, ask.consistency).await?;
         let id = ChatId::from(ask.chat_id);
         let stream =
             chat_stream::stream_chat(&self.driver, &self.history, None, id, view::chat_to_api)
@@ -475,7 +467,7 @@ impl SupervisorService for SupervisorHandler {
         request: Request<ExplainChatRequest>,
     ) -> Result<Response<ExplainChatResponse>, Status> {
         let (principal, ask) = (principal_of(&request), request.into_inner());
-        self.ensure_consistency(ask.consistency).await?;
+        wait_consistent(&self.driver, ask.consistency).await?;
         let id = ChatId::from(ask.chat_id);
         let respond = |mut response: ExplainChatResponse| {
             response.chat = response
