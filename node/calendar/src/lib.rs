@@ -32,6 +32,7 @@ use jiff::tz::{TimeZone, TimeZoneDatabase};
 use jiff::{Timestamp, ToSpan as _};
 pub use meridian_routing::ids::Millis;
 pub use meridian_routing::model::Span;
+use meridian_routing::model::merge_spans;
 
 /// Maximum number of days resolved at once.
 pub const HORIZON_DAYS_MAX: u32 = 400;
@@ -381,19 +382,6 @@ fn local_to_millis(zone: &TimeZone, date: Date, time: Time) -> Result<Millis, Ca
     let local = zone.to_ambiguous_timestamp(date.to_datetime(time));
     let resolved = local.compatible().map_err(|_| CalendarError::OutOfRange)?;
     Ok(resolved.as_millisecond())
-}
-
-/// Orders spans and joins those that touch or (through exceptions) overlap.
-fn merge_spans(mut spans: Vec<Span>) -> Vec<Span> {
-    spans.sort();
-    let mut merged: Vec<Span> = Vec::with_capacity(spans.len());
-    for span in spans {
-        match merged.last_mut() {
-            Some(last) if span.start <= last.end => last.end = last.end.max(span.end),
-            _ => merged.push(span),
-        }
-    }
-    merged
 }
 
 #[cfg(test)]

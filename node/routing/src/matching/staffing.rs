@@ -155,17 +155,3 @@ pub(crate) fn add_staffed_time(
     }
     counted_until + left
 }
-
-/// Sorts spans, and joins those that overlap or touch.
-fn merge_spans(mut spans: Vec<Span>) -> Vec<Span> {
-    spans.sort_unstable();
-
-    let mut merged: Vec<Span> = Vec::new();
-    for span in spans {
-        match merged.last_mut() {
-            Some(last) if span.start <= last.end => last.end = last.end.max(span.end),
-            _ => merged.push(span),
-        }
-    }
-    merged
-}

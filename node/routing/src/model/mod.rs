@@ -73,6 +73,20 @@ pub struct Span {
     pub end: Millis,
 }
 
+/// Sorts spans, and joins those that overlap or touch.
+pub fn merge_spans(mut spans: Vec<Span>) -> Vec<Span> {
+    spans.sort_unstable();
+
+    let mut merged: Vec<Span> = Vec::new();
+    for span in spans {
+        match merged.last_mut() {
+            Some(last) if span.start <= last.end => last.end = last.end.max(span.end),
+            _ => merged.push(span),
+        }
+    }
+    merged
+}
+
 /// Working hours resolved to UTC spans: ordered, not overlapping, not empty, at most
 /// `limits::SPANS_MAX`.
 #[derive(Clone, Debug, PartialEq, Eq)]
