@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use meridian_base::status::{StatusReason, invalid, reject_status, status_with_reason};
-use meridian_engine::convert::api;
 use meridian_engine::convert::command::{self, RequestKey};
+use meridian_engine::convert::{ConfigValue as _, api};
 use meridian_engine::history::HistoryReader;
 use meridian_proto::livechat::v1::*;
 use meridian_raft::group::COMMAND_BYTES_MAX;
@@ -299,17 +299,15 @@ fn normalize_configuration(changes: &[ConfigChange]) -> Configuration {
     let mut out = Configuration::default();
     for change in changes {
         match change {
-            ConfigChange::PutWorkspace(w) => out.workspace = Some(api::workspace_to_api(w)),
-            ConfigChange::PutRegion(r) => out.regions.push(api::region_to_api(r)),
+            ConfigChange::PutWorkspace(w) => out.workspace = Some(w.to_proto()),
+            ConfigChange::PutRegion(r) => out.regions.push(r.to_proto()),
             ConfigChange::PutSchedule(s) => out.schedules.push(api::schedule_to_api(s)),
-            ConfigChange::PutQueue(q) => out.queues.push(api::queue_to_api(q)),
-            ConfigChange::PutAgent(a) => out.agents.push(api::agent_to_api(a)),
-            ConfigChange::PutRoster(RosterEntry::Team(t)) => out.teams.push(api::team_to_api(t)),
-            ConfigChange::PutRoster(RosterEntry::Absence(a)) => {
-                out.absences.push(api::absence_to_api(a))
-            }
+            ConfigChange::PutQueue(q) => out.queues.push(q.to_proto()),
+            ConfigChange::PutAgent(a) => out.agents.push(a.to_proto()),
+            ConfigChange::PutRoster(RosterEntry::Team(t)) => out.teams.push(t.to_proto()),
+            ConfigChange::PutRoster(RosterEntry::Absence(a)) => out.absences.push(a.to_proto()),
             ConfigChange::PutRoster(RosterEntry::SavedReply(r)) => {
-                out.saved_replies.push(api::saved_reply_to_api(r))
+                out.saved_replies.push(r.to_proto())
             }
             _ => {}
         }

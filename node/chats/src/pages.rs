@@ -13,7 +13,7 @@ use meridian_base::status::{conflict, not_found};
 use meridian_base::unboxing::UnboxingStream;
 use meridian_engine::contacts::find_record;
 use meridian_engine::context::NodeContext;
-use meridian_engine::convert::api::widget_to_api;
+use meridian_engine::convert::ConfigValue as _;
 use meridian_engine::convert::contact::contact_to_api;
 use meridian_engine::convert::outbox::answer_delivery_to_api;
 use meridian_engine::convert::view;
@@ -447,7 +447,7 @@ impl PageService for PageHandler {
             .iter()
             .filter_map(|id| state.queues().get(id));
         let queues = queues.map(|queue| view::widget_queue_to_api(&state, queue, now_ms));
-        let branding = widget_to_api(&visit.widget);
+        let branding = visit.widget.to_proto();
         Ok(Response::new(GetWidgetResponse {
             color: branding.color,
             email: state.sends_email(),

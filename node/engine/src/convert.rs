@@ -34,6 +34,8 @@ pub mod typing;
 pub mod view;
 pub mod working_days;
 
+pub use self::config::ConfigValue;
+
 /// An error decoding a stored or replicated message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {

@@ -12,7 +12,7 @@ use meridian_routing::state::State;
 use prost::Message;
 use tonic::Status;
 
-use crate::convert::api;
+use crate::convert::{ConfigValue as _, api};
 
 const VERSION: &str = "1";
 /// Default number of objects per page.
@@ -148,25 +148,18 @@ pub fn configuration_page(
     };
     let workspace = Some(state.workspace())
         .filter(|w| !w.name.is_empty() && budget.kind.is_none())
-        .map(api::workspace_to_api)
+        .map(|w| w.to_proto())
         .filter(|w| budget.try_add(0, "", w));
     let roster = state.roster();
     let page = Configuration {
         workspace,
-        regions: budget.fill(1, state.regions(), api::region_to_api, |r| &r.id),
+        regions: budget.fill(1, state.regions(), |r| r.to_proto(), |r| &r.id),
         schedules: budget.fill(2, state.schedules(), api::schedule_to_api, |s| &s.id),
-        queues: budget.fill(3, state.queues(), api::queue_to_api, |q| &q.id),
-        teams: budget.fill(4, roster.teams(), api::team_to_api, |t| &t.id),
-        agents: budget.fill(
-            5,
-            state.agents(),
-            |a| api::agent_to_api(&a.config),
-            |a| &a.id,
-        ),
-        absences: budget.fill(6, roster.absences(), api::absence_to_api, |a| &a.id),
-        saved_replies: budget.fill(7, roster.saved_replies(), api::saved_reply_to_api, |r| {
-            &r.id
-        }),
+        queues: budget.fill(3, state.queues(), |q| q.to_proto(), |q| &q.id),
+        teams: budget.fill(4, roster.teams(), |t| t.to_proto(), |t| &t.id),
+        agents: budget.fill(5, state.agents(), |a| a.config.to_proto(), |a| &a.id),
+        absences: budget.fill(6, roster.absences(), |a| a.to_proto(), |a| &a.id),
+        saved_replies: budget.fill(7, roster.saved_replies(), |r| r.to_proto(), |r| &r.id),
     };
     let next = if budget.full {
         paginator.token(&budget.last)

@@ -211,21 +211,21 @@ pub fn configuration_to_api(state: &meridian_routing::state::State) -> api::Conf
     let workspace = state.workspace();
     let roster = state.roster();
     api::Configuration {
-        teams: roster.teams().values().map(team_to_api).collect(),
-        absences: roster.absences().values().map(absence_to_api).collect(),
+        teams: roster.teams().values().map(Team::to_proto).collect(),
+        absences: roster.absences().values().map(Absence::to_proto).collect(),
         saved_replies: roster
             .saved_replies()
             .values()
-            .map(saved_reply_to_api)
+            .map(SavedReply::to_proto)
             .collect(),
-        workspace: (!workspace.name.is_empty()).then(|| workspace_to_api(workspace)),
-        regions: state.regions().values().map(region_to_api).collect(),
+        workspace: (!workspace.name.is_empty()).then(|| workspace.to_proto()),
+        regions: state.regions().values().map(Region::to_proto).collect(),
         schedules: state.schedules().values().map(schedule_to_api).collect(),
-        queues: state.queues().values().map(queue_to_api).collect(),
+        queues: state.queues().values().map(Queue::to_proto).collect(),
         agents: state
             .agents()
             .values()
-            .map(|a| agent_to_api(&a.config))
+            .map(|a| a.config.to_proto())
             .collect(),
     }
 }
@@ -237,44 +237,4 @@ fn workspace_from_api(proto: &api::Workspace) -> Result<Workspace, Reject> {
         normalize_widget(&format!("workspace.widgets[{i}]"), widget)?;
     }
     Ok(workspace)
-}
-
-/// Converts the workspace for the API.
-pub fn workspace_to_api(workspace: &Workspace) -> api::Workspace {
-    workspace.to_proto()
-}
-
-/// Converts a widget for the API.
-pub fn widget_to_api(widget: &Widget) -> api::Widget {
-    widget.to_proto()
-}
-
-/// Converts a region for the API.
-pub fn region_to_api(region: &Region) -> api::Region {
-    region.to_proto()
-}
-
-/// Converts a queue for the API.
-pub fn queue_to_api(queue: &Queue) -> api::Queue {
-    queue.to_proto()
-}
-
-/// Converts an agent for the API.
-pub fn agent_to_api(agent: &Agent) -> api::Agent {
-    agent.to_proto()
-}
-
-/// Converts a team for the API.
-pub fn team_to_api(team: &Team) -> api::Team {
-    team.to_proto()
-}
-
-/// Converts an absence for the API.
-pub fn absence_to_api(absence: &Absence) -> api::Absence {
-    absence.to_proto()
-}
-
-/// Converts a saved reply for the API.
-pub fn saved_reply_to_api(reply: &SavedReply) -> api::SavedReply {
-    reply.to_proto()
 }

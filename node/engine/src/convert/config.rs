@@ -27,7 +27,7 @@ const _: () = {
 
 /// The origin of a message.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum ConfigSource {
+pub enum ConfigSource {
     /// A client. Defaults are filled in and language tags are canonicalised.
     Api,
     /// The log or the disk. Values stay unchanged, so that all replicas read the same object.
@@ -45,7 +45,7 @@ impl ConfigSource {
 }
 
 /// A configuration object of the core, or a part of one.
-pub(super) trait ConfigValue: Sized {
+pub trait ConfigValue: Sized {
     /// The corresponding protobuf type.
     type Proto;
 

@@ -6,7 +6,6 @@ use meridian_proto::log::v1::record_feedback::{self, Feedback as WireFeedback};
 use meridian_proto::time::to_timestamp;
 use meridian_routing::command::Command;
 use meridian_routing::ids::AgentId;
-use meridian_routing::model::ScorecardQuestion;
 use meridian_routing::model::event::SurveyKind;
 use meridian_routing::model::quality::*;
 use meridian_routing::state::{Chat, State};
@@ -43,11 +42,6 @@ pub fn answer_to_api(chat: &Chat) -> Option<api::SurveyAnswer> {
         answered_at: to_timestamp(chat.quality.answered_at),
         low: chat.quality.is_low(),
     })
-}
-
-/// Converts a question of a scorecard for the API.
-pub fn question_to_api(question: &ScorecardQuestion) -> api::ScorecardQuestion {
-    question.to_proto()
 }
 
 /// Returns an agent's name, or the id of a removed agent.

@@ -12,10 +12,9 @@ use meridian_admission::request::{audit_actor, origin_of, principal_of};
 use meridian_base::credentials::AccessRole;
 use meridian_base::status::{conflict, invalid, starting_with_message};
 use meridian_engine::context::NodeContext;
+use meridian_engine::convert::ConfigValue as _;
 use meridian_engine::convert::command::RequestKey;
-use meridian_engine::convert::quality::{
-    answer_to_api, format_agent_name, question_to_api, review_to_api,
-};
+use meridian_engine::convert::quality::{answer_to_api, format_agent_name, review_to_api};
 use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_engine::history::HistoryReader;
 use meridian_engine::rewrite::record_feedback;
@@ -429,7 +428,7 @@ fn quality_to_api(state: &State, chat: &Chat, reviewer: &str) -> api::ChatQualit
         followed_up_by: chat.quality.followed_up_by.clone(),
         reviews: reviews.collect(),
         candidates,
-        scorecard: scorecard.iter().map(question_to_api).collect(),
+        scorecard: scorecard.iter().map(ScorecardQuestion::to_proto).collect(),
         scorecard_version: digest_scorecard(&scorecard),
     }
 }
