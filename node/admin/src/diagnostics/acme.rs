@@ -2,24 +2,17 @@
 
 use meridian_proto::livechat::v1::{Finding, Severity};
 
-use super::{NodeFacts, add_findings};
+use super::NodeFacts;
 
 /// Reports hosts without a valid certificate, and failing renewals.
 pub(super) fn check_acme(facts: &NodeFacts, found: &mut Vec<Finding>) {
     let Some(status) = &facts.acme else { return };
-    let node = vec![facts.node_id.to_string()];
 
     let Some(failure) = &status.failure else {
         for (host, _) in status.hosts.iter().filter(|(_, until)| until.is_none()) {
             let problem = format!("it is still requesting the public certificate for {host}");
             let fix = "check again in a minute";
-            add_findings(
-                found,
-                (Severity::Notice, "node"),
-                node.clone(),
-                &problem,
-                fix,
-            );
+            found.push(facts.build_finding(Severity::Notice, &problem, fix));
         }
         return;
     };
@@ -40,5 +33,5 @@ pub(super) fn check_acme(facts: &NodeFacts, found: &mut Vec<Finding>) {
         "{state}; for {host}, {}; the next attempt is at {:.0}",
         failure.reason, failure.retry_at
     );
-    add_findings(found, (severity, "node"), node, &problem, failure.fix);
+    found.push(facts.build_finding(severity, &problem, failure.fix));
 }

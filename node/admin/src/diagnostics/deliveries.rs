@@ -79,42 +79,35 @@ pub(super) fn check_deliveries(state: &State, facts: &NodeFacts, found: &mut Vec
     check_hooks(state, found);
     check_channels(state, facts, found);
 
-    let node = vec![facts.node_id.to_string()];
     if let Some(failure) = &facts.deliveries.smtp_failure {
         let what = format!(
             "it cannot send email: {}: {}",
             failure.step,
             failure.describe()
         );
-        add_findings(
-            found,
-            (Severity::Warning, "node"),
-            node.clone(),
-            &what,
-            failure.fix(),
-        );
+        found.push(facts.build_finding(Severity::Warning, &what, failure.fix()));
     }
     for problem in &facts.deliveries.unreachable_bots {
         let what = format!("it cannot call {problem}");
         let fix = "every node must reach the bot and have its secrets; see docs/guides/bots.md";
-        add_findings(found, (Severity::Warning, "node"), node.clone(), &what, fix);
+        found.push(facts.build_finding(Severity::Warning, &what, fix));
     }
     for problem in &facts.deliveries.unreachable_hooks {
         let what = format!("it cannot call {problem}");
         let fix =
             "every node must reach the receiver and have its secrets; see docs/guides/webhooks.md";
-        add_findings(found, (Severity::Warning, "node"), node.clone(), &what, fix);
+        found.push(facts.build_finding(Severity::Warning, &what, fix));
     }
     for problem in &facts.deliveries.failing_translators {
         let what = format!("it cannot use {problem}");
         let fix =
             "every node must reach the translator and have its key; see docs/guides/translation.md";
-        add_findings(found, (Severity::Warning, "node"), node.clone(), &what, fix);
+        found.push(facts.build_finding(Severity::Warning, &what, fix));
     }
     for problem in &facts.deliveries.secret_problems {
         let what = format!("it cannot read a secret: {problem}");
         let fix = "give every node the same readable files in --secrets";
-        add_findings(found, (Severity::Warning, "node"), node.clone(), &what, fix);
+        found.push(facts.build_finding(Severity::Warning, &what, fix));
     }
 
     let has_email = state

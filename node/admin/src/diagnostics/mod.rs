@@ -135,6 +135,17 @@ impl NodeFacts {
         }
     }
 
+    /// Returns a finding about this node.
+    fn build_finding(&self, severity: Severity, problem: &str, fix: &str) -> Finding {
+        Finding {
+            severity: severity.into(),
+            kind: "node".to_owned(),
+            id: self.node_id.to_string(),
+            problem: problem.to_owned(),
+            fix: fix.to_owned(),
+        }
+    }
+
     fn is_voter(&self, id: &NodeId) -> bool {
         self.members.get(id).is_some_and(|(_, voter)| *voter)
     }
@@ -199,7 +210,7 @@ fn check_invariants(state: &State, pairs_max: usize, found: &mut Vec<Finding>) {
 fn check_replay(facts: &NodeFacts, found: &mut Vec<Finding>) {
     let id = facts.node_id;
     let mut node = |severity, what: String, fix: &str| {
-        add_findings(found, (severity, "node"), vec![id.to_string()], &what, fix);
+        found.push(facts.build_finding(severity, &what, fix));
     };
     let replay = match &facts.replay_check {
         None => return,
@@ -298,26 +309,22 @@ fn check_certificates(facts: &NodeFacts, found: &mut Vec<Finding>) {
         && let Some(left) = facts.public_certificate_left.filter(|left| *left < soon)
     {
         let days = left.as_secs() / 86_400 + 1;
-        add_findings(
-            found,
-            (Severity::Warning, "node"),
-            vec![facts.node_id.to_string()],
+        found.push(facts.build_finding(
+            Severity::Warning,
             &format!(
                 "the certificate that browsers see expires within {days} days: they will then \
                  reject this node"
             ),
             "replace the files of --listen-cert and --listen-key",
-        );
+        ));
     }
     let Some(left) = facts.certificate_left.filter(|left| *left < soon) else {
         return;
     };
     let days = left.as_secs() / 86_400 + 1;
     let id = facts.node_id;
-    add_findings(
-        found,
-        (Severity::Warning, "node"),
-        vec![id.to_string()],
+    found.push(facts.build_finding(
+        Severity::Warning,
         &format!(
             "its certificate or CA expires within {days} days: nodes and clients will then reject \
              it"
@@ -326,37 +333,32 @@ fn check_certificates(facts: &NodeFacts, found: &mut Vec<Finding>) {
             "find out which with `meridian certs show`; renew the certificate (`meridian certs \
              node {id} --address HOST --force`) or rotate the CA (docs/operate/security.md)"
         ),
-    );
+    ));
 }
 
 /// Reports a disk that is nearly full, or too slow for the election timeout.
 fn check_disk(facts: &NodeFacts, found: &mut Vec<Finding>) {
-    let id = || vec![facts.node_id.to_string()];
     if let Some(free) = facts.disk_free.filter(|free| *free < DISK_FREE_MIN) {
-        add_findings(
-            found,
-            (Severity::Warning, "node"),
-            id(),
+        found.push(facts.build_finding(
+            Severity::Warning,
             &format!(
                 "only {free}% of the disk with its data is free: the node stops when it is full"
             ),
             "remove other files from that disk, or take a snapshot (`meridian cluster snapshot`); \
              see docs/operate/runbooks/disk-nearly-full.md",
-        );
+        ));
     }
     let (slow, configured_ms) = (facts.slow_syncs, facts.timing.slowest_sync().as_millis());
     if slow > SLOW_SYNCS_MAX {
-        add_findings(
-            found,
-            (Severity::Notice, "node"),
-            id(),
+        found.push(facts.build_finding(
+            Severity::Notice,
             &format!(
                 "{slow} of its last 1,000 fsyncs took longer than the {configured_ms} ms \
                  configured: writes are delayed and elections may fail"
             ),
             "if this persists, use a dedicated disk, or restart the nodes one at a time with a \
              higher --fsync-p999-ms",
-        );
+        ));
     }
 }
 

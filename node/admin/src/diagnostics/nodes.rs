@@ -37,10 +37,8 @@ pub(super) fn check_voters_reachable(facts: &NodeFacts, found: &mut Vec<Finding>
     };
     if voters > 0 && answer < majority {
         let silent = unreached().map(|(id, u)| format!("node {id} at {} ({})", u.address, u.error));
-        return add_findings(
-            found,
-            (Severity::Critical, "node"),
-            vec![facts.node_id.to_string()],
+        return found.push(facts.build_finding(
+            Severity::Critical,
             &format!(
                 "it reaches {answer} of {voters} voters and {majority} are needed, so it rejects \
                  writes. It does not reach {}",
@@ -48,7 +46,7 @@ pub(super) fn check_voters_reachable(facts: &NodeFacts, found: &mut Vec<Finding>
             ),
             "start those nodes or restore connectivity; if a majority is permanently lost, see \
              docs/operate/recovery.md",
-        );
+        ));
     }
     for (id, PingFailure { address, error }) in unreached() {
         let region = facts.members.get(id).map_or("REGION", |(region, _)| region);
@@ -89,8 +87,7 @@ pub(super) fn check_round_trips(facts: &NodeFacts, found: &mut Vec<Finding>) {
             "while all voters are up, restart the nodes one at a time with --round-trip-ms \
              {better_ms}, or more if latency varies"
         );
-        let id = vec![facts.node_id.to_string()];
-        self::add_findings(found, (severity, "node"), id, &what, &fix);
+        found.push(facts.build_finding(severity, &what, &fix));
     };
     if measured > timing.round_trip_max() {
         let timeout_ms = timing.round_trip_max().as_millis();
