@@ -7,17 +7,15 @@ use meridian_routing::model::effect::Reject;
 use meridian_schema::format_duration;
 use tonic::Status;
 
+use super::api::invalid;
+
 /// A malformed or out-of-range time in a request.
 #[derive(Debug)]
 pub struct TimeFieldError(Reject);
 
 impl TimeFieldError {
     fn new(field: &str, problem: impl ToString, fix: impl ToString) -> Self {
-        Self(Reject::Invalid {
-            field: field.to_owned(),
-            problem: problem.to_string(),
-            fix: fix.to_string(),
-        })
+        Self(invalid(field, problem.to_string(), fix.to_string()))
     }
 }
 
