@@ -73,11 +73,7 @@ impl Letter {
     }
 
     pub(super) fn render_html(&self, words: &Words, brand: &Brand) -> String {
-        let direction = if words.is_right_to_left() {
-            "rtl"
-        } else {
-            "ltr"
-        };
+        let direction = words.direction();
         let card = format!(
             "padding:28px;background:#ffffff;border-top:4px solid {};border-radius:8px;{FONT};\
              font-size:16px;line-height:1.5;color:#18211f",

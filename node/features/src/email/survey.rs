@@ -116,11 +116,7 @@ fn render_form(words: &Words, kind: SurveyKind) -> Markup {
 }
 
 fn render_document(words: &Words, team: &str, color: &str, content: &Markup) -> String {
-    let direction = if words.is_right_to_left() {
-        "rtl"
-    } else {
-        "ltr"
-    };
+    let direction = words.direction();
 
     let page = html! {
         (DOCTYPE)

@@ -69,8 +69,13 @@ impl Words {
         &self.language
     }
 
-    pub(super) fn is_right_to_left(&self) -> bool {
-        RIGHT_TO_LEFT_LANGUAGES.contains(&self.language.as_str())
+    /// Returns the value of HTML's `dir` attribute.
+    pub(super) fn direction(&self) -> &'static str {
+        if RIGHT_TO_LEFT_LANGUAGES.contains(&self.language.as_str()) {
+            "rtl"
+        } else {
+            "ltr"
+        }
     }
 
     /// Returns a text with its `{placeholders}` filled. A value is never searched for placeholders.
