@@ -1,5 +1,7 @@
 //! The cluster client. Tries the endpoints in order and retries until the deadline.
 
+mod services;
+
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::io::Write as _;
@@ -11,13 +13,13 @@ use futures::future::LocalBoxFuture;
 use meridian_client::{FailureCause, NodeRotation};
 use meridian_duration::Backoff;
 use meridian_loadgen::clients::browser::BrowserConnector;
-use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_tls::address::bracketed;
 use meridian_tls::dial::Dialler;
 use tonic::metadata::MetadataMap;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Extensions, Request, Response, Status};
 
+pub use self::services::ServiceClient;
 use crate::credentials::{CredentialArgs, Token};
 use crate::error::{CliError, ServerError};
 use crate::time::format_millis;
@@ -30,18 +32,11 @@ const PING_INTERVAL: Duration = Duration::from_secs(4);
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
 /// Minimum time for another round. A shorter one would hide the node's error behind a timeout.
 const ROUND_TIME_MIN: Duration = Duration::from_millis(100);
-/// Maximum response size. It fits a page of 1000 agents or a large configuration.
-pub const MESSAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Sends a call with the given request headers.
 type SendAttempt<'a> = dyn Fn(Channel, MetadataMap) -> PendingAttempt<'a> + 'a;
 /// An attempt in flight. It yields the response's headers.
 type PendingAttempt<'a> = LocalBoxFuture<'a, Result<MetadataMap, Status>>;
-
-/// Returns a supervisor client that accepts large responses.
-pub fn supervisor_client(channel: Channel) -> SupervisorServiceClient<Channel> {
-    SupervisorServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
-}
 
 /// A validated node endpoint.
 #[derive(Clone, Debug)]
@@ -235,7 +230,8 @@ impl ClusterClient {
         self.timeout
     }
 
-    /// Sends a request to the first node that can serve it.
+    /// Sends a request to the first node that can serve it. `send` is a method of a service's
+    /// client, such as `AdminServiceClient::apply`.
     ///
     /// Skips unreachable and unavailable nodes. Starts another round if a node reported a transient
     /// error, such as an election. Otherwise fails after one round. A write may be sent twice; its
@@ -243,14 +239,15 @@ impl ClusterClient {
     ///
     /// # Errors
     /// Returns [`CliError::Unreachable`] or [`CliError::Server`].
-    pub fn call<Q, R, F>(
+    pub fn call<C, Q, R, F>(
         &self,
         request: Q,
         send: F,
     ) -> impl Future<Output = Result<NodeResponse<R>, CliError>>
     where
+        C: ServiceClient,
         Q: Clone,
-        F: AsyncFn(Channel, Request<Q>) -> Result<Response<R>, Status>,
+        F: AsyncFn(&mut C, Request<Q>) -> Result<Response<R>, Status>,
     {
         self.send_message(request, send, true)
     }
@@ -260,34 +257,37 @@ impl ClusterClient {
     ///
     /// # Errors
     /// See [`ClusterClient::call`].
-    pub fn open_stream<Q, R, F>(
+    pub fn open_stream<C, Q, R, F>(
         &self,
         request: Q,
         send: F,
     ) -> impl Future<Output = Result<NodeResponse<R>, CliError>>
     where
+        C: ServiceClient,
         Q: Clone,
-        F: AsyncFn(Channel, Request<Q>) -> Result<Response<R>, Status>,
+        F: AsyncFn(&mut C, Request<Q>) -> Result<Response<R>, Status>,
     {
         self.send_message(request, send, false)
     }
 
     /// Hides the types of a call from the retry loop, so that the loop is compiled only once.
-    async fn send_message<Q, R, F>(
+    async fn send_message<C, Q, R, F>(
         &self,
         message: Q,
         send: F,
         timed: bool,
     ) -> Result<NodeResponse<R>, CliError>
     where
+        C: ServiceClient,
         Q: Clone,
-        F: AsyncFn(Channel, Request<Q>) -> Result<Response<R>, Status>,
+        F: AsyncFn(&mut C, Request<Q>) -> Result<Response<R>, Status>,
     {
         let received = Cell::new(None);
         let attempt = |channel: Channel, headers: MetadataMap| -> PendingAttempt<'_> {
             Box::pin(async {
                 let request = Request::from_parts(headers, Extensions::new(), message.clone());
-                let (headers, value, _) = send(channel, request).await?.into_parts();
+                let mut client = C::from_channel(channel);
+                let (headers, value, _) = send(&mut client, request).await?.into_parts();
                 received.set(Some(value));
                 Ok(headers)
             })
@@ -578,6 +578,7 @@ mod tests {
     use super::*;
     use std::collections::HashMap;
     use tonic::Code;
+    use tonic_health::pb::health_client::HealthClient;
     use tonic_types::{ErrorDetails, StatusExt as _};
 
     fn cluster(url: &str, trust: &CredentialArgs) -> Result<ClusterClient, CliError> {
@@ -648,11 +649,12 @@ mod tests {
         let client = cluster(&url, &CredentialArgs::default()).unwrap();
         let attempts = Cell::new(0);
 
-        let reject = async |_, _| -> Result<Response<()>, Status> {
-            attempts.set(attempts.get() + 1);
-            let delay = ErrorDetails::with_retry_info(Some(Duration::from_millis(950)));
-            Err(Status::with_error_details(Code::Unavailable, "no", delay))
-        };
+        let reject =
+            async |_: &mut HealthClient<Channel>, _: Request<()>| -> Result<Response<()>, Status> {
+                attempts.set(attempts.get() + 1);
+                let delay = ErrorDetails::with_retry_info(Some(Duration::from_millis(950)));
+                Err(Status::with_error_details(Code::Unavailable, "no", delay))
+            };
         let called = client.call((), reject).await;
 
         assert!(matches!(called, Err(CliError::Server(_))));

@@ -9,8 +9,9 @@ use clap_complete::engine::{ArgValueCandidates, CompletionCandidate};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 
-use crate::client::{ClusterClient, MESSAGE_BYTES_MAX, supervisor_client};
+use crate::client::ClusterClient;
 use crate::error::CliError;
 use crate::render::{phase_word, presence_word};
 use crate::settings::{GlobalArgs, SettingSources, resolve_settings};
@@ -39,9 +40,7 @@ pub fn agent_ids() -> ArgValueCandidates {
             page_size: NAMES_MAX,
             ..Default::default()
         };
-        let call = cluster.call(request, async |channel, request| {
-            supervisor_client(channel).list_agents(request).await
-        });
+        let call = cluster.call(request, SupervisorServiceClient::list_agents);
         let agents = call.await?.value.agents.into_iter();
         let named = agents.map(|a| candidate_with_help(a.agent_id, presence_word(a.presence)));
         Ok(named.collect())
@@ -55,9 +54,7 @@ pub fn queue_ids() -> ArgValueCandidates {
             page_size: NAMES_MAX,
             ..Default::default()
         };
-        let call = cluster.call(request, async |channel, request| {
-            supervisor_client(channel).list_queues(request).await
-        });
+        let call = cluster.call(request, SupervisorServiceClient::list_queues);
         let queues = call.await?.value.queues.into_iter();
         let named =
             queues.map(|q| candidate_with_help(q.queue_id, format!("{} waiting", q.waiting)));
@@ -72,9 +69,7 @@ pub fn chat_ids() -> ArgValueCandidates {
             page_size: NAMES_MAX,
             ..Default::default()
         };
-        let call = cluster.call(request, async |channel, request| {
-            supervisor_client(channel).list_chats(request).await
-        });
+        let call = cluster.call(request, SupervisorServiceClient::list_chats);
         let chats = call.await?.value.chats.into_iter();
         let named = chats.map(|c| {
             let about = format!("{} in {}", phase_word(c.phase), c.queue_id);
@@ -142,11 +137,8 @@ pub fn node_region_ids() -> ArgValueCandidates {
 /// Completes API key names.
 pub fn key_names() -> ArgValueCandidates {
     complete_from_cluster(async |cluster| {
-        let call = cluster.call(api::ListApiKeysRequest {}, async |channel, request| {
-            AccessServiceClient::new(channel)
-                .list_api_keys(request)
-                .await
-        });
+        let request = api::ListApiKeysRequest {};
+        let call = cluster.call(request, AccessServiceClient::list_api_keys);
         let keys = call.await?.value.api_keys.into_iter();
         Ok(keys
             .map(|k| candidate_with_help(k.api_key_id, k.role))
@@ -164,22 +156,13 @@ async fn fetch_first_config_page(cluster: &ClusterClient) -> Result<api::Configu
         page_size: NAMES_MAX,
         ..Default::default()
     };
-    let call = cluster.call(request, async |channel, request| {
-        let client = AdminServiceClient::new(channel);
-        client
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .get_configuration(request)
-            .await
-    });
+    let call = cluster.call(request, AdminServiceClient::get_configuration);
     Ok(call.await?.value.configuration.unwrap_or_default())
 }
 
 async fn fetch_members(cluster: &ClusterClient) -> Result<Vec<api::Member>, CliError> {
-    let call = cluster.call(api::ClusterStatusRequest {}, async |channel, request| {
-        AdminServiceClient::new(channel)
-            .cluster_status(request)
-            .await
-    });
+    let request = api::ClusterStatusRequest {};
+    let call = cluster.call(request, AdminServiceClient::cluster_status);
     Ok(call.await?.value.members)
 }
 

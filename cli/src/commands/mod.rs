@@ -15,8 +15,9 @@ mod stdin;
 mod watch;
 
 use tokio::signal::unix::{SignalKind, signal};
+use tonic::{Request, Response, Status};
 
-use crate::client::ClusterClient;
+use crate::client::{ClusterClient, ServiceClient};
 use crate::error::CliError;
 use crate::output::Output;
 
@@ -27,6 +28,17 @@ pub struct Context {
     pub cluster: ClusterClient,
     /// Writer for results and notes.
     pub output: Output,
+}
+
+impl Context {
+    /// Sends a request with [`ClusterClient::call`], and returns only the response's message.
+    async fn call<C: ServiceClient, Q: Clone, R>(
+        &self,
+        request: Q,
+        send: impl AsyncFn(&mut C, Request<Q>) -> Result<Response<R>, Status>,
+    ) -> Result<R, CliError> {
+        Ok(self.cluster.call(request, send).await?.value)
+    }
 }
 
 /// Waits for SIGINT, SIGTERM or SIGHUP, and returns the matching error.

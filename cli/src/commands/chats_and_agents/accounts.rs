@@ -57,10 +57,9 @@ pub(super) async fn invite_person(context: &Context, args: InviteArgs) -> Result
         role: role.to_owned(),
         actor: args.actor.name,
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        let mut client = AccountServiceClient::new(channel);
-        client.invite_person(request).await
-    });
+    let call = context
+        .cluster
+        .call(request, AccountServiceClient::invite_person);
     let response = call.await?;
 
     let mut invited = response.value;
@@ -96,12 +95,9 @@ fn describe_link(invited: &api::InvitePersonResponse) -> String {
 /// Lists the people who sign in by link.
 pub(super) async fn list_invited(context: &Context) -> Result<(), CliError> {
     let request = api::ListAccountsRequest {};
-    let call = context.cluster.call(request, async |channel, request| {
-        let mut client = AccountServiceClient::new(channel);
-        client.list_accounts(request).await
-    });
+    let call = context.call(request, AccountServiceClient::list_accounts);
 
-    context.output.print_list(&call.await?.value.accounts)
+    context.output.print_list(&call.await?.accounts)
 }
 
 /// Ends a person's link and sessions.
@@ -111,10 +107,7 @@ pub(super) async fn uninvite_person(context: &Context, args: UninviteArgs) -> Re
         name: args.name.clone(),
         actor: args.actor.name,
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        let mut client = AccountServiceClient::new(channel);
-        client.delete_account(request).await
-    });
+    let call = context.call(request, AccountServiceClient::delete_account);
     call.await?;
 
     let note = format!("'{}' is signed out, and gets no more links.", args.name);

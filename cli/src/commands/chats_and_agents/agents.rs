@@ -2,11 +2,12 @@
 
 use clap::{Args, Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use tonic::Streaming;
 
 use super::{accounts, agent_work, what_if};
 use crate::args::{ConsistencyArgs, WatchArgs};
-use crate::client::{NodeResponse, supervisor_client};
+use crate::client::NodeResponse;
 use crate::commands::{Context, pagination, watch};
 use crate::completers;
 use crate::error::CliError;
@@ -168,10 +169,8 @@ pub(crate) async fn fetch_agent(
         consistency: read.consistency(),
         agent_id: agent_id.to_owned(),
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        supervisor_client(channel).get_agent(request).await
-    });
-    Ok(call.await?.value.agent.unwrap_or_default())
+    let call = context.call(request, SupervisorServiceClient::get_agent);
+    Ok(call.await?.agent.unwrap_or_default())
 }
 
 /// Fetches all pages of the agents that match `request`.
@@ -185,10 +184,8 @@ pub(crate) async fn fetch_agents(
             page_token,
             ..request.clone()
         };
-        let call = context.cluster.call(request, async |channel, request| {
-            supervisor_client(channel).list_agents(request).await
-        });
-        let page = call.await?.value;
+        let call = context.call(request, SupervisorServiceClient::list_agents);
+        let page = call.await?;
         Ok((page.agents, page.next_page_token))
     });
     agents.await
@@ -204,8 +201,6 @@ pub(crate) async fn watch_agents(
     };
     let open = context
         .cluster
-        .open_stream(request, async |channel, request| {
-            supervisor_client(channel).watch_agents(request).await
-        });
+        .open_stream(request, SupervisorServiceClient::watch_agents);
     open.await
 }

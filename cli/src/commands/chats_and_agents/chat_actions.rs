@@ -155,12 +155,8 @@ pub(super) async fn estimate_wait(
         chat: Some(args.chat.to_request()),
         time_zone: args.time_zone,
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        VisitorServiceClient::new(channel)
-            .estimate_wait(request)
-            .await
-    });
-    let estimate = call.await?.value;
+    let call = context.call(request, VisitorServiceClient::estimate_wait);
+    let estimate = call.await?;
     for ignored in &estimate.ignored {
         let api::IgnoredPreference {
             field,
@@ -189,11 +185,7 @@ pub(super) async fn request_call_back(
             phone: args.phone,
             ..Default::default()
         };
-        let call = context.cluster.call(request, async |channel, request| {
-            VisitorServiceClient::new(channel)
-                .set_contact_details(request)
-                .await
-        });
+        let call = context.call(request, VisitorServiceClient::set_contact_details);
         call.await?;
     }
 
@@ -202,12 +194,8 @@ pub(super) async fn request_call_back(
         chat_id: args.chat_id,
         call_back_at: args.at.and_then(to_timestamp),
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        VisitorServiceClient::new(channel)
-            .request_call_back(request)
-            .await
-    });
-    let chat_id = call.await?.value.chat.unwrap_or_default().chat_id;
+    let call = context.call(request, VisitorServiceClient::request_call_back);
+    let chat_id = call.await?.chat.unwrap_or_default().chat_id;
     chats::show_changed(context, &chat_id).await
 }
 
@@ -225,11 +213,8 @@ pub(super) async fn supervise_chat(context: &Context, args: SuperviseArgs) -> Re
         chat_id: args.chat_id,
         mode: mode.into(),
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        let mut client = SupervisorServiceClient::new(channel);
-        client.supervise_chat(request).await
-    });
-    chats::print_chat(context, call.await?.value.chat)
+    let call = context.call(request, SupervisorServiceClient::supervise_chat);
+    chats::print_chat(context, call.await?.chat)
 }
 
 /// Transfers a chat as a supervisor.
@@ -241,12 +226,8 @@ pub(super) async fn move_chat(context: &Context, args: MoveChatArgs) -> Result<(
         to: Some(args.to.into_proto()),
         note: args.note,
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        SupervisorServiceClient::new(channel)
-            .move_chat(request)
-            .await
-    });
-    chats::print_chat(context, call.await?.value.chat)
+    let call = context.call(request, SupervisorServiceClient::move_chat);
+    chats::print_chat(context, call.await?.chat)
 }
 
 /// Closes a chat as a supervisor.
@@ -257,12 +238,8 @@ pub(super) async fn close_chat(context: &Context, args: CloseChatArgs) -> Result
         chat_id: args.chat_id,
         reason: args.reason,
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        SupervisorServiceClient::new(channel)
-            .close_chat(request)
-            .await
-    });
-    chats::print_chat(context, call.await?.value.chat)
+    let call = context.call(request, SupervisorServiceClient::close_chat);
+    chats::print_chat(context, call.await?.chat)
 }
 
 /// Closes a chat that continued on another channel.
@@ -276,9 +253,6 @@ pub(super) async fn resolve_escalation(
         chat_id: args.chat_id,
         outcome: args.outcome,
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        let mut client = SupervisorServiceClient::new(channel);
-        client.resolve_escalation(request).await
-    });
-    chats::print_chat(context, call.await?.value.chat)
+    let call = context.call(request, SupervisorServiceClient::resolve_escalation);
+    chats::print_chat(context, call.await?.chat)
 }

@@ -133,14 +133,8 @@ pub(super) async fn search_chats(context: &Context, args: SearchChatsArgs) -> Re
 
     loop {
         request.page_size = PAGE_SIZE_MAX.min(limit - chats.len() as u32);
-        let call = context
-            .cluster
-            .call(request.clone(), async |channel, request| {
-                HistoryServiceClient::new(channel)
-                    .search_chats(request)
-                    .await
-            });
-        let page = call.await?.value;
+        let call = context.call(request.clone(), HistoryServiceClient::search_chats);
+        let page = call.await?;
 
         let store = page.store.unwrap_or_default();
         if !store.complete {

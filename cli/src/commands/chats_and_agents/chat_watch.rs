@@ -2,10 +2,10 @@
 
 use meridian_client::{ChatParticipant, ConversationFollower, FollowOptions};
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use tokio::sync::Notify;
 use tonic::Code;
 
-use crate::client::supervisor_client;
 use crate::commands::{Context, watch};
 use crate::error::CliError;
 use crate::output::{DisplayClock, Output};
@@ -88,9 +88,7 @@ pub(crate) async fn for_each_change(
     let open = async || {
         let call = context
             .cluster
-            .open_stream(request.clone(), async |channel, request| {
-                supervisor_client(channel).watch_chat(request).await
-            });
+            .open_stream(request.clone(), SupervisorServiceClient::watch_chat);
         call.await
     };
     let mut last: Option<api::Chat> = None;

@@ -3,13 +3,13 @@
 use clap::{Args, Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::explain_chat_request::AsOf;
+use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::time::{to_nonzero_duration, to_timestamp};
 
 use super::chat_watch::watch_chat;
 use super::{chat_actions, chat_search, transcript};
 use crate::args::{ConsistencyArgs, WatchArgs};
-use crate::client::supervisor_client;
 use crate::commands::{Context, new_request_id, pagination, watch};
 use crate::completers;
 use crate::error::CliError;
@@ -236,7 +236,7 @@ pub async fn run(context: &Context, command: ChatsCommand) -> Result<(), CliErro
             .print_list(&fetch_chats(context, &list).await?),
         ChatsCommand::Search(args) => chat_search::search_chats(context, args).await,
         ChatsCommand::Show(show) if show.watch.watch => watch_chat(context, show.one.chat_id).await,
-        ChatsCommand::Show(show) => show_chat(context, show.one).await,
+        ChatsCommand::Show(show) => show_chat(context, show.one.chat_id, show.one.read).await,
         ChatsCommand::Explain(args) => explain_chat(context, args).await,
         ChatsCommand::Watch { chat_id } => watch_chat(context, chat_id).await,
         ChatsCommand::Transcript(args) => transcript::export_transcript(context, args).await,
@@ -269,10 +269,8 @@ async fn fetch_chats(context: &Context, list: &ListChatsArgs) -> Result<Vec<api:
             queue_id: list.queue.clone().unwrap_or_default(),
             agent_id: list.agent.clone().unwrap_or_default(),
         };
-        let call = context.cluster.call(request, async |channel, request| {
-            supervisor_client(channel).list_chats(request).await
-        });
-        let page = call.await?.value;
+        let call = context.call(request, SupervisorServiceClient::list_chats);
+        let page = call.await?;
         Ok((page.chats, page.next_page_token))
     });
     rows.await
@@ -294,26 +292,20 @@ pub(super) async fn show_changed(context: &Context, chat_id: &str) -> Result<(),
     if context.output.only_ids() {
         return context.output.print_text(chat_id);
     }
-    let request = api::GetChatRequest {
-        consistency: api::Consistency::Linearizable.into(),
-        chat_id: chat_id.to_owned(),
-    };
-    let call = context.cluster.call(request, async |channel, request| {
-        supervisor_client(channel).get_chat(request).await
-    });
-    print_chat(context, call.await?.value.chat)
+    show_chat(context, chat_id.to_owned(), ConsistencyArgs { fresh: true }).await
 }
 
-async fn show_chat(context: &Context, one: ReadChatArgs) -> Result<(), CliError> {
-    let consistency = one.read.consistency();
+async fn show_chat(
+    context: &Context,
+    chat_id: String,
+    read: ConsistencyArgs,
+) -> Result<(), CliError> {
     let request = api::GetChatRequest {
-        consistency,
-        chat_id: one.chat_id,
+        consistency: read.consistency(),
+        chat_id,
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        supervisor_client(channel).get_chat(request).await
-    });
-    print_chat(context, call.await?.value.chat)
+    let call = context.call(request, SupervisorServiceClient::get_chat);
+    print_chat(context, call.await?.chat)
 }
 
 async fn explain_chat(context: &Context, args: ExplainChatArgs) -> Result<(), CliError> {
@@ -324,10 +316,8 @@ async fn explain_chat(context: &Context, args: ExplainChatArgs) -> Result<(), Cl
         as_of: at.or(args.at_index.map(AsOf::AtIndex)),
     };
     let historical = request.as_of.is_some();
-    let call = context.cluster.call(request, async |channel, request| {
-        supervisor_client(channel).explain_chat(request).await
-    });
-    let explanation = call.await?.value;
+    let call = context.call(request, SupervisorServiceClient::explain_chat);
+    let explanation = call.await?;
 
     context.output.print_document(&explanation, || {
         render_explanation(
@@ -372,10 +362,8 @@ impl StartChatArgs {
 
 async fn start_chat(context: &Context, start: StartChatArgs) -> Result<(), CliError> {
     let request = start.to_request();
-    let call = context.cluster.call(request, async |channel, request| {
-        VisitorServiceClient::new(channel).start_chat(request).await
-    });
-    let started = call.await?.value;
+    let call = context.call(request, VisitorServiceClient::start_chat);
+    let started = call.await?;
     for ignored in &started.ignored {
         context.output.print_note(&format!(
             "started without {} '{}': {}",
@@ -402,10 +390,8 @@ async fn leave_chat(context: &Context, chat_id: String) -> Result<(), CliError> 
         request_id: new_request_id(),
         chat_id,
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        VisitorServiceClient::new(channel).leave_chat(request).await
-    });
-    let chat_id = call.await?.value.chat.unwrap_or_default().chat_id;
+    let call = context.call(request, VisitorServiceClient::leave_chat);
+    let chat_id = call.await?.chat.unwrap_or_default().chat_id;
     show_changed(context, &chat_id).await?;
     print_next_steps(context, &chat_id);
     Ok(())
@@ -424,10 +410,8 @@ async fn rate_chat(
         comment,
         survey: api::SurveyKind::Csat.into(),
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        VisitorServiceClient::new(channel).rate_chat(request).await
-    });
-    let rated = call.await?.value;
+    let call = context.call(request, VisitorServiceClient::rate_chat);
+    let rated = call.await?;
 
     context.output.print_document(&rated, || chat_id.clone())?;
     print_next_steps(context, &chat_id);

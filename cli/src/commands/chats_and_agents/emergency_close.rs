@@ -83,7 +83,7 @@ impl CloseTargetArgs {
 /// # Errors
 /// Fails if the cluster is unreachable or rejects the request.
 pub async fn run(context: &Context, command: EmergencyCloseCommand) -> Result<(), CliError> {
-    let closed = match command {
+    let request = match command {
         EmergencyCloseCommand::List(ListClosesArgs { watch, read }) => {
             if watch.watch {
                 return watch::poll_list(context, async || fetch_closes(context, read).await).await;
@@ -95,27 +95,25 @@ pub async fn run(context: &Context, command: EmergencyCloseCommand) -> Result<()
         EmergencyCloseCommand::Close(close) => {
             let now = DisplayClock::system().now_ms;
             let until = close.lasts.map(|ms| now.saturating_add_unsigned(ms));
-            let request = api::SetEmergencyCloseRequest {
+            api::SetEmergencyCloseRequest {
                 request_id: new_request_id(),
                 actor: close.actor.name,
                 target: Some(close.what.into_proto()),
                 ends_at: until.and_then(to_timestamp),
                 open: false,
                 reason: close.reason,
-            };
-            send_close_request(context, request).await?
+            }
         }
-        EmergencyCloseCommand::Reopen(open) => {
-            let request = api::SetEmergencyCloseRequest {
-                request_id: new_request_id(),
-                actor: open.actor.name,
-                target: Some(open.what.into_proto()),
-                open: true,
-                ..Default::default()
-            };
-            send_close_request(context, request).await?
-        }
+        EmergencyCloseCommand::Reopen(open) => api::SetEmergencyCloseRequest {
+            request_id: new_request_id(),
+            actor: open.actor.name,
+            target: Some(open.what.into_proto()),
+            open: true,
+            ..Default::default()
+        },
     };
+    let call = context.call(request, AdminServiceClient::set_emergency_close);
+    let closed = call.await?.emergency_closes;
     if closed.is_empty() {
         context.output.print_note("no emergency close is active");
     }
@@ -129,23 +127,6 @@ async fn fetch_closes(
     let request = api::ListEmergencyClosesRequest {
         consistency: read.consistency(),
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        AdminServiceClient::new(channel)
-            .list_emergency_closes(request)
-            .await
-    });
-    Ok(call.await?.value.emergency_closes)
-}
-
-/// Closes or reopens, and returns the emergency closes that are then active.
-async fn send_close_request(
-    context: &Context,
-    request: api::SetEmergencyCloseRequest,
-) -> Result<Vec<api::EmergencyClose>, CliError> {
-    let call = context.cluster.call(request, async |channel, request| {
-        AdminServiceClient::new(channel)
-            .set_emergency_close(request)
-            .await
-    });
-    Ok(call.await?.value.emergency_closes)
+    let call = context.call(request, AdminServiceClient::list_emergency_closes);
+    Ok(call.await?.emergency_closes)
 }

@@ -2,10 +2,11 @@
 
 use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use tonic::Streaming;
 
 use crate::args::{ConsistencyArgs, WatchArgs};
-use crate::client::{NodeResponse, supervisor_client};
+use crate::client::NodeResponse;
 use crate::commands::{Context, pagination, watch};
 use crate::completers;
 use crate::error::CliError;
@@ -106,10 +107,8 @@ pub(crate) async fn fetch_queues(
             page_size: pagination::PAGE_SIZE,
             page_token,
         };
-        let call = context.cluster.call(request, async |channel, request| {
-            supervisor_client(channel).list_queues(request).await
-        });
-        let page = call.await?.value;
+        let call = context.call(request, SupervisorServiceClient::list_queues);
+        let page = call.await?;
         Ok((page.queues, page.next_page_token))
     });
     queues.await
@@ -122,8 +121,6 @@ pub(crate) async fn watch_queues(
     let request = api::WatchQueuesRequest::default();
     let open = context
         .cluster
-        .open_stream(request, async |channel, request| {
-            supervisor_client(channel).watch_queues(request).await
-        });
+        .open_stream(request, SupervisorServiceClient::watch_queues);
     open.await
 }

@@ -204,11 +204,8 @@ async fn print_report(context: &Context, request: api::GetReportRequest) -> Resu
     }
 
     let groups: Vec<_> = request.group_by().collect();
-    let call = context.cluster.call(request, async |channel, request| {
-        let mut client = ReportServiceClient::new(channel).max_decoding_message_size(usize::MAX);
-        client.get_report(request).await
-    });
-    let report = call.await?.value;
+    let call = context.call(request, ReportServiceClient::get_report);
+    let report = call.await?;
     check_complete(report.status.as_ref())?;
     if !report.kept_from_date.is_empty() {
         output.print_note(&output.paint_err.warn(&format!(
@@ -221,10 +218,8 @@ async fn print_report(context: &Context, request: api::GetReportRequest) -> Resu
 }
 
 async fn print_demand(context: &Context, request: api::GetDemandRequest) -> Result<(), CliError> {
-    let call = context.cluster.call(request, async |channel, request| {
-        ReportServiceClient::new(channel).get_demand(request).await
-    });
-    let demand = call.await?.value;
+    let call = context.call(request, ReportServiceClient::get_demand);
+    let demand = call.await?;
     check_complete(demand.status.as_ref())?;
 
     let output = &context.output;
@@ -238,11 +233,8 @@ async fn print_invitations(
     context: &Context,
     request: api::GetInvitationReportRequest,
 ) -> Result<(), CliError> {
-    let call = context.cluster.call(request, async |channel, request| {
-        let mut client = InvitationServiceClient::new(channel);
-        client.get_invitation_report(request).await
-    });
-    let report = call.await?.value;
+    let call = context.call(request, InvitationServiceClient::get_invitation_report);
+    let report = call.await?;
     check_complete(report.status.as_ref())?;
 
     let output = &context.output;
@@ -264,14 +256,8 @@ async fn print_export(
         page_token: String::new(),
     };
     loop {
-        let call = context
-            .cluster
-            .call(request.clone(), async |channel, request| {
-                let client = ReportServiceClient::new(channel);
-                let mut client = client.max_decoding_message_size(usize::MAX);
-                client.export_report(request).await
-            });
-        let page = call.await?.value;
+        let call = context.call(request.clone(), ReportServiceClient::export_report);
+        let page = call.await?;
 
         if !page.text.is_empty() {
             context.output.print_text(&page.text)?;

@@ -56,12 +56,8 @@ async fn print_transcript(
             staff: Some(staff.clone()),
             page_token,
         };
-        let call = context.cluster.call(request, async |channel, request| {
-            FileServiceClient::new(channel)
-                .get_transcript(request)
-                .await
-        });
-        let page = call.await?.value;
+        let call = context.call(request, FileServiceClient::get_transcript);
+        let page = call.await?;
         Ok((vec![(page.text, page.lines)], page.next_page_token))
     });
     let (text, lines): (String, Vec<_>) = pages.await?.into_iter().unzip();
@@ -79,12 +75,8 @@ async fn print_link(
         staff: Some(staff),
         lifetime: None,
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        FileServiceClient::new(channel)
-            .create_transcript_link(request)
-            .await
-    });
-    let link = call.await?.value;
+    let call = context.call(request, FileServiceClient::create_transcript_link);
+    let link = call.await?;
     if link.url.starts_with('/') {
         context
             .output
@@ -107,12 +99,8 @@ async fn request_email(
         staff: Some(staff),
         address,
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        FileServiceClient::new(channel)
-            .email_transcript(request)
-            .await
-    });
-    let response = call.await?.value;
+    let call = context.call(request, FileServiceClient::email_transcript);
+    let response = call.await?;
 
     context.output.print_document(&response, || text)
 }

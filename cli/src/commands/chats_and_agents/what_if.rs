@@ -2,8 +2,8 @@
 
 use clap::Args;
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 
-use crate::client::supervisor_client;
 use crate::commands::Context;
 use crate::completers;
 use crate::error::CliError;
@@ -27,10 +27,8 @@ pub(super) async fn show_what_if(context: &Context, args: WhatIfArgs) -> Result<
         agent_id: args.agent_id,
         overtime: args.overtime,
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        supervisor_client(channel).what_if(request).await
-    });
-    let response = call.await?.value;
+    let call = context.call(request, SupervisorServiceClient::what_if);
+    let response = call.await?;
 
     context
         .output

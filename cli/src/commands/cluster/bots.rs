@@ -74,9 +74,7 @@ pub async fn run(context: &Context, command: BotsCommand) -> Result<(), CliError
         language: args.language.unwrap_or_default(),
     };
     let cluster = context.cluster.with_min_timeout(TRIAL_TIMEOUT);
-    let call = cluster.call(request, async |channel, request| {
-        BotTrialServiceClient::new(channel).try_bot(request).await
-    });
+    let call = cluster.call(request, BotTrialServiceClient::try_bot);
     print_report(&context.output, &call.await?.value)
 }
 

@@ -48,11 +48,8 @@ pub async fn run(context: &Context, command: ChannelsCommand) -> Result<(), CliE
 
 async fn list_channels(context: &Context) -> Result<(), CliError> {
     let cluster = context.cluster.with_min_timeout(CALL_TIMEOUT);
-    let call = cluster.call(api::ListChannelsRequest {}, async |channel, request| {
-        ChannelServiceClient::new(channel)
-            .list_channels(request)
-            .await
-    });
+    let request = api::ListChannelsRequest {};
+    let call = cluster.call(request, ChannelServiceClient::list_channels);
     let channels = call.await?.value.channels;
 
     context.output.print_list(&channels)?;
@@ -81,11 +78,7 @@ async fn connect_channel(
         channel_id,
         public_url,
     };
-    let call = cluster.call(request, async |channel, request| {
-        ChannelServiceClient::new(channel)
-            .connect_channel(request)
-            .await
-    });
+    let call = cluster.call(request, ChannelServiceClient::connect_channel);
     let status = call.await?.value.channel.unwrap_or_default();
 
     context.output.print_document(&status, || {

@@ -32,11 +32,8 @@ pub async fn run(context: &Context, command: DeliveriesCommand) -> Result<(), Cl
         actor: actor.name,
         paused,
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        let mut client = DeliveryServiceClient::new(channel);
-        client.set_deliveries_paused(request).await
-    });
-    let answer = call.await?.value;
+    let call = context.call(request, DeliveryServiceClient::set_deliveries_paused);
+    let answer = call.await?;
 
     let state = if paused { "paused" } else { "resumed" };
     context.output.print_document(&answer, || {

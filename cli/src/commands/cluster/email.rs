@@ -47,10 +47,7 @@ pub async fn run(context: &Context, command: EmailCommand) -> Result<(), CliErro
 async fn send_test_email(context: &Context, address: String) -> Result<(), CliError> {
     let cluster = context.cluster.with_min_timeout(TEST_TIMEOUT);
     let request = api::SendTestEmailRequest { address };
-    let call = cluster.call(request, async |channel, request| {
-        let mut client = DeliveryServiceClient::new(channel);
-        client.send_test_email(request).await
-    });
+    let call = cluster.call(request, DeliveryServiceClient::send_test_email);
     let answer = call.await?.value;
 
     let output = &context.output;

@@ -67,10 +67,8 @@ pub async fn run(context: &Context, command: HooksCommand) -> Result<(), CliErro
 
 async fn list_hooks(context: &Context) -> Result<(), CliError> {
     let request = api::ListHooksRequest {};
-    let call = context.cluster.call(request, async |channel, request| {
-        HookServiceClient::new(channel).list_hooks(request).await
-    });
-    let answer = call.await?.value;
+    let call = context.call(request, HookServiceClient::list_hooks);
+    let answer = call.await?;
 
     let output = &context.output;
     output.print_list(&answer.hooks)?;
@@ -87,9 +85,7 @@ async fn list_hooks(context: &Context) -> Result<(), CliError> {
 async fn test_hook(context: &Context, hook_id: String) -> Result<(), CliError> {
     let cluster = context.cluster.with_min_timeout(TEST_TIMEOUT);
     let request = api::TestHookRequest { hook_id };
-    let call = cluster.call(request, async |channel, request| {
-        HookServiceClient::new(channel).test_hook(request).await
-    });
+    let call = cluster.call(request, HookServiceClient::test_hook);
     let answer = call.await?.value;
 
     let node = answer.node_id;
@@ -109,12 +105,9 @@ async fn test_hook(context: &Context, hook_id: String) -> Result<(), CliError> {
 
 async fn list_deliveries(context: &Context, hook_id: String) -> Result<(), CliError> {
     let request = api::ListHookDeliveriesRequest { hook_id };
-    let call = context.cluster.call(request, async |channel, request| {
-        let mut client = HookServiceClient::new(channel);
-        client.list_hook_deliveries(request).await
-    });
+    let call = context.call(request, HookServiceClient::list_hook_deliveries);
 
-    context.output.print_list(&call.await?.value.deliveries)
+    context.output.print_list(&call.await?.deliveries)
 }
 
 async fn replay_hook(context: &Context, args: ReplayArgs) -> Result<(), CliError> {
@@ -125,10 +118,8 @@ async fn replay_hook(context: &Context, args: ReplayArgs) -> Result<(), CliError
         from_event: args.from.unwrap_or_default(),
         skipped: args.skipped,
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        HookServiceClient::new(channel).replay_hook(request).await
-    });
-    let answer = call.await?.value;
+    let call = context.call(request, HookServiceClient::replay_hook);
+    let answer = call.await?;
 
     context.output.print_document(&answer, || match args.from {
         Some(from) => format!("hook {} gets the events from {from} on again", args.hook),

@@ -18,7 +18,6 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::time::{ToMillis as _, to_nonzero_duration};
 use meridian_tls::address::parse_address;
-use tonic::transport::Channel;
 
 use self::nodes::{DrainArgs, InviteArgs};
 use self::restore::RecoverArgs;
@@ -233,18 +232,12 @@ pub async fn run(context: &Context, command: ClusterCommand) -> Result<(), CliEr
     }
 }
 
-fn admin_client(channel: Channel) -> AdminServiceClient<Channel> {
-    AdminServiceClient::new(channel)
-}
-
 /// Fetches the cluster status from the first node that responds.
 pub(super) async fn fetch_status(
     cluster: &crate::client::ClusterClient,
 ) -> Result<crate::client::NodeResponse<api::ClusterStatusResponse>, CliError> {
     let request = api::ClusterStatusRequest {};
-    let call = cluster.call(request, async |channel, request| {
-        admin_client(channel).cluster_status(request).await
-    });
+    let call = cluster.call(request, AdminServiceClient::cluster_status);
     call.await
 }
 
@@ -312,8 +305,7 @@ async fn show_status(context: &Context) -> Result<(), CliError> {
 }
 
 async fn run_members(context: &Context, verb: MembersSubcommand) -> Result<(), CliError> {
-    let cluster = &context.cluster;
-    let list = async || Ok(fetch_status(cluster).await?.value.members);
+    let list = async || Ok(fetch_status(&context.cluster).await?.value.members);
     let changed = match verb {
         MembersSubcommand::List(WatchArgs { watch: true }) => {
             return watch::poll_list(context, list).await;
@@ -323,25 +315,19 @@ async fn run_members(context: &Context, verb: MembersSubcommand) -> Result<(), C
             let request = api::AddLearnerRequest {
                 member: Some(member.into_proto(false)),
             };
-            let call = cluster.call(request, async |channel, request| {
-                admin_client(channel).add_learner(request).await
-            });
-            call.await?.value.members
+            let call = context.call(request, AdminServiceClient::add_learner);
+            call.await?.members
         }
         MembersSubcommand::Promote { node_id } => {
             let request = api::PromoteRequest { node_id };
-            let call = cluster.call(request, async |channel, request| {
-                admin_client(channel).promote(request).await
-            });
-            call.await?.value.members
+            let call = context.call(request, AdminServiceClient::promote);
+            call.await?.members
         }
         MembersSubcommand::Delete { node_id, yes } => {
             confirm::confirm(&format!("Delete node {node_id} from the cluster?"), yes)?;
             let request = api::RemoveMemberRequest { node_id };
-            let call = cluster.call(request, async |channel, request| {
-                admin_client(channel).remove_member(request).await
-            });
-            call.await?.value.members
+            let call = context.call(request, AdminServiceClient::remove_member);
+            call.await?.members
         }
     };
 
@@ -362,9 +348,7 @@ async fn init_cluster(context: &Context, members: Vec<NewMember>) -> Result<(), 
     };
     // The nodes of a new cluster may still be starting.
     let cluster = context.cluster.with_connect_retries();
-    let call = cluster.call(request, async |channel, request| {
-        admin_client(channel).initialize_cluster(request).await
-    });
+    let call = cluster.call(request, AdminServiceClient::initialize_cluster);
     let answer = call.await?;
     let leader_id = answer.value.leader_id;
     let led = match leader_id {
@@ -412,10 +396,8 @@ async fn run_leader(context: &Context, command: LeaderCommand) -> Result<(), Cli
             region_id: command.pin.unwrap_or_default(),
             unpin: command.unpin,
         };
-        let call = context.cluster.call(request, async |channel, request| {
-            admin_client(channel).pin_leader(request).await
-        });
-        call.await?.value.leadership
+        let call = context.call(request, AdminServiceClient::pin_leader);
+        call.await?.leadership
     } else {
         Some(fetch_leadership(&context.cluster).await?)
     };
@@ -435,9 +417,7 @@ pub(super) async fn fetch_leadership(
     cluster: &crate::client::ClusterClient,
 ) -> Result<api::Leadership, CliError> {
     let request = api::GetLeadershipRequest {};
-    let call = cluster.call(request, async |channel, request| {
-        admin_client(channel).get_leadership(request).await
-    });
+    let call = cluster.call(request, AdminServiceClient::get_leadership);
     Ok(call.await?.value.leadership.unwrap_or_default())
 }
 
@@ -447,17 +427,13 @@ pub(super) async fn transfer_leader(
     node_id: u64,
 ) -> Result<api::TransferLeaderResponse, CliError> {
     let request = api::TransferLeaderRequest { node_id };
-    let call = cluster.call(request, async |channel, request| {
-        admin_client(channel).transfer_leader(request).await
-    });
+    let call = cluster.call(request, AdminServiceClient::transfer_leader);
     Ok(call.await?.value)
 }
 
 async fn trigger_snapshot(context: &Context) -> Result<(), CliError> {
     let request = api::SnapshotRequest {};
-    let call = context.cluster.call(request, async |channel, request| {
-        admin_client(channel).snapshot(request).await
-    });
+    let call = context.cluster.call(request, AdminServiceClient::snapshot);
     let answer = call.await?;
 
     context.output.print_document(&answer.value, || {
@@ -496,9 +472,8 @@ pub(super) async fn get_or_set_log_filters(
     for (endpoint, node) in context.cluster.per_endpoint() {
         let answer = match filter.clone() {
             None => {
-                let call = node.call(api::GetLogFilterRequest {}, async |channel, request| {
-                    admin_client(channel).get_log_filter(request).await
-                });
+                let request = api::GetLogFilterRequest {};
+                let call = node.call(request, AdminServiceClient::get_log_filter);
                 call.await.map(|answer| answer.value.log_filter)
             }
             Some((filter, for_ms)) => {
@@ -506,9 +481,7 @@ pub(super) async fn get_or_set_log_filters(
                     filter,
                     duration: to_nonzero_duration(for_ms.into()),
                 };
-                let call = node.call(request, async |channel, request| {
-                    admin_client(channel).set_log_filter(request).await
-                });
+                let call = node.call(request, AdminServiceClient::set_log_filter);
                 call.await.map(|answer| answer.value.log_filter)
             }
         };

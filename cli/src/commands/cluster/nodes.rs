@@ -120,9 +120,7 @@ pub(super) async fn create_join_token(
         ..invite
     };
 
-    let call = context.cluster.call(request, async |channel, request| {
-        AdminServiceClient::new(channel).invite_node(request).await
-    });
+    let call = context.call(request, AdminServiceClient::invite_node);
     call.await?;
     Ok(token)
 }
@@ -212,10 +210,6 @@ pub(crate) async fn send_drain_request(
     context: &Context,
     request: &api::DrainNodesRequest,
 ) -> Result<Vec<api::Member>, CliError> {
-    let call = context
-        .cluster
-        .call(request.clone(), async |channel, request| {
-            AdminServiceClient::new(channel).drain_nodes(request).await
-        });
-    Ok(call.await?.value.members)
+    let call = context.call(request.clone(), AdminServiceClient::drain_nodes);
+    Ok(call.await?.members)
 }

@@ -38,10 +38,8 @@ pub async fn run(context: &Context, command: SetTimeArgs) -> Result<(), CliError
         actor: command.actor.name,
         cluster_time: command.to.and_then(to_timestamp),
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        AdminServiceClient::new(channel).set_time(request).await
-    });
-    let answer = call.await?.value;
+    let call = context.call(request, AdminServiceClient::set_time);
+    let answer = call.await?;
 
     context
         .output

@@ -296,9 +296,7 @@ async fn check_cluster(
 pub(super) async fn find_unready(context: &Context) -> Result<Option<String>, CliError> {
     for (endpoint, node) in context.cluster.per_endpoint() {
         // An empty service name checks the whole node.
-        let call = node.call(HealthCheckRequest::default(), async |channel, request| {
-            HealthClient::new(channel).check(request).await
-        });
+        let call = node.call(HealthCheckRequest::default(), HealthClient::check);
         if call.await?.value.status() != ServingStatus::Serving {
             return Ok(Some(format!(
                 "{endpoint} is not ready; see `meridian cluster status` for the reason"

@@ -7,7 +7,6 @@ use tonic::Code;
 
 use super::config;
 use crate::args::ActorArgs;
-use crate::client::MESSAGE_BYTES_MAX;
 use crate::commands::{Context, confirm, new_request_id, read_input};
 use crate::config_file::ConfigFile;
 use crate::error::CliError;
@@ -189,15 +188,6 @@ async fn send_request(
     file: &ConfigFile,
     request: api::ApplyRequest,
 ) -> Result<api::ApplyResponse, CliError> {
-    let call = context.cluster.call(request, async |channel, request| {
-        let client = AdminServiceClient::new(channel);
-        client
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .apply(request)
-            .await
-    });
-    let answer = call
-        .await
-        .map_err(|failure| file.locate_violations(failure))?;
-    Ok(answer.value)
+    let answer = context.call(request, AdminServiceClient::apply).await;
+    answer.map_err(|failure| file.locate_violations(failure))
 }

@@ -7,7 +7,6 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 
 use crate::args::{ActorArgs, ConsistencyArgs, WatchArgs};
-use crate::client::MESSAGE_BYTES_MAX;
 use crate::commands::confirm::confirm;
 use crate::commands::{Context, new_request_id, pagination, watch};
 use crate::completers;
@@ -115,14 +114,8 @@ pub(crate) async fn fetch_history(
         page_size: limit,
         ..Default::default()
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        let client = AdminServiceClient::new(channel);
-        client
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .list_configuration_versions(request)
-            .await
-    });
-    Ok(call.await?.value.versions)
+    let call = context.call(request, AdminServiceClient::list_configuration_versions);
+    Ok(call.await?.versions)
 }
 
 /// Returns the objects of one kind, or only the one with `id`.
@@ -188,10 +181,8 @@ async fn delete_objects(context: &Context, args: DeleteConfigArgs) -> Result<(),
         ConfigObjectKind::Absence => request.remove_absences = args.ids,
         ConfigObjectKind::SavedReply => request.remove_saved_replies = args.ids,
     }
-    let call = context.cluster.call(request, async |channel, request| {
-        AdminServiceClient::new(channel).apply(request).await
-    });
-    let changes = call.await?.value;
+    let call = context.call(request, AdminServiceClient::apply);
+    let changes = call.await?;
 
     let output = &context.output;
     if output.only_ids() {
@@ -237,14 +228,8 @@ async fn fetch_version(
             page_token,
             version: version.get(),
         };
-        let call = context.cluster.call(request, async |channel, request| {
-            let client = AdminServiceClient::new(channel);
-            client
-                .max_decoding_message_size(MESSAGE_BYTES_MAX)
-                .get_configuration(request)
-                .await
-        });
-        let page = call.await?.value;
+        let call = context.call(request, AdminServiceClient::get_configuration);
+        let page = call.await?;
         version.set(Some(page.version));
         Ok((Vec::from_iter(page.configuration), page.next_page_token))
     });

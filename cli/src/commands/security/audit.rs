@@ -9,13 +9,10 @@ use meridian_routing::model::audit::AuditEntry;
 use serde::Serialize;
 
 use crate::args::WatchArgs;
-use crate::commands::{Context, watch};
+use crate::commands::{Context, pagination, watch};
 use crate::error::CliError;
 use crate::output::pluralize;
 use crate::render::format_hex;
-
-/// Page size of list requests. The API allows 1000.
-const PAGE_SIZE: u32 = 500;
 
 const AFTER_HELP: &str = "\
 Each record has a digest over its content and the previous record. Store the last digest that \
@@ -121,12 +118,8 @@ pub(crate) async fn fetch_latest_redacted(
         from_number: u64::MAX,
         page_size: 1,
     };
-    let answer = context.cluster.call(request, async |channel, request| {
-        AccessServiceClient::new(channel)
-            .list_audit_records(request)
-            .await
-    });
-    let last = answer.await?.value.last_number;
+    let answer = context.call(request, AccessServiceClient::list_audit_records);
+    let last = answer.await?.last_number;
     let mut latest = fetch_rows(context, last.saturating_sub(count) + 1).await?;
     for record in &mut latest {
         // A reason follows the action after ": ". Configuration changes have none.
@@ -153,14 +146,10 @@ async fn fetch_records(
     loop {
         let request = api::ListAuditRecordsRequest {
             from_number,
-            page_size: PAGE_SIZE,
+            page_size: pagination::PAGE_SIZE,
         };
-        let answer = context.cluster.call(request, async |channel, request| {
-            AccessServiceClient::new(channel)
-                .list_audit_records(request)
-                .await
-        });
-        let page = answer.await?.value;
+        let answer = context.call(request, AccessServiceClient::list_audit_records);
+        let page = answer.await?;
         let Some(last) = page.records.last() else {
             return Ok((all, page.last_digest));
         };

@@ -130,11 +130,7 @@ pub async fn run(context: &Context, command: KeysCommand) -> Result<(), CliError
                 request_id: new_request_id(),
                 actor: revoke.actor.name,
             };
-            let answer = context.cluster.call(request, async |channel, request| {
-                AccessServiceClient::new(channel)
-                    .revoke_tokens(request)
-                    .await
-            });
+            let answer = context.call(request, AccessServiceClient::revoke_tokens);
             answer.await?;
             context
                 .output
@@ -150,12 +146,8 @@ async fn revoke_sessions(context: &Context, revoke: RevokeSessionsArgs) -> Resul
         name: revoke.name.clone(),
         actor: revoke.actor.name,
     };
-    let answer = context.cluster.call(request, async |channel, request| {
-        AccessServiceClient::new(channel)
-            .revoke_sessions(request)
-            .await
-    });
-    let person = answer.await?.value;
+    let answer = context.call(request, AccessServiceClient::revoke_sessions);
+    let person = answer.await?;
 
     let describe = || describe_revocation(&revoke.name, &person);
     context.output.print_document(&person, describe)
@@ -174,14 +166,11 @@ fn describe_revocation(name: &str, person: &api::RevokeSessionsResponse) -> Stri
     text
 }
 
-async fn fetch_keys(context: &Context) -> Result<Vec<api::ApiKey>, CliError> {
+/// Fetches all API keys.
+pub(crate) async fn fetch_keys(context: &Context) -> Result<Vec<api::ApiKey>, CliError> {
     let request = api::ListApiKeysRequest {};
-    let answer = context.cluster.call(request, async |channel, request| {
-        AccessServiceClient::new(channel)
-            .list_api_keys(request)
-            .await
-    });
-    Ok(answer.await?.value.api_keys)
+    let answer = context.call(request, AccessServiceClient::list_api_keys);
+    Ok(answer.await?.api_keys)
 }
 
 /// Creates an API key with a new secret.
@@ -191,12 +180,8 @@ pub(crate) async fn create_key(
     actor: String,
 ) -> Result<NewKeyOutput, CliError> {
     let NewApiKey { request, token } = NewApiKey::generate(key, new_request_id(), actor);
-    let answer = context.cluster.call(request, async |channel, request| {
-        AccessServiceClient::new(channel)
-            .create_api_key(request)
-            .await
-    });
-    let created = answer.await?.value;
+    let answer = context.call(request, AccessServiceClient::create_api_key);
+    let created = answer.await?;
 
     Ok(NewKeyOutput { created, token })
 }
@@ -212,11 +197,7 @@ pub(crate) async fn delete_key(
         api_key_id,
         actor,
     };
-    let answer = context.cluster.call(request, async |channel, request| {
-        AccessServiceClient::new(channel)
-            .delete_api_key(request)
-            .await
-    });
+    let answer = context.call(request, AccessServiceClient::delete_api_key);
     answer.await.map(drop)
 }
 

@@ -89,11 +89,7 @@ async fn export_visitor(context: &Context, selection: VisitorSelection) -> Resul
     };
     let call = context
         .cluster
-        .open_stream(request, async |channel, request| {
-            PrivacyServiceClient::new(channel)
-                .export_visitor(request)
-                .await
-        });
+        .open_stream(request, PrivacyServiceClient::export_visitor);
     let mut answer = call.await?;
     let failed = |status| CliError::Server(Box::new(ServerError::new(&status, &answer.endpoint)));
     let mut chats: Vec<api::ExportedChat> = Vec::new();
@@ -136,12 +132,8 @@ async fn erase_visitor(context: &Context, args: EraseVisitorArgs) -> Result<(), 
         chat => format!("Erase chat '{chat}' permanently?"),
     };
     confirm(&question, args.yes)?;
-    let call = context.cluster.call(request, async |channel, request| {
-        PrivacyServiceClient::new(channel)
-            .erase_visitor(request)
-            .await
-    });
-    let erased = call.await?.value;
+    let call = context.call(request, PrivacyServiceClient::erase_visitor);
+    let erased = call.await?;
 
     context
         .output
@@ -187,13 +179,9 @@ pub(crate) async fn update_erased_list(
         let request = api::ListErasedChatsRequest {
             after_chat_id: ids.last().cloned().unwrap_or_default(),
         };
-        let call = context.cluster.call(request, async |channel, request| {
-            PrivacyServiceClient::new(channel)
-                .list_erased_chats(request)
-                .await
-        });
+        let call = context.call(request, PrivacyServiceClient::list_erased_chats);
         let known = ids.len();
-        ids.extend(call.await?.value.chat_ids);
+        ids.extend(call.await?.chat_ids);
         if ids.len() == known {
             ids.extend(recent.iter().cloned());
             return Ok(store.add_erased_chats(&ids).await?);

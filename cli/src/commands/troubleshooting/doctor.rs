@@ -185,9 +185,7 @@ async fn diagnose_node(
     let status = crate::commands::cluster::fetch_status(cluster).await?.value;
     let (began, before) = (Instant::now(), now_ms());
     let long = cluster.with_min_timeout(DIAGNOSTICS_TIMEOUT);
-    let examined = long.call(api::DiagnoseRequest {}, async |channel, request| {
-        AdminServiceClient::new(channel).diagnose(request).await
-    });
+    let examined = long.call(api::DiagnoseRequest {}, AdminServiceClient::diagnose);
     let examined = examined.await?.value;
     // The node read its clock during the round trip, before it ran the diagnostics.
     let processing = Duration::from_millis(examined.duration.to_millis());

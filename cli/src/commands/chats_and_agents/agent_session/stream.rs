@@ -10,7 +10,8 @@ use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::time::to_nonzero_duration;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Response, Streaming};
+use tonic::transport::Channel;
+use tonic::{Request, Response, Status, Streaming};
 
 use crate::client::{ClusterClient, NodeResponse};
 use crate::commands::watch::{self, StreamItem};
@@ -140,7 +141,7 @@ async fn open_session(
     hello: &api::Hello,
 ) -> Result<SessionStreams, CliError> {
     let cluster = cluster.with_frequent_pings();
-    let open = cluster.open_stream(hello.clone(), async |channel, request| {
+    let work = async |client: &mut AgentServiceClient<Channel>, request: Request<api::Hello>| {
         let (send, receive) = mpsc::channel(64);
         // Keep the request's metadata, which carries the token.
         let request = request.map(|hello| {
@@ -148,8 +149,8 @@ async fn open_session(
             let _ = send.try_send(wrap_action(Action::Hello(hello)));
             ReceiverStream::new(receive)
         });
-        let stream = AgentServiceClient::new(channel).work(request).await?;
-        Ok(Response::new((send, stream.into_inner())))
-    });
-    open.await
+        let stream = client.work(request).await?;
+        Ok::<_, Status>(Response::new((send, stream.into_inner())))
+    };
+    cluster.open_stream(hello.clone(), work).await
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use tokio::sync::mpsc::Sender;
 use tokio::sync::watch;
 use tonic::{Code, Streaming};
@@ -13,7 +14,7 @@ use tonic::{Code, Streaming};
 use super::model::{DataSource, ModelUpdate, StreamUpdate};
 use super::nodes::NodePoll;
 use crate::args::ConsistencyArgs;
-use crate::client::{NodeResponse, supervisor_client};
+use crate::client::NodeResponse;
 use crate::commands::chats_and_agents::{agents, queues};
 use crate::commands::configuration::config;
 use crate::commands::{Context, cluster};
@@ -191,10 +192,8 @@ async fn fetch_waiting_chats(context: &Context) -> Result<ModelUpdate, CliError>
             phase: phase.into(),
             ..Default::default()
         };
-        let call = context.cluster.call(request, async |channel, request| {
-            supervisor_client(channel).list_chats(request).await
-        });
-        Ok::<_, CliError>(call.await?.value)
+        let call = context.call(request, SupervisorServiceClient::list_chats);
+        call.await
     };
     let (waiting, offered) =
         tokio::try_join!(list(api::ChatPhase::Waiting), list(api::ChatPhase::Offered))?;
@@ -212,12 +211,8 @@ async fn fetch_config_if_changed(
         page_size: 1,
         ..Default::default()
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        AdminServiceClient::new(channel)
-            .get_configuration(request)
-            .await
-    });
-    let version = call.await?.value.version;
+    let call = context.call(request, AdminServiceClient::get_configuration);
+    let version = call.await?.version;
     if known.get() == Some(version) {
         return Ok(ModelUpdate::Config(None));
     }

@@ -22,7 +22,7 @@ use tokio::io::{AsyncSeekExt as _, AsyncWriteExt as _};
 use tokio_util::sync::CancellationToken;
 use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
-use tonic::{Code, Request, Streaming};
+use tonic::{Code, Request, Status, Streaming};
 
 use super::S3_HELP;
 use crate::commands::security::visitors::update_erased_list;
@@ -178,15 +178,13 @@ async fn open_backup(
         allow_stale,
     };
 
-    let call = context
-        .cluster
-        .open_stream(request, async |channel, request| {
-            let metadata = request.metadata().clone();
-            let mut client = AdminServiceClient::new(channel);
-            let response = client.backup(request).await?;
-            Ok(response.map(|stream| (client, metadata, stream)))
-        });
-    let answer = call.await?;
+    let open = async |client: &mut AdminServiceClient<Channel>,
+                      request: Request<api::BackupRequest>| {
+        let metadata = request.metadata().clone();
+        let response = client.backup(request).await?;
+        Ok::<_, Status>(response.map(|stream| (client.clone(), metadata, stream)))
+    };
+    let answer = context.cluster.open_stream(request, open).await?;
 
     let (client, metadata, stream) = answer.value;
     let node = SourceNode {

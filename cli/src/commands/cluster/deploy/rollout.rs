@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use sha2::{Digest as _, Sha256};
 
 use super::checks::ServerState;
@@ -16,8 +17,8 @@ use super::record::{Deployment, ServerRecord};
 use super::ssh::RemoteScript;
 use super::{CLIENT_PORT, attachments, waits};
 use crate::commands::Context;
+use crate::commands::cluster::fetch_status;
 use crate::commands::cluster::nodes::create_join_token;
-use crate::commands::cluster::{admin_client, fetch_status};
 use crate::error::CliError;
 use crate::output::{Output, pluralize};
 
@@ -179,9 +180,7 @@ impl<'a> Rollout<'a> {
             let request = api::InitializeClusterRequest {
                 members: vec![member],
             };
-            let call = cluster.call(request, async |channel, request| {
-                admin_client(channel).initialize_cluster(request).await
-            });
+            let call = cluster.call(request, AdminServiceClient::initialize_cluster);
             call.await?;
         }
 
@@ -233,9 +232,7 @@ impl<'a> Rollout<'a> {
                 let request = api::RemoveMemberRequest {
                     node_id: member.node_id,
                 };
-                let call = context.cluster.call(request, async |channel, request| {
-                    admin_client(channel).remove_member(request).await
-                });
+                let call = context.call(request, AdminServiceClient::remove_member);
                 call.await?;
             }
         }

@@ -2,11 +2,11 @@
 
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::time::to_timestamp;
 use tonic::Code;
 
 use super::record::DeploymentRecord;
-use crate::commands::cluster::admin_client;
 use crate::commands::configuration::config::fetch_latest_config;
 use crate::commands::security::keys::{create_key, delete_key};
 use crate::commands::{Context, new_request_id};
@@ -90,9 +90,7 @@ async fn apply(
         if_version,
         ..Default::default()
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        admin_client(channel).apply(request).await
-    });
+    let call = context.call(request, AdminServiceClient::apply);
     call.await.map(drop)
 }
 

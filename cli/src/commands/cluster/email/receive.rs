@@ -25,12 +25,8 @@ pub async fn receive_email(context: &Context) -> Result<(), CliError> {
     std::io::stdin().read_to_end(&mut message)?;
 
     let request = api::ReceiveEmailRequest { message };
-    let call = context.cluster.call(request, async |channel, request| {
-        EmailServiceClient::new(channel)
-            .receive_email(request)
-            .await
-    });
-    let response = call.await?.value;
+    let call = context.call(request, EmailServiceClient::receive_email);
+    let response = call.await?;
 
     let chat = &response.chat_id;
     context

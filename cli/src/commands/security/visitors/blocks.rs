@@ -62,11 +62,8 @@ pub(super) async fn block_visitor(context: &Context, args: BlockArgs) -> Result<
         reason: args.reason,
         contact_only: args.contact_only,
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        let mut client = ContactServiceClient::new(channel);
-        client.block_visitor(request).await
-    });
-    let block = call.await?.value.block;
+    let call = context.call(request, ContactServiceClient::block_visitor);
+    let block = call.await?.block;
 
     context.output.print_list(block.as_slice())?;
     context.output.print_note(&format!(
@@ -80,12 +77,9 @@ pub(super) async fn list_blocks(context: &Context, args: ListBlocksArgs) -> Resu
     let request = api::ListBlocksRequest {
         staff: Some(name_staff(args.actor)),
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        let mut client = ContactServiceClient::new(channel);
-        client.list_blocks(request).await
-    });
+    let call = context.call(request, ContactServiceClient::list_blocks);
 
-    context.output.print_list(&call.await?.value.blocks)
+    context.output.print_list(&call.await?.blocks)
 }
 
 pub(super) async fn unblock_visitor(context: &Context, args: UnblockArgs) -> Result<(), CliError> {
@@ -94,11 +88,8 @@ pub(super) async fn unblock_visitor(context: &Context, args: UnblockArgs) -> Res
         chat_id: args.chat.clone(),
         staff: Some(name_staff(args.actor)),
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        let mut client = ContactServiceClient::new(channel);
-        client.unblock_visitor(request).await
-    });
-    let response = call.await?.value;
+    let call = context.call(request, ContactServiceClient::unblock_visitor);
+    let response = call.await?;
 
     context.output.print_document(&response, || {
         format!("Ended the block of chat {}.", args.chat)

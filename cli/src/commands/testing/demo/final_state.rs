@@ -6,12 +6,13 @@ use std::time::Duration;
 use meridian_client::{ChatParticipant, EntryList, NodeRotation};
 use meridian_local_cluster::{ClusterError, LocalCluster};
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use tokio::time::timeout;
 use tonic::{Code, Status};
 
 use super::error::DemoError;
 use super::history::DemoHistoryEntries;
-use crate::client::supervisor_client;
+use crate::client::ServiceClient as _;
 
 /// Maximum time to fetch one chat.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -79,7 +80,8 @@ async fn fetch_chat(
         as_of: None,
     };
     let response = node.call(request, |channel, request| async move {
-        supervisor_client(channel).explain_chat(request).await
+        let mut client = SupervisorServiceClient::from_channel(channel);
+        client.explain_chat(request).await
     });
     let response = response.await?;
     let mut visitor = ChatParticipant::new(node, id, None);

@@ -506,11 +506,7 @@ async fn fetch_agent_page(
         page_token,
         ..Default::default()
     };
-    let call = cluster.call(request, async |channel, request| {
-        SupervisorServiceClient::new(channel)
-            .list_agents(request)
-            .await
-    });
+    let call = cluster.call(request, SupervisorServiceClient::list_agents);
     Ok(call.await?.value)
 }
 

@@ -1,12 +1,11 @@
 //! The API keys in the addresses of `meridian try`: one for each role, named `try-ROLE`.
 
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use tonic::Code;
 
 use super::directory::TrialDirectory;
 use crate::commands::Context;
-use crate::commands::security::keys::{create_key, delete_key};
+use crate::commands::security::keys::{create_key, delete_key, fetch_keys};
 use crate::error::CliError;
 
 /// Lists the node's keys.
@@ -17,16 +16,7 @@ pub async fn list_keys(
     context: &Context,
     directory: &TrialDirectory,
 ) -> Result<Vec<api::ApiKey>, CliError> {
-    let call = context
-        .cluster
-        .call(api::ListApiKeysRequest {}, async |channel, request| {
-            AccessServiceClient::new(channel)
-                .list_api_keys(request)
-                .await
-        });
-
-    match call.await {
-        Ok(response) => Ok(response.value.api_keys),
+    match fetch_keys(context).await {
         Err(CliError::Server(error)) if error.code == Code::Unauthenticated => {
             Err(CliError::Failed(format!(
                 "the node rejects the saved operator key; to get a new one, remove \"operator\" \
@@ -34,7 +24,7 @@ pub async fn list_keys(
                 directory.state_path().display()
             )))
         }
-        Err(error) => Err(error),
+        listed => listed,
     }
 }
 

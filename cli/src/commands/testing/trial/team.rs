@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 
-use crate::client::{MESSAGE_BYTES_MAX, supervisor_client};
+use crate::commands::chats_and_agents::agents::fetch_agents;
 use crate::commands::configuration::apply::undoes_desk_edits;
 use crate::commands::configuration::config::fetch_latest_config;
-use crate::commands::{Context, new_request_id, pagination, read_input};
+use crate::commands::{Context, new_request_id, read_input};
 use crate::config_file::ConfigFile;
 use crate::error::CliError;
 
@@ -167,13 +167,7 @@ async fn apply_file(
         put: Some(put.clone()),
         ..Default::default()
     };
-    let call = context.cluster.call(request, async |channel, request| {
-        let client = AdminServiceClient::new(channel);
-        client
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .apply(request)
-            .await
-    });
+    let call = context.call(request, AdminServiceClient::apply);
     match call.await {
         Err(failure) if undoes_desk_edits(&failure) => {
             context.output.print_note(
@@ -227,20 +221,8 @@ fn allow_website(configuration: &mut api::Configuration, website: &str) -> Optio
 }
 
 async fn fetch_agents_on_shift(context: &Context) -> Result<BTreeSet<String>, CliError> {
-    let agents = pagination::fetch_all_pages(async |page_token: String| {
-        let request = api::ListAgentsRequest {
-            page_size: pagination::PAGE_SIZE,
-            page_token,
-            ..Default::default()
-        };
-        let call = context.cluster.call(request, async |channel, request| {
-            supervisor_client(channel).list_agents(request).await
-        });
-        let page = call.await?.value;
-        Ok((page.agents, page.next_page_token))
-    });
-
-    let on_shift = agents.await?.into_iter().filter(|agent| agent.on_shift);
+    let agents = fetch_agents(context, api::ListAgentsRequest::default()).await?;
+    let on_shift = agents.into_iter().filter(|agent| agent.on_shift);
     Ok(on_shift.map(|agent| agent.agent_id).collect())
 }
 
