@@ -1,14 +1,13 @@
 //! Applies breaks and closures to a weekly plan.
 
-use jiff::ToSpan as _;
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::TimeZone;
 use meridian_routing::ids::Millis;
 use meridian_routing::model::Span;
 
 use crate::{
-    CalendarError, MINUTES_A_WEEK, SHIFTS_MAX, WeeklyPlan, WeeklyShift, Window, check_bounds,
-    local_to_millis, merge_spans, reject_overlap, spans_on_date,
+    CalendarError, MINUTES_A_WEEK, SHIFTS_MAX, WeeklyPlan, WeeklyShift, Window, add_days,
+    check_bounds, local_to_millis, merge_spans, reject_overlap, spans_on_date,
 };
 
 /// Maximum closures per schedule.
@@ -201,9 +200,7 @@ impl WorkingHours {
         // day.
         let mut breaks = Vec::new();
         for away in -1..=1 {
-            let day = date
-                .checked_add(away.days())
-                .map_err(|_| CalendarError::OutOfRange)?;
+            let day = add_days(date, away)?;
             breaks.extend(spans_on_date(zone, day, self.breaks_on(day))?);
         }
         let breaks = merge_spans(breaks);

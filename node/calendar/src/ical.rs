@@ -24,9 +24,9 @@ use jiff::Timestamp;
 use jiff::civil::{Date, DateTime};
 use jiff::tz::TimeZone;
 
-use crate::preview::add_days;
 use crate::{
-    CLOSURES_MAX, CalendarError, ClosedPeriod, HORIZON_DAYS_MAX, REASON_BYTES_MAX, check_bounds,
+    CLOSURES_MAX, CalendarError, ClosedPeriod, HORIZON_DAYS_MAX, REASON_BYTES_MAX, add_days,
+    check_bounds, resolve_local,
 };
 use event::IcalEvent;
 use time::IcalTime;
@@ -278,9 +278,7 @@ fn local_start(zone: &TimeZone, at: Timestamp) -> DateTime {
 /// hour, this is the end of that hour.
 fn local_end(zone: &TimeZone, at: Timestamp) -> Result<DateTime, CalendarError> {
     let local = zone.to_datetime(at);
-    let read = zone.to_ambiguous_timestamp(local).compatible();
-    let read = read.map_err(|_| CalendarError::OutOfRange)?;
-    if read >= at {
+    if resolve_local(zone, local)? >= at {
         return Ok(local);
     }
     // The clock went back before `at`. The repeated hour ends at the local time it went back from.

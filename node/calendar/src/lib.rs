@@ -27,7 +27,7 @@ pub use lint::LintFinding;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
-use jiff::civil::{Date, Time, Weekday};
+use jiff::civil::{Date, DateTime, Time, Weekday};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use jiff::{Timestamp, ToSpan as _};
 pub use meridian_routing::ids::Millis;
@@ -235,7 +235,6 @@ impl WeeklyPlan {
     /// See [`WeeklyPlan::validate`]; `days` must be 1 to [`HORIZON_DAYS_MAX`].
     pub fn resolve(&self, from: Millis, days: u32) -> Result<Vec<Span>, CalendarError> {
         let zone = self.validate()?;
-        check_bounds("days", u64::from(days), 1, u64::from(HORIZON_DAYS_MAX))?;
         let window = Window::new(&zone, from, days)?;
         let mut spans = Vec::new();
         for date in window.dates() {
@@ -292,10 +291,7 @@ impl Window {
     }
 
     fn dates(&self) -> impl Iterator<Item = Result<Date, CalendarError>> {
-        (0..i64::from(self.days) + 3).map(|n| {
-            let date = self.first.checked_add(n.days());
-            date.map_err(|_| CalendarError::OutOfRange)
-        })
+        (0..i64::from(self.days) + 3).map(|n| add_days(self.first, n))
     }
 
     /// Returns the spans that overlap the window, ordered and merged.
@@ -314,9 +310,7 @@ fn spans_on_date(
     let mut spans = Vec::with_capacity(hours.len());
     for (start, end) in hours {
         let last = match end <= start {
-            true => date
-                .checked_add(1.day())
-                .map_err(|_| CalendarError::OutOfRange)?,
+            true => add_days(date, 1)?,
             false => date,
         };
         let (start, end) = (
@@ -328,6 +322,11 @@ fn spans_on_date(
         }
     }
     Ok(spans)
+}
+
+fn add_days(date: Date, days: i64) -> Result<Date, CalendarError> {
+    date.checked_add(days.days())
+        .map_err(|_| CalendarError::OutOfRange)
 }
 
 fn check_bounds(field: &str, given: u64, min: u64, max: u64) -> Result<(), CalendarError> {
@@ -378,10 +377,14 @@ fn reject_overlap(
     Ok(())
 }
 
+/// Resolves a local time to a timestamp.
+fn resolve_local(zone: &TimeZone, local: DateTime) -> Result<Timestamp, CalendarError> {
+    let at = zone.to_ambiguous_timestamp(local).compatible();
+    at.map_err(|_| CalendarError::OutOfRange)
+}
+
 fn local_to_millis(zone: &TimeZone, date: Date, time: Time) -> Result<Millis, CalendarError> {
-    let local = zone.to_ambiguous_timestamp(date.to_datetime(time));
-    let resolved = local.compatible().map_err(|_| CalendarError::OutOfRange)?;
-    Ok(resolved.as_millisecond())
+    Ok(resolve_local(zone, date.to_datetime(time))?.as_millisecond())
 }
 
 #[cfg(test)]

@@ -5,10 +5,9 @@ use jiff::tz::{AmbiguousOffset, TimeZone};
 use meridian_routing::model::Span;
 
 use crate::hours::subtract_spans;
-use crate::preview::add_days;
 use crate::{
-    CalendarError, HORIZON_DAYS_MAX, MINUTES_A_DAY, WorkingHours, local_to_millis, merge_spans,
-    minute_range, spans_on_date,
+    CalendarError, HORIZON_DAYS_MAX, MINUTES_A_DAY, WorkingHours, add_days, merge_spans,
+    minute_range, resolve_local, spans_on_date,
 };
 
 /// A setting that is valid but probably a mistake.
@@ -45,9 +44,9 @@ impl From<&CalendarError> for LintFinding {
 /// Longest shift, in minutes, that is not reported.
 const SHIFT_USUAL_MAX: i64 = 16 * 60;
 
-/// Returns a problem and a fix if a shift is implausibly long. A whole day from midnight is
-/// allowed.
-fn check_shift_length(start: i64, end: i64) -> Option<(String, String)> {
+/// Reports a shift that is implausibly long. A whole day from midnight is allowed.
+fn long_shift_finding(at: &str, (start, end): (Time, Time)) -> Option<LintFinding> {
+    let (start, end) = minute_range(start, end);
     let length = end - start;
     if length <= SHIFT_USUAL_MAX || (start, length) == (0, MINUTES_A_DAY) {
         return None;
@@ -61,7 +60,8 @@ fn check_shift_length(start: i64, end: i64) -> Option<(String, String)> {
         ),
         false => "correct its end".to_owned(),
     };
-    Some((problem, fix + ", or write two shifts that meet"))
+    let fix = fix + ", or write two shifts that meet";
+    Some(LintFinding::new(at, problem, fix))
 }
 
 /// Writes minutes from midnight as hours such as `22:00-06:00`.
@@ -97,12 +97,6 @@ pub fn lint(hours: &WorkingHours, today: Date) -> Vec<LintFinding> {
         Ok(findings) => findings,
         Err(error) => vec![LintFinding::from(&error)],
     }
-}
-
-fn long_shift_finding(at: &str, (start, end): (Time, Time)) -> Option<LintFinding> {
-    let (start, end) = minute_range(start, end);
-    let (problem, fix) = check_shift_length(start, end)?;
-    Some(LintFinding::new(at, problem, fix))
 }
 
 struct PlanLinter<'a> {
@@ -186,11 +180,8 @@ impl PlanLinter<'_> {
             let problem = match self.time_zone.to_ambiguous_timestamp(local).offset() {
                 AmbiguousOffset::Unambiguous { .. } => continue,
                 AmbiguousOffset::Gap { .. } => {
-                    let moved = local_to_millis(&self.time_zone, day, time)?;
-                    let moved = jiff::Timestamp::from_millisecond(moved)
-                        .map_err(|_| CalendarError::OutOfRange)?
-                        .to_zoned_datetime(self.time_zone.clone())
-                        .datetime();
+                    let moved = resolve_local(&self.time_zone, local)?;
+                    let moved = self.time_zone.to_datetime(moved);
                     let moved = moved.strftime("%Y-%m-%d %H:%M");
                     format!("{word} at {time_text} on {day}, which the clock skips: it is {moved}")
                 }

@@ -6,7 +6,10 @@ use jiff::{Timestamp, ToSpan as _};
 use meridian_routing::ids::Millis;
 use meridian_routing::model::Span;
 
-use crate::{CalendarError, HORIZON_DAYS_MAX, WorkingHours, check_bounds, merge_spans};
+use crate::{
+    CalendarError, HORIZON_DAYS_MAX, WorkingHours, add_days, check_bounds, merge_spans,
+    resolve_local,
+};
 
 /// A local date and the shifts that begin on it, including any part after midnight.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -107,8 +110,7 @@ fn notes_for(
     // If a date is skipped, the change is listed on the following date.
     let today = changes.iter().filter(|c| c.to.date() == date);
     notes.extend(today.map(|c| DayNote::Clock(*c)));
-    let start = zone.to_ambiguous_timestamp(midnight).compatible();
-    let start = start.map_err(|_| CalendarError::OutOfRange)?;
+    let start = resolve_local(zone, midnight)?;
     if start.to_zoned_datetime(zone.clone()).date() != date {
         notes.push(DayNote::Skipped);
     }
@@ -124,10 +126,7 @@ pub fn clock_changes(
     from: Date,
     days: u32,
 ) -> Result<Vec<ClockChange>, CalendarError> {
-    let midnight = |date: Date| -> Result<Timestamp, CalendarError> {
-        let at = zone.to_ambiguous_timestamp(date.at(0, 0, 0, 0));
-        at.compatible().map_err(|_| CalendarError::OutOfRange)
-    };
+    let midnight = |date: Date| resolve_local(zone, date.at(0, 0, 0, 0));
     // `following` is exclusive, and a change at midnight belongs to the day.
     let first = midnight(from)?.as_millisecond() - 1;
     let first = Timestamp::from_millisecond(first).map_err(|_| CalendarError::OutOfRange)?;
@@ -149,9 +148,4 @@ pub fn clock_changes(
         }
     }
     Ok(changes)
-}
-
-pub(crate) fn add_days(date: Date, days: i64) -> Result<Date, CalendarError> {
-    date.checked_add(days.days())
-        .map_err(|_| CalendarError::OutOfRange)
 }

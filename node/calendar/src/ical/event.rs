@@ -5,9 +5,10 @@ use jiff::tz::TimeZone;
 use jiff::{Span, SpanTotal, Timestamp, ToSpan as _, Unit};
 
 use super::lines::Component;
-use super::time::{IcalTime, parse_times, resolve_local};
+use super::time::{IcalTime, parse_times};
 use super::zone::Zones;
 use super::{CalendarError, IcalNote, Mark};
+use crate::resolve_local;
 
 /// Maximum event length in days. Longer events are truncated.
 const DAYS_MAX: i64 = 40_000;

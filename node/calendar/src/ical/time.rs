@@ -7,6 +7,7 @@ use jiff::tz::TimeZone;
 use super::lines::Property;
 use super::zone::Zones;
 use super::{CalendarError, IcalNote};
+use crate::resolve_local;
 
 /// A date, or a time on the wall clock of a zone.
 #[derive(Clone, Debug, PartialEq)]
@@ -47,12 +48,6 @@ impl IcalTime {
             _ => Ok(self.local_time()),
         }
     }
-}
-
-/// Resolves a local time to a timestamp.
-pub(super) fn resolve_local(zone: &TimeZone, local: DateTime) -> Result<Timestamp, CalendarError> {
-    let at = zone.to_ambiguous_timestamp(local).compatible();
-    at.map_err(|_| CalendarError::OutOfRange)
 }
 
 /// Reads a date such as `20261225`.
