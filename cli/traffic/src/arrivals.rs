@@ -21,6 +21,7 @@ use jiff::Timestamp;
 use meridian_proto::livechat::v1::SkillLevel;
 
 use crate::draw::Draw;
+use crate::error::{ParameterError, check_bounds};
 use crate::topics::{TOPICS, Topic};
 use crate::world::{Demographics, RegionId, Territory};
 
@@ -177,26 +178,6 @@ pub struct Arrival {
     pub talk_ms: u32,
 }
 
-/// Invalid arrival parameters.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ArrivalsError {
-    /// A parameter is out of bounds.
-    #[error("{field}: {given} is out of bounds; give {min} to {max}")]
-    OutOfBounds {
-        /// Parameter name.
-        field: &'static str,
-        /// Rejected value.
-        given: i128,
-        /// Minimum allowed value.
-        min: i128,
-        /// Maximum allowed value.
-        max: i128,
-    },
-    /// The filter excludes all visitors.
-    #[error("only: no visitors match that region and queue")]
-    NoVisitors,
-}
-
 /// A stream of exactly the requested number of arrivals, in time order.
 #[derive(Clone, Debug)]
 pub struct Arrivals<'w> {
@@ -224,29 +205,21 @@ impl<'w> Arrivals<'w> {
     /// Creates a stream of arrivals.
     ///
     /// # Errors
-    /// [`ArrivalsError`] for a parameter out of bounds.
+    /// [`ParameterError`] for a parameter out of bounds.
     pub fn new(
         world: &'w Demographics,
         parameters: ArrivalParameters,
-    ) -> Result<Self, ArrivalsError> {
+    ) -> Result<Self, ParameterError> {
         let p = &parameters;
-        check_bounds(
-            "span_ms",
-            p.span_ms.into(),
-            1,
-            i128::from(SPAN_DAYS_MAX) * 86_400_000,
-        )?;
-        check_bounds("count", p.count.into(), 0, COUNT_MAX.into())?;
-        check_bounds("returning_percent", p.returning_percent.into(), 0, 100)?;
+        check_bounds("span_ms", p.span_ms, 1, SPAN_DAYS_MAX * 86_400_000)?;
+        check_bounds("count", p.count, 0, COUNT_MAX)?;
+        check_bounds("returning_percent", p.returning_percent, 0, 100)?;
         // The whole span must fit in the range of `Timestamp`.
-        let (min, max) = (
-            Timestamp::MIN.as_millisecond(),
-            Timestamp::MAX.as_millisecond(),
-        );
-        let (min, max) = (i128::from(min), i128::from(max - p.span_ms - BIN_MS));
-        check_bounds("from_ms", p.from_ms.into(), min, max)?;
+        let min = Timestamp::MIN.as_millisecond();
+        let max = Timestamp::MAX.as_millisecond() - p.span_ms - BIN_MS;
+        check_bounds("from_ms", p.from_ms, min, max)?;
         for (field, length) in [("patience", p.patience), ("talk", p.talk)] {
-            check_bounds(field, length.median_ms.into(), 1, u32::MAX.into())?;
+            check_bounds(field, length.median_ms, 1, u32::MAX)?;
             // Bounds are integers, so compare thousandths. NaN is out of bounds.
             let thousandths = match length.deviation {
                 deviation if deviation.is_nan() => -1,
@@ -259,7 +232,7 @@ impl<'w> Arrivals<'w> {
         let has_visitors = cumulative.last().is_some_and(|all| *all > 0.0);
         let topics: f64 = TOPICS.iter().map(|t| p.only.topic_weight(t)).sum();
         if p.count > 0 && !(has_visitors && topics > 0.0) {
-            return Err(ArrivalsError::NoVisitors);
+            return Err(ParameterError::NoVisitors);
         }
         Ok(Self {
             world,
@@ -371,23 +344,6 @@ pub fn merge_arrivals<'w>(streams: Vec<Arrivals<'w>>) -> impl Iterator<Item = Ar
         let heads = heads.filter_map(|(i, stream)| Some((next(stream)?, i)));
         let (_, first) = heads.min()?;
         streams[first].next()
-    })
-}
-
-fn check_bounds(
-    field: &'static str,
-    given: i128,
-    min: i128,
-    max: i128,
-) -> Result<(), ArrivalsError> {
-    if (min..=max).contains(&given) {
-        return Ok(());
-    }
-    Err(ArrivalsError::OutOfBounds {
-        field,
-        given,
-        min,
-        max,
     })
 }
 

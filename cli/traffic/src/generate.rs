@@ -14,6 +14,7 @@ use meridian_proto::livechat::v1::{
 use meridian_proto::time::{Duration, to_nonzero_duration};
 
 use crate::draw::Draw;
+use crate::error::{ParameterError, check_bounds};
 use crate::shifts::{SHIFTS, build_shift, select_days};
 use crate::topics::{BILLING, GENERAL, SKILLS, TECHNICAL};
 use crate::world::{Demographics, RegionId, Territory};
@@ -77,31 +78,14 @@ impl Default for OrganisationParameters {
     }
 }
 
-/// Invalid organisation parameters.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum GenerateError {
-    /// A parameter is out of bounds.
-    #[error("{field}: {given} is out of bounds; give {min} to {max}")]
-    OutOfBounds {
-        /// Parameter name.
-        field: &'static str,
-        /// Rejected value.
-        given: u32,
-        /// Minimum allowed value.
-        min: u32,
-        /// Maximum allowed value.
-        max: u32,
-    },
-}
-
 /// Generates an organisation. Its schedules and agents are sorted by id.
 ///
 /// # Errors
-/// [`GenerateError`] for a parameter out of bounds.
+/// [`ParameterError`] for a parameter out of bounds.
 pub fn generate(
     world: &Demographics,
     parameters: OrganisationParameters,
-) -> Result<Configuration, GenerateError> {
+) -> Result<Configuration, ParameterError> {
     let OrganisationParameters {
         seed,
         agents,
@@ -152,18 +136,6 @@ pub fn generate(
         queues: build_queues(),
         agents: people,
         ..Default::default()
-    })
-}
-
-fn check_bounds(field: &'static str, given: u32, min: u32, max: u32) -> Result<(), GenerateError> {
-    if (min..=max).contains(&given) {
-        return Ok(());
-    }
-    Err(GenerateError::OutOfBounds {
-        field,
-        given,
-        min,
-        max,
     })
 }
 

@@ -9,6 +9,7 @@
 
 pub mod arrivals;
 pub mod draw;
+pub mod error;
 pub mod generate;
 pub mod shifts;
 pub mod topics;

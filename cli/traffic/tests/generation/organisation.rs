@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use jiff::tz::TimeZoneDatabase;
 use meridian_proto::livechat::v1::{Configuration, LanguageLevel};
-use meridian_traffic::generate::{GenerateError, OrganisationParameters, generate};
+use meridian_traffic::error::ParameterError;
+use meridian_traffic::generate::{OrganisationParameters, generate};
 use meridian_traffic::shifts::is_open;
 use meridian_traffic::world::{Demographics, RegionId};
 
@@ -59,7 +60,7 @@ fn rejects_parameters_out_of_bounds() {
             languages,
         };
         let result = generate(&world, parameters);
-        assert!(matches!(result, Err(GenerateError::OutOfBounds { .. })));
+        assert!(matches!(result, Err(ParameterError::OutOfBounds { .. })));
     }
 }
 
