@@ -178,64 +178,54 @@ pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
     }
 
     let global = cli.global;
-    if cli.command.is_local() {
-        return match cli.command {
-            CliCommand::Completion(command) => completion::run(&output, &command),
-            CliCommand::Man(command) => {
-                man::run(&output, &command, help::append_examples(Cli::command()))
-            }
-            CliCommand::Options => output.print_text(&help::render_options_page()),
-            CliCommand::Context(command) => context::run(&output, global, command),
-            // The demo starts its own cluster.
-            CliCommand::Demo(command) => demo::run(&output, command).await,
-            CliCommand::Deploy(command) => deploy::run(&output, &global, &command).await,
-            CliCommand::Try(command) => trial::run(&output, &command).await,
-            CliCommand::Schedules(command) => schedules::run(&output, command),
-            CliCommand::Certs(command) => certs::run(&output, command),
-            CliCommand::Coverage(command) => coverage::run_file(&output, &command),
-            CliCommand::Bots(command) => bots::run_local(&output, command).await,
-            _ => Ok(()),
-        };
-    }
-    let context = Context {
-        cluster: global.build_client()?,
-        output,
+    let is_local = cli.command.is_local();
+    // Local commands build no client, so they work with invalid connection settings.
+    let connect = || -> Result<Context, CliError> {
+        Ok(Context {
+            cluster: global.build_client()?,
+            output: output.clone(),
+        })
     };
+
     match cli.command {
-        CliCommand::Top(command) => top::run(&context, &command).await,
-        CliCommand::Cluster(command) => cluster::run(&context, command).await,
-        CliCommand::Doctor(command) => doctor::run(&context, &command).await,
-        CliCommand::Drill(command) => drill::run(&context, command).await,
-        CliCommand::Wait(command) => wait::run(&context, command).await,
-        CliCommand::SupportBundle(command) => support::run(&context, &global, command).await,
-        CliCommand::Backup(command) => backup::run(&context, command).await,
-        CliCommand::Email(command) => email::run(&context, command).await,
-        CliCommand::Deliveries(command) => deliveries::run(&context, command).await,
-        CliCommand::Channels(command) => channels::run(&context, command).await,
-        CliCommand::Hooks(command) => hooks::run(&context, command).await,
-        CliCommand::Bots(command) => bots::run(&context, command).await,
-        CliCommand::Agents(command) => agents::run(&context, command).await,
-        CliCommand::Queues(command) => queues::run(&context, command).await,
-        CliCommand::Chats(command) => chats::run(&context, command).await,
-        CliCommand::Report(command) => report::run(&context, command).await,
-        CliCommand::Emergency(command) => emergency_close::run(&context, command).await,
-        CliCommand::Apply(command) => apply::run(&context, command).await,
-        CliCommand::Coverage(command) => coverage::run(&context, &command).await,
-        CliCommand::Config(command) => config::run(&context, command).await,
-        CliCommand::Load(command) => load::run(&context, command).await,
-        CliCommand::Keys(command) => keys::run(&context, command).await,
-        CliCommand::Visitors(command) => visitors::run(&context, command).await,
-        CliCommand::Audit(command) => audit::run(&context, &command).await,
-        // Local commands are handled above.
-        CliCommand::Completion(_)
-        | CliCommand::Man(_)
-        | CliCommand::Context(_)
-        | CliCommand::Try(_) => Ok(()),
-        CliCommand::Demo(_)
-        | CliCommand::Deploy(_)
-        | CliCommand::Schedules(_)
-        | CliCommand::Certs(_)
-        | CliCommand::Options => Ok(()),
+        CliCommand::Completion(command) => completion::run(&output, &command),
+        CliCommand::Man(command) => {
+            man::run(&output, &command, help::append_examples(Cli::command()))
+        }
+        CliCommand::Options => output.print_text(&help::render_options_page()),
+        CliCommand::Context(command) => context::run(&output, global, command),
+        // The demo starts its own cluster.
+        CliCommand::Demo(command) => demo::run(&output, command).await,
+        CliCommand::Deploy(command) => deploy::run(&output, &global, &command).await,
+        CliCommand::Try(command) => trial::run(&output, &command).await,
+        CliCommand::Schedules(command) => schedules::run(&output, command),
+        CliCommand::Certs(command) => certs::run(&output, command),
+        CliCommand::Coverage(command) if is_local => coverage::run_file(&output, &command),
+        CliCommand::Bots(command) if is_local => bots::run_local(&output, command).await,
+        CliCommand::Top(command) => top::run(&connect()?, &command).await,
+        CliCommand::Cluster(command) => cluster::run(&connect()?, command).await,
+        CliCommand::Doctor(command) => doctor::run(&connect()?, &command).await,
+        CliCommand::Drill(command) => drill::run(&connect()?, command).await,
+        CliCommand::Wait(command) => wait::run(&connect()?, command).await,
+        CliCommand::SupportBundle(command) => support::run(&connect()?, &global, command).await,
+        CliCommand::Backup(command) => backup::run(&connect()?, command).await,
+        CliCommand::Email(command) => email::run(&connect()?, command).await,
+        CliCommand::Deliveries(command) => deliveries::run(&connect()?, command).await,
+        CliCommand::Channels(command) => channels::run(&connect()?, command).await,
+        CliCommand::Hooks(command) => hooks::run(&connect()?, command).await,
+        CliCommand::Bots(command) => bots::run(&connect()?, command).await,
+        CliCommand::Agents(command) => agents::run(&connect()?, command).await,
+        CliCommand::Queues(command) => queues::run(&connect()?, command).await,
+        CliCommand::Chats(command) => chats::run(&connect()?, command).await,
+        CliCommand::Report(command) => report::run(&connect()?, command).await,
+        CliCommand::Emergency(command) => emergency_close::run(&connect()?, command).await,
+        CliCommand::Apply(command) => apply::run(&connect()?, command).await,
+        CliCommand::Coverage(command) => coverage::run(&connect()?, &command).await,
+        CliCommand::Config(command) => config::run(&connect()?, command).await,
+        CliCommand::Load(command) => load::run(&connect()?, command).await,
+        CliCommand::Keys(command) => keys::run(&connect()?, command).await,
+        CliCommand::Visitors(command) => visitors::run(&connect()?, command).await,
+        CliCommand::Audit(command) => audit::run(&connect()?, &command).await,
     }
 }
 

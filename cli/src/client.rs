@@ -13,6 +13,7 @@ use futures::future::LocalBoxFuture;
 use meridian_client::{FailureCause, NodeRotation};
 use meridian_duration::Backoff;
 use meridian_loadgen::clients::browser::BrowserConnector;
+use meridian_loadgen::target::ChannelPool;
 use meridian_tls::address::bracketed;
 use meridian_tls::dial::Dialler;
 use tonic::metadata::MetadataMap;
@@ -148,11 +149,12 @@ impl ClusterClient {
     }
 
     /// Returns each endpoint with `connections` lazily connected channels.
-    pub fn channel_pools(&self, connections: usize) -> Vec<(String, Vec<Channel>)> {
-        let all: Vec<Vec<Channel>> = (0..connections).map(|_| self.channels()).collect();
-        let of = |i: usize| all.iter().map(|channels| channels[i].clone()).collect();
-        let nodes = self.nodes.iter().enumerate();
-        nodes.map(|(i, node)| (node.url.clone(), of(i))).collect()
+    pub fn channel_pools(&self, connections: usize) -> Vec<ChannelPool> {
+        let pools = self.nodes.iter().map(|node| ChannelPool {
+            endpoint: node.url.clone(),
+            channels: (0..connections).map(|_| node.connect_lazily()).collect(),
+        });
+        pools.collect()
     }
 
     /// Returns a function that connects to these endpoints like a browser: without a certificate,

@@ -38,7 +38,7 @@ pub fn main() -> ExitCode {
         false => settings::resolve_settings(&mut cli.global),
     };
     let global = &cli.global;
-    let output = Output::new(global.output, global.color, global.quiet, global.verbose);
+    let output = Output::new(global.output, global.color, global.quiet);
     let format = output.format;
     let paint = output.paint_err;
     let mut runtime = match cli.command.needs_multiple_threads() {

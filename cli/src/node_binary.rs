@@ -5,6 +5,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use crate::error::CliError;
+
 /// The `--node-binary` option.
 #[derive(Clone, Debug, Default, Args)]
 pub struct NodeBinary {
@@ -14,14 +16,12 @@ pub struct NodeBinary {
 }
 
 impl NodeBinary {
-    /// The flag's name, for error messages.
-    pub const FLAG: &str = "--node-binary";
-
     /// Returns the path of the binary.
     ///
     /// # Errors
-    /// Fails if the binary is missing. Callers prefix the message with [`NodeBinary::FLAG`].
-    pub fn resolve_path(&self) -> Result<PathBuf, String> {
+    /// Returns [`CliError::Usage`] if the binary is missing.
+    pub fn resolve_path(&self) -> Result<PathBuf, CliError> {
+        let invalid = |problem: String| CliError::Usage(format!("--node-binary: {problem}"));
         let beside = || {
             let own = std::env::current_exe();
             own.map(|own| own.with_file_name("meridian-node"))
@@ -29,10 +29,11 @@ impl NodeBinary {
                     format!("is required, because the path of this program is unknown: {why}")
                 })
         };
-        let binary = self.node_binary.clone().map_or_else(beside, Ok)?;
+        let binary = self.node_binary.clone().map_or_else(beside, Ok);
+        let binary = binary.map_err(invalid)?;
         if !binary.is_file() {
             let problem = "does not exist; build it with `make build`, or give its path";
-            return Err(format!("{} {problem}", binary.display()));
+            return Err(invalid(format!("{} {problem}", binary.display())));
         }
         Ok(binary)
     }

@@ -435,10 +435,6 @@ impl ClientRecorder for LoadRecorder {
     }
 
     fn on_acknowledged(&self, ack: OperationAck, took: Duration) {
-        // `on_admitted` measures admission.
-        if ack.operation == ClientOperation::Start {
-            return;
-        }
         let now = Instant::now();
         let scheduled = now.checked_sub(took).unwrap_or(now);
         let mut state = self.state.lock();

@@ -2,8 +2,6 @@
 
 pub mod plot;
 
-use std::fmt::Write as _;
-
 use jiff::Timestamp;
 
 use crate::clients::recorder::ClientOperation;
@@ -11,7 +9,6 @@ use crate::error::LoadError;
 use crate::measure::SecondStats;
 use crate::report::{LatencyDistribution, LoadReport};
 use crate::threshold::Percentile;
-use crate::time_scale::TimeScale;
 use plot::{Plot, PlotLine, Scale};
 
 /// The style sheet of report pages.
@@ -37,24 +34,21 @@ pub fn render_page(report: &LoadReport) -> Result<String, LoadError> {
     let scenario = &report.scenario;
     let name = escape_html(&scenario.name);
     let began = report.started_at;
-    push_fmt(
-        &mut page,
-        format_args!(
-            "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><meta \
-             name=\"viewport\" \
-             content=\"width=device-width\"><title>{name}</title><style>{STYLE}</style></head><body>\n<h1>{name}</h1>\n<p \
-             class=\"about\">{} Seed {}, started {began:.0}; {} agents, {} simulated in {}, \
-             clients at {} times real speed. {} nodes of version {}.</p>\n",
-            escape_html(&scenario.about),
-            scenario.seed,
-            scenario.agents.count,
-            scenario.time.span,
-            scenario.time.duration,
-            scenario.time.client_speed,
-            report.nodes.len(),
-            escape_html(&report.version),
-        ),
-    );
+    page.push_str(&format!(
+        "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"><meta \
+         name=\"viewport\" \
+         content=\"width=device-width\"><title>{name}</title><style>{STYLE}</style></head><body>\n<h1>{name}</h1>\n<p \
+         class=\"about\">{} Seed {}, started {began:.0}; {} agents, {} simulated in {}, \
+         clients at {} times real speed. {} nodes of version {}.</p>\n",
+        escape_html(&scenario.about),
+        scenario.seed,
+        scenario.agents.count,
+        scenario.time.span,
+        scenario.time.duration,
+        scenario.time.client_speed,
+        report.nodes.len(),
+        escape_html(&report.version),
+    ));
     write_verdicts(&mut page, report);
     write_outcomes(&mut page, report);
     page.push_str("<h2>Latency in ms</h2>\n");
@@ -65,10 +59,10 @@ pub fn render_page(report: &LoadReport) -> Result<String, LoadError> {
     if !report.counts.rejected.is_empty() {
         page.push_str("<h2>Rejections</h2>\n<table><tr><th>reason</th><th>visitors</th></tr>\n");
         for (why, count) in &report.counts.rejected {
-            push_fmt(
-                &mut page,
-                format_args!("<tr><td>{}</td><td>{count}</td></tr>\n", escape_html(why)),
-            );
+            page.push_str(&format!(
+                "<tr><td>{}</td><td>{count}</td></tr>\n",
+                escape_html(why)
+            ));
         }
         page.push_str("</table>\n");
     }
@@ -81,19 +75,15 @@ pub fn render_page(report: &LoadReport) -> Result<String, LoadError> {
 fn write_verdicts(page: &mut String, report: &LoadReport) {
     page.push_str("<ul class=\"verdicts\">\n");
     let mut line = |class: &str, text: &str| {
-        push_fmt(
-            page,
-            format_args!("<li class=\"{class}\">{}</li>\n", escape_html(text)),
-        );
+        page.push_str(&format!(
+            "<li class=\"{class}\">{}</li>\n",
+            escape_html(text)
+        ));
     };
     for verdict in &report.verdicts {
         let measured = verdict.format_measured();
-        let (class, word) = if verdict.passed {
-            ("passed", "passed")
-        } else {
-            ("failed", "failed")
-        };
-        line(class, &format!("{} {word}: {measured}", verdict.threshold));
+        let word = if verdict.passed { "passed" } else { "failed" };
+        line(word, &format!("{} {word}: {measured}", verdict.threshold));
     }
     report
         .warnings()
@@ -126,10 +116,7 @@ fn write_outcomes(page: &mut String, report: &LoadReport) {
         ("messages doubled", counts.messages_doubled, 0),
     ] {
         let share = share(count, of);
-        push_fmt(
-            page,
-            format_args!("<div><b>{count}</b>{name}{share}</div>\n"),
-        );
+        page.push_str(&format!("<div><b>{count}</b>{name}{share}</div>\n"));
     }
     page.push_str("</div>\n");
 }
@@ -156,19 +143,16 @@ pub fn describe_operation(operation: ClientOperation) -> &'static str {
 fn write_latencies(page: &mut String, report: &LoadReport) {
     page.push_str("<table><tr><th></th><th>count</th>");
     for (_, name) in Percentile::ALL {
-        push_fmt(page, format_args!("<th>{name}</th>"));
+        page.push_str(&format!("<th>{name}</th>"));
     }
     page.push_str("</tr>\n");
     let mut row = |class: &str, name: &str, took: &LatencyDistribution| {
-        push_fmt(
-            page,
-            format_args!(
-                "<tr class=\"{class}\"><td>{name}</td><td>{}</td>",
-                took.0.len()
-            ),
-        );
+        page.push_str(&format!(
+            "<tr class=\"{class}\"><td>{name}</td><td>{}</td>",
+            took.0.len()
+        ));
         for (percentile, _) in Percentile::ALL {
-            push_fmt(page, format_args!("<td>{:.1}</td>", took.at_ms(percentile)));
+            page.push_str(&format!("<td>{:.1}</td>", took.at_ms(percentile)));
         }
         page.push_str("</tr>\n");
     };
@@ -189,13 +173,7 @@ fn write_latencies(page: &mut String, report: &LoadReport) {
 }
 
 fn build_plots(report: &LoadReport) -> Vec<Plot> {
-    let time = &report.scenario.time;
-    let time_scale = TimeScale {
-        from: time.begins_ms(),
-        span_ms: time.span.ms as i64,
-        began: 0,
-        length_ms: time.duration.ms as i64,
-    };
+    let time_scale = report.scenario.time.time_scale(0);
     let hour = move |second: f64| {
         let at = Timestamp::from_millisecond(time_scale.simulated_ms((second * 1_000.0) as i64));
         at.unwrap_or_default().strftime("%a %H:%M").to_string()
@@ -278,11 +256,6 @@ fn build_plots(report: &LoadReport) -> Vec<Plot> {
             lines: operations.into_iter().filter_map(curve).collect(),
         },
     ]
-}
-
-fn push_fmt(page: &mut String, what: std::fmt::Arguments<'_>) {
-    // Writing to a `String` cannot fail.
-    let _ = page.write_fmt(what);
 }
 
 /// Escapes text for HTML.

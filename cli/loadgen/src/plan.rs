@@ -11,7 +11,6 @@ use crate::clients::ClientBehavior;
 use crate::configure::scaled_ms;
 use crate::error::LoadError;
 use crate::scenario::Scenario;
-use crate::time_scale::TimeScale;
 
 /// Grace period of a broken session, in ms.
 const GRACE_MS: u32 = 8_000;
@@ -157,17 +156,6 @@ impl LoadPlan {
     /// Agents and their numbers.
     pub fn agents(&self) -> impl Iterator<Item = (u64, &api::Agent)> {
         (0..).zip(&self.organisation.agents)
-    }
-
-    /// Returns the time scale for a run that starts at this wall-clock time.
-    pub fn time_scale(&self, began: i64) -> TimeScale {
-        let time = &self.scenario.time;
-        TimeScale {
-            from: time.begins_ms(),
-            span_ms: time.span.ms as i64,
-            began,
-            length_ms: time.duration.ms as i64,
-        }
     }
 
     /// Returns the client parameters. `run` is the prefix of request ids.

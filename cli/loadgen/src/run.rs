@@ -7,15 +7,15 @@ use std::time::Duration;
 use jiff::Timestamp;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
-use tokio::task::{JoinError, JoinSet};
-use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until};
 use tonic::metadata::AsciiMetadataValue;
 
 use crate::clients::ClientBehavior;
 use crate::clients::agent::SimulatedAgent;
 use crate::clients::browser::BrowserConnector;
 use crate::clients::connection::{ClientRotation, Route, RunEnd, rotate_routes};
-use crate::clients::recorder::ClientRecorder as _;
+use crate::clients::recorder::{join_clients, record_task_result};
 use crate::clients::visitor::SimulatedVisitor;
 use crate::configure::find_spans;
 use crate::error::LoadError;
@@ -38,8 +38,6 @@ const SPAWN_LEAD: Duration = Duration::from_millis(20);
 /// The range of the pages' pauses between attempts. Each attempt may cost a TLS handshake.
 const PAGE_BACKOFF_MIN: Duration = Duration::from_millis(125);
 const PAGE_BACKOFF_MAX: Duration = Duration::from_secs(3);
-/// Time limit for clients to react to the stop signal.
-const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Options of a load run.
 #[derive(Clone)]
@@ -77,7 +75,7 @@ pub async fn run(
     if began < now {
         return Err(LoadError::TooLate(now - began));
     }
-    let time_scale = plan.time_scale(began);
+    let time_scale = plan.scenario.time.time_scale(began);
     if first {
         cluster.configure_shifts(plan, &time_scale).await?;
     }
@@ -156,6 +154,7 @@ impl LoadRun<'_> {
         let over = self.instant_at(self.time_scale.end_ms());
         let home = over + Duration::from_millis(self.plan.scenario.time.cooldown.ms);
         let (stop, run_end) = RunEnd::new(home);
+        let recorder = &*self.recorder;
         let mut agents = self.spawn_agents(&run_end);
         let mut visitors = JoinSet::new();
         let mut clock = interval_at(self.begins, Duration::from_secs(1));
@@ -191,7 +190,7 @@ impl LoadRun<'_> {
             }
             visitors.spawn(visitor.run());
             while let Some(ended) = visitors.try_join_next() {
-                self.record_task_result("visitor", ended);
+                record_task_result(recorder, "visitor", ended);
             }
         }
         // Arrivals have ended. Wait for the open chats, except deferred ones.
@@ -199,19 +198,19 @@ impl LoadRun<'_> {
         while visitors.len() > self.recorder.deferred_chats() && Instant::now() < settled {
             tokio::select! {
                 _ = clock.tick() => second(),
-                Some(ended) = visitors.join_next() => self.record_task_result("visitor", ended),
+                Some(ended) = visitors.join_next() => record_task_result(recorder, "visitor", ended),
             }
         }
         // Agents sign off once their shift is over and they hold no chats.
         while !agents.is_empty() && Instant::now() < settled {
             tokio::select! {
                 _ = clock.tick() => second(),
-                Some(ended) = agents.join_next() => self.record_task_result("agent", ended),
+                Some(ended) = agents.join_next() => record_task_result(recorder, "agent", ended),
             }
         }
         stop.send_replace(true);
-        self.join_clients("visitor", &mut visitors).await;
-        self.join_clients("agent", &mut agents).await;
+        join_clients(recorder, "visitor", &mut visitors).await;
+        join_clients(recorder, "agent", &mut agents).await;
         Ok(())
     }
 
@@ -313,28 +312,5 @@ impl LoadRun<'_> {
             return rotation;
         }
         rotation.with_backoff(PAGE_BACKOFF_MIN, PAGE_BACKOFF_MAX)
-    }
-
-    fn record_task_result(&self, who: &str, ended: Result<(), JoinError>) {
-        if let Err(error) = ended {
-            self.recorder
-                .on_client_error(format!("a simulated {who} failed: {error}"));
-        }
-    }
-
-    /// Waits for all tasks. Records panics and tasks that do not stop.
-    async fn join_clients(&self, who: &str, tasks: &mut JoinSet<()>) {
-        let all = async {
-            while let Some(ended) = tasks.join_next().await {
-                self.record_task_result(who, ended);
-            }
-        };
-        if timeout(STOP_TIMEOUT, all).await.is_err() {
-            let left = tasks.len();
-            self.recorder.on_client_error(format!(
-                "{left} of the simulated {who}s did not stop within 10 s"
-            ));
-            tasks.abort_all();
-        }
     }
 }

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::duration::Duration;
 use crate::error::LoadError;
 use crate::threshold::Threshold;
+use crate::time_scale::TimeScale;
 
 /// Returns the text of a built-in scenario.
 pub fn built_in_scenario(name: &str) -> Option<&'static str> {
@@ -320,16 +321,21 @@ impl Default for AgentsSection {
 }
 
 impl TimeSpec {
+    /// Returns the time scale for a run that starts at this wall-clock time.
+    pub fn time_scale(&self, began: i64) -> TimeScale {
+        TimeScale {
+            from: self.begins_ms(),
+            span_ms: self.span.ms as i64,
+            began,
+            length_ms: self.duration.ms as i64,
+        }
+    }
+
     /// Returns the simulated start time, in UTC milliseconds.
     pub fn begins_ms(&self) -> i64 {
         let begin = self.date.to_datetime(self.from);
         let begin = TimeZone::UTC.to_timestamp(begin);
         begin.unwrap_or(Timestamp::UNIX_EPOCH).as_millisecond()
-    }
-
-    /// Returns the ratio of simulated time to real time.
-    pub fn compression(&self) -> f64 {
-        self.span.ms as f64 / self.duration.ms as f64
     }
 }
 
@@ -482,7 +488,7 @@ mod tests {
         let scenario = Scenario::parse("name = 'a'\n[arrivals]\nchats = 7\n").expect("a scenario");
         assert_eq!(scenario.time, TimeSpec::default());
         assert_eq!(scenario.agents.talk.log_normal(), TALK);
-        assert_eq!(scenario.time.compression(), 288.0);
+        assert_eq!(scenario.time.span.ms, 288 * scenario.time.duration.ms);
         let written = toml::to_string(&scenario).expect("written");
         assert_eq!(Scenario::parse(&written).expect("read again"), scenario);
     }

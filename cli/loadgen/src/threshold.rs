@@ -127,23 +127,11 @@ impl FromStr for Threshold {
             _ => (name, part),
         };
         let figure = if part == "percent" {
-            let share = OutcomeRate::ALL.iter().find(|(_, known)| *known == name);
-            let share = share.ok_or_else(|| {
-                unknown_name_error("outcome", name, &OutcomeRate::ALL.map(|s| s.1))
-            })?;
-            ThresholdMetric::Percentage(share.0)
+            ThresholdMetric::Percentage(parse_name("outcome", name, &OutcomeRate::ALL)?)
         } else {
-            let operation = ClientOperation::ALL
-                .iter()
-                .find(|(_, known)| *known == name);
-            let operation = operation.ok_or_else(|| {
-                unknown_name_error("operation", name, &ClientOperation::ALL.map(|a| a.1))
-            })?;
-            let percentile = Percentile::ALL.iter().find(|(_, known)| *known == part);
-            let percentile = percentile.ok_or_else(|| {
-                unknown_name_error("percentile", part, &Percentile::ALL.map(|r| r.1))
-            })?;
-            ThresholdMetric::Latency(operation.0, percentile.0)
+            let operation = parse_name("operation", name, &ClientOperation::ALL)?;
+            let percentile = parse_name("percentile", part, &Percentile::ALL)?;
+            ThresholdMetric::Latency(operation, percentile)
         };
         let value = match figure {
             ThresholdMetric::Latency(..) => value.parse::<Duration>().map(|d| d.ms as f64).ok(),
@@ -164,11 +152,15 @@ impl FromStr for Threshold {
     }
 }
 
-fn unknown_name_error(what: &str, given: &str, known: &[&str]) -> String {
-    format!(
-        "there is no {what} '{given}'; give one of {}",
-        known.join(", ")
-    )
+/// Returns the value with the given name. The error lists all names.
+fn parse_name<T: Copy>(what: &str, given: &str, known: &[(T, &str)]) -> Result<T, String> {
+    if let Some((value, _)) = known.iter().find(|(_, name)| *name == given) {
+        return Ok(*value);
+    }
+
+    let names: Vec<_> = known.iter().map(|(_, name)| *name).collect();
+    let names = names.join(", ");
+    Err(format!("there is no {what} '{given}'; give one of {names}"))
 }
 
 impl fmt::Display for Threshold {

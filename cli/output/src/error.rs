@@ -60,6 +60,19 @@ pub struct Violation {
     pub description: String,
 }
 
+impl Violation {
+    /// Creates a violation without a position in a file.
+    pub fn new(field: impl Into<String>, description: impl Into<String>) -> Self {
+        Self {
+            file: None,
+            line: None,
+            column: None,
+            field: field.into(),
+            description: description.into(),
+        }
+    }
+}
+
 impl std::fmt::Display for Violation {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         if let Some(file) = &self.file {
@@ -148,13 +161,7 @@ impl ServerError {
     /// Decodes a status and its error details.
     pub fn new(status: &Status, endpoint: &str) -> Self {
         let details = status.get_error_details();
-        let violation = |v: &tonic_types::FieldViolation| Violation {
-            file: None,
-            line: None,
-            column: None,
-            field: v.field.clone(),
-            description: v.description.clone(),
-        };
+        let violation = |v: &tonic_types::FieldViolation| Violation::new(&v.field, &v.description);
         Self {
             code: status.code(),
             message: match status.message() {
@@ -174,9 +181,7 @@ impl ServerError {
             retry_after: details.retry_info().and_then(|r| r.retry_delay),
         }
     }
-}
 
-impl ServerError {
     /// Returns a next step for errors whose message has none.
     fn hint(&self) -> Option<&'static str> {
         let field = self.violations.first().map_or("", |v| v.field.as_str());

@@ -203,8 +203,6 @@ pub struct Output {
     pub paint_err: Painter,
     /// True if only ids are printed, and no notes.
     pub quiet: bool,
-    /// True if additional notes are printed.
-    pub verbose: bool,
     /// True if tables include all columns.
     pub wide: bool,
     /// True if a report is printed as CSV.
@@ -215,7 +213,7 @@ pub struct Output {
 
 impl Output {
     /// Creates an output for this process's stdout and stderr.
-    pub fn new(mode: OutputMode, color: ColorMode, quiet: bool, verbose: bool) -> Self {
+    pub fn new(mode: OutputMode, color: ColorMode, quiet: bool) -> Self {
         let terminal = std::io::stdout().is_terminal();
         Self {
             format: match mode {
@@ -230,7 +228,6 @@ impl Output {
             paint: Painter::new(color, terminal),
             paint_err: Painter::new(color, std::io::stderr().is_terminal()),
             quiet: quiet || mode == OutputMode::Name,
-            verbose,
             terminal,
         }
     }
@@ -268,13 +265,6 @@ impl Output {
         if !self.quiet {
             // A failed write to stderr cannot be reported.
             let _ = writeln!(std::io::stderr(), "{text}");
-        }
-    }
-
-    /// Prints a note to stderr if `-v` is set.
-    pub fn print_verbose(&self, text: &str) {
-        if self.verbose {
-            let _ = writeln!(std::io::stderr(), "{}", self.paint_err.dim(text));
         }
     }
 

@@ -107,11 +107,16 @@ impl ConfigFile {
     }
 
     /// Adds file, line and column to each field violation in a server error.
-    pub fn locate_violations(&self, failure: CliError) -> CliError {
-        let CliError::Server(mut error) = failure else {
-            return failure;
-        };
-        for violation in &mut error.violations {
+    pub fn locate_violations(&self, mut failure: CliError) -> CliError {
+        if let CliError::Server(error) = &mut failure {
+            self.add_positions(&mut error.violations);
+        }
+        failure
+    }
+
+    /// Adds file, line and column to each violation whose field is in the file.
+    pub fn add_positions(&self, violations: &mut [Violation]) {
+        for violation in violations {
             let path = violation.field.trim_start_matches("configuration.");
             let path = path.trim_start_matches("put.").to_owned();
             if let Some(node) = tree::locate(&self.tree, &path) {
@@ -121,7 +126,6 @@ impl ConfigFile {
                 violation.field = path;
             }
         }
-        CliError::Server(error)
     }
 }
 

@@ -187,27 +187,17 @@ impl FieldReader {
         field.entries()
     }
 
-    /// Reads optional text.
-    pub fn read_optional_text(&mut self, field: &YamlField<'_>) -> Option<String> {
-        match field.node {
-            None => None,
-            Some(YamlNode {
-                value: YamlValue::Text(text),
-                ..
-            }) => Some(text.clone()),
-            Some(node) => {
-                self.report_wrong_type(field, node, "text");
-                None
-            }
-        }
-    }
-
     /// Reads required text. `what` describes the expected value for the error message.
     pub fn read_text(&mut self, field: &YamlField<'_>, what: &str) -> Option<String> {
-        if field.node.is_none() {
+        let Some(node) = field.node else {
             self.report_problem(field, format!("is missing; give {what}"));
-        }
-        self.read_optional_text(field)
+            return None;
+        };
+        let YamlValue::Text(text) = &node.value else {
+            self.report_wrong_type(field, node, "text");
+            return None;
+        };
+        Some(text.clone())
     }
 
     /// Reads required text of `min` to `max` bytes.
@@ -228,10 +218,6 @@ impl FieldReader {
     /// Reads a required id.
     pub fn read_id(&mut self, field: &YamlField<'_>) -> Option<String> {
         let id = self.read_text(field, "an id")?;
-        self.check_id(field, &id).then_some(id)
-    }
-
-    fn check_id(&mut self, field: &YamlField<'_>, id: &str) -> bool {
         let plain = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit();
         let good = (1..=64).contains(&id.len())
             && id.bytes().all(|b| plain(b) || b"-_.".contains(&b))
@@ -240,7 +226,7 @@ impl FieldReader {
             let rule = "1 to 64 of a-z, 0-9, '-', '_' and '.', begun by a letter or digit";
             self.report_problem(field, format!("'{id}' is not an id; give {rule}"));
         }
-        good
+        good.then_some(id)
     }
 
     /// Reads a required integer.

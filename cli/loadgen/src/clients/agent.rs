@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep_until};
 use super::ClientBehavior;
 use super::connection::{ClientRotation, RunEnd};
 use super::meter::ConversationMeter;
-use super::recorder::{ClientOperation, ClientRecorder, OperationAck};
+use super::recorder::{ClientOperation, ClientRecorder, OperationAck, record_task_result};
 use super::talker::Talker;
 
 /// Separates the agents' random streams from all others.
@@ -290,10 +290,7 @@ impl<N: ClientRecorder> ShiftSession<N> {
             return;
         }
         while let Some(ended) = self.talkers.try_join_next() {
-            if let Err(error) = ended {
-                self.recorder
-                    .on_client_error(format!("a simulated agent failed: {error}"));
-            }
+            record_task_result(&*self.recorder, "agent", ended);
         }
         let (active, active_epoch) = watch::channel(Some(staff.epoch));
         self.conversations.insert(chat.to_owned(), active);

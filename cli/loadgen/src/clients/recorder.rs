@@ -5,8 +5,12 @@ use std::time::Duration;
 use meridian_proto::livechat::v1 as api;
 use meridian_traffic::arrivals::Arrival;
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
+use tokio::task::{JoinError, JoinSet};
+use tokio::time::{Instant, timeout};
 use tonic::Status;
+
+/// Time limit for clients to react to the stop signal.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A measured operation or wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -126,7 +130,7 @@ pub trait ClientRecorder: Send + Sync + 'static {
     fn on_closed(&self, _visitor: &Arrival, _arrived: ArrivalTime, _chat: &api::Chat) {}
     /// Records a chat update that a visitor or agent received.
     fn on_chat_update(&self, _chat: &api::Chat) {}
-    /// Records an acknowledged operation and its latency.
+    /// Records an acknowledged operation and its latency. Admissions go to [`Self::on_admitted`].
     fn on_acknowledged(&self, ack: OperationAck, took: Duration);
     /// Records an acknowledged message, which must not be lost from now on.
     fn on_message_sent(&self, _chat: &str, _ack: MessageAck) {}
@@ -148,4 +152,32 @@ pub trait ClientRecorder: Send + Sync + 'static {
     fn on_client_error(&self, what: String);
     /// Returns the length of a chat's conversation in ms before speedup, if specified.
     fn talk_ms(&self, chat: &str) -> Option<u32>;
+}
+
+/// Records an error if the task of a simulated client has panicked.
+pub fn record_task_result(
+    recorder: &impl ClientRecorder,
+    kind: &str,
+    ended: Result<(), JoinError>,
+) {
+    if let Err(error) = ended {
+        recorder.on_client_error(format!("a simulated {kind} failed: {error}"));
+    }
+}
+
+/// Waits for all tasks to stop. Records an error if one panics or does not stop in time.
+pub async fn join_clients(recorder: &impl ClientRecorder, kind: &str, tasks: &mut JoinSet<()>) {
+    let all = async {
+        while let Some(ended) = tasks.join_next().await {
+            record_task_result(recorder, kind, ended);
+        }
+    };
+    if timeout(STOP_TIMEOUT, all).await.is_err() {
+        recorder.on_client_error(format!(
+            "{} of the simulated {kind}s did not stop within {} s",
+            tasks.len(),
+            STOP_TIMEOUT.as_secs()
+        ));
+        tasks.abort_all();
+    }
 }

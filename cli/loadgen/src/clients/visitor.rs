@@ -173,15 +173,6 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
             Ok(Some(chat)) => {
                 let chat = to_api_chat(chat);
                 self.recorder.on_admitted(&self.arrival, arrived, &chat);
-                self.recorder.on_acknowledged(
-                    OperationAck {
-                        operation: ClientOperation::Start,
-                        chat: chat.chat_id.clone(),
-                        agent: String::new(),
-                        region: self.arrival.region.to_string(),
-                    },
-                    arrived.at.elapsed(),
-                );
                 Some(chat.chat_id)
             }
             Ok(None) => {
@@ -238,6 +229,16 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
         }
     }
 
+    fn record_ack(&self, operation: ClientOperation, chat: String, scheduled: Instant) {
+        let ack = OperationAck {
+            operation,
+            chat,
+            agent: String::new(),
+            region: self.arrival.region.to_string(),
+        };
+        self.recorder.on_acknowledged(ack, scheduled.elapsed());
+    }
+
     async fn leave_chat(&mut self, chat: &str) {
         let scheduled = Instant::now();
         let leave = api::LeaveChatRequest {
@@ -250,13 +251,7 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
         match left.await {
             Ok(answer) => {
                 let now = to_api_chat(answer.chat.unwrap_or_default());
-                let ack = OperationAck {
-                    operation: ClientOperation::Leave,
-                    chat: chat.to_owned(),
-                    agent: String::new(),
-                    region: self.arrival.region.to_string(),
-                };
-                self.recorder.on_acknowledged(ack, scheduled.elapsed());
+                self.record_ack(ClientOperation::Leave, chat.to_owned(), scheduled);
                 self.recorder.on_chat_update(&now);
             }
             Err(status) => self.recorder.on_client_error(format!(
@@ -279,15 +274,7 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
             VisitorServiceClient::new(channel).rate_chat(rate).await
         });
         match rated.await {
-            Ok(_) => {
-                let ack = OperationAck {
-                    operation: ClientOperation::Rate,
-                    chat,
-                    agent: String::new(),
-                    region: self.arrival.region.to_string(),
-                };
-                self.recorder.on_acknowledged(ack, scheduled.elapsed());
-            }
+            Ok(_) => self.record_ack(ClientOperation::Rate, chat, scheduled),
             Err(status) => self.recorder.on_client_error(format!(
                 "a visitor could not rate chat {chat}: {}",
                 status.message()

@@ -3,6 +3,7 @@
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
 
+use super::or_dash;
 use crate::output::{DisplayClock, TableCell, Tabular};
 
 impl Tabular for api::ChannelStatus {
@@ -20,17 +21,13 @@ impl Tabular for api::ChannelStatus {
         vec![
             TableCell::from(&self.id),
             TableCell::from(provider.to_lowercase()),
-            format_optional(&self.account),
-            format_optional(&self.webhook_url),
+            TableCell::from(or_dash(&self.account)),
+            TableCell::from(or_dash(&self.webhook_url)),
             TableCell::from(self.pending_updates),
             TableCell::from(self.waiting_chats),
-            format_optional(&self.problem),
+            TableCell::from(or_dash(&self.problem)),
         ]
     }
-}
-
-fn format_optional(text: &str) -> TableCell {
-    TableCell::from(if text.is_empty() { "-" } else { text }.to_owned())
 }
 
 impl Tabular for api::HookStatus {

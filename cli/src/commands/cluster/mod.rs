@@ -23,6 +23,7 @@ use self::nodes::{DrainArgs, InviteArgs};
 use self::restore::RecoverArgs;
 use self::set_time::SetTimeArgs;
 use crate::args::{ActorArgs, WatchArgs};
+use crate::client::{ClusterClient, NodeResponse};
 use crate::commands::{Context, confirm, new_request_id, watch};
 use crate::completers;
 use crate::error::CliError;
@@ -40,7 +41,7 @@ pub enum ClusterCommand {
     Init {
         /// Initial member as ID=REGION@HOST:PORT, with its peer address; repeat for each member
         #[arg(long = "member", value_name = "MEMBER", required = true, value_parser = parse_member)]
-        members: Vec<NewMember>,
+        members: Vec<api::Member>,
     },
     /// Invite a node to join the cluster, or to replace a member
     ///
@@ -120,7 +121,7 @@ enum MembersSubcommand {
     AddLearner {
         /// Node as ID=REGION@HOST:PORT, with its peer address
         #[arg(value_parser = parse_member)]
-        member: NewMember,
+        member: api::Member,
     },
     /// Promote a learner to voter once it has caught up
     Promote {
@@ -157,15 +158,7 @@ pub struct LeaderCommand {
     actor: ActorArgs,
 }
 
-/// A member to add.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NewMember {
-    node_id: u64,
-    region_id: String,
-    peer_address: String,
-}
-
-fn parse_member(text: &str) -> Result<NewMember, String> {
+fn parse_member(text: &str) -> Result<api::Member, String> {
     let rule = "write it like 1=eu-west@10.0.0.1:7100";
     let parts = text
         .split_once('=')
@@ -181,23 +174,12 @@ fn parse_member(text: &str) -> Result<NewMember, String> {
     }
     let peer_address =
         parse_address(address).map_err(|problem| format!("'{address}' {problem}"))?;
-    Ok(NewMember {
+    Ok(api::Member {
         node_id,
         region_id: region.to_owned(),
         peer_address,
+        ..Default::default()
     })
-}
-
-impl NewMember {
-    fn into_proto(self, voter: bool) -> api::Member {
-        api::Member {
-            node_id: self.node_id,
-            region_id: self.region_id,
-            peer_address: self.peer_address,
-            voter,
-            ..Default::default()
-        }
-    }
 }
 
 /// Runs the command.
@@ -234,8 +216,8 @@ pub async fn run(context: &Context, command: ClusterCommand) -> Result<(), CliEr
 
 /// Fetches the cluster status from the first node that responds.
 pub(super) async fn fetch_status(
-    cluster: &crate::client::ClusterClient,
-) -> Result<crate::client::NodeResponse<api::ClusterStatusResponse>, CliError> {
+    cluster: &ClusterClient,
+) -> Result<NodeResponse<api::ClusterStatusResponse>, CliError> {
     let request = api::ClusterStatusRequest {};
     let call = cluster.call(request, AdminServiceClient::cluster_status);
     call.await
@@ -243,10 +225,10 @@ pub(super) async fn fetch_status(
 
 /// Fetches the cluster status from all endpoints concurrently.
 pub(super) async fn fetch_all_statuses(
-    cluster: &crate::client::ClusterClient,
+    cluster: &ClusterClient,
 ) -> Vec<(
     String,
-    Result<crate::client::NodeResponse<api::ClusterStatusResponse>, CliError>,
+    Result<NodeResponse<api::ClusterStatusResponse>, CliError>,
 )> {
     let nodes = cluster.per_endpoint().into_iter();
     let answers =
@@ -278,7 +260,7 @@ pub(super) async fn collect_status(context: &Context) -> Result<ClusterReport, C
     {
         answers.swap_remove(at).1?;
     }
-    let to_result = |(endpoint, answer): (_, Result<crate::client::NodeResponse<_>, _>)| {
+    let to_result = |(endpoint, answer): (_, Result<NodeResponse<_>, _>)| {
         (
             endpoint,
             answer.map(|a| a.value).map_err(|f| failure_reason(&f)),
@@ -313,7 +295,7 @@ async fn run_members(context: &Context, verb: MembersSubcommand) -> Result<(), C
         MembersSubcommand::List(_) => return context.output.print_list(&list().await?),
         MembersSubcommand::AddLearner { member } => {
             let request = api::AddLearnerRequest {
-                member: Some(member.into_proto(false)),
+                member: Some(member),
             };
             let call = context.call(request, AdminServiceClient::add_learner);
             call.await?.members
@@ -334,7 +316,7 @@ async fn run_members(context: &Context, verb: MembersSubcommand) -> Result<(), C
     context.output.print_list(&changed)
 }
 
-async fn init_cluster(context: &Context, members: Vec<NewMember>) -> Result<(), CliError> {
+async fn init_cluster(context: &Context, mut members: Vec<api::Member>) -> Result<(), CliError> {
     let mut seen = std::collections::BTreeSet::new();
     if let Some(twice) = members.iter().find(|m| !seen.insert(m.node_id)) {
         return Err(CliError::Usage(format!(
@@ -342,7 +324,7 @@ async fn init_cluster(context: &Context, members: Vec<NewMember>) -> Result<(), 
             twice.node_id
         )));
     }
-    let members: Vec<_> = members.into_iter().map(|m| m.into_proto(true)).collect();
+    members.iter_mut().for_each(|member| member.voter = true);
     let request = api::InitializeClusterRequest {
         members: members.clone(),
     };
@@ -360,11 +342,9 @@ async fn init_cluster(context: &Context, members: Vec<NewMember>) -> Result<(), 
     context
         .output
         .print_note(&format!("{endpoint}: the cluster is formed; {led}"));
-    let members = members.into_iter().map(|mut member| {
+    for member in &mut members {
         member.leader = member.node_id == leader_id;
-        member
-    });
-    let members: Vec<_> = members.collect();
+    }
     context.output.print_list(&members)
 }
 
@@ -413,9 +393,7 @@ async fn run_leader(context: &Context, command: LeaderCommand) -> Result<(), Cli
 }
 
 /// Fetches the current leader and the data behind its placement.
-pub(super) async fn fetch_leadership(
-    cluster: &crate::client::ClusterClient,
-) -> Result<api::Leadership, CliError> {
+pub(super) async fn fetch_leadership(cluster: &ClusterClient) -> Result<api::Leadership, CliError> {
     let request = api::GetLeadershipRequest {};
     let call = cluster.call(request, AdminServiceClient::get_leadership);
     Ok(call.await?.value.leadership.unwrap_or_default())
@@ -423,7 +401,7 @@ pub(super) async fn fetch_leadership(
 
 /// Transfers leadership to a voter.
 pub(super) async fn transfer_leader(
-    cluster: &crate::client::ClusterClient,
+    cluster: &ClusterClient,
     node_id: u64,
 ) -> Result<api::TransferLeaderResponse, CliError> {
     let request = api::TransferLeaderRequest { node_id };

@@ -109,7 +109,7 @@ pub async fn recover_cluster(output: &Output, command: RecoverArgs) -> Result<()
         accept_loss,
         yes,
     } = command;
-    let program = first.binary_path()?;
+    let program = first.program.resolve_path()?;
     // Without `--accept-loss` the node binary fails with an explanation, so no prompt is needed.
     if accept_loss && !yes {
         confirm::require_terminal("Recovery abandons the old cluster.")?;
@@ -135,7 +135,7 @@ pub async fn recover_cluster(output: &Output, command: RecoverArgs) -> Result<()
 /// # Errors
 /// Fails if the node binary fails. Nothing is created in that case.
 pub async fn restore_backup(output: &Output, command: RestoreArgs) -> Result<(), CliError> {
-    let program = command.first.binary_path()?;
+    let program = command.first.program.resolve_path()?;
 
     let mut flags = Vec::new();
     flags.extend(command.identity.map(|file| format_flag("identity", file)));
@@ -159,11 +159,6 @@ fn format_flag(flag: &str, value: impl AsRef<OsStr>) -> OsString {
 }
 
 impl FirstNodeArgs {
-    fn binary_path(&self) -> Result<PathBuf, CliError> {
-        let found = self.program.resolve_path();
-        found.map_err(|problem| CliError::Usage(format!("{}: {problem}", NodeBinary::FLAG)))
-    }
-
     async fn create_node(
         self,
         output: &Output,

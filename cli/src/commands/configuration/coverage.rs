@@ -14,7 +14,8 @@ use meridian_calendar::Millis;
 use meridian_proto::livechat::v1 as api;
 use meridian_roster::coverage::subtract_absences;
 
-use super::{config, schedules};
+use super::config;
+use super::schedules::{self, to_timestamp};
 use crate::args::ConsistencyArgs;
 use crate::commands::{Context, read_input};
 use crate::config_file::{ConfigFile, expand_teams};
@@ -187,10 +188,6 @@ fn parse_instant(text: &str) -> Result<Timestamp, String> {
     let years = 1970..=9000;
     let at = at.filter(|at| years.contains(&TimeZone::UTC.to_datetime(*at).year()));
     at.ok_or_else(|| "write it like 2026-12-25 or 2026-12-25T14:30Z, from 1970 to 9000".to_owned())
-}
-
-fn to_timestamp(at: Millis) -> Result<Timestamp, CliError> {
-    Timestamp::from_millisecond(at).map_err(|e| CliError::Failed(format!("invalid time: {e}")))
 }
 
 /// Converts a time to `zone`. Returns `None` if this binary's zone data lacks the zone.

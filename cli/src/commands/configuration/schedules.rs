@@ -60,10 +60,7 @@ impl HolidayArgs {
             summary: format!("{path} cannot be used"),
             violations: vec![Violation {
                 file: Some(path.clone()),
-                line: None,
-                column: None,
-                field: String::new(),
-                description: error.to_string(),
+                ..Violation::new("", error.to_string())
             }],
         })
     }
@@ -199,6 +196,11 @@ fn first_day(zone: &str, from: Option<Date>) -> Result<(TimeZone, Date), CliErro
     let today = || Timestamp::now().to_zoned_datetime(zone.clone()).date();
     let first = from.unwrap_or_else(today);
     Ok((zone, first))
+}
+
+/// Converts UTC milliseconds to a timestamp.
+pub(super) fn to_timestamp(at_ms: i64) -> Result<Timestamp, CliError> {
+    Timestamp::from_millisecond(at_ms).map_err(|e| CliError::Failed(format!("invalid time: {e}")))
 }
 
 /// Parses a date argument.

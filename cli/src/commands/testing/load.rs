@@ -11,7 +11,6 @@ use meridian_loadgen::plan::{LoadPlan, LoadShare};
 use meridian_loadgen::report::LoadReport;
 use meridian_loadgen::run::{LoadRunOptions, run as play};
 use meridian_loadgen::scenario::Scenario;
-use meridian_loadgen::target::ChannelPool;
 use meridian_loadgen::threshold::Percentile;
 use meridian_loadgen::time_scale::TimeScale;
 use meridian_loadgen::{LoadError, scenario};
@@ -98,14 +97,6 @@ pub async fn run(context: &Context, command: LoadCommand) -> Result<(), CliError
 }
 
 impl LoadCommand {
-    fn connect_nodes(&self, context: &Context) -> Result<Vec<ChannelPool>, CliError> {
-        let cluster = context.cluster.ensure_no_token()?;
-        let pools = cluster.channel_pools(self.connections.into()).into_iter();
-        Ok(pools
-            .map(|(endpoint, channels)| ChannelPool { endpoint, channels })
-            .collect())
-    }
-
     fn load_scenario(&self, name: &str) -> Result<Scenario, LoadError> {
         let path = Path::new(name);
         let mut scenario = match scenario::built_in_scenario(name) {
@@ -145,7 +136,8 @@ impl LoadCommand {
             on_configured: self.allow_existing_config,
             browser_connector: context.cluster.browser_connector(),
         };
-        let targets = self.connect_nodes(context)?;
+        let cluster = context.cluster.ensure_no_token()?;
+        let targets = cluster.channel_pools(self.connections.into());
         let live = LoadProgressBar::new(&context.output, plan.scenario.time.duration.ms);
         let played = play(&plan, targets, &options, |stage, standing| {
             live.update_progress(stage, standing)

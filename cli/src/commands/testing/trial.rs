@@ -125,8 +125,7 @@ fn node_failure(error: impl std::fmt::Display) -> CliError {
 /// # Errors
 /// Fails if the file or the directory is unusable, or if the node does not start or exits.
 pub async fn run(output: &Output, command: &TryCommand) -> Result<(), CliError> {
-    let binary = command.node.resolve_path();
-    let binary = binary.map_err(|why| CliError::Usage(format!("{}: {why}", NodeBinary::FLAG)))?;
+    let binary = command.node.resolve_path()?;
     let file = command.file.as_deref().map(TeamFile::read).transpose()?;
 
     let mut directory = TrialDirectory::open(command.data_dir.as_deref())?;

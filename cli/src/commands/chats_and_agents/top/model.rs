@@ -8,6 +8,7 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
 
 use super::nodes::{NodePoll, NodeTracker};
+use crate::output::Tabular;
 
 /// The default service level threshold, used until a queue's configuration is loaded.
 pub const DEFAULT_TARGET_MS: u32 = 46_000;
@@ -54,30 +55,6 @@ pub enum ModelUpdate {
     NodesDenied,
     /// A data source failed with this error.
     Failed(DataSource, String),
-}
-
-/// An object with an id.
-trait WatchItem {
-    fn id(&self) -> &str;
-    fn is_removed(&self) -> bool;
-}
-
-impl WatchItem for api::AgentState {
-    fn id(&self) -> &str {
-        &self.agent_id
-    }
-    fn is_removed(&self) -> bool {
-        self.removed
-    }
-}
-
-impl WatchItem for api::QueueState {
-    fn id(&self) -> &str {
-        &self.queue_id
-    }
-    fn is_removed(&self) -> bool {
-        self.removed
-    }
 }
 
 /// A region of the organisation.
@@ -248,14 +225,14 @@ impl DashboardModel {
     }
 }
 
-fn apply_stream_update<T: WatchItem>(all: &mut BTreeMap<String, T>, news: StreamUpdate<T>) {
+fn apply_stream_update<T: Tabular>(all: &mut BTreeMap<String, T>, news: StreamUpdate<T>) {
     match news {
         StreamUpdate::Snapshot(_, items) => {
-            let items = items.into_iter().map(|item| (item.id().to_owned(), item));
+            let items = items.into_iter().map(|item| (item.id(), item));
             *all = items.collect();
         }
-        StreamUpdate::Changed(item) if item.is_removed() => drop(all.remove(item.id())),
-        StreamUpdate::Changed(item) => drop(all.insert(item.id().to_owned(), item)),
+        StreamUpdate::Changed(item) if item.is_removed() => drop(all.remove(&item.id())),
+        StreamUpdate::Changed(item) => drop(all.insert(item.id(), item)),
     }
 }
 

@@ -164,7 +164,9 @@ pub async fn check_servers(
 
         let (state, problems) = check_server(record, server, &states).await?;
         states.extend(state);
-        violations.extend(problems.iter().map(|problem| to_violation(host, problem)));
+        for problem in problems {
+            violations.push(Violation::new(host, problem.to_string()));
+        }
     }
     reject_violations(violations)?;
 
@@ -280,7 +282,7 @@ async fn measure_round_trip(states: &[ServerState]) -> Result<u64, CliError> {
                 },
                 Err(error) => return Err(error.into()),
             };
-            violations.push(to_violation(&target.ssh.host, &problem));
+            violations.push(Violation::new(&target.ssh.host, problem.to_string()));
         }
     }
 
@@ -300,16 +302,6 @@ pub fn parse_median_ms(output: &str) -> u64 {
 /// Allows for jitter, because a few samples miss the slowest round trips.
 pub fn add_margin(measured_ms: u64) -> u64 {
     measured_ms * 11 / 10 + 5
-}
-
-fn to_violation(host: &str, problem: &ServerProblem) -> Violation {
-    Violation {
-        file: None,
-        line: None,
-        column: None,
-        field: host.to_owned(),
-        description: problem.to_string(),
-    }
 }
 
 fn reject_violations(violations: Vec<Violation>) -> Result<(), CliError> {

@@ -3,16 +3,15 @@
 use clap::Args;
 use jiff::Timestamp;
 use jiff::civil::Date;
-use meridian_calendar::{HORIZON_DAYS_MAX, LintFinding};
+use meridian_calendar::HORIZON_DAYS_MAX;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
 use serde::Serialize;
-use tonic::Code;
 
 use super::{HolidayArgs, add_holidays, first_day};
 use crate::commands::read_input;
 use crate::config_file::{ConfigFile, calendar};
-use crate::error::{CliError, ServerError, Violation};
+use crate::error::{CliError, Violation};
 use crate::output::{Output, pluralize};
 
 /// Arguments of `meridian schedules lint`.
@@ -72,15 +71,15 @@ fn lint_file(command: &LintCommand) -> Result<(String, Vec<Violation>), CliError
                 "no region, queue or agent of this file uses '{}'",
                 schedule.id
             );
-            findings.push(Violation {
-                description: format!("{problem}; {fix}"),
-                ..empty_violation(at.clone())
-            });
+            findings.push(Violation::new(&at, format!("{problem}; {fix}")));
         }
         findings.extend(lint_schedule(&at, schedule, command)?);
     }
+    file.add_positions(&mut findings);
+    findings.sort_by_key(|v| (v.line, v.column));
+
     let subject = format!("{name}: {}", pluralize(schedules.len(), "schedule"));
-    Ok((subject, add_positions(&file, findings)))
+    Ok((subject, findings))
 }
 
 fn is_schedule_used(configuration: &api::Configuration, id: &str) -> bool {
@@ -98,10 +97,8 @@ fn lint_schedule(
     if let Some(last) = schedule.spans.last() {
         // Explicit UTC spans can only be checked for expiry.
         let passed = last.ends_at.to_millis() <= Timestamp::now().as_millisecond();
-        let old = passed.then(|| Violation {
-            description: "are all in the past; add future spans".to_owned(),
-            ..empty_violation(format!("{at}.spans"))
-        });
+        let problem = "are all in the past; add future spans";
+        let old = passed.then(|| Violation::new(format!("{at}.spans"), problem));
         return Ok(old.into_iter().collect());
     }
     let (_, from) = first_day(&schedule.time_zone, command.from)?;
@@ -138,7 +135,8 @@ fn lint_schedule(
             // Skip imported closures: a shared calendar need not affect every schedule.
             continue;
         }
-        found.push(to_violation(field, finding));
+        let description = format!("{}; {}", finding.problem, finding.fix);
+        found.push(Violation::new(field, description));
     }
     Ok(found)
 }
@@ -146,41 +144,4 @@ fn lint_schedule(
 /// Parses the index after a prefix such as `week[`.
 fn parse_index(at: &str, prefix: &str) -> Option<usize> {
     at.strip_prefix(prefix)?.split(']').next()?.parse().ok()
-}
-
-fn empty_violation(field: String) -> Violation {
-    Violation {
-        file: None,
-        line: None,
-        column: None,
-        field,
-        description: String::new(),
-    }
-}
-
-fn to_violation(field: String, finding: LintFinding) -> Violation {
-    Violation {
-        description: format!("{}; {}", finding.problem, finding.fix),
-        ..empty_violation(field)
-    }
-}
-
-/// Adds file positions to findings and sorts by them.
-///
-/// Wraps the findings in a server error, because the file resolves positions only for those.
-fn add_positions(file: &ConfigFile, violations: Vec<Violation>) -> Vec<Violation> {
-    let wrapped = CliError::Server(Box::new(ServerError {
-        code: Code::InvalidArgument,
-        message: String::new(),
-        endpoint: String::new(),
-        reason: None,
-        violations,
-        retry_after: None,
-    }));
-    let mut placed = match file.locate_violations(wrapped) {
-        CliError::Server(error) => error.violations,
-        _ => Vec::new(),
-    };
-    placed.sort_by_key(|v| (v.line, v.column));
-    placed
 }

@@ -8,7 +8,7 @@ use meridian_calendar::preview::{self, CalendarDay, ClockChange, DayNote};
 use meridian_calendar::{WorkingHours, zone_data_version};
 use serde::Serialize;
 
-use super::{LoadedSchedule, ScheduleArgs};
+use super::{LoadedSchedule, ScheduleArgs, to_timestamp};
 use crate::error::CliError;
 use crate::json;
 use crate::output::{Output, TableCell, pluralize, render_table};
@@ -87,11 +87,8 @@ pub(super) fn run(output: &Output, command: &PreviewCommand) -> Result<(), CliEr
 
 fn build_days(loaded: &LoadedSchedule, days: &[CalendarDay]) -> Result<Vec<PreviewDay>, CliError> {
     let span = |s: &meridian_calendar::Span| -> Result<PreviewSpan, CliError> {
-        let at = |ms| {
-            Timestamp::from_millisecond(ms)
-                .map_err(|e| CliError::Failed(format!("invalid time: {e}")))
-        };
-        let (from_utc, to_utc) = (at(s.start)?, at(s.end)?);
+        let from_utc = to_timestamp(s.start)?;
+        let to_utc = to_timestamp(s.end)?;
         Ok(PreviewSpan {
             from: from_utc.to_zoned_datetime(loaded.zone.clone()),
             to: to_utc.to_zoned_datetime(loaded.zone.clone()),

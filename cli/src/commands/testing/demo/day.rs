@@ -5,19 +5,19 @@ use std::time::Duration;
 
 use meridian_loadgen::clients::agent::SimulatedAgent;
 use meridian_loadgen::clients::connection::{ClientRotation, RunEnd, build_rotation};
-use meridian_loadgen::clients::recorder::ClientRecorder as _;
+use meridian_loadgen::clients::recorder::{join_clients, record_task_result};
 use meridian_loadgen::clients::visitor::SimulatedVisitor;
+use meridian_loadgen::configure::find_spans;
 use meridian_loadgen::time_scale::TimeScale;
 use meridian_local_cluster::LocalCluster;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::time::ToMillis as _;
-use tokio::task::{JoinError, JoinSet};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::audit::audit_run;
 use super::display::DemoDisplay;
-use super::error::DemoError;
 use super::failover;
 use super::final_state::{self, FinalState};
 use super::history::DemoHistory;
@@ -25,6 +25,7 @@ use super::message_audit::audit_messages;
 use super::plan::DemoPlan;
 use super::report::{DemoReport, FAILOVER_TARGET_MS};
 use super::summary::summarize_run;
+use crate::error::CliError;
 use crate::time::now_ms;
 
 /// Time that clients stay after the day ends. Active chats are then ended and waiting visitors
@@ -34,8 +35,6 @@ const WIND_DOWN: Duration = Duration::from_secs(8);
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(25);
 /// Interval between updates of the progress table.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(250);
-/// Maximum time for the simulated clients to stop after the stop signal.
-const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The parameters of one demo run.
 pub struct DemoRun<'a> {
@@ -57,8 +56,8 @@ impl DemoRun<'_> {
     /// Applies the organisation's configuration to the cluster.
     ///
     /// # Errors
-    /// [`DemoError::Rejected`].
-    pub async fn configure(&self, nodes: &LocalCluster) -> Result<(), DemoError> {
+    /// Fails if the cluster rejects it.
+    pub async fn configure(&self, nodes: &LocalCluster) -> Result<(), CliError> {
         let request = api::ApplyRequest {
             request_id: "demo-world".into(),
             actor: "demo".into(),
@@ -68,10 +67,9 @@ impl DemoRun<'_> {
         let mut admin =
             AdminServiceClient::new(nodes.nodes[0].channel(0)).max_encoding_message_size(32 << 20);
         let applied = admin.apply(request).await;
-        applied.map(drop).map_err(|status| DemoError::Rejected {
-            what: "the organisation".to_owned(),
-            answer: status.message().to_owned(),
-        })
+        applied
+            .map(drop)
+            .map_err(|status| CliError::Failed(format!("the organisation: {}", status.message())))
     }
 
     /// Returns the wallboard's address on a node that survives. The query gives the simulated time.
@@ -92,7 +90,7 @@ impl DemoRun<'_> {
         &self,
         nodes: &mut LocalCluster,
         live: &DemoDisplay,
-    ) -> Result<(DemoReport, FinalState), DemoError> {
+    ) -> Result<(DemoReport, FinalState), CliError> {
         let history = Arc::new(DemoHistory::default());
         let over = self.instant_at(self.scale.end_ms());
         let leave_at = over + WIND_DOWN;
@@ -107,8 +105,8 @@ impl DemoRun<'_> {
             let (region, slot) = self.plan.busiest_hour();
             let at = self.instant_at(self.scale.wall_ms(slot));
             let target_ms = self.default_network.then_some(FAILOVER_TARGET_MS);
-            let lost = failover::kill_and_restart(nodes, &region, at, target_ms, live).await?;
-            Ok::<_, DemoError>(Some(lost))
+            let lost = failover::kill_and_restart(nodes, &region, at, target_ms, live).await;
+            lost.map(Some)
         };
         let progress = async {
             let mut ticker = tokio::time::interval(REFRESH_INTERVAL);
@@ -118,8 +116,8 @@ impl DemoRun<'_> {
             }
         };
         let (failover, ()) = tokio::join!(lost, progress);
-        let failover = failover?;
-        nodes.check_running()?;
+        let failover = failover.map_err(CliError::from_error)?;
+        nodes.check_running().map_err(CliError::from_error)?;
 
         // Chats continue past midnight, but no new visitors arrive. Do not wait for deferred chats.
         sleep_until(over).await;
@@ -132,13 +130,13 @@ impl DemoRun<'_> {
                 .ok()
                 .flatten();
             while let Some(ended) = gone {
-                record_task_result("visitor", ended, &history);
+                record_task_result(&*history, "visitor", ended);
                 gone = visitors.try_join_next();
             }
         }
         stop.send_replace(true);
         for (who, tasks) in [("visitor", &mut visitors), ("agent", &mut agents)] {
-            join_clients(who, tasks, &history).await;
+            join_clients(&*history, who, tasks).await;
         }
         live.clear();
         let entries = history.entries();
@@ -174,7 +172,7 @@ impl DemoRun<'_> {
         let mut tasks = JoinSet::new();
         let (now, behavior) = (now_ms(), Arc::new(self.plan.behaviour(self.seed)));
         for (number, agent) in self.plan.organisation.agents.iter().enumerate() {
-            let spans = self.plan.shift_spans(&agent.schedule, self.scale);
+            let spans = find_spans(&self.plan.organisation, &agent.schedule, self.scale);
             let shifts = spans
                 .into_iter()
                 .filter(|s| s.ends_at.to_millis() > now)
@@ -229,29 +227,6 @@ fn rotation_from(nodes: &LocalCluster, region: &str, number: usize) -> ClientRot
     build_rotation(all.map(|n| n.channel(number)).collect())
 }
 
-fn record_task_result(kind: &str, ended: Result<(), JoinError>, history: &DemoHistory) {
-    if let Err(error) = ended {
-        history.on_client_error(format!("a simulated {kind} failed: {error}"));
-    }
-}
-
-/// Waits for all tasks to stop. Records an error if one panics or does not stop in time.
-async fn join_clients(kind: &str, tasks: &mut JoinSet<()>, history: &DemoHistory) {
-    let all = async {
-        while let Some(ended) = tasks.join_next().await {
-            record_task_result(kind, ended, history);
-        }
-    };
-    if timeout(STOP_TIMEOUT, all).await.is_err() {
-        history.on_client_error(format!(
-            "{} of the simulated {kind}s did not stop within {} s",
-            tasks.len(),
-            STOP_TIMEOUT.as_secs()
-        ));
-        tasks.abort_all();
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -261,7 +236,7 @@ mod tests {
         let history = DemoHistory::default();
         let mut tasks = JoinSet::new();
         tasks.spawn(async { panic!("on purpose") });
-        join_clients("visitor", &mut tasks, &history).await;
+        join_clients(&history, "visitor", &mut tasks).await;
         let errors = history.entries().client_errors;
         assert_eq!(errors.len(), 1);
         assert!(errors[0].contains("on purpose"), "{errors:?}");

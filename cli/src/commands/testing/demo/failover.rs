@@ -12,7 +12,6 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::Code;
 
 use super::display::DemoDisplay;
-use super::error::DemoError;
 use super::report::Failover;
 
 /// Time between the leadership transfer and the kill.
@@ -35,7 +34,7 @@ pub async fn kill_and_restart(
     at: Instant,
     target_ms: Option<u64>,
     live: &DemoDisplay,
-) -> Result<Failover, DemoError> {
+) -> Result<Failover, ClusterError> {
     let here = nodes.nodes.iter().position(|n| n.region == region);
     let i = here.ok_or_else(|| ClusterError::Network(format!("no node runs in {region}")))?;
     let victim = nodes.nodes[i].id;
@@ -120,7 +119,7 @@ async fn make_leader(
 }
 
 /// Waits until a no-op command commits. The command leaves a chat that does not exist.
-async fn wait_first_commit(survivor: &LocalNode, killed: Instant) -> Result<(), DemoError> {
+async fn wait_first_commit(survivor: &LocalNode, killed: Instant) -> Result<(), ClusterError> {
     let mut probe = VisitorServiceClient::new(survivor.channel(1));
     let mut last = "none".to_owned();
     while killed.elapsed() < RECOVERY_TIMEOUT {
@@ -137,9 +136,9 @@ async fn wait_first_commit(survivor: &LocalNode, killed: Instant) -> Result<(), 
         }
         sleep(Duration::from_millis(20)).await;
     }
-    Err(DemoError::from(ClusterError::Timeout {
+    Err(ClusterError::Timeout {
         what: "a commit after the kill".to_owned(),
         seconds: RECOVERY_TIMEOUT.as_secs(),
         last,
-    }))
+    })
 }

@@ -10,9 +10,9 @@ use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceCl
 use tokio::time::timeout;
 use tonic::{Code, Status};
 
-use super::error::DemoError;
 use super::history::DemoHistoryEntries;
 use crate::client::ServiceClient as _;
+use crate::error::CliError;
 
 /// Maximum time to fetch one chat.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -38,7 +38,7 @@ pub type FinalState = BTreeMap<String, FinalChat>;
 pub async fn fetch_final_state(
     nodes: &LocalCluster,
     entries: &DemoHistoryEntries,
-) -> Result<FinalState, DemoError> {
+) -> Result<FinalState, CliError> {
     let node = NodeRotation::new(vec![nodes.nodes[0].channel(0)]);
     let mut state = FinalState::new();
     for id in entries.visits.keys() {
@@ -52,13 +52,10 @@ pub async fn fetch_final_state(
             Ok(Ok(record)) => drop(state.insert(id.clone(), record)),
             Ok(Err(status)) if status.code() == Code::NotFound => {}
             Ok(Err(status)) => {
-                return Err(DemoError::Rejected {
-                    what,
-                    answer: status.message().to_owned(),
-                });
+                return Err(CliError::Failed(format!("{what}: {}", status.message())));
             }
             Err(_) => {
-                return Err(DemoError::from(ClusterError::Timeout {
+                return Err(CliError::from_error(ClusterError::Timeout {
                     what,
                     seconds: RETRY_TIMEOUT.as_secs(),
                     last: "the node is unavailable".to_owned(),

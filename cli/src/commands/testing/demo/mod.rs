@@ -8,7 +8,6 @@ mod audit;
 mod chart;
 mod day;
 mod display;
-mod error;
 mod failover;
 mod final_state;
 mod history;
@@ -21,7 +20,7 @@ mod summary;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use meridian_local_cluster::{Distance, LocalCluster, NodePlacement};
+use meridian_local_cluster::{ClusterError, Distance, LocalCluster, NodePlacement};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::ChatEventKind;
 use tempfile::TempDir;
@@ -33,7 +32,6 @@ use crate::render::render_explanation;
 use crate::time::now_ms;
 use day::DemoRun;
 use display::DemoDisplay;
-use error::DemoError;
 use final_state::FinalState;
 pub use options::DemoCommand;
 use options::DemoSetup;
@@ -55,7 +53,7 @@ pub async fn run(output: &Output, command: DemoCommand) -> Result<(), CliError> 
     for warning in &setup.warnings {
         output.print_note(&output.paint_err.warn(&format!("warning: {warning}")));
     }
-    let dir = DemoDir::new(&command)?;
+    let dir = DemoDir::new(&command).map_err(CliError::from_error)?;
     let mut nodes = None;
     // All simulated clients share this thread, which leaves the other cores to the nodes.
     let clients = tokio::task::LocalSet::new();
@@ -83,10 +81,10 @@ struct DemoDir {
 }
 
 impl DemoDir {
-    fn new(command: &DemoCommand) -> Result<Self, DemoError> {
+    fn new(command: &DemoCommand) -> Result<Self, ClusterError> {
         if let Some(root) = command.keep.clone() {
             std::fs::create_dir_all(&root)
-                .map_err(DemoError::io(format!("--keep: {}", root.display())))?;
+                .map_err(ClusterError::io(format!("--keep: {}", root.display())))?;
             return Ok(Self {
                 root,
                 temporary: None,
@@ -95,7 +93,7 @@ impl DemoDir {
         let temporary = tempfile::Builder::new()
             .prefix("meridian-demo-")
             .tempdir()
-            .map_err(DemoError::io("a directory for the nodes"))?;
+            .map_err(ClusterError::io("a directory for the nodes"))?;
         Ok(Self {
             root: temporary.path().to_owned(),
             temporary: Some(temporary),
@@ -138,8 +136,8 @@ async fn run_demo(
         &arguments,
     );
     // Store the nodes before starting them, so that the caller can stop them at any point.
-    let nodes = running.insert(laid_out.await.map_err(DemoError::from)?);
-    nodes.start().await.map_err(DemoError::from)?;
+    let nodes = running.insert(laid_out.await.map_err(CliError::from_error)?);
+    nodes.start().await.map_err(CliError::from_error)?;
     let endpoints: Vec<&str> = nodes.nodes.iter().map(|n| n.client.as_str()).collect();
     output.print_note(&format!(
         "three nodes are running; their data and logs are in {}\nconnect with:  export MERIDIAN_ENDPOINTS={}\n",

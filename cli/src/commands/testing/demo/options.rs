@@ -8,8 +8,8 @@ use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use meridian_wan_proxy::Geography;
 
-use super::error::DemoError;
 use super::plan::DemoPlan;
+use crate::error::CliError;
 use crate::node_binary::NodeBinary;
 
 /// Maximum round-trip time in ms. With 5 % jitter added, a node still accepts it for a voter.
@@ -84,17 +84,16 @@ impl DemoSetup {
     /// Validates the options and generates the plan.
     ///
     /// # Errors
-    /// [`DemoError::Option`] naming the flag.
-    pub fn new(command: &DemoCommand) -> Result<Self, DemoError> {
-        let invalid = |flag, problem: String| DemoError::Option { flag, problem };
+    /// [`CliError::Usage`] naming the flag.
+    pub fn new(command: &DemoCommand) -> Result<Self, CliError> {
+        let invalid = |flag: &str, problem: String| CliError::Usage(format!("{flag}: {problem}"));
         if let Some(dir) = &command.keep
             && std::fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some())
         {
             let problem = "is not empty; name an empty or a new directory";
             return Err(invalid("--keep", format!("{} {problem}", dir.display())));
         }
-        let binary = command.program.resolve_path();
-        let binary = binary.map_err(|problem| invalid(NodeBinary::FLAG, problem))?;
+        let binary = command.program.resolve_path()?;
         let midnight = command.date.to_datetime(jiff::civil::Time::midnight());
         let day = TimeZone::UTC.to_timestamp(midnight);
         let day = day.map_err(|e| invalid("--date", e.to_string()))?;
@@ -111,7 +110,7 @@ impl DemoSetup {
         let geography = build_geography(&command.round_trips, &regions)
             .map_err(|problem| invalid("--rtt", problem))?;
         let mut warnings = Vec::new();
-        let years = plan.holiday_years();
+        let years = &plan.holiday_years;
         if !years.contains(&command.date.year()) {
             warnings.push(format!(
                 "--date: public holidays are known for {} to {}; {} is simulated without holidays",

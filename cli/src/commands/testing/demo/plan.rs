@@ -33,7 +33,8 @@ pub struct DemoPlan {
     pub day: i64,
     /// Wall-clock duration of the run, in ms.
     pub length_ms: i64,
-    holiday_years: RangeInclusive<i16>,
+    /// The years whose public holidays are known.
+    pub holiday_years: RangeInclusive<i16>,
 }
 
 /// Returns the simulated hour (0 to 23) at a wall-clock time, or `None` outside the day.
@@ -79,11 +80,6 @@ impl DemoPlan {
         })
     }
 
-    /// Returns the years whose public holidays are known.
-    pub fn holiday_years(&self) -> RangeInclusive<i16> {
-        self.holiday_years.clone()
-    }
-
     /// Maps the day to the wall clock, starting at `began`.
     pub fn time_scale(&self, began: i64) -> TimeScale {
         TimeScale {
@@ -112,12 +108,6 @@ impl DemoPlan {
             seed,
             run: "demo".to_owned(),
         }
-    }
-
-    /// Returns a schedule's shifts in wall-clock time, from a few hours before the day until well
-    /// after it.
-    pub fn shift_spans(&self, schedule: &str, stage: &TimeScale) -> Vec<api::UtcSpan> {
-        configure::find_spans(&self.organisation, schedule, stage)
     }
 
     /// Returns the organisation as a cluster configuration.
@@ -172,6 +162,6 @@ mod tests {
     #[test]
     fn holiday_years_match_the_data() {
         let plan = DemoPlan::generate(1, 30, 1, 1_795_478_400_000, 60_000).expect("a plan");
-        assert_eq!(plan.holiday_years(), 2026..=2027);
+        assert_eq!(plan.holiday_years, 2026..=2027);
     }
 }

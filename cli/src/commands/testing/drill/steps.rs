@@ -12,8 +12,9 @@ use tonic::transport::Channel;
 use super::DrillCommand;
 use super::latency_probe::{DrillReport, DrillStepRow, LatencyProbe};
 use crate::client::ClusterClient;
+use crate::commands::chats_and_agents::agents::fetch_agents;
 use crate::commands::cluster::nodes;
-use crate::commands::{Context, cluster, new_request_id, pagination, stop_signal};
+use crate::commands::{Context, cluster, new_request_id, stop_signal};
 use crate::error::CliError;
 
 /// Timeout for each undo step and each shell command.
@@ -408,9 +409,7 @@ impl<'a> Drill<'a> {
     /// After a stall, a deposed leader still reports itself until it hears from its successor.
     async fn find_leader(&self) -> Option<u64> {
         for node in &self.nodes {
-            if fetch_agent_page(&node.cluster, 1, String::new())
-                .await
-                .is_ok()
+            if is_current(&node.cluster).await
                 && let Ok(answer) = cluster::fetch_status(&node.cluster).await
                 && answer.value.leader_id == node.status.node_id
             {
@@ -459,18 +458,18 @@ impl<'a> Drill<'a> {
 
     /// Returns the session epoch of each signed-on agent.
     async fn fetch_agent_sessions(&self) -> Result<BTreeMap<String, u64>, CliError> {
-        let pages = pagination::fetch_all_pages(async |page_token| {
-            let cluster = &self.context.cluster;
-            let page = fetch_agent_page(cluster, pagination::PAGE_SIZE, page_token).await?;
-            Ok((page.agents, page.next_page_token))
-        });
+        let request = api::ListAgentsRequest {
+            consistency: api::Consistency::Linearizable.into(),
+            ..Default::default()
+        };
+        let agents = fetch_agents(self.context, request).await?;
         let is_on = |a: &api::AgentState| {
             !matches!(
                 a.presence(),
                 api::Presence::Unspecified | api::Presence::Offline | api::Presence::Disconnected
             )
         };
-        let on = pages.await?.into_iter().filter(is_on);
+        let on = agents.into_iter().filter(is_on);
         Ok(on.map(|a| (a.agent_id, a.epoch)).collect())
     }
 
@@ -494,20 +493,15 @@ impl<'a> Drill<'a> {
     }
 }
 
-/// Fetches a page of agents. The read is linearizable, so the node first catches up.
-async fn fetch_agent_page(
-    cluster: &ClusterClient,
-    page_size: u32,
-    page_token: String,
-) -> Result<api::ListAgentsResponse, CliError> {
+/// Returns true if the node answers a linearizable read, for which it first catches up.
+async fn is_current(cluster: &ClusterClient) -> bool {
     let request = api::ListAgentsRequest {
         consistency: api::Consistency::Linearizable.into(),
-        page_size,
-        page_token,
+        page_size: 1,
         ..Default::default()
     };
     let call = cluster.call(request, SupervisorServiceClient::list_agents);
-    Ok(call.await?.value)
+    call.await.is_ok()
 }
 
 /// Returns a counter of stop signals.
