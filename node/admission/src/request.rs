@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use futures::StreamExt as _;
 use meridian_base::credentials::AccessRole;
 use meridian_base::identity::format_actor;
 use meridian_base::{status, telemetry};

@@ -38,6 +38,11 @@ pub(crate) trait LeaderJobs: Send + Sync + 'static {
     /// Lists the jobs to start now. Keys in `running` are ignored.
     fn list_due(&self, driver: &Driver, running: &BTreeSet<Self::Key>) -> Vec<Self::Key>;
 
+    /// Lists the jobs that hold a claim. They start even if this node no longer leads, or stops.
+    fn list_claimed(&self) -> Vec<Self::Key> {
+        Vec::new()
+    }
+
     /// Waits until a job may have become due without a change that `subscribe` reports.
     fn wait_due(
         &self,
@@ -63,24 +68,31 @@ async fn run_leader_jobs<J: LeaderJobs>(driver: Arc<Driver>, jobs: J) {
 
     loop {
         changes.borrow_and_update();
-        let leads = driver.is_leader();
+        let is_stopping = driver.lifecycle().is_stopping();
+        let leads = driver.is_leader() && !is_stopping;
+
+        let mut due = jobs.list_claimed();
         if leads {
-            for key in jobs.list_due(&driver, &running) {
-                if running.insert(key.clone()) {
-                    calls.push(run_job(&driver, &jobs, key));
-                }
-            }
+            due.extend(jobs.list_due(&driver, &running));
         } else if !J::MUST_FINISH {
             running.clear();
             calls.clear();
+        }
+        for key in due {
+            if running.insert(key.clone()) {
+                calls.push(run_job(&driver, &jobs, key));
+            }
+        }
+        if is_stopping && running.is_empty() {
+            return;
         }
 
         // Jobs that end together cause one listing.
         let mut ended = calls.by_ref().ready_chunks(256);
         let ended = tokio::select! {
             biased;
-            () = driver.lifecycle().stopped() => break,
-            () = wait_leadership(&driver, !leads) => Vec::new(),
+            () = driver.lifecycle().stopped(), if !is_stopping => Vec::new(),
+            () = wait_leadership(&driver, !leads), if !is_stopping => Vec::new(),
             Some(keys) = ended.next() => keys,
             _ = changes.changed(), if leads => Vec::new(),
             () = jobs.wait_due(&driver, &running), if leads => Vec::new(),
@@ -90,8 +102,6 @@ async fn run_leader_jobs<J: LeaderJobs>(driver: Arc<Driver>, jobs: J) {
         }
         tokio::task::yield_now().await;
     }
-
-    while J::MUST_FINISH && calls.next().await.is_some() {}
 }
 
 async fn run_job<J: LeaderJobs>(driver: &Driver, jobs: &J, key: J::Key) -> J::Key {

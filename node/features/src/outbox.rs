@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use meridian_admission::registry::Registry;
 use meridian_base::delivery::DeliveryError;
 use meridian_base::text::truncate_text;
@@ -84,17 +83,12 @@ impl<S: DeliverySender> LeaderJobs for OutboxJobs<S> {
     }
 
     fn list_due(&self, driver: &Driver, running: &BTreeSet<OutboxJob>) -> Vec<OutboxJob> {
-        // A claim's call does not begin if the leadership moves first.
-        let now = Instant::now();
-        self.claims
-            .lock()
-            .retain(|job, claim| running.contains(job) || claim.deadline > now);
+        let is_due = self.find_claim_delay(driver, running) == Some(Duration::ZERO);
+        Vec::from_iter(is_due.then_some(OutboxJob::Claim))
+    }
 
-        let mut jobs: Vec<_> = self.claims.lock().keys().cloned().collect();
-        if self.find_claim_delay(driver, running) == Some(Duration::ZERO) {
-            jobs.push(OutboxJob::Claim);
-        }
-        jobs
+    fn list_claimed(&self) -> Vec<OutboxJob> {
+        self.claims.lock().keys().cloned().collect()
     }
 
     async fn wait_due(&self, driver: &Driver, running: &BTreeSet<OutboxJob>) {
