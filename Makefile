@@ -16,7 +16,7 @@ BIN = $(TARGET)/$(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 RELEASE = ROCKSDB_COMPILE=1 RUSTFLAGS="$(RUSTFLAGS)" cargo build --locked --release
 
 RUST_TESTS = bash tests/scripts/rust-tests.sh
-BROWSER_TESTS = cd tests/pages && MERIDIAN_BIN=$(BIN) timeout --foreground --kill-after=10 30m node run.js
+BROWSER_TESTS = cd tests/pages && MERIDIAN_BIN=$(or $(MERIDIAN_BIN),$(BIN)) timeout --foreground --kill-after=10 30m node run.js
 # The main path in a browser, and all other files.
 PAGES_QUICK = try.test.js
 PAGES_SLOW = $(filter-out $(PAGES_QUICK),$(notdir $(wildcard tests/pages/*.test.js)))
@@ -116,7 +116,7 @@ test-apertium: setup-browser build ## talk in Chromium through a real Apertium t
 	$(BROWSER_TESTS) apertium/talk.js
 
 test-failover: setup-browser build ## time failovers in Chromium across three regions; about 7 minutes; ROUNDS=10 FAULTS="killed frozen dropped"
-	cd tests/pages && MERIDIAN_BIN=$(BIN) ROUNDS="$(ROUNDS)" FAULTS="$(FAULTS)" unshare --map-root-user --net \
+	cd tests/pages && MERIDIAN_BIN=$(or $(MERIDIAN_BIN),$(BIN)) ROUNDS="$(ROUNDS)" FAULTS="$(FAULTS)" unshare --map-root-user --net \
 	node --test --test-reporter=spec outage/rounds.js
 
 test-observe: setup-tests ## test dashboards, alerts and the metrics table with Prometheus; REWRITE=1 updates the table
@@ -137,7 +137,7 @@ test-bench-bots: build ## check that the benchmark of a dead bot runs, with deve
 	cargo test --locked --workspace --test smoke -- --ignored
 
 test-openapi: build ## send a node requests that its OpenAPI schema allows; OPENAPI="--examples 500 --seed 2 --only StartChat"
-	@bash tests/openapi/run.sh $(OPENAPI)
+	@MERIDIAN_BIN=$(BIN) bash tests/openapi/run.sh $(OPENAPI)
 
 test-flood: setup ## attack real nodes beside an honest chat, and check memory and disk; FLOOD_SECONDS=300
 	cargo test $(CARGO_FLAGS) --test integration hostile::flood:: -- --ignored --nocapture

@@ -22,7 +22,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - run: make check test test-acme
+      - run: make check test-all test-acme PROFILE=ci
 
   build:
     runs-on: ubuntu-24.04

@@ -10,4 +10,4 @@ if [ ! -x "$tools/bin/schemathesis" ]; then
   python3 -m venv --clear "$tools"
   "$tools/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: "schemathesis==$version"
 fi
-PATH="$TARGET/debug:$PATH" exec "$tools/bin/python" -B "$(dirname "$0")/check.py" "$@"
+PATH="${MERIDIAN_BIN:-$TARGET/debug}:$PATH" exec "$tools/bin/python" -B "$(dirname "$0")/check.py" "$@"

@@ -7,14 +7,15 @@ import { spec } from "node:test/reporters";
 const LONGEST = ["week", "proxy", "faults", "failover", "widget", "firefox", "embedding", "desk"];
 const CONCURRENCY = 2;
 
-function listAllFiles() {
-  const longest = LONGEST.map((name) => `${name}.test.js`);
-  const all = readdirSync(".").filter((name) => name.endsWith(".test.js"));
-  return [...new Set([...longest, ...all])];
+/** @param {string[]} files */
+function sortLongestFirst(files) {
+  const longest = LONGEST.map((name) => `${name}.test.js`).filter((file) => files.includes(file));
+  return [...new Set([...longest, ...files])];
 }
 
 const given = process.argv.slice(2);
-run({ files: given.length ? given : listAllFiles(), concurrency: CONCURRENCY })
+const all = readdirSync(".").filter((name) => name.endsWith(".test.js"));
+run({ files: sortLongestFirst(given.length ? given : all), concurrency: CONCURRENCY })
   .on("test:fail", () => (process.exitCode = 1))
   .pipe(new spec())
   .pipe(process.stdout);

@@ -12,5 +12,6 @@ if command -v cargo-nextest >/dev/null; then
 fi
 
 echo "test: nextest is missing, so the test programs run one after another." >&2
-[ "$selection" = quick ] && filter=(--skip slow_) || filter=(slow_)
+# Some slow tests limit the latency of their nodes, so they must not meet.
+[ "$selection" = quick ] && filter=(--skip slow_) || filter=(slow_ --test-threads=1)
 exec cargo test --no-fail-fast --tests "$@" -- "${filter[@]}"
