@@ -211,7 +211,7 @@ async fn multipart_backup_survives_a_lost_response() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn incomplete_backup_leaves_nothing() {
+async fn slow_incomplete_backup_leaves_nothing() {
     let store = MockS3::start();
     let lost = tonic::Status::unavailable("the node is gone");
     type Change = Box<dyn FnOnce(&mut Script)>;

@@ -480,7 +480,7 @@ mod tests {
     }
 
     #[test]
-    fn rejects_a_plan_larger_than_a_log_entry() {
+    fn slow_rejects_a_plan_larger_than_a_log_entry() {
         let spans = |id: String| Schedule {
             id,
             spans: (0..5_000)

@@ -436,7 +436,7 @@ proptest! {
 
     /// After all agents leave, every chat eventually closes, whatever its phase.
     #[test]
-    fn all_chats_close_after_agents_leave(steps in prop::collection::vec(arbitrary_step(), 1..60)) {
+    fn slow_all_chats_close_after_agents_leave(steps in prop::collection::vec(arbitrary_step(), 1..60)) {
         let mut play = configured_runner();
         for step in &steps {
             let todo = match step {

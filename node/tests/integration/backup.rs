@@ -185,7 +185,7 @@ pub fn restore_and_start(dir: &Path, id: u64, how: &[&str]) -> (Process, SocketA
 }
 
 #[tokio::test]
-async fn restores_current_and_past_backups_as_new_clusters() {
+async fn slow_restores_current_and_past_backups_as_new_clusters() {
     let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path();
     let nodes = start_cluster(dir).await;
@@ -319,7 +319,7 @@ async fn restores_current_and_past_backups_as_new_clusters() {
 }
 
 #[tokio::test]
-async fn recovers_from_one_node_after_losing_the_majority() {
+async fn slow_recovers_from_one_node_after_losing_the_majority() {
     let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path();
     let mut nodes = start_cluster(dir).await;

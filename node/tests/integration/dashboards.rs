@@ -350,7 +350,7 @@ fn render_metrics_table(metrics: &MetricCatalog) -> String {
 }
 
 #[test]
-fn every_alert_fires_when_it_should_and_not_before() {
+fn slow_every_alert_fires_when_it_should_and_not_before() {
     promtool(&["check", "config", "deploy/observe/prometheus.yml"]);
     promtool(&["test", "rules", "deploy/observe/alerts_test.yml"]);
 }

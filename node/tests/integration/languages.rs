@@ -114,7 +114,7 @@ async fn any_browser_reaches_an_english_speaker_and_is_told_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_visitor_chooses_a_language_when_the_shift_ends() {
+async fn slow_a_visitor_chooses_a_language_when_the_shift_ends() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start_cluster(dir.path()).await;
     let now = jiff::Timestamp::now().as_millisecond();

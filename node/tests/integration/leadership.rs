@@ -46,7 +46,7 @@ async fn wait_for_pin(node: &Process, region: Option<String>) {
 }
 
 #[tokio::test]
-async fn pin_moves_leadership_and_survives_restarts() {
+async fn slow_pin_moves_leadership_and_survives_restarts() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start_cluster(dir.path()).await;
     let rejected = pin(&nodes, "mars", Some("mars")).await;

@@ -54,7 +54,7 @@ async fn generate_traffic(node: &Process, chats: usize) {
 }
 
 #[tokio::test]
-async fn replay_explains_a_past_decision_with_all_candidates() {
+async fn slow_replay_explains_a_past_decision_with_all_candidates() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start_cluster(dir.path()).await;
     let mut agents = vec![support_agent("anna", "r1", "en", 2)];

@@ -47,7 +47,7 @@ fn assert_within(began: Instant, seconds: u64) {
 }
 
 #[tokio::test]
-async fn half_open_stream_catches_up_after_the_network_returns() {
+async fn slow_half_open_stream_catches_up_after_the_network_returns() {
     let mut chat = ChatScenario::start().await;
     // The network returns on new links, so the old connections stay dead without closing.
     let ((wan, old), (_wan, new)) = (chat.open_links().await, chat.open_links().await);
@@ -348,7 +348,7 @@ async fn double_click_at_two_nodes_starts_one_chat() {
 }
 
 #[tokio::test]
-async fn sleeping_page_gets_the_newest_at_once_and_the_rest_without_a_gap() {
+async fn slow_sleeping_page_gets_the_newest_at_once_and_the_rest_without_a_gap() {
     let queue = Queue {
         idle_warning: to_duration(0),
         idle_close: to_duration(0),
@@ -436,7 +436,7 @@ async fn typing_ends_without_a_connection_and_never_reveals_a_note() {
 }
 
 #[tokio::test]
-async fn idle_chat_becomes_pending_only_if_the_visitor_owes_the_answer() {
+async fn slow_idle_chat_becomes_pending_only_if_the_visitor_owes_the_answer() {
     // Time must really pass: a jump looks like an outage, which restarts the visitor's time.
     let queue = Queue {
         idle_warning: to_duration(500),

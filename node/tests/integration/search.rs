@@ -90,7 +90,7 @@ async fn wait_purged(nodes: &[Process]) {
 }
 
 #[tokio::test]
-async fn all_nodes_find_the_same_chats_and_forget_erased_and_expired_words() {
+async fn slow_all_nodes_find_the_same_chats_and_forget_erased_and_expired_words() {
     let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path();
     let mut nodes = start_cluster(dir).await;

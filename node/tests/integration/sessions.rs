@@ -160,7 +160,7 @@ fn end_chat_action(chat: &VisitorChat) -> Action {
 }
 
 #[tokio::test]
-async fn isolated_node_disconnects_agents_until_it_rejoins() {
+async fn slow_isolated_node_disconnects_agents_until_it_rejoins() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start_cluster(dir.path()).await;
     apply_anna_config(&nodes).await;

@@ -312,7 +312,7 @@ impl SignInLinkFixture {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn links_sign_people_in_and_resist_abuse() {
+async fn slow_links_sign_people_in_and_resist_abuse() {
     let dir = tempfile::tempdir().unwrap();
     let mut fixture = SignInLinkFixture::start(dir.path()).await;
 

@@ -60,7 +60,7 @@ fn assert_holds_no_secret(backup: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_verifies_visitors_tokens_and_signs_none() {
+async fn slow_a_backup_verifies_visitors_tokens_and_signs_none() {
     let dir = tempfile::tempdir().unwrap();
     let mut live = start_cluster(dir.path()).await;
     apply_anna_config(&live).await;

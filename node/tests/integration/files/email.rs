@@ -5,7 +5,7 @@ use super::*;
 use crate::cluster::world::leader_index;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_unread_replies_are_emailed_and_only_over_verified_tls() {
+async fn slow_only_unread_replies_are_emailed_and_only_over_verified_tls() {
     let dir = tempfile::tempdir().unwrap();
     let mut smtp = SmtpServer::new(dir.path());
     // Delivery fails until the end, so the test does not race with the delay.

@@ -143,7 +143,7 @@ async fn a_reply_joins_its_chat_once_with_its_quote_and_files() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn replies_after_the_close_share_one_linked_chat_until_their_limit() {
+async fn slow_replies_after_the_close_share_one_linked_chat_until_their_limit() {
     let dir = tempfile::tempdir().unwrap();
     let m = MailedChat::start(dir.path()).await;
     m.f.close_chat(&m.chat).await;

@@ -34,7 +34,7 @@ async fn read_quality(f: &FilesFixture, node: usize, chat: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_link_answers_a_packed_chat_for_seven_days_and_only_by_post() {
+async fn slow_a_link_answers_a_packed_chat_for_seven_days_and_only_by_post() {
     let dir = tempfile::tempdir().unwrap();
     let mut smtp = SmtpServer::new(dir.path());
     smtp.listen("starttls", "smtp").await;

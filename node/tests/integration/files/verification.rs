@@ -37,7 +37,7 @@ impl FilesFixture {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_signed_in_visitor_cannot_send_their_text_to_120_strangers() {
+async fn slow_a_signed_in_visitor_cannot_send_their_text_to_120_strangers() {
     let dir = tempfile::tempdir().unwrap();
     let (mut f, mut smtp) = start_with_smtp(dir.path()).await;
 

@@ -159,7 +159,7 @@ async fn read_screen(follower: &mut ConversationFollower, count: usize) -> Vec<S
 }
 
 #[tokio::test(start_paused = true)]
-async fn half_open_stream_catches_up_within_five_seconds() {
+async fn slow_half_open_stream_catches_up_within_five_seconds() {
     run_scenario(async |cluster| {
         let mut ana = cluster.sign_on("ana").await;
         let visitor = cluster.click_start(EU).await;
@@ -192,7 +192,7 @@ async fn half_open_stream_catches_up_within_five_seconds() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn message_with_a_lost_answer_is_stored_once() {
+async fn slow_message_with_a_lost_answer_is_stored_once() {
     run_scenario(async |cluster| {
         let visitor = cluster.click_start(EU).await;
         let mut page = MessageSender::new(visitor.clone(), "page");
@@ -240,7 +240,7 @@ async fn message_after_a_cancelled_one_is_not_a_retry() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn all_screens_agree_on_the_order_despite_clock_skew() {
+async fn slow_all_screens_agree_on_the_order_despite_clock_skew() {
     run_scenario(async |mut cluster| {
         cluster.machine(US.1).set_clock_skew(30_000, 0);
         let mut ana = cluster.sign_on("ana").await;

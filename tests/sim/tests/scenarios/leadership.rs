@@ -71,7 +71,7 @@ async fn slow_leadership_follows_writes_without_flapping() {
 
 /// Regression test: a campaign rejected at the very end of the lease led to split votes.
 #[tokio::test(start_paused = true)]
-async fn the_first_campaign_wins_however_slow_the_disks() {
+async fn slow_the_first_campaign_wins_however_slow_the_disks() {
     let planet = sim_settings().worst_round_trip_ms();
     let slow = [1, 100, 200, 300, 400, 450, 490].map(|ms| (planet, 500, ms));
     // No network latency, and disks slower than configured, as on a busy machine.
@@ -103,7 +103,7 @@ async fn the_first_campaign_wins_however_slow_the_disks() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn leadership_returns_to_the_pinned_region() {
+async fn slow_leadership_returns_to_the_pinned_region() {
     let mut cluster = ThreeRegionCluster::start().await;
     cluster.wait_leader_in(EU, 240).await;
     for (region, says) in [("mars", "no node"), ("", "is empty")] {

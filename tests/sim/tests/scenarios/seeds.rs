@@ -8,7 +8,7 @@ use std::time::Duration;
 use meridian_sim::plan::SimPlan;
 use serde_json::Value;
 
-/// The seeds of the slow tests. The quick tests run the seeds below them.
+/// The seeds of the long tests. Two other tests run the seeds below them.
 ///
 /// They are the same every time, so that a failure can be repeated. `make sim` tries new ones.
 const SLOW_SEEDS: RangeInclusive<u64> = 5..=200;
@@ -40,7 +40,7 @@ fn lossy_utf8(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn seed_determines_the_trace() {
+fn slow_seed_determines_the_trace() {
     let trace_of = |seed: &str| {
         let output = sim(&["--seed", seed, "--trace"]);
         assert!(output.status.success(), "{}", lossy_utf8(&output.stderr));
@@ -135,7 +135,7 @@ fn check_seeds_without_bots(part: usize) {
     assert_active(&run_seeds(&seeds));
 }
 
-/// Runs the quick seeds that [`seed_determines_the_trace`] leaves.
+/// Runs the seeds of `make test`. [`slow_seed_determines_the_trace`] runs the next two.
 #[test]
 fn first_seeds_pass() {
     run_seeds(&[1, 2]);

@@ -329,7 +329,7 @@ fn colour_does_not_change_the_text() {
 }
 
 #[test]
-fn draws_at_any_size() {
+fn slow_draws_at_any_size() {
     let model = model();
     for width in [0, 1, 2, 9, 40, 59, 60, 61, 79, 80, 109, 110, 111, 250] {
         for height in 0..60 {
