@@ -99,7 +99,7 @@ pure: ## check that the routing core needs no runtime, clock or randomness, and 
 	if grep -E '^(tokio|mio|rand[a-z_]*|getrandom|chrono|time|jiff|rocksdb|tonic|openraft) ' <<<"$$tree"; \
 	then echo "the routing core must stay pure" >&2; exit 1; fi
 	@tree=$$(cargo tree --locked -e normal -p meridian-node -p meridian-cli --prefix none -f '{p} {f}') || exit 1; \
-	if grep -E '[ ,](test-util|simulated-disk|mutants)(,| |$$)' <<<"$$tree"; \
+	if grep -E '[ ,](test-util|simulated-disk)(,| |$$)|^meridian-mutants .* enabled' <<<"$$tree"; \
 	then echo "releases must not contain test aids" >&2; exit 1; fi
 
 deny: ## check the licences, sources, versions and security advisories of all crates
@@ -199,7 +199,7 @@ test-deploy: $(SHIPPED) ## test the quick start and runbooks on clean machines, 
 SIMULATION = $(RELEASE) -p meridian-sim --bin sim
 
 sim-mutants: setup ## check that the simulator catches each deliberate bug; RUNS=1000 at most per bug
-	$(SIMULATION) --features mutants
+	$(SIMULATION)
 	$(TARGET)/release/sim --seed 1 --mutants $(or $(RUNS),1000)
 
 chaos: measured ## run 500 rounds of faults on real nodes in network namespaces; about an hour; CHAOS="--rounds 20 --trace"

@@ -1,7 +1,52 @@
-//! Generates the conversions of configuration objects from the protos.
+//! Generates the conversions of configuration objects from the protos, and the rules id.
+
+use std::path::{Path, PathBuf};
+
+use sha2::{Digest as _, Sha256};
+
+/// The sources that decide the result of a command: the core, its conversions and its formats.
+const RULES_SOURCES: [&str; 9] = [
+    "../routing/src",
+    "../duration/src",
+    "src/convert",
+    "src/convert.rs",
+    "src/replica.rs",
+    "../../proto/schema/src",
+    "../../proto/proto/meridian/log",
+    "../../proto/proto/livechat/v1/config.proto",
+    "../../proto/proto/livechat/v1/events.proto",
+];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    println!("cargo:rerun-if-changed=build.rs");
-    let out = std::env::var("OUT_DIR")?;
-    Ok(meridian_schema::codegen::write_node_files(out.as_ref())?)
+    let out = PathBuf::from(std::env::var("OUT_DIR")?);
+    meridian_schema::codegen::write_node_files(&out)?;
+
+    let mut digest = Sha256::new();
+    for source in RULES_SOURCES {
+        println!("cargo:rerun-if-changed={source}");
+        hash_sources(Path::new(source), &mut digest)?;
+    }
+    let id = u64::from_be_bytes(digest.finalize()[..8].try_into()?);
+    Ok(std::fs::write(out.join("rules.rs"), id.to_string())?)
+}
+
+/// Hashes the code under `path`. Comments and unit tests decide nothing, so they are left out.
+fn hash_sources(path: &Path, digest: &mut Sha256) -> std::io::Result<()> {
+    if path.is_dir() {
+        let entries = std::fs::read_dir(path)?.map(|entry| Ok(entry?.path()));
+        let mut paths = entries.collect::<std::io::Result<Vec<_>>>()?;
+        paths.sort();
+        return paths.iter().try_for_each(|path| hash_sources(path, digest));
+    }
+
+    let is_source = path.extension().is_some_and(|e| e == "rs" || e == "proto");
+    if !is_source || path.ends_with("tests.rs") {
+        return Ok(());
+    }
+    let text = std::fs::read_to_string(path)?;
+    let code = text.lines().take_while(|line| *line != "mod tests {");
+    for line in code.filter(|line| !line.trim_start().starts_with("//")) {
+        digest.update(line);
+    }
+    Ok(())
 }

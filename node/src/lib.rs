@@ -233,7 +233,8 @@ impl Node {
         }
 
         self.driver.lifecycle().set_not_ready();
-        if self.group.status().role == RaftRole::Leader {
+        // At a barrier, all nodes restart together.
+        if self.group.status().role == RaftRole::Leader && self.group.gate().next.is_none() {
             let drains = self.driver.state().meta().drains.clone();
             let stays = |id: NodeId| !drains.contains_key(&id);
             if let Err(e) = self.group.transfer_to_best_candidate(stays).await {

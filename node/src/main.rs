@@ -10,6 +10,7 @@ use meridian_base::otlp;
 use meridian_base::settings::NodeSettings;
 use meridian_base::settings::web::PageFiles;
 use meridian_base::telemetry::Telemetry;
+use meridian_engine::RULES;
 use meridian_node::Node;
 use meridian_ops::example;
 use meridian_ops::offline::OfflineCommand;
@@ -41,7 +42,10 @@ fn load_embedded_pages() -> PageFiles {
 
 fn main() -> ExitCode {
     let first_arg = std::env::args().nth(1).unwrap_or_default();
-    let done = if OfflineCommand::NAMES.contains(&first_arg.as_str()) {
+    let done = if first_arg == "rules" {
+        println!("{RULES}");
+        Ok(())
+    } else if OfflineCommand::NAMES.contains(&first_arg.as_str()) {
         run_offline(OfflineCommand::parse())
     } else {
         let mut settings = NodeSettings::parse();

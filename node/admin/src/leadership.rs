@@ -199,7 +199,6 @@ mod tests {
             last_ack: None,
             round_trip: None,
             too_far: false,
-            supported_feature_level: None,
         };
         RaftStatus {
             node_id: 1,

@@ -15,6 +15,7 @@ mod privacy;
 mod roster;
 mod service;
 mod time;
+mod upgrade;
 
 use std::sync::Arc;
 

@@ -48,7 +48,7 @@ use tonic::{Request, Response, Status};
 use crate::backup::{BackupHandler, PartStream};
 use crate::diagnostics::{DeliveryFacts, FileFacts, NodeFacts, TimeFacts, diagnose};
 use crate::plan::ApplyPlan;
-use crate::{leadership, members, nodes, time};
+use crate::{leadership, members, nodes, time, upgrade};
 
 /// Maximum size of an unpaginated configuration: the message limit minus the envelope.
 const UNPAGED_BYTES_MAX: usize = ADMIN_BYTES_MAX - 1_024;
@@ -435,13 +435,13 @@ impl AdminService for AdminHandler {
         let status = group.status();
         let (applied_index, state_hash) = block_in_place(|| group.state_hash());
         let mut waits = membership::promotion_blockers(self.driver.state(), group, &status);
-        let (feature_level, invited) = {
+        let invited = {
             let state = self.driver.state();
             let invited = state.meta().join_tokens.iter().map(|(id, terms)| {
                 let waits_for = waits.remove(id).unwrap_or_default();
                 view::join_token_to_api(*id, terms, waits_for)
             });
-            (state.meta().feature_level, invited.collect())
+            invited.collect()
         };
         let foundings = self.history.read_cluster_origins().await?;
         Ok(Response::new(ClusterStatusResponse {
@@ -459,8 +459,9 @@ impl AdminService for AdminHandler {
             max_failover_time: to_duration(group.timing().failover_bound().as_millis() as u64),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster_uuid: status.cluster_uuid().to_owned(),
-            feature_level,
-            supported_feature_level: group.supported_feature_level(),
+            rules: upgrade::format_rules(group.gate().rules),
+            next_rules: upgrade::format_rules(group.gate().next),
+            node_rules: group.rules().to_string(),
             origins: foundings
                 .into_iter()
                 .map(view::cluster_origin_to_api)
@@ -594,6 +595,23 @@ impl AdminService for AdminHandler {
             leader_id: leader.unwrap_or(0),
             write_pause: to_duration(began.elapsed().as_millis() as u64),
         }))
+    }
+
+    async fn upgrade(
+        &self,
+        request: Request<UpgradeRequest>,
+    ) -> Result<Response<UpgradeResponse>, Status> {
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let response = upgrade::prepare_upgrade(&self.driver, &request).await?;
+        // The audit log is part of the closed log, so only the node's own log can record this.
+        tracing::info!(
+            actor = audit_actor(&principal, String::new())?,
+            rules = request.rules,
+            dry_run = request.dry_run,
+            "an upgrade was requested"
+        );
+        Ok(Response::new(response))
     }
 
     async fn get_leadership(

@@ -15,7 +15,6 @@ use std::path::PathBuf;
 
 use clap::{Parser, ValueEnum};
 use ipnet::IpNet;
-use meridian_routing::admin::feature_level;
 use meridian_tls::address::parse_address;
 
 use crate::settings::access::AccessSettings;
@@ -184,10 +183,9 @@ pub struct NodeSettings {
     /// Write every applied command and the resulting state hash to this file. For tests.
     #[arg(long, env = "MERIDIAN_APPLY_TRACE", hide = true)]
     pub apply_trace: Option<PathBuf>,
-    /// Highest feature level that this node advertises. Upgrade tests add one to imitate the next
-    /// version.
-    #[arg(long, env = "MERIDIAN_SUPPORTED_FEATURE_LEVEL", hide = true, default_value_t = feature_level::SUPPORTED, value_parser = clap::value_parser!(u32).range(1..=i64::from(feature_level::SUPPORTED) + 1))]
-    pub supported_feature_level: u32,
+    /// Claim another rules id, as the next build would. For tests.
+    #[arg(long, env = "MERIDIAN_IMITATE_NEXT_RULES", hide = true)]
+    pub imitate_next_rules: bool,
     /// Write logs as JSON, one object per line.
     #[arg(long, env = "MERIDIAN_LOG_JSON")]
     pub log_json: bool,

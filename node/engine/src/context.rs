@@ -17,7 +17,7 @@ use crate::driver::Driver;
 use crate::history::HistoryReader;
 use crate::leadership::LeadershipTracker;
 use crate::local_replica::LocalReplica;
-use crate::replica::RoutingStateMachine;
+use crate::replica::{RoutingStateMachine, select_rules};
 use crate::subscriptions::Subscriptions;
 
 /// The shared parts of a starting node. Each feature takes those that it needs.
@@ -52,7 +52,8 @@ impl NodeContext {
     ) -> (Self, RoutingStateMachine) {
         let subscriptions = Arc::new(Subscriptions::default());
         let (machine, state, progress) = RoutingStateMachine::new(
-            (settings.node_id, settings.supported_feature_level),
+            settings.node_id,
+            select_rules(settings.imitate_next_rules),
             subscriptions.clone(),
             env.apply_observer.clone(),
         );
@@ -136,7 +137,6 @@ impl NodeContext {
 
         config.snapshot_every = settings.snapshot_every;
         config.log_to_keep = settings.snapshot_every / 2;
-        config.supported_feature_level = settings.supported_feature_level;
         config.clock = self.env.clock.clone();
         config.replay_bytes = settings.replay_retention_mib.saturating_mul(1 << 20);
         config

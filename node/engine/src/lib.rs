@@ -28,3 +28,5 @@ pub mod subscriptions;
 #[cfg(any(test, feature = "test-util"))]
 pub mod test_util;
 pub mod typing;
+
+pub use self::replica::{RULES, select_rules};

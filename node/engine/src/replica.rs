@@ -8,10 +8,10 @@ use std::sync::Arc;
 use meridian_base::env::{ApplyEvent, ApplyObserver};
 use meridian_base::{metrics, telemetry};
 use meridian_mutants::{self as mutants, Mutant};
-use meridian_raft::{ApplyOutput, StateMachine, WriteSet};
+use meridian_raft::{ApplyOutput, RulesId, StateMachine, WriteSet};
 use meridian_routing::command::{Command, StampedCommand};
 use meridian_routing::model::effect::Effect;
-use meridian_routing::state::{Entity, EntityKey, State};
+use meridian_routing::state::{EntityKey, State};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -19,6 +19,14 @@ use tokio::time::Instant;
 use crate::cluster_time::LogTime;
 use crate::convert::{command, entity, history};
 use crate::subscriptions::Subscriptions;
+
+/// The rules of this build: a digest of the sources that decide the result of a command.
+pub const RULES: RulesId = RulesId(include!(concat!(env!("OUT_DIR"), "/rules.rs")));
+
+/// Returns the rules of this build, or those of an imaginary next build for tests.
+pub fn select_rules(imitate_next: bool) -> RulesId {
+    RulesId(RULES.0 ^ u64::from(imitate_next))
+}
 
 /// The state that services read. Only the state machine writes it.
 pub type SharedState = Arc<RwLock<State>>;
@@ -40,8 +48,7 @@ pub struct RoutingStateMachine {
     minute: i64,
     checkpoint: Option<HashCheckpoint>,
     node: u64,
-    /// The newest feature level it supports.
-    supported_feature_level: u32,
+    rules: RulesId,
     apply_observer: Option<Arc<dyn ApplyObserver>>,
 }
 
@@ -71,9 +78,10 @@ pub struct HashCheckpoint {
 const MINUTE_MS: i64 = 60_000;
 
 impl RoutingStateMachine {
-    /// Creates an empty state machine for a node that supports feature levels up to the given one.
+    /// Creates an empty state machine.
     pub fn new(
-        (node, supported_feature_level): (u64, u32),
+        node: u64,
+        rules: RulesId,
         subscriptions: Arc<Subscriptions>,
         apply_observer: Option<Arc<dyn ApplyObserver>>,
     ) -> (Self, SharedState, watch::Receiver<ReplicaProgress>) {
@@ -91,7 +99,7 @@ impl RoutingStateMachine {
             minute: 0,
             checkpoint: None,
             node,
-            supported_feature_level,
+            rules,
             apply_observer,
         };
         (machine, shared, receiver)
@@ -143,22 +151,13 @@ impl RoutingStateMachine {
     /// Decodes a committed command and its trace context. Aborts if this node cannot apply it,
     /// because skipping it would make this replica diverge.
     fn decode_or_abort(&self, index: u64, bytes: &[u8]) -> (StampedCommand, String) {
-        let (stamped, traceparent) = match command::decode(index, bytes) {
+        match command::decode(index, bytes) {
             Ok(decoded) => decoded,
             Err(e) => {
                 tracing::error!(index, error = %e, "a committed command cannot be read; aborting");
                 std::process::abort();
             }
-        };
-
-        if let Command::SetFeatureLevel { level } = stamped.command
-            && let Err(error) = check_feature_level(self.supported_feature_level, level)
-        {
-            tracing::error!(index, error, "unsupported feature level; aborting");
-            std::process::abort();
         }
-
-        (stamped, traceparent)
     }
 
     /// Marks keys as neither hashed nor persisted.
@@ -229,21 +228,11 @@ pub fn fingerprint(key: &[u8], value: &[u8]) -> u64 {
     hash ^ (hash >> 33)
 }
 
-/// Checks that a program which supports feature levels up to `supported` can apply commands at
-/// `level`.
-///
-/// # Errors
-/// The level is newer.
-pub fn check_feature_level(supported: u32, level: u32) -> Result<(), String> {
-    if level <= supported {
-        return Ok(());
-    }
-    Err(format!(
-        "the data has feature level {level}, this version supports up to {supported}: start a newer version"
-    ))
-}
-
 impl StateMachine for RoutingStateMachine {
+    fn rules(&self) -> RulesId {
+        self.rules
+    }
+
     fn apply(&mut self, index: u64, bytes: &[u8]) -> ApplyOutput {
         let (mut stamped, traceparent) = self.decode_or_abort(index, bytes);
         if mutants::is(Mutant::ReplicasDiffer) {
@@ -258,7 +247,7 @@ impl StateMachine for RoutingStateMachine {
 
         let shared = self.shared.clone();
         let mut state = shared.write();
-        let outcome = state.apply(&stamped);
+        let outcome = mutants::run_as_build(self.rules != RULES, || state.apply(&stamped));
 
         // Record the trace before any stream can see the chat.
         if let (Command::StartChat(new), Ok(_)) = (&stamped.command, &outcome.result) {
@@ -350,9 +339,6 @@ impl StateMachine for RoutingStateMachine {
         for (key, value) in &entries[..count] {
             let entity = entity::decode(value)
                 .map_err(|e| format!("state entry {}: {e}", String::from_utf8_lossy(key)))?;
-            if let Entity::Meta(meta) = &entity {
-                check_feature_level(self.supported_feature_level, meta.feature_level)?;
-            }
             entities.push(entity);
             self.put_hash(key, Some(value));
         }

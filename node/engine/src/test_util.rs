@@ -18,6 +18,7 @@ use tempfile::TempDir;
 
 use crate::context::NodeContext;
 use crate::convert::command;
+use crate::replica::RULES;
 
 /// The only voter of a cluster. It serves no port and runs no background task.
 pub struct TestNode {
@@ -86,7 +87,10 @@ pub async fn write_log(db: Arc<Db>, commands: Vec<Command>) -> (LogStore, Vec<St
         let request = format!("r{index}").into();
         let bytes = command::encode(1_000, &request, "tester", "", &command);
         read.push(command::decode(index, &bytes).expect("a command").0);
-        let payload = EntryPayload::Normal(Proposal(bytes.into()));
+        let payload = EntryPayload::Normal(Proposal::Command {
+            rules: RULES,
+            bytes: bytes.into(),
+        });
         entries.push(entry(index, payload));
     }
     let mut log = LogStore::new(db, 1);

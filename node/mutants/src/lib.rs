@@ -3,6 +3,8 @@
 //! They are active only with the `enabled` feature, which release builds never enable. One mutant
 //! can be selected per process.
 
+use std::cell::Cell;
+
 /// A deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
@@ -91,10 +93,12 @@ pub enum Mutant {
     NotesPublic,
     /// An agent can still write after a hand-over.
     FormerOwnerWrites,
+    /// A build applies commands that were written for other rules.
+    OtherRulesApplied,
 }
 
 /// All mutants.
-pub const ALL: [Mutant; 42] = [
+pub const ALL: [Mutant; 43] = [
     Mutant::AcceptsOldOffers,
     Mutant::AcceptsWithoutOffer,
     Mutant::SessionsUnfenced,
@@ -137,6 +141,7 @@ pub const ALL: [Mutant; 42] = [
     Mutant::LaterAnswerUnmailed,
     Mutant::NotesPublic,
     Mutant::FormerOwnerWrites,
+    Mutant::OtherRulesApplied,
 ];
 
 #[cfg(feature = "enabled")]
@@ -158,4 +163,25 @@ pub const fn is(_mutant: Mutant) -> bool {
 #[cfg(feature = "enabled")]
 pub fn choose(mutant: Mutant) {
     CHOSEN.store(mutant as u8, std::sync::atomic::Ordering::Relaxed);
+}
+
+thread_local! {
+    static IS_NEXT_BUILD: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Runs `apply` as this build, or as an imaginary next one whose rules decide differently.
+pub fn run_as_build<T>(is_next: bool, apply: impl FnOnce() -> T) -> T {
+    if !cfg!(feature = "enabled") {
+        return apply();
+    }
+
+    IS_NEXT_BUILD.set(is_next);
+    let applied = apply();
+    IS_NEXT_BUILD.set(false);
+    applied
+}
+
+/// Returns true inside [`run_as_build`] for the next build.
+pub fn is_next_build() -> bool {
+    cfg!(feature = "enabled") && IS_NEXT_BUILD.get()
 }

@@ -4,6 +4,7 @@
 pub mod acme;
 mod archive;
 pub mod backup;
+mod barrier;
 pub mod example;
 pub mod exporter;
 pub mod isolation;
@@ -76,7 +77,8 @@ pub fn install(
         timing.node_lost_after(),
     ));
     registry.add_task(timers::run_schedule_refresh(driver.clone()));
-    registry.add_task(timers::raise_feature_level(driver.clone()));
+    registry.add_task(timers::create_token_secret(driver.clone()));
+    registry.add_task(barrier::expire_old_log(driver.clone()));
     registry.add_task(placement::run_placement(driver.clone()));
     registry.add_task(driver.clone().run_storage_settlements());
     registry.add_task(orphans::reap_orphans(driver.clone()));

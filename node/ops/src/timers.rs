@@ -1,4 +1,4 @@
-//! The leader's periodic tasks: deadlines, lost nodes, schedules and the feature level. Every node
+//! The leader's periodic tasks: deadlines, lost nodes, schedules and the token secret. Every node
 //! runs them, but followers do nothing.
 
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use meridian_engine::convert::{api, command};
 use meridian_engine::driver::Driver;
 use meridian_engine::language;
 use meridian_proto::livechat::v1 as pb;
-use meridian_raft::{RaftMember, RaftRole};
+use meridian_raft::RaftRole;
 use meridian_routing::command::{Command, ConfigChange};
 use meridian_routing::ids::*;
 use meridian_routing::model::Schedule;
@@ -18,10 +18,8 @@ use meridian_routing::model::effect::Reject;
 use prost::Message as _;
 use tokio::time::{Instant, sleep};
 
-/// Interval for checking whether every member supports a newer feature level.
-const LEVEL_CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// The shorter interval in a new cluster, which cannot sign tokens until it has a secret.
-const LEVEL_CHECK_INTERVAL_INITIAL: Duration = Duration::from_millis(100);
+/// Interval for checking whether a new cluster has its secret for tokens.
+const SECRET_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval for refreshing schedules.
 const SCHEDULE_REFRESH_INTERVAL: Duration = Duration::from_secs(3_600);
 /// A schedule with fewer days left is reported.
@@ -182,58 +180,23 @@ async fn refresh_languages(driver: &Driver) {
     }
 }
 
-/// Raises the feature level to what every member supports. Ends when the node stops.
-pub async fn raise_feature_level(driver: Arc<Driver>) {
-    loop {
-        // The secret for tokens is the last thing that a new cluster is given.
-        let settled = driver.state().keyring().token_secret().is_some();
-        let pause = if settled {
-            LEVEL_CHECK_INTERVAL
-        } else {
-            LEVEL_CHECK_INTERVAL_INITIAL
-        };
-        if !driver.lifecycle().pause(pause).await {
+/// Gives a new cluster its secret for signing tokens. Ends once the cluster has one.
+pub async fn create_token_secret(driver: Arc<Driver>) {
+    while driver.lifecycle().pause(SECRET_CHECK_INTERVAL).await {
+        if driver.state().keyring().token_secret().is_some() {
             return;
         }
         if !driver.is_leader() {
             continue;
         }
-        let Ok(group) = driver.group() else { continue };
-        let status = group.status();
-        ensure_token_secret(&driver).await;
-        // A member that has not reported what it supports holds the level back.
-        let supported = |(id, member): (&NodeId, &RaftMember)| match *id == status.node_id {
-            true => group.supported_feature_level(),
-            false => member.supported_feature_level.unwrap_or(0),
-        };
-        let Some(level) = status.members.iter().map(supported).min() else {
-            continue;
-        };
-        if level <= driver.state().meta().feature_level {
-            continue;
-        }
-        match driver
-            .propose_as_leader(Command::SetFeatureLevel { level })
-            .await
-        {
-            Ok(_) => tracing::info!(
-                level,
-                "every member supports this feature level; it is in force"
-            ),
-            Err(error) => tracing::debug!(level, %error, "the feature level is not raised yet"),
-        }
-    }
-}
 
-/// Creates the secret for signing chat tokens if there is none.
-async fn ensure_token_secret(driver: &Driver) {
-    let sign = Command::SignTokens {
-        secret: Secret(rand::random()),
-        replace: false,
-    };
-    let needed = driver.state().keyring().token_secret().is_none();
-    if needed && let Err(error) = driver.propose_as_leader(sign).await {
-        tracing::debug!(%error, "tokens of visitors cannot be signed yet");
+        let sign = Command::SignTokens {
+            secret: Secret(rand::random()),
+            replace: false,
+        };
+        if let Err(error) = driver.propose_as_leader(sign).await {
+            tracing::debug!(%error, "tokens of visitors cannot be signed yet");
+        }
     }
 }
 

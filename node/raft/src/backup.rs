@@ -12,13 +12,13 @@ use meridian_storage::archive::ArchiveDir;
 use meridian_storage::keys::MetaKey;
 use meridian_storage::snapshot::{SnapshotFile, SnapshotWriter, TempFile};
 use meridian_storage::{Batch, Db, RESTORE_MARKER, ReadView, Storage, StorageError};
-use openraft::EntryPayload;
 
 pub use self::archive::visit_archive_file;
 use crate::convert;
 use crate::log_store::LogStore;
+use crate::rules::RulesGate;
 use crate::snapshots::{self, SnapshotDir};
-use crate::types::{LogId, Membership, NodeId, RaftNode, StoredMembership, Vote};
+use crate::types::{LogId, Membership, NodeId, RaftNode, RulesId, StoredMembership, Vote};
 
 /// Every cluster currently has this one Raft group.
 const GROUP: u32 = 1;
@@ -78,6 +78,9 @@ pub enum RestoreError {
     /// The data is corrupt, or I/O failed.
     #[error(transparent)]
     Storage(#[from] StorageError),
+    /// The log holds commands that this build may not apply.
+    #[error("the log holds commands for rules {0}: recover with the build that has those rules")]
+    Rules(RulesId),
     /// The state or membership is invalid.
     #[error("{}: {what}", path.display())]
     Invalid {
@@ -123,6 +126,7 @@ pub(crate) fn write_backup(
         membership: source.membership.clone(),
         log_bytes: 0,
         archive: older,
+        gate: None,
         backup: Some(pb::Backup {
             state_hash,
             ..backup
@@ -278,6 +282,7 @@ pub fn restore_backup(
         membership: Some(convert::encode_stored_membership(&stored)),
         log_bytes: 0,
         backup: None,
+        gate: None,
         archive: archive::copy_files(backup, edits.archive_folder, &archive, edits.keep_bundle)?,
     };
     let target = dir.snapshot_path(last_applied.map_or(0, |id| id.index));
@@ -404,16 +409,17 @@ impl OfflineStore {
     /// Calls `each`, in order, for every logged command that the state on disk lacks.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] if an entry is damaged.
-    pub fn visit_unapplied(&self, each: &mut dyn FnMut(u64, &[u8])) -> Result<(), StorageError> {
+    /// [`RestoreError`] if an entry is damaged, or is not for the rules `own`.
+    pub fn visit_unapplied(
+        &self,
+        own: RulesId,
+        each: &mut dyn FnMut(u64, &[u8]),
+    ) -> Result<(), RestoreError> {
         let from = self.applied.last_applied.map_or(0, |id| id.index + 1);
         let log = LogStore::new(self.db.clone(), GROUP);
-        log.visit_entries(from, self.end.index, &mut |entry, _| {
-            if let EntryPayload::Normal(command) = &entry.payload {
-                each(entry.log_id.index, &command.0);
-            }
-            true
-        })
+        let gate = RulesGate::decode(self.applied.gate);
+        let foreign = log.visit_commands(from, gate, own, each)?;
+        foreign.map_or(Ok(()), |needed| Err(RestoreError::Rules(needed)))
     }
 
     /// Writes a backup of the replayed state and this node's history.

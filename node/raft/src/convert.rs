@@ -5,11 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_proto::log::v1 as pb;
+use meridian_proto::log::v1::entry::Payload;
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 
 use crate::types::{
-    Entry, LogId, Membership, Proposal, RaftNode, SnapshotMeta, StoredMembership, Vote,
+    Entry, LogId, Membership, Proposal, RaftNode, RulesId, SnapshotMeta, StoredMembership, Vote,
 };
 
 /// A message is incomplete or inconsistent.
@@ -141,15 +142,22 @@ pub fn decode_stored_membership(
 
 /// Encodes an entry, moving its command rather than copying it.
 pub fn encode_entry(entry: Entry) -> pb::Entry {
+    let mut command_rules = RulesId::default();
+    let payload = match entry.payload {
+        EntryPayload::Blank => Payload::Blank(pb::Blank {}),
+        EntryPayload::Normal(Proposal::Command { rules, bytes }) => {
+            command_rules = rules;
+            Payload::Command(bytes)
+        }
+        EntryPayload::Normal(Proposal::Close { next }) => Payload::Close(next.0),
+        EntryPayload::Normal(Proposal::Open { rules }) => Payload::Open(rules.0),
+        EntryPayload::Membership(membership) => Payload::Membership(encode_membership(&membership)),
+    };
+
     pb::Entry {
         log_id: Some(encode_log_id(&entry.log_id)),
-        payload: Some(match entry.payload {
-            EntryPayload::Blank => pb::entry::Payload::Blank(pb::Blank {}),
-            EntryPayload::Normal(proposal) => pb::entry::Payload::Command(proposal.0),
-            EntryPayload::Membership(membership) => {
-                pb::entry::Payload::Membership(encode_membership(&membership))
-            }
-        }),
+        payload: Some(payload),
+        rules: command_rules.0,
     }
 }
 
@@ -160,11 +168,14 @@ pub fn encode_entry(entry: Entry) -> pb::Entry {
 pub fn decode_entry(entry: pb::Entry) -> Result<Entry, MalformedMessage> {
     let log_id = decode_log_id(&entry.log_id.ok_or_else(|| missing("an entry's position"))?);
     let payload = match entry.payload.ok_or_else(|| missing("an entry's payload"))? {
-        pb::entry::Payload::Blank(_) => EntryPayload::Blank,
-        pb::entry::Payload::Command(command) => EntryPayload::Normal(Proposal(command)),
-        pb::entry::Payload::Membership(membership) => {
-            EntryPayload::Membership(decode_membership(membership)?)
-        }
+        Payload::Blank(_) => EntryPayload::Blank,
+        Payload::Command(bytes) => EntryPayload::Normal(Proposal::Command {
+            rules: RulesId(entry.rules),
+            bytes,
+        }),
+        Payload::Close(id) => EntryPayload::Normal(Proposal::Close { next: RulesId(id) }),
+        Payload::Open(id) => EntryPayload::Normal(Proposal::Open { rules: RulesId(id) }),
+        Payload::Membership(membership) => EntryPayload::Membership(decode_membership(membership)?),
     };
     Ok(Entry::new(log_id, payload))
 }
@@ -178,6 +189,7 @@ pub fn encode_snapshot_meta(group: u32, meta: &SnapshotMeta) -> pb::SnapshotHead
         membership: Some(encode_stored_membership(&meta.last_membership)),
         log_bytes: 0,
         archive: Vec::new(),
+        gate: None,
     }
 }
 

@@ -7,6 +7,7 @@ use openraft::errors::{
     ClientWriteError, Fatal, ForwardReason, ForwardToLeader, LinearizableReadError, RaftError,
 };
 
+use crate::rules::RulesError;
 use crate::types::{Config, NodeId, RaftNode};
 
 /// An error while starting a group.
@@ -15,6 +16,12 @@ pub enum StartError {
     /// The data directory cannot be used; the error says what to do.
     #[error(transparent)]
     Storage(#[from] StorageError),
+    /// The data directory needs a build with other rules.
+    #[error(transparent)]
+    Rules(#[from] RulesError),
+    /// A committed entry cannot be applied; the error says what to do.
+    #[error("{0}")]
+    Apply(String),
     /// The configuration is invalid.
     #[error("configuration: {0}")]
     Config(String),
@@ -49,6 +56,12 @@ pub enum ProposeError {
         /// The bound.
         in_flight_max: usize,
     },
+    /// The log is not open under this node's rules. The command had no effect. Retry later.
+    #[error(
+        "an upgrade has paused writes until a majority of the voters runs the next build; \
+         `meridian cluster status` says how to finish or cancel it"
+    )]
+    Closed,
     /// The command exceeds the size limit and had no effect.
     #[error("a command of {bytes} bytes is longer than {max}")]
     TooLarge {

@@ -1,5 +1,6 @@
 //! Runs one Raft group on this node.
 
+mod barrier;
 mod members;
 mod snapshot;
 mod start;
@@ -23,6 +24,7 @@ use openraft::errors::{InitializeError, RaftError};
 use openraft::{Raft, ReadPolicy};
 use rustix::fs::StatVfs;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::backup::{ReplayedState, StateFilter};
@@ -50,6 +52,9 @@ const CONTROL_BYTES_MAX: usize = 64 << 10;
 /// Maximum time that a backup waits for a snapshot installation.
 const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Maximum time that a shutdown waits for the commands in flight.
+const IN_FLIGHT_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// A running group. Clones are handles to the same one.
 #[derive(Clone)]
 pub struct RaftGroup {
@@ -64,6 +69,7 @@ pub struct RaftGroup {
     _membership_task: Arc<AbortOnDropHandle<()>>,
     _campaign_task: Arc<AbortOnDropHandle<Infallible>>,
     _snapshot_task: Arc<AbortOnDropHandle<()>>,
+    _opener_task: Arc<AbortOnDropHandle<()>>,
     leader_contact: LeaderContact,
     cluster: String,
     reader: StateReader,
@@ -71,7 +77,6 @@ pub struct RaftGroup {
     replay_lock: Arc<tokio::sync::Mutex<()>>,
     status: watch::Receiver<RaftStatus>,
     closed: watch::Receiver<()>,
-    supported_feature_level: u32,
     clock: Arc<dyn Clock>,
     in_flight: Arc<Semaphore>,
     in_flight_max: usize,
@@ -88,7 +93,6 @@ impl RaftGroup {
             reader: self.reader.clone(),
             handler,
             leader_contact: self.leader_contact.clone(),
-            supported_feature_level: self.supported_feature_level,
             clock: self.clock.clone(),
             log_throttle: Arc::default(),
         };
@@ -134,9 +138,12 @@ impl RaftGroup {
                 max: COMMAND_BYTES_MAX,
             });
         }
+        if !self.gate().admits(self.rules()) {
+            return Err(ProposeError::Closed);
+        }
         let permit = self.acquire_proposal_permit()?;
 
-        let command = Proposal(command.into());
+        let command = self.wrap_command(command);
         self.proposer.propose_command(command, permit).await
     }
 
@@ -147,16 +154,24 @@ impl RaftGroup {
     /// # Errors
     /// [`ProposeError`]. Earlier commands may have had their effect.
     pub async fn propose_in_order(&self, commands: Vec<Vec<u8>>) -> Result<(), ProposeError> {
-        let proposals = commands.into_iter().map(|bytes| Proposal(bytes.into()));
+        let proposals = commands.into_iter().map(|bytes| self.wrap_command(bytes));
         let proposals: Vec<_> = proposals.collect();
         let written = self.raft.client_write_many(proposals).await;
         let mut results = written.map_err(|fatal| ProposeError::Stopped(fatal.to_string()))?;
 
         while let Some(result) = results.next().await {
             let result = result.map_err(|fatal| ProposeError::Stopped(fatal.to_string()))?;
-            result.map_err(RaftError::APIError)?;
+            let written = result.map_err(RaftError::APIError)?;
+            written.response.0.ok_or(ProposeError::Closed)?;
         }
         Ok(())
+    }
+
+    fn wrap_command(&self, command: Vec<u8>) -> Proposal {
+        Proposal::Command {
+            rules: self.rules(),
+            bytes: command.into(),
+        }
     }
 
     /// Counts a command as in flight. Rejects it if too many are in flight or uncommitted.
@@ -334,7 +349,7 @@ impl RaftGroup {
             }
 
             // A snapshot is being installed. Retry afterwards.
-            let settled = tokio::time::timeout(SNAPSHOT_INSTALL_TIMEOUT, applied.changed()).await;
+            let settled = timeout(SNAPSHOT_INSTALL_TIMEOUT, applied.changed()).await;
             if !matches!(settled, Ok(Ok(()))) {
                 return Err(backup_error(std::io::ErrorKind::TimedOut.into()));
             }
@@ -363,6 +378,8 @@ impl RaftGroup {
             .await;
 
         let failure = ended.ok().and_then(|status| status.failure.clone());
+        // Raft wraps the state machine's error in terms that do not help an operator.
+        let failure = self.reader.failure().map(str::to_owned).or(failure);
         failure.unwrap_or_else(|| "shut down".to_owned())
     }
 
@@ -435,11 +452,6 @@ impl RaftGroup {
         wrong.map(|(id, _)| id).collect()
     }
 
-    /// The newest feature level that this node supports.
-    pub fn supported_feature_level(&self) -> u32 {
-        self.supported_feature_level
-    }
-
     /// Returns the age of the newest snapshot, if any.
     pub fn snapshot_age(&self) -> Option<Duration> {
         self.reader.snapshot_age()
@@ -465,11 +477,22 @@ impl RaftGroup {
         &self.reader
     }
 
-    /// Stops Raft. The directory is released once all handles, including the peer service, are
-    /// dropped; see [`RaftGroup::closed`].
+    /// Stops Raft and flushes the state, so that a build with other rules finds nothing to apply.
+    ///
+    /// The directory is released once all handles, including the peer service, are dropped; see
+    /// [`RaftGroup::closed`].
     pub async fn shutdown(&self) {
+        // Holding all permits lets the commands in flight finish, and admits no more.
+        let permits = u32::try_from(self.in_flight_max).unwrap_or(u32::MAX);
+        let _idle = timeout(IN_FLIGHT_TIMEOUT, self.in_flight.acquire_many(permits)).await;
+
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(%error, "Raft did not shut down cleanly");
+        }
+        if self.reader.failure().is_none()
+            && let Err(error) = self.flush_state().await
+        {
+            tracing::warn!(%error, "the state was not flushed; only this build can start on it");
         }
     }
 

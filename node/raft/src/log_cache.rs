@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use openraft::EntryPayload;
 
-use crate::types::Entry;
+use crate::types::{Entry, Proposal};
 
 /// Maximum bytes of cached commands.
 const BYTES_MAX: usize = 4 << 20;
@@ -20,8 +20,8 @@ pub(crate) struct LogCache {
 /// Bytes of an entry's command.
 pub(crate) fn command_bytes(entry: &Entry) -> usize {
     match &entry.payload {
-        EntryPayload::Normal(proposal) => proposal.0.len(),
-        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
+        EntryPayload::Normal(Proposal::Command { bytes, .. }) => bytes.len(),
+        _ => 0,
     }
 }
 
@@ -91,12 +91,13 @@ impl LogCache {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{LogId, Proposal};
+    use crate::tests::to_proposal;
+    use crate::types::LogId;
     use openraft::entry::RaftEntry as _;
 
     fn entries(range: std::ops::Range<u64>, bytes: usize) -> Vec<Entry> {
         let entry = |index| {
-            let command = EntryPayload::Normal(Proposal(vec![7; bytes].into()));
+            let command = EntryPayload::Normal(to_proposal(vec![7; bytes]));
             Entry::new(LogId::new(1.into(), index), command)
         };
         range.map(entry).collect()

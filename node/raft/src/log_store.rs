@@ -18,7 +18,8 @@ use prost::Message;
 
 use crate::convert::{self, MalformedMessage};
 use crate::log_cache::LogCache;
-use crate::types::{Config, Entry, LogId, Vote};
+use crate::rules::RulesGate;
+use crate::types::{Config, Entry, LogId, Proposal, RulesId, Vote};
 
 /// Maximum bytes per read, except for a single larger entry. The result is sent as one message,
 /// which must cross a slow link before the timeout.
@@ -135,6 +136,30 @@ impl LogStore {
         Ok(())
     }
 
+    /// Calls `each` with every command from `from` on that `gate` lets pass. Stops before the first
+    /// entry that needs other rules than `own`, and returns those.
+    ///
+    /// # Errors
+    /// [`StorageError::Corrupt`] if an entry is damaged.
+    pub(crate) fn visit_commands(
+        &self,
+        from: u64,
+        mut gate: RulesGate,
+        own: RulesId,
+        each: &mut dyn FnMut(u64, &[u8]),
+    ) -> Result<Option<RulesId>, StorageError> {
+        let mut foreign = None;
+        self.visit_entries(from, u64::MAX, &mut |entry, _| {
+            match gate.pass_entry(own, &entry) {
+                Ok(Some(command)) => each(entry.log_id.index, command),
+                Ok(None) => {}
+                Err(needed) => foreign = Some(needed),
+            }
+            foreign.is_none()
+        })?;
+        Ok(foreign)
+    }
+
     /// The first entry that Raft may ask for.
     fn first_index(&self) -> Result<u64, StorageError> {
         Ok(self.purged()?.map_or(0, |id| id.index.saturating_add(1)))
@@ -245,7 +270,10 @@ impl LogStore {
                 )));
             }
             last = Some(id);
-            let is_command = matches!(entry.payload, EntryPayload::Normal(_));
+            let is_command = matches!(
+                entry.payload,
+                EntryPayload::Normal(Proposal::Command { .. })
+            );
             if is_command && applied.is_some_and(|applied| id.index <= applied.index) {
                 last_command = Some(id.index);
             }

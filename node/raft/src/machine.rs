@@ -1,5 +1,7 @@
 //! The state machine the caller plugs in.
 
+use crate::types::RulesId;
+
 /// The result of applying one command.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ApplyOutput {
@@ -20,6 +22,11 @@ pub type WriteSet = Vec<(Vec<u8>, Option<Vec<u8>>)>;
 ///
 /// Methods are called one at a time. They may compute for long, but must not wait.
 pub trait StateMachine: Send + 'static {
+    /// Identifies the code that applies commands. The machine gets only commands for these rules.
+    fn rules(&self) -> RulesId {
+        RulesId::default()
+    }
+
     /// Applies the command committed at `index`. A rejected command counts as applied, with the
     /// rejection as its response.
     fn apply(&mut self, index: u64, command: &[u8]) -> ApplyOutput;

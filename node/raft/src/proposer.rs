@@ -94,9 +94,13 @@ async fn deliver_results(
         let Some(Ok(written)) = results.next().await else {
             break;
         };
-        let result = written
-            .map(|written| (written.log_id.index, written.response.0))
-            .map_err(|error| RaftError::APIError(error).into());
+        let result = match written {
+            Ok(written) => {
+                let reply = written.response.0.ok_or(ProposeError::Closed);
+                reply.map(|reply| (written.log_id.index, reply))
+            }
+            Err(error) => Err(RaftError::APIError(error).into()),
+        };
 
         // The caller may propose again at once, or may have stopped waiting.
         drop(waiter.permit);

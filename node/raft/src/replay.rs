@@ -16,8 +16,9 @@ use parking_lot::Mutex;
 
 use crate::convert;
 use crate::log_store::LogStore;
+use crate::rules::RulesGate;
 use crate::snapshots::SnapshotDir;
-use crate::types::{Entry, LogId};
+use crate::types::{Entry, LogId, Proposal, RulesId};
 
 const EXTENSION: &str = "past";
 
@@ -52,6 +53,8 @@ fn describe_oldest(index: Option<u64>) -> String {
 pub struct ReplayLog {
     log: LogStore,
     group: u32,
+    /// The rules of this build. A replay crosses no command for other rules.
+    rules: RulesId,
     dir: PathBuf,
     bytes_max: u64,
     /// Serializes adding and pruning checkpoints.
@@ -68,10 +71,11 @@ struct Checkpoint {
 impl ReplayLog {
     /// Opens the replay data of `group` in `dir`, limited to `bytes_max`. A limit of 0 disables
     /// retention.
-    pub fn open(log: LogStore, group: u32, dir: &Path, bytes_max: u64) -> Self {
+    pub fn open(log: LogStore, group: u32, rules: RulesId, dir: &Path, bytes_max: u64) -> Self {
         let replay_log = Self {
             log,
             group,
+            rules,
             dir: dir.to_owned(),
             bytes_max,
             change_lock: Mutex::new(()),
@@ -243,10 +247,13 @@ impl ReplayLog {
         mut apply: impl FnMut(u64, &[u8]) -> Result<bool, String>,
     ) -> Result<u64, ReplayError> {
         let base = self.checkpoints()?.into_iter().rfind(|b| b.index <= from);
+        let mut gate = RulesGate::default();
         let start = match base {
             Some(base) => {
+                let file = SnapshotFile::open(&base.path)?;
+                gate = RulesGate::decode(file.header().gate);
                 let mut entries = Vec::new();
-                SnapshotFile::open(&base.path)?.read_records(|records| {
+                file.read_records(|records| {
                     let records = records.records.into_iter();
                     entries.extend(records.map(|r| (r.key, r.value)));
                     Ok(())
@@ -263,9 +270,12 @@ impl ReplayLog {
             if entry.log_id.index != next {
                 return false;
             }
+            let Ok(command) = gate.pass_entry(self.rules, &entry) else {
+                return false;
+            };
             next += 1;
-            if let EntryPayload::Normal(command) = &entry.payload {
-                enough = apply(entry.log_id.index, &command.0).map(|go_on| !go_on);
+            if let Some(command) = command {
+                enough = apply(entry.log_id.index, command).map(|go_on| !go_on);
             }
             enough == Ok(false)
         })?;
@@ -306,8 +316,10 @@ impl ReplayLog {
     ) -> Result<Option<(u64, Vec<u8>)>, StorageError> {
         let mut found = None;
         self.log.visit_entries(from, to, &mut |entry: Entry, _| {
-            if let EntryPayload::Normal(command) = entry.payload {
-                found = Some((entry.log_id.index, command.0.to_vec()));
+            if let EntryPayload::Normal(Proposal::Command { rules, bytes }) = entry.payload
+                && rules == self.rules
+            {
+                found = Some((entry.log_id.index, bytes.to_vec()));
             }
             found.is_none()
         })?;

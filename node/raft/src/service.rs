@@ -55,8 +55,6 @@ pub struct PeerService {
     pub(crate) reader: StateReader,
     pub(crate) handler: Arc<dyn PeerHandler>,
     pub(crate) leader_contact: LeaderContact,
-    /// The newest feature level that this node supports.
-    pub(crate) supported_feature_level: u32,
     /// The clock reported to peers.
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) log_throttle: Arc<LogThrottle>,
@@ -402,7 +400,7 @@ impl peer_server::Peer for PeerService {
             .last_contact()
             .map(|at| at.elapsed().as_millis());
         Ok(Response::new(pb::PingReply {
-            supported_feature_level: self.supported_feature_level,
+            rules: self.reader.rules().0,
             last_log: last_log.unwrap_or(0),
             led_ms_ago: ago.and_then(|ago| ago.try_into().ok()),
             round_trips: self.peers.median_round_trips(),

@@ -182,6 +182,7 @@ pub fn write_snapshot(
         membership: applied.membership,
         log_bytes: 0,
         backup: None,
+        gate: applied.gate,
         archive: live_manifest(db, view, group)?.list_files(view)?,
     };
     let index = applied.last_applied.map_or(0, |id| id.index);
@@ -290,6 +291,7 @@ pub fn switch_generation(
         last_applied: header.last_applied,
         membership: header.membership.clone(),
         generation,
+        gate: header.gate,
     };
     let mut batch = Batch::default();
     db.put_meta(&mut batch, group, MetaKey::Applied, &applied);

@@ -2,6 +2,7 @@
 //! snapshots.
 
 mod archive;
+mod rules;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -31,10 +32,12 @@ use crate::log_cache::command_bytes;
 use crate::log_store::LogStore;
 use crate::machine::{StateMachine, WriteSet};
 use crate::replay::ReplayLog;
+use crate::rules::RulesGate;
 use crate::snapshot_pacer::SnapshotPacer;
 use crate::snapshots::{self, SnapshotBuilder, SnapshotDir};
 use crate::types::{
-    Config, Entry, LogId, NodeId, RaftNode, Reply, SnapshotMeta, StoredMembership, StoredSnapshot,
+    Config, Entry, LogId, NodeId, RaftNode, Reply, RulesId, SnapshotMeta, StoredMembership,
+    StoredSnapshot,
 };
 
 /// Limits on the lag of the state on disk, in entries and in bytes of commands and history. A key
@@ -54,6 +57,7 @@ struct LiveState {
     machine: Box<dyn StateMachine>,
     last_applied: Option<LogId>,
     membership: StoredMembership,
+    gate: RulesGate,
     /// The live key generation on disk. Each installed snapshot increments it.
     generation: u64,
     unflushed: FlushBacklog,
@@ -65,13 +69,17 @@ struct FlushBacklog {
     entries: usize,
     bytes: usize,
     members: bool,
+    barrier: bool,
 }
 
 impl FlushBacklog {
     /// True if a flush is due. Membership is flushed at once, because offline commands read it from
-    /// the directory.
+    /// the directory. So is a barrier, because the next build cannot apply what precedes it.
     fn needs_flush(&self) -> bool {
-        self.members || self.entries >= UNFLUSHED_ENTRIES_MAX || self.bytes >= UNFLUSHED_BYTES_MAX
+        self.members
+            || self.barrier
+            || self.entries >= UNFLUSHED_ENTRIES_MAX
+            || self.bytes >= UNFLUSHED_BYTES_MAX
     }
 }
 
@@ -83,9 +91,13 @@ struct StoreInner {
     live: Mutex<LiveState>,
     /// A copy of the position in `live`, so that readers never wait for the state machine.
     last_applied: Mutex<Option<LogId>>,
+    /// The rules of the state machine.
+    rules: RulesId,
+    /// A copy of the gate in `live`.
+    gate: watch::Sender<RulesGate>,
     /// History that is not on disk yet.
     history: Mutex<HistoryBuffer>,
-    /// The first write failure. No entry is applied after it.
+    /// The first failure. No entry is applied after it.
     failure: OnceLock<String>,
     current: Mutex<Option<SnapshotFile>>,
     /// The error of the last failed snapshot.
@@ -281,8 +293,11 @@ impl StateMachineStore {
         let pacer = Arc::new(SnapshotPacer::default());
         pacer.set_snapshot_bytes(current.as_ref().map_or(0, SnapshotFile::length));
         let shared = Arc::new(StoreInner {
+            rules: machine.rules(),
+            gate: watch::Sender::default(),
             live: Mutex::new(LiveState {
                 machine,
+                gate: RulesGate::default(),
                 last_applied: None,
                 membership: StoredMembership::default(),
                 generation: applied.generation,
@@ -306,8 +321,9 @@ impl StateMachineStore {
         let generation = applied.generation;
         // Clean up after an install that a crash interrupted.
         snapshots::delete_other_generations(&shared.db, group, generation)?;
-        shared.restore_generation(generation, last_applied, membership)?;
-        shared.check_state(summary.last_command)?;
+        let gate = RulesGate::decode(applied.gate);
+        shared.restore_generation(generation, last_applied, membership, gate)?;
+        shared.check_state(summary.last_command.filter(|index| *index != gate.skipped))?;
         Ok(Self {
             shared,
             runner: InlineRunner::start(),
@@ -317,7 +333,8 @@ impl StateMachineStore {
     /// Retains up to `bytes_max` of checkpoints and purged entries for replay. 0 retains nothing.
     pub fn enable_replay(&self, log: &LogStore, bytes_max: u64) {
         let shared = &self.shared;
-        let replay_log = ReplayLog::open(log.clone(), shared.group, shared.dir.path(), bytes_max);
+        let dir = shared.dir.path();
+        let replay_log = ReplayLog::open(log.clone(), shared.group, shared.rules, dir, bytes_max);
         let current = shared.current.lock().clone();
         if let Some(current) = current {
             replay_log.retain_snapshot(&current, &shared.dir);
@@ -361,12 +378,12 @@ impl StateMachineStore {
     }
 
     /// Applies a batch of entries, then sends their responses.
-    fn apply_batch(&self, entries: Vec<EntryResponder<Config>>) -> Result<(), StorageError> {
+    fn apply_batch(&self, entries: Vec<EntryResponder<Config>>) -> io::Result<()> {
         let shared = &self.shared;
         let mut live = shared.live.lock();
         let mut answers = Vec::new();
         for (entry, responder) in entries {
-            let reply = shared.apply_entry(&mut live, entry);
+            let reply = shared.apply_entry(&mut live, entry)?;
             if let Some(responder) = responder {
                 answers.push((responder, reply));
             }
@@ -385,30 +402,40 @@ impl StateMachineStore {
 }
 
 impl StoreInner {
-    fn apply_entry(&self, live: &mut LiveState, entry: Entry) -> Vec<u8> {
+    /// Applies one entry. Returns the response if it is a command that takes effect.
+    fn apply_entry(&self, live: &mut LiveState, entry: Entry) -> io::Result<Option<Vec<u8>>> {
+        let was_open = live.gate.next.is_none();
+        let command = match live.gate.pass_entry(self.rules, &entry) {
+            Ok(command) => command,
+            Err(needed) => {
+                self.flush_state(live)?;
+                return Err(self.stop_for_rules(needed));
+            }
+        };
+
         live.unflushed.entries += 1;
         live.unflushed.bytes += command_bytes(&entry);
+        live.unflushed.barrier |= was_open && live.gate.next.is_some();
         live.last_applied = Some(entry.log_id);
-        match entry.payload {
-            EntryPayload::Blank => Vec::new(),
-            EntryPayload::Normal(proposal) => {
-                let applied = live.machine.apply(entry.log_id.index, &proposal.0);
-                if !applied.history.is_empty() {
-                    let bytes = applied.history.iter().map(|(key, value)| {
-                        let value = value.as_ref().map_or(0, Vec::len);
-                        key.len() + value
-                    });
-                    live.unflushed.bytes += bytes.sum::<usize>();
-                    self.history.lock().add_changes(applied.history);
-                }
-                applied.reply
-            }
-            EntryPayload::Membership(membership) => {
+
+        let Some(command) = command else {
+            if let EntryPayload::Membership(membership) = entry.payload {
                 live.unflushed.members = true;
                 live.membership = StoredMembership::new(Some(entry.log_id), membership);
-                Vec::new()
             }
+            return Ok(None);
+        };
+
+        let applied = live.machine.apply(entry.log_id.index, command);
+        if !applied.history.is_empty() {
+            let bytes = applied.history.iter().map(|(key, value)| {
+                let value = value.as_ref().map_or(0, Vec::len);
+                key.len() + value
+            });
+            live.unflushed.bytes += bytes.sum::<usize>();
+            self.history.lock().add_changes(applied.history);
         }
+        Ok(Some(applied.reply))
     }
 
     /// Writes all applied changes in one batch, durable after the next fsync. A failure is
@@ -437,6 +464,7 @@ impl StoreInner {
             last_applied: Some(convert::encode_log_id(&last)),
             membership: Some(convert::encode_stored_membership(&live.membership)),
             generation: live.generation,
+            gate: Some(live.gate.encode()),
         };
         if live.unflushed.members || !mutants::is(Mutant::AppliedTwice) {
             self.db
@@ -470,6 +498,7 @@ impl StoreInner {
         generation: u64,
         last_applied: Option<LogId>,
         membership: StoredMembership,
+        gate: RulesGate,
     ) -> Result<(), StorageError> {
         let from = keys::generation(self.group, generation);
         let to = keys::generation(self.group, generation + 1);
@@ -493,6 +522,7 @@ impl StoreInner {
         live.machine.publish_effects();
         live.last_applied = last_applied;
         live.membership = membership;
+        live.gate = gate;
         live.generation = generation;
         live.unflushed = FlushBacklog::default();
         self.publish_position(&live);
@@ -532,6 +562,8 @@ impl StoreInner {
 
     fn publish_position(&self, live: &LiveState) {
         *self.last_applied.lock() = live.last_applied;
+        self.gate
+            .send_if_modified(|gate| std::mem::replace(gate, live.gate) != live.gate);
         let index = live.last_applied.map_or(0, |id| id.index);
         self.applied.advance_to(index);
     }
@@ -635,6 +667,8 @@ impl RaftStateMachine<Config> for StateMachineStore {
     ) -> io::Result<()> {
         let shared = self.shared.clone();
         let meta = meta.clone();
+        let gate = RulesGate::decode(file.header().gate);
+        let foreign = gate.find_foreign_rules(shared.rules);
         run_blocking_io(move || {
             if meta_of(&file)? != meta {
                 return Err(StorageError::CorruptSnapshot {
@@ -655,7 +689,11 @@ impl RaftStateMachine<Config> for StateMachineStore {
             snapshots::load_generation(&shared.db, &file, shared.group, next)?;
             let file = shared.dir.persist_file(&file)?;
             snapshots::switch_generation(&shared.db, &file, shared.group, next)?;
-            shared.restore_generation(next, meta.last_log_id, meta.last_membership)?;
+            // The next build starts from this snapshot. This one may be unable to read it.
+            if foreign.is_some() {
+                return Ok(());
+            }
+            shared.restore_generation(next, meta.last_log_id, meta.last_membership, gate)?;
             snapshots::delete_other_generations(&shared.db, shared.group, next)?;
             shared.publish_snapshot(&file);
 
@@ -664,7 +702,8 @@ impl RaftStateMachine<Config> for StateMachineStore {
             Ok(())
         })
         .await
-        .inspect_err(|error| self.shared.record_failure(&error.to_string()))
+        .inspect_err(|error| self.shared.record_failure(&error.to_string()))?;
+        foreign.map_or(Ok(()), |needed| Err(self.shared.stop_for_rules(needed)))
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<StoredSnapshot>> {

@@ -54,8 +54,6 @@ pub struct RaftMember {
     pub round_trip: Option<Duration>,
     /// True if the round-trip time exceeds [`Timing::round_trip_max`].
     pub too_far: bool,
-    /// The highest supported feature level. `None` for this node and until reported.
-    pub supported_feature_level: Option<u32>,
 }
 
 /// A copy of a node's state in its group. Indexes are 0 before the first entry.
@@ -136,7 +134,6 @@ impl RaftStatus {
                         matched: matched(id),
                         last_ack: last_ack(id),
                         round_trip,
-                        supported_feature_level: peers.supported_feature_level(id),
                         too_far: round_trip.is_some_and(|rtt| rtt > timing.round_trip_max()),
                     };
                     (id, member)
@@ -185,7 +182,7 @@ impl RaftStatus {
             (s.node_id, s.role, s.term, s.leader, indexes, members)
         };
         let alike = |(a, b): (&RaftMember, &RaftMember)| {
-            let plain = |m: &RaftMember| (m.voter, m.supported_feature_level, m.too_far);
+            let plain = |m: &RaftMember| (m.voter, m.too_far);
             a.node == b.node && plain(a) == plain(b)
         };
         plain(self) == plain(other)

@@ -9,18 +9,49 @@ use prost::bytes::Bytes;
 /// Identifies one node and its log for the life of the cluster. Never reused.
 pub type NodeId = u64;
 
-/// An encoded command, opaque to this layer. The clones for the log, the followers and the state
-/// machine share one buffer.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Proposal(pub Bytes);
+/// Identifies the code that applies commands. Builds with one id reach the same state.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RulesId(pub u64);
 
-/// The state machine's response to a command. Empty for other entries.
+impl fmt::Display for RulesId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", self.0)
+    }
+}
+
+/// The content of a log entry, other than Raft's own.
+#[derive(Clone, PartialEq, Eq)]
+pub enum Proposal {
+    /// A command, which is opaque to this layer.
+    Command {
+        /// The only rules that may apply it.
+        rules: RulesId,
+        /// The clones for the log, the followers and the state machine share this buffer.
+        bytes: Bytes,
+    },
+    /// A barrier, which closes the log.
+    Close {
+        /// The rules under which it may open again.
+        next: RulesId,
+    },
+    /// Opens the log, if the last barrier names these rules.
+    Open {
+        /// The rules of the following commands.
+        rules: RulesId,
+    },
+}
+
+/// The state machine's response to a command. `None` for a skipped command and for other entries.
 #[derive(Clone, PartialEq, Eq, Default)]
-pub struct Reply(pub Vec<u8>);
+pub struct Reply(pub Option<Vec<u8>>);
 
 impl fmt::Debug for Proposal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} bytes", self.0.len())
+        match self {
+            Self::Command { bytes, .. } => write!(f, "{} bytes", bytes.len()),
+            Self::Close { next } => write!(f, "close for {next}"),
+            Self::Open { rules } => write!(f, "open under {rules}"),
+        }
     }
 }
 
@@ -32,7 +63,7 @@ impl fmt::Display for Proposal {
 
 impl fmt::Debug for Reply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} bytes", self.0.len())
+        write!(f, "{} bytes", self.0.as_ref().map_or(0, Vec::len))
     }
 }
 

@@ -244,7 +244,6 @@ impl State {
                 record,
             } => self.rewrite_closed_chat(chat, queue, record),
             Command::Tick => Ok(Answer::Done),
-            Command::SetFeatureLevel { level } => self.set_feature_level(*level),
             Command::PinLeader { region } => {
                 let region = region.clone();
                 self.meta.pin = region.map(|region| LeadershipPin::new(region, actor, now));

@@ -1,7 +1,7 @@
 //! Limits of the core, each with its reason. The bounds of settings are in config.proto.
 //!
-//! Limits are replicated behaviour: changing one needs a new feature level, never a setting. A
-//! rejection names the field, the limit and the fix.
+//! Limits are part of the rules, so they are never a node's setting. A rejection names the field,
+//! the limit and the fix.
 
 use crate::ids::Millis;
 

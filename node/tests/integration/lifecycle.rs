@@ -1,4 +1,4 @@
-//! Tests replacing, draining and upgrading nodes of a live cluster without losing an agent's chats.
+//! Tests replacing and draining nodes of a live cluster without losing an agent's chats.
 
 use std::time::Duration;
 
@@ -9,16 +9,14 @@ use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::{to_nonzero_duration, to_timestamp};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
 use crate::cluster::desktop::{Desktop, start_chat};
 use crate::cluster::world::{anna_state, apply_anna_config};
-use crate::cluster::{
-    Process, retry_on_nodes, spawn_node, start_cluster, start_cluster_with_each, wait_until,
-};
+use crate::cluster::{Process, retry_on_nodes, spawn_node, start_cluster, wait_until};
 
 /// Invites a node to replace another. The secret is not checked, because authentication is off.
 async fn invite(channels: &[Channel], node_id: u64, replaces_node_id: u64) {
@@ -292,49 +290,4 @@ async fn invited_node_keeps_its_id_until_removed() {
     let mut visitor = VisitorServiceClient::new(invited.channel.clone());
     let rejected = visitor.start_chat(request).await.expect_err("rejected");
     assert_eq!(rejected.code(), Code::Unavailable, "{rejected:?}");
-}
-
-/// Returns the argument that sets a node's supported feature level.
-fn feature_level_argument(level: u32) -> String {
-    format!("--supported-feature-level={level}")
-}
-
-#[tokio::test]
-async fn the_feature_level_rises_once_every_node_supports_it() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let now = meridian_routing::admin::feature_level::SUPPORTED;
-    let next = now + 1;
-    let version = |id| if id == 3 { now } else { next };
-    let mut nodes =
-        start_cluster_with_each(dir.path(), |id| vec![feature_level_argument(version(id))]).await;
-    // Wait longer than the leader's check interval. There is no event to wait for.
-    sleep(Duration::from_secs(4)).await;
-    for node in &nodes {
-        let status = node.status().await.expect("it answers");
-        assert_eq!(status.feature_level, now);
-        assert_eq!(status.supported_feature_level, version(node.id));
-    }
-
-    let old = nodes[2].arguments.clone();
-    nodes[2].kill();
-    nodes[2].arguments.push(feature_level_argument(next));
-    nodes[2]
-        .arguments
-        .retain(|argument| *argument != feature_level_argument(now));
-    nodes[2].restart();
-    for node in &nodes {
-        wait_until("the level rises", async || {
-            let status = node.status().await;
-            status.is_some_and(|status| status.feature_level == next)
-        })
-        .await;
-    }
-
-    // From now on, the old version rejects the data.
-    nodes[2].kill();
-    nodes[2].arguments = old;
-    nodes[2].restart();
-    assert!(!nodes[2].exit().await.success());
-    let words = nodes[2].log_tail();
-    assert!(words.contains("start a newer version"), "{words}");
 }

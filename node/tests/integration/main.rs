@@ -36,6 +36,7 @@ mod sessions;
 mod sign_in_links;
 mod stolen_backup;
 mod trace;
+mod upgrade;
 mod visitors;
 mod web;
 

@@ -7,10 +7,10 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use meridian_base::apply_observer::ApplyTraceRecord;
+use meridian_engine::RULES;
 use meridian_engine::replica::RoutingStateMachine;
 use meridian_engine::subscriptions::Subscriptions;
 use meridian_raft::StateMachine as _;
-use meridian_routing::admin::feature_level;
 use meridian_workload::history_checker::HistoryChecker;
 use parking_lot::Mutex;
 
@@ -54,7 +54,8 @@ impl TraceReader {
     /// Sets the checker that receives the records.
     pub fn set_checker(&self, checker: Arc<HistoryChecker>) {
         let (machine, ..) = RoutingStateMachine::new(
-            (SHADOW_NODE_ID, feature_level::SUPPORTED),
+            SHADOW_NODE_ID,
+            RULES,
             Arc::new(Subscriptions::default()),
             Some(checker.clone()),
         );

@@ -61,6 +61,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         let entry = log::Entry {
             log_id: id,
             payload: Some(log::entry::Payload::Command(bytes.into())),
+            rules: 0,
         };
         let vote = log::Vote {
             term: 1,

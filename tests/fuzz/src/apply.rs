@@ -519,10 +519,7 @@ impl ApplyFuzzer {
                 to: gen_destination(source),
                 note: gen_text(source),
             },
-            58 => Command::SetFeatureLevel {
-                level: source.below(6) as u32,
-            },
-            59 => Command::PinLeader {
+            58 | 59 => Command::PinLeader {
                 region: match source.once_in(3) {
                     true => None,
                     false => Some(source.choose(&REGIONS).into()),

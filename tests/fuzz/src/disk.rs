@@ -179,6 +179,7 @@ fn gen_entry(at: u64, kind: usize, source: &mut FuzzInput<'_>) -> pb::Entry {
             index: at,
         }),
         payload: Some(payload),
+        rules: 0,
     }
 }
 

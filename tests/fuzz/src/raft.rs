@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use meridian_base::env::Environment;
+use meridian_engine::RULES;
 use meridian_engine::driver::{Driver, ForwardHandler};
 use meridian_engine::leadership::LeadershipTracker;
 use meridian_engine::local_replica::LocalReplica;
@@ -14,7 +15,6 @@ use meridian_proto::peer::v1 as peer;
 use meridian_proto::peer::v1::forwarded_request::Request;
 use meridian_raft::chunks::SnapshotReceiver;
 use meridian_raft::{PeerHandler as _, Timing, convert, wire};
-use meridian_routing::admin::feature_level;
 use meridian_storage::MemoryStorage;
 use prost::Message;
 use tonic::Code;
@@ -113,7 +113,7 @@ thread_local! {
         let _entered = runtime.enter();
 
         let delivery = Arc::new(Subscriptions::default());
-        let (_, state, progress) = RoutingStateMachine::new((1, feature_level::SUPPORTED), delivery.clone(), None);
+        let (_, state, progress) = RoutingStateMachine::new(1, RULES, delivery.clone(), None);
         let env = Environment::with_storage(Arc::new(MemoryStorage::new()));
         let leadership = LeadershipTracker::new(false);
         let timing = Timing::derive(0, 0).expect("they fit");

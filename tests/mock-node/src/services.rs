@@ -206,6 +206,19 @@ impl AdminService for MockServices {
         }))
     }
 
+    async fn upgrade(&self, request: Request<UpgradeRequest>) -> MockResult<UpgradeResponse> {
+        let request = request.into_inner();
+        Ok(Response::new(UpgradeResponse {
+            rules: "00000000000000a1".to_owned(),
+            next_rules: if request.dry_run {
+                String::new()
+            } else {
+                request.rules
+            },
+            missing_nodes: vec![3],
+        }))
+    }
+
     async fn get_leadership(
         &self,
         _: Request<GetLeadershipRequest>,

@@ -53,6 +53,7 @@ struct BatchTotals {
     chats: u64,
     messages: u64,
     emails: u64,
+    switches: u64,
     bots: BTreeMap<String, u64>,
     faults: BTreeMap<String, u64>,
     lost: u64,
@@ -73,7 +74,6 @@ impl BatchConfig {
     }
 
     /// Enables a mutant.
-    #[cfg(feature = "mutants")]
     pub fn with_mutant(mut self, mutant: meridian_mutants::Mutant) -> Self {
         self.extra_args = vec![format!("--mutant={mutant:?}")];
         self
@@ -187,6 +187,7 @@ impl BatchTotals {
         self.chats += report["chats"].as_u64().unwrap_or(0);
         self.messages += report["messages"].as_u64().unwrap_or(0);
         self.emails += report["emails"].as_u64().unwrap_or(0);
+        self.switches += report["switches"].as_u64().unwrap_or(0);
         self.simulated += report["seconds"].as_u64().unwrap_or(0);
         self.lost += report["lost"].as_u64().unwrap_or(0);
         for (into, from) in [
@@ -264,6 +265,7 @@ pub fn run_batch(first: u64, count: u64, config: &BatchConfig) -> ExitCode {
             "simulated_seconds": sum.simulated,
             "chats": sum.chats,
             "messages": sum.messages,
+            "switches": sum.switches,
             "emails": sum.emails,
             "bots": sum.bots,
             "faults": sum.faults,

@@ -6,13 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_base::env::{ApplyObserver, Environment, MailServer, Network as _, SeededRandom};
+use meridian_base::env::{Environment, MailServer, Network as _, SeededRandom};
 use meridian_base::settings::NodeSettings;
 use meridian_base::settings::join::JoinSettings;
 use meridian_node::Node;
 use meridian_proto::livechat::v1::*;
-use meridian_raft::{RaftRole, RaftStatus};
-use meridian_routing::admin::feature_level;
+use meridian_raft::{RaftGroup, RaftRole, RaftStatus};
 use meridian_runtime::clock::Clock;
 use meridian_storage::MemoryStorage;
 use meridian_workload::damage;
@@ -25,6 +24,7 @@ use rand_chacha::ChaCha8Rng;
 use tokio::time::{Instant, timeout};
 use tonic::transport::{Channel, Endpoint};
 
+use crate::builds::{BuildLedger, SimBuild};
 use crate::net::{FIRST_CLIENT_HOST, Host, HostNetwork, PEER_PORT, SimNetwork};
 
 /// The initial time of all clocks: Monday, 2026-01-05, 08:00 UTC.
@@ -36,6 +36,9 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum wait for a node to reach its crash point.
 const CRASH_POINT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Maximum number of builds that one start tries in turn.
+const BUILD_SWITCHES_MAX: usize = 8;
 
 /// The environment shared by all nodes.
 #[derive(Clone)]
@@ -52,6 +55,8 @@ pub struct SimEnvironment {
     pub mail_server: Option<Arc<dyn MailServer>>,
     /// Observes applied commands. Optional because it slows down every command.
     pub checker: Option<Arc<HistoryChecker>>,
+    /// The build that the operator wants, and the build that applied each entry.
+    pub builds: Arc<BuildLedger>,
 }
 
 /// Returns node settings that make rare events, such as snapshots, frequent in a short run.
@@ -66,23 +71,20 @@ pub fn sim_settings() -> NodeSettings {
     }
 }
 
-/// The feature level of the next version, which nodes pretend to be, so that a run has upgrades.
-const NEXT_LEVEL: u32 = feature_level::SUPPORTED + 1;
-
 /// A simulated node, running or stopped.
 pub struct SimNode {
     /// The node id, which is also its host number.
     pub id: u64,
     /// The node's region.
     pub region: usize,
+    /// The build that it runs from its next start.
+    pub build: SimBuild,
     environment: SimEnvironment,
     seed: u64,
     incarnation: u64,
     dir: PathBuf,
     disk: MemoryStorage,
     fsync_latency: Duration,
-    /// The newest feature level that it supports after its next start.
-    feature_level: u32,
     joining: JoinSettings,
     clock: Arc<SkewedClock>,
     running: Option<Node>,
@@ -152,7 +154,7 @@ impl SimNode {
             dir: environment.dir.join(format!("node-{id}")),
             disk: MemoryStorage::simulated(fsync_latency),
             fsync_latency,
-            feature_level: NEXT_LEVEL,
+            build: environment.builds.wanted(),
             joining: JoinSettings::default(),
             clock: Arc::new(SkewedClock {
                 calendar: environment.calendar,
@@ -160,11 +162,6 @@ impl SimNode {
             }),
             running: None,
         }
-    }
-
-    /// Makes the node run the previous version after its next start.
-    pub fn downgrade(&mut self) {
-        self.feature_level = feature_level::SUPPORTED;
     }
 
     /// Makes the node join through `nodes` with a join token.
@@ -177,11 +174,26 @@ impl SimNode {
         };
     }
 
-    /// Starts the node from the data on its disk.
+    /// Starts the node from the data on its disk. If its build refuses and asks for the other one,
+    /// that is installed and started, as an operator would do.
     ///
     /// # Errors
     /// The node fails to start.
     pub async fn start(&mut self) -> anyhow::Result<()> {
+        // The other build may apply up to a barrier, and then ask for the first one again.
+        for _ in 0..BUILD_SWITCHES_MAX {
+            match self.start_build().await {
+                Err(error) if self.build.is_refusal(&error.to_string()) => {
+                    self.carry_over_disk(MemoryStorage::kill, None);
+                    self.build = self.build.other();
+                }
+                started => return started,
+            }
+        }
+        anyhow::bail!("node {} starts on neither build", self.id)
+    }
+
+    async fn start_build(&mut self) -> anyhow::Result<()> {
         self.incarnation += 1;
         let settings = NodeSettings {
             node_id: self.id,
@@ -189,7 +201,7 @@ impl SimNode {
             data_dir: self.dir.clone(),
             listen: client_address(self.id),
             peer_listen: peer_address(self.id),
-            supported_feature_level: std::mem::replace(&mut self.feature_level, NEXT_LEVEL),
+            imitate_next_rules: self.build == SimBuild::Next,
             joining: self.joining.clone(),
             ..self.environment.settings.clone()
         };
@@ -204,11 +216,10 @@ impl SimNode {
             client_runtime: None,
             mail_server: self.environment.mail_server.clone(),
             http_client: None,
-            apply_observer: self
-                .environment
-                .checker
-                .clone()
-                .map(|checker| checker as Arc<dyn ApplyObserver>),
+            apply_observer: self.environment.checker.clone().map(|checker| {
+                let builds = &self.environment.builds;
+                builds.observe_build(self.build, checker)
+            }),
         };
         let node = Node::start(&settings, env).await?;
         if let Ok(group) = node.driver().group() {
@@ -445,16 +456,17 @@ impl SimNode {
         Some(group.state_hash())
     }
 
-    /// Returns true if the node runs the previous version.
-    pub fn runs_old_version(&self) -> bool {
-        let group = self.running.as_ref().and_then(|n| n.driver().group().ok());
-        group.is_some_and(|group| group.supported_feature_level() < NEXT_LEVEL)
+    /// Returns the node's Raft group while it runs.
+    pub fn group(&self) -> Option<&RaftGroup> {
+        self.running.as_ref()?.driver().group().ok()
     }
 
-    /// Returns true if the newest feature level is active on this node.
-    pub fn has_newest_level(&self) -> bool {
-        let node = self.running.as_ref();
-        node.is_some_and(|node| node.driver().state().meta().feature_level == NEXT_LEVEL)
+    /// Returns true if the node stopped by itself, and asks for the other build.
+    pub fn needs_other_build(&self) -> bool {
+        let failure = self
+            .group()
+            .and_then(|group| group.state_reader().failure());
+        failure.is_some_and(|failure| self.build.is_refusal(failure))
     }
 
     /// Returns true if the node accepts agents.

@@ -3,6 +3,7 @@
 pub mod clocks;
 mod leaders;
 mod members;
+mod upgrades;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -43,6 +44,12 @@ pub struct SimNemesis {
     log_conflicts: Option<ChaCha8Rng>,
     /// Random stream for large clock errors, if enabled.
     wrong_clocks: Option<ChaCha8Rng>,
+    /// Random stream for upgrades and rollbacks, if enabled.
+    upgrades: Option<ChaCha8Rng>,
+    /// The time of the last request for a barrier.
+    last_request: Option<Instant>,
+    /// The time after which no request for an unwanted build can take effect.
+    requests_end: Instant,
     next_id: u64,
     /// The replacement in progress: the lost node and the task that changes the membership.
     replacing: Option<(u64, JoinHandle<Result<(), String>>)>,
@@ -76,6 +83,9 @@ impl SimNemesis {
             join_tokens: plan.fault_rng(SimFault::Invited),
             log_conflicts: plan.fault_rng(SimFault::LogConflict),
             wrong_clocks: plan.fault_rng(SimFault::LargeClockSkew),
+            upgrades: plan.fault_rng(SimFault::Upgraded),
+            last_request: None,
+            requests_end: Instant::now(),
             replacing: None,
             damaged: None,
             drained: None,
@@ -108,6 +118,7 @@ impl SimNemesis {
                 self.count_fault(SimFault::CrashPoint);
             }
             self.maybe_run_maintenance().await?;
+            self.maybe_upgrade().await?;
             if self.maybe_force_log_conflict().await? {
                 self.count_fault(SimFault::LogConflict);
             }
@@ -137,11 +148,9 @@ impl SimNemesis {
         self.crash_points = None;
         for machine in &mut self.nodes {
             machine.set_clock_skew(0, 0);
-            if machine.runs_old_version() {
-                machine.kill();
-            }
         }
         self.start_all_stopped().await?;
+        self.finish_upgrade().await?;
         // First, since a drained node gets no vote.
         self.end_maintenance().await?;
         self.finish_replacement().await?;
@@ -330,7 +339,7 @@ impl SimNemesis {
                 };
                 let mut admin = self.admin_client(id);
                 tokio::spawn(async move {
-                    // A rejection is fine: older nodes do not support pinning.
+                    // A rejection is fine.
                     let _ = admin.pin_leader(request).await;
                 });
             }
@@ -354,6 +363,7 @@ impl SimNemesis {
             | SimFault::MailFaults
             | SimFault::CrashPoint
             | SimFault::Drained
+            | SimFault::Upgraded
             | SimFault::Invited
             | SimFault::LogConflict
             | SimFault::LargeClockSkew => return Ok(false),

@@ -5,11 +5,11 @@
 //! An in-memory engine replaces RocksDB, whose threads cannot be scheduled deterministically.
 
 pub mod batch;
+pub mod builds;
 pub mod cluster;
 pub mod faults;
 pub mod mail;
 pub mod message_faults;
-#[cfg(feature = "mutants")]
 pub mod mutation;
 pub mod net;
 pub mod plan;

@@ -43,11 +43,9 @@ struct SimOptions {
     #[arg(long, requires = "seed", conflicts_with_all = ["trace", "seeds"])]
     shrink: bool,
     /// Enable a mutant (a deliberate bug) by name
-    #[cfg(feature = "mutants")]
     #[arg(long, value_parser = meridian_sim::mutation::parse_mutant)]
     mutant: Option<meridian_mutants::Mutant>,
     /// Find the first seed that catches each mutant, trying at most this many seeds
-    #[cfg(feature = "mutants")]
     #[arg(long, value_name = "SEEDS", conflicts_with_all = ["trace", "seeds", "shrink", "mutant"])]
     mutants: Option<u64>,
 }
@@ -66,11 +64,9 @@ fn main() -> ExitCode {
     let options = SimOptions::parse();
     let seed = options.seed.unwrap_or_else(|| rand::random::<u64>() >> 32);
     let config = || BatchConfig::new(options.minutes, options.faults());
-    #[cfg(feature = "mutants")]
     if let Some(most) = options.mutants {
         return meridian_sim::mutation::catch_mutants(seed, most, &config());
     }
-    #[cfg(feature = "mutants")]
     if let Some(mutant) = options.mutant {
         meridian_mutants::choose(mutant);
     }

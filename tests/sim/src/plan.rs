@@ -66,10 +66,12 @@ pub enum SimFault {
     LargeClockSkew,
     /// The mail server is down, stalls, loses its responses and rejects some mailboxes.
     MailFaults,
+    /// An operator upgrades to other rules or rolls back, sometimes in the wrong order.
+    Upgraded,
 }
 
 /// Faults with their own random streams, so that adding one does not change the plan of a seed.
-const INDEPENDENT_FAULTS: [SimFault; 7] = [
+const INDEPENDENT_FAULTS: [SimFault; 8] = [
     SimFault::MessageFaults,
     SimFault::CrashPoint,
     SimFault::Drained,
@@ -77,6 +79,7 @@ const INDEPENDENT_FAULTS: [SimFault; 7] = [
     SimFault::LogConflict,
     SimFault::LargeClockSkew,
     SimFault::MailFaults,
+    SimFault::Upgraded,
 ];
 
 /// The parameters of a simulation run.
@@ -146,6 +149,8 @@ pub struct SimReport {
     pub emails: usize,
     /// Erased chats.
     pub erased: usize,
+    /// Changes of the rules between two commands.
+    pub switches: usize,
     /// Answers and failures of bots, by kind.
     pub bots: BTreeMap<&'static str, u64>,
     /// Injected faults, by kind.

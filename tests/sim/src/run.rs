@@ -19,6 +19,7 @@ use rand_chacha::ChaCha8Rng;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
+use crate::builds::BuildLedger;
 use crate::cluster::{ORIGIN_MS, SimEnvironment, SimNode, sim_settings};
 use crate::faults::SimNemesis;
 use crate::faults::clocks::random_large_skew;
@@ -65,6 +66,7 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
     let mut settings = sim_settings();
     settings.email.email_from = Some("help@sim.example".parse()?);
     settings.web.public_url = Some("https://chat.sim.example".to_owned());
+    let builds = Arc::new(BuildLedger::default());
     let environment = SimEnvironment {
         net: net.clone(),
         calendar,
@@ -76,6 +78,7 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
         },
         mail_server: Some(mail_server.clone()),
         checker: Some(checker.clone()),
+        builds: builds.clone(),
     };
     let mut machines: Vec<SimNode> = (1..=nodes)
         .map(|id| {
@@ -95,13 +98,7 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
         ));
         machines[one].set_clock_skew(wrong, 0);
     }
-    // A node always restarts with the newest version.
-    let old = random.random_bool(0.5);
-    trace.log_event(format!("nodes begin as an older version: {old}"));
     for machine in &mut machines {
-        if old {
-            machine.downgrade();
-        }
         machine.start().await.context("a node starts")?;
     }
     let members = machines.iter().map(SimNode::member).collect();
@@ -173,11 +170,8 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
         nemesis.count_fault(SimFault::MailFaults);
     }
     promises::wait_outbox_empty(&harness).await?;
-    // A node that is not ready or has an older feature level has not converged.
-    let state = |m: &SimNode| {
-        m.state_hash()
-            .filter(|_| m.is_ready() && m.has_newest_level())
-    };
+    // A node that is not ready has not converged.
+    let state = |m: &SimNode| m.state_hash().filter(|_| m.is_ready());
     let (index, hash) = loop {
         nemesis.finish_replacement().await?;
         let states = async || nemesis.nodes.iter().map(state).collect();
@@ -188,6 +182,7 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
         }
     };
     audit::check_no_violation(&checker)?;
+    let switches = builds.count_switches()?;
     audit::check_linearizable(&checker)?;
     let (chats, accepted) = audit::check_timelines(&harness).await?;
     let messages = audit::check_conversations(&harness).await?;
@@ -209,6 +204,7 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
         messages,
         emails: emails.len(),
         erased,
+        switches,
         bots,
         faults: nemesis.fault_counts,
         lost: message_faults.as_ref().map_or(0, MessageFaults::lost),

@@ -255,6 +255,7 @@ impl SunCluster {
                 ..usual
             },
             checker: None,
+            builds: Default::default(),
         };
         let mut machines = Vec::new();
         for seat in PLACEMENTS {
@@ -283,8 +284,8 @@ impl SunCluster {
                 .collect(),
         };
         cluster
-            .wait_until("the feature level is in force", async || {
-                cluster.machines.iter().all(SimNode::has_newest_level)
+            .wait_until("all nodes are ready", async || {
+                cluster.machines.iter().all(SimNode::is_ready)
             })
             .await?;
         let mut admin = AdminServiceClient::new(net.channel(OPERATOR, PLACEMENTS[0].0));

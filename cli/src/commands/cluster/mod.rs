@@ -10,6 +10,7 @@ pub mod hooks;
 pub(super) mod nodes;
 mod restore;
 mod set_time;
+mod upgrade;
 pub mod wait;
 
 use clap::{Args, Subcommand};
@@ -22,6 +23,7 @@ use meridian_tls::address::parse_address;
 use self::nodes::{DrainArgs, InviteArgs};
 use self::restore::RecoverArgs;
 use self::set_time::SetTimeArgs;
+use self::upgrade::UpgradeArgs;
 use crate::args::{ActorArgs, WatchArgs};
 use crate::client::{ClusterClient, NodeResponse};
 use crate::commands::{Context, confirm, new_request_id, watch};
@@ -83,6 +85,14 @@ pub enum ClusterCommand {
     /// `meridian doctor` reports a wrong time. Arrival times and deadlines shift with the
     /// correction, so waits keep their length. Schedules, callbacks and expiry dates do not shift.
     SetTime(SetTimeArgs),
+    /// Pause writes, so that all nodes can switch to a build with other rules
+    ///
+    /// `meridian deploy --package` does this for you. By hand, run this command and then restart
+    /// all nodes together on the next build. Writes resume once a majority of the voters runs it.
+    ///
+    /// To cancel, name the previous rules. A build with the same rules needs no pause, and neither
+    /// does a single server.
+    Upgrade(UpgradeArgs),
     /// Show or temporarily change the log level
     ///
     /// Applies to every endpoint. To change one node, pass only that node with --endpoint.
@@ -210,6 +220,7 @@ pub async fn run(context: &Context, command: ClusterCommand) -> Result<(), CliEr
             restore::recover_cluster(&context.output, command).await
         }
         ClusterCommand::SetTime(command) => set_time::run(context, command).await,
+        ClusterCommand::Upgrade(command) => upgrade::run(context, command).await,
         ClusterCommand::LogLevel(command) => run_log_level(context, command).await,
     }
 }

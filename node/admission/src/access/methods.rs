@@ -169,6 +169,7 @@ const SERVICES: &[(&str, Methods)] = &[
             ("TransferLeader", OPERATORS_ONLY),
             ("PinLeader", OPERATORS_ONLY),
             ("SetTime", OPERATORS_ONLY),
+            ("Upgrade", OPERATORS_ONLY),
             ("Snapshot", OPERATORS_ONLY),
             ("Backup", OPERATORS_ONLY),
             ("ReadBackupPart", OPERATORS_ONLY),

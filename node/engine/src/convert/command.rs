@@ -486,9 +486,6 @@ fn write_command(command: &Command) -> Wire {
             record: record.clone(),
         }),
         Command::Tick => Wire::Tick(log::Tick {}),
-        Command::SetFeatureLevel { level } => {
-            Wire::SetFeatureLevel(log::SetFeatureLevel { level: *level })
-        }
         Command::PinLeader { region } => Wire::PinLeader(log::PinLeader {
             region: region.as_ref().map(ToString::to_string),
         }),

@@ -69,7 +69,6 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
             request_next: m.request_next,
             epoch_floor: m.epoch_floor,
             version: m.version,
-            feature_level: m.feature_level,
             pin: m.pin.as_ref().map(|pin| log::Pin {
                 region: pin.region.to_string(),
                 by: pin.by.clone(),
@@ -166,7 +165,6 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
                 request_next: m.request_next,
                 epoch_floor: m.epoch_floor,
                 version: m.version,
-                feature_level: m.feature_level,
                 pin: m.pin.map(|pin| LeadershipPin {
                     region: RegionId::from(pin.region),
                     by: pin.by,

@@ -72,7 +72,10 @@ impl Driver {
         let group = self.group().ok()?;
         let target = (to, group.status().members.remove(&to)?.node);
         let request = Some(Request::AcmeChallenge(challenge));
-        let delivery = group.forward_command(&target, ForwardedRequest { request }.encode_to_vec());
+        let delivery = group.forward_command(
+            &target,
+            ForwardedRequest { request, rules: 0 }.encode_to_vec(),
+        );
 
         let Ok(Ok(reply)) = timeout(DELIVERY_TIMEOUT, delivery).await else {
             tracing::info!(node = to, host, "a node missed an ACME challenge");

@@ -134,7 +134,9 @@ impl From<ProposeError> for AttemptError {
             }
             ProposeError::TooLarge { .. } => Self::Rejected(error.to_string()),
             ProposeError::Busy { .. } => Self::Busy,
-            ProposeError::NoQuorum | ProposeError::Stopped(_) => Self::Retryable(error.to_string()),
+            ProposeError::NoQuorum | ProposeError::Closed | ProposeError::Stopped(_) => {
+                Self::Retryable(error.to_string())
+            }
         }
     }
 }

@@ -63,7 +63,7 @@ impl Driver {
             .await
     }
 
-    async fn send_once(
+    pub(super) async fn send_once(
         &self,
         leader: NodeId,
         request: LeaderRequest,
@@ -76,6 +76,7 @@ impl Driver {
         let to = self.find_member(leader)?;
         let bytes = peer::ForwardedRequest {
             request: Some(request),
+            rules: group.rules().0,
         }
         .encode_to_vec();
         let reply = group
@@ -188,6 +189,11 @@ impl Driver {
                         return Err(self.no_leader_error(reason));
                     }
                 }
+            }
+
+            // The log opens only after this node has restarted, so waiting would prolong the pause.
+            if self.lifecycle.is_stopping() && self.group()?.gate().next.is_some() {
+                return Err(WriteError::Stopping);
             }
 
             let next = Instant::now() + BACKOFF.delay(retries);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use meridian_base::{metrics, telemetry};
 use meridian_proto::peer::v1 as peer;
 use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
-use meridian_raft::{NodeId, PeerHandler, RaftGroup, RaftNode, RaftRole, RaftStatus};
+use meridian_raft::{NodeId, PeerHandler, RaftGroup, RaftNode, RaftRole, RaftStatus, RulesId};
 use prost::Message as _;
 use tonic::Status;
 use tracing::{Instrument as _, Span};
@@ -77,6 +77,14 @@ impl Driver {
             LeaderRequest::AcmeChallenge(challenge) => {
                 response.challenge_owner = self.store_challenge(from, &challenge);
             }
+            LeaderRequest::CloseLog(next) => {
+                response.index = group.close_log(RulesId(next)).await?
+            }
+            LeaderRequest::FlushState(index) => {
+                group.wait_applied(index).await?;
+                let flushed = group.flush_state().await;
+                flushed.map_err(|e| AttemptError::Internal(e.to_string()))?;
+            }
             LeaderRequest::Promote(id) => group.promote(id).await?,
             LeaderRequest::CheckQuorumWithout(spare) => {
                 let nodes = spare.nodes.into_iter().collect();
@@ -121,6 +129,17 @@ impl Driver {
         Ok(response)
     }
 
+    /// Rejects a command from a build with other rules, because this one may not understand it.
+    fn check_rules(&self, sender: RulesId) -> Result<(), Status> {
+        if self.group()?.rules() == sender {
+            return Ok(());
+        }
+        Err(Status::unavailable(format!(
+            "the leader, node {}, runs a build with other rules; see `meridian cluster status`",
+            self.node
+        )))
+    }
+
     /// On the leader, rejects a node that was removed from the cluster. That node then accepts no
     /// writes.
     fn check_member(&self, id: NodeId) -> Result<(), Status> {
@@ -160,6 +179,9 @@ impl PeerHandler for ForwardHandler {
             Status::invalid_argument("the forwarded request is empty or from a newer version")
         })?;
         self.0.check_member(from)?;
+        if matches!(request, LeaderRequest::Command(_)) {
+            self.0.check_rules(RulesId(forwarded.rules))?;
+        }
 
         let response = self
             .0

@@ -20,6 +20,7 @@ mod tests;
 pub mod ticks;
 mod time;
 mod typing;
+mod upgrade;
 mod write;
 pub mod write_queue;
 

@@ -32,6 +32,11 @@ impl Driver {
                  members add-learner`";
             return Some(format!("it belongs to no cluster yet: {fix}"));
         }
+        if let Some(next) = group.gate().next {
+            return Some(format!(
+                "an upgrade has paused writes until a majority of the voters runs rules {next}"
+            ));
+        }
         if let Some(since) = self.lifecycle.isolated_since() {
             let s = since.elapsed().as_secs();
             return Some(format!(

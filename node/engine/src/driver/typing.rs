@@ -18,7 +18,7 @@ impl Driver {
     pub fn broadcast_typing(&self, notices: &[TypingNotice]) {
         let Ok(group) = self.group() else { return };
         let request = Some(Request::Typing(write_notices(notices)));
-        let bytes = ForwardedRequest { request }.encode_to_vec();
+        let bytes = ForwardedRequest { request, rules: 0 }.encode_to_vec();
         let unreachable = group.ping_failures();
         for (id, member) in group.status().members {
             if id == self.node || unreachable.contains_key(&id) {

@@ -29,10 +29,10 @@ pub fn membership_view(
     group: &RaftGroup,
     status: &RaftStatus,
 ) -> MembershipView {
-    let (invited, drains, level) = {
+    let (invited, drains) = {
         let meta = state.meta();
         let invited = meta.join_tokens.iter().map(|(id, i)| (*id, i.replaces));
-        (invited.collect(), meta.drains.clone(), meta.feature_level)
+        (invited.collect(), meta.drains.clone())
     };
     drop(state);
     let (round_trips, lost_after) = (group.round_trip_matrix(), group.timing().node_lost_after());
@@ -41,17 +41,12 @@ pub fn membership_view(
         member.voter && (heard || **id == status.node_id)
     };
     let voters: Vec<_> = status.members.iter().filter(is_live_voter).collect();
-    let blocker = |id: NodeId, member: &RaftMember| {
+    let blocker = |id: NodeId| {
         if drains.contains_key(&id) {
             return Some("it is drained".to_owned());
         }
         if let Err(error) = group.check_promotable(id) {
             return Some(error.to_string());
-        }
-        if member.supported_feature_level < Some(level) {
-            return Some(format!(
-                "it has not yet reported that it supports feature level {level}"
-            ));
         }
         // Any voter may become leader, so all voters must reach it.
         let unconnected = |other: &NodeId| {
@@ -69,7 +64,7 @@ pub fn membership_view(
             voter: member.voter,
             blocker: match member.voter {
                 true => None,
-                false => blocker(*id, member),
+                false => blocker(*id),
             },
         };
         (*id, view)

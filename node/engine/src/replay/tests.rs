@@ -17,7 +17,7 @@ async fn store_with(dir: &Path, commands: Vec<Command>) -> (ReplayLog, State) {
     for command in &commands {
         state.apply(command).result.expect("applied");
     }
-    (ReplayLog::open(log, 1, dir, 1 << 30), state)
+    (ReplayLog::open(log, 1, crate::RULES, dir, 1 << 30), state)
 }
 
 /// Returns commands that create a queue and start ten chats.

@@ -271,7 +271,10 @@ async fn copy_from_peer(
     request: peer::CopyChatsRequest,
 ) -> anyhow::Result<Vec<log::BundleContent>> {
     let request = Some(peer::forwarded_request::Request::CopyChats(request));
-    let sent = group.request_bulk(peer, peer::ForwardedRequest { request }.encode_to_vec());
+    let sent = group.request_bulk(
+        peer,
+        peer::ForwardedRequest { request, rules: 0 }.encode_to_vec(),
+    );
     let reply = timeout(REQUEST_TIMEOUT, sent).await.context("no reply")??;
     Ok(peer::ForwardedResponse::decode(&reply[..])?.chats)
 }

@@ -12,6 +12,7 @@ pub mod source;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use meridian_engine::RULES;
 use meridian_engine::convert::{archive, command, conversation, entity, event, history};
 use meridian_engine::driver::Driver;
 use meridian_engine::replay::{ReplayPoint, state_at, to_stamp_time};
@@ -22,7 +23,6 @@ use meridian_raft::backup::{
     self, HistoryFilter, OfflineStore, ReplayedState, RestoreEdits, RestoreError, SeedNode,
     StateRecord,
 };
-use meridian_routing::admin::feature_level;
 use meridian_routing::ids::{ChatId, Millis};
 use meridian_routing::model::conversation::EntryList;
 use meridian_routing::state::State;
@@ -290,17 +290,17 @@ pub fn salvage(
     let entities: Result<Vec<_>, _> = entities.collect();
     let mut state = State::restore(entities.map_err(|e| reject(e.to_string()))?);
     let (mut added, mut decode_error) = (Vec::new(), None);
-    remains.visit_unapplied(&mut |index, bytes| match command::decode(index, bytes) {
-        Ok((stamped, _)) => added.extend(history::encode_outcome(&state.apply(&stamped))),
-        Err(error) => {
-            decode_error = decode_error
-                .take()
-                .or(Some(format!("log entry {index}: {error}")))
-        }
-    })?;
-    // Check this first: a log entry may have raised the level and made later entries unreadable.
-    replica::check_feature_level(feature_level::SUPPORTED, state.meta().feature_level)
-        .map_err(reject)?;
+    remains.visit_unapplied(
+        RULES,
+        &mut |index, bytes| match command::decode(index, bytes) {
+            Ok((stamped, _)) => added.extend(history::encode_outcome(&state.apply(&stamped))),
+            Err(error) => {
+                decode_error = decode_error
+                    .take()
+                    .or(Some(format!("log entry {index}: {error}")))
+            }
+        },
+    )?;
     if let Some(decode_error) = decode_error {
         return Err(reject(decode_error));
     }

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_engine::test_util::{put_queue, start_chat, write_log};
-use meridian_routing::admin::feature_level;
 use meridian_routing::command::Command;
 use meridian_storage::{Db, RocksStorage};
 
@@ -83,20 +82,4 @@ async fn salvage_rebuilds_history_from_the_log() {
     });
     read.expect("it reads back");
     assert_eq!(found, history_of(&lived));
-}
-
-#[tokio::test]
-async fn salvage_rejects_data_of_a_newer_version() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let [data, whole] = ["1", "whole"].map(|name| dir.path().join(name));
-    let level = feature_level::SUPPORTED + 1;
-    write_log_only_node(
-        &data,
-        vec![Command::SetFeatureLevel { level }, put_queue("q")],
-    )
-    .await;
-    let refused = salvage(&RocksStorage, &data, whole.clone()).map(drop);
-    let why = refused.expect_err("unsupported feature level").to_string();
-    assert!(why.contains("start a newer version"), "{why}");
-    assert!(!whole.exists());
 }

@@ -7,11 +7,12 @@ use meridian_proto::log::v1 as log_pb;
 use meridian_runtime::blocking::spawn_blocking;
 use meridian_runtime::clock::{Clock, WallClock};
 use meridian_runtime::spawn_task;
-use meridian_storage::{Db, Storage, StorageError};
+use meridian_storage::{Db, Storage};
 use openraft::Raft;
 use tokio::sync::Semaphore;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::barrier::LogOpener;
 use super::{RaftGroup, members, snapshot};
 use crate::campaign::{self, LeaderContact};
 use crate::error::StartError;
@@ -50,8 +51,6 @@ pub struct GroupConfig {
     pub log_to_keep: u64,
     /// Bytes retained for replay. 0 disables retention.
     pub replay_bytes: u64,
-    /// The highest feature level that the state machine supports, reported to peers.
-    pub supported_feature_level: u32,
     /// The clock reported to peers.
     pub clock: Arc<dyn Clock>,
     /// Maximum number of commands in flight. More are rejected with [`ProposeError::Busy`].
@@ -82,7 +81,6 @@ impl GroupConfig {
             snapshot_every: 50_000,
             log_to_keep: 20_000,
             replay_bytes: 0,
-            supported_feature_level: 0,
             clock: Arc::new(WallClock),
             in_flight_max: 10_000,
         }
@@ -130,14 +128,18 @@ impl RaftGroup {
         // accepted.
         peers.set_members(reader.members());
 
-        let raft = Raft::new(
+        let started = Raft::new(
             config.node_id,
             Arc::new(raft_config),
             PeerNetwork(peers.clone(), reader.clone()),
             log,
             machine,
-        )
-        .await?;
+        );
+        // Raft applies the committed entries while it starts.
+        let raft = started.await.map_err(|fatal| match reader.failure() {
+            Some(failure) => StartError::Apply(failure.to_owned()),
+            None => fatal.into(),
+        })?;
 
         let status = status::spawn_watcher(raft.metrics(), peers.clone(), config.timing.clone());
         spawn_task(probe_members(
@@ -158,6 +160,13 @@ impl RaftGroup {
             config.timing.clone(),
         );
         let snapshots = snapshot::trigger_snapshots(raft.clone(), reader.pacer().clone());
+        let opener = LogOpener {
+            raft: raft.clone(),
+            peers: peers.clone(),
+            reader: reader.clone(),
+            status: status.clone(),
+            timing: config.timing.clone(),
+        };
 
         Ok(Self {
             proposer: Proposer::start(raft.clone()),
@@ -166,6 +175,7 @@ impl RaftGroup {
             _membership_task: Arc::new(AbortOnDropHandle::new(spawn_task(finisher))),
             _campaign_task: Arc::new(AbortOnDropHandle::new(tokio::spawn(campaigns))),
             _snapshot_task: Arc::new(AbortOnDropHandle::new(spawn_task(snapshots))),
+            _opener_task: Arc::new(AbortOnDropHandle::new(spawn_task(opener.run()))),
             leader_contact,
             timing: config.timing,
             forwarder: Forwarder::new(peers.clone()),
@@ -175,7 +185,6 @@ impl RaftGroup {
             replay_lock: Arc::default(),
             status,
             closed,
-            supported_feature_level: config.supported_feature_level,
             clock: config.clock,
             in_flight: Arc::new(Semaphore::new(config.in_flight_max)),
             in_flight_max: config.in_flight_max,
@@ -187,7 +196,7 @@ impl RaftGroup {
 fn open_stores(
     config: &GroupConfig,
     machine: impl StateMachine,
-) -> Result<(Arc<Db>, LogStore, StateMachineStore), StorageError> {
+) -> Result<(Arc<Db>, LogStore, StateMachineStore), StartError> {
     let db = Db::open(&*config.storage, &config.data_dir)?;
     db.claim(&log_pb::Identity {
         cluster_id: config.cluster_id.clone(),
@@ -198,6 +207,7 @@ fn open_stores(
     let snapshots = config.data_dir.join("snapshots");
     let machine = StateMachineStore::open(db.clone(), config.group, snapshots, Box::new(machine))?;
     let log = LogStore::new(db.clone(), config.group);
+    machine.check_rules(config.node_id, &log)?;
     machine.enable_replay(&log, config.replay_bytes);
 
     Ok((db, log, machine))

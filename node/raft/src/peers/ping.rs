@@ -184,11 +184,6 @@ impl Peers {
         others.chain(own).collect()
     }
 
-    /// Returns the highest feature level that `id` last reported to support.
-    pub fn supported_feature_level(&self, id: NodeId) -> Option<u32> {
-        Some(self.0.last_pings.lock().get(&id)?.supported_feature_level)
-    }
-
     /// True if `id` last reported that it supports forwarding over a stream.
     pub fn forwards_many(&self, id: NodeId) -> bool {
         self.0

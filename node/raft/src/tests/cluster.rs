@@ -15,8 +15,8 @@ use tonic::Status as GrpcStatus;
 
 use super::Counter;
 use crate::{
-    Connector, GroupConfig, NodeId, PeerHandler, RaftGroup, RaftNode, RaftRole, RaftStatus, Timing,
-    peers,
+    Connector, GroupConfig, NodeId, PeerHandler, RaftGroup, RaftNode, RaftRole, RaftStatus,
+    RulesId, Timing, peers,
 };
 
 /// The UUID of every test cluster.
@@ -92,6 +92,8 @@ pub(super) struct RaftTestCluster {
     snapshot_every: Option<u64>,
     pub(super) in_flight_max: Option<usize>,
     pub(super) addresses: BTreeMap<NodeId, SocketAddr>,
+    /// The rules of the nodes that start from now on.
+    pub(super) rules: RulesId,
     dirs: BTreeMap<NodeId, TempDir>,
 }
 
@@ -127,6 +129,7 @@ impl RaftTestCluster {
             snapshot_every,
             in_flight_max: None,
             addresses: BTreeMap::new(),
+            rules: RulesId::default(),
             dirs: BTreeMap::new(),
         }
     }
@@ -183,6 +186,13 @@ impl RaftTestCluster {
         config
     }
 
+    pub(super) fn create_counter(&self) -> Counter {
+        Counter {
+            rules: self.rules,
+            ..Counter::default()
+        }
+    }
+
     /// Starts or restarts a node.
     pub(super) async fn start(&mut self, id: NodeId) {
         self.dirs
@@ -196,9 +206,10 @@ impl RaftTestCluster {
             .build()
             .unwrap();
         let config = self.config(id);
+        let counter = self.create_counter();
         let (group, address) = runtime
             .spawn(async move {
-                let group = RaftGroup::start(config, Counter::default()).await.unwrap();
+                let group = RaftGroup::start(config, counter).await.unwrap();
                 let listener = bind_when_free(address).await;
                 listener.set_nonblocking(true).unwrap();
                 let address = listener.local_addr().unwrap();

@@ -233,17 +233,12 @@ async fn heartbeats_do_not_wake_status_watchers() {
     cluster.assert_converged(index).await;
     let leader = cluster.wait_leader().await;
     cluster
-        .wait_status(
-            leader,
-            "all followers caught up and reported their feature level",
-            |status| {
-                let last = status.last_log;
-                let mut others = status.members.iter().filter(|(id, _)| **id != leader);
-                let settled = others
-                    .all(|(_, m)| m.matched == Some(last) && m.supported_feature_level.is_some());
-                status.applied == last && settled
-            },
-        )
+        .wait_status(leader, "all followers caught up", |status| {
+            let last = status.last_log;
+            let mut others = status.members.iter().filter(|(id, _)| **id != leader);
+            let settled = others.all(|(_, m)| m.matched == Some(last));
+            status.applied == last && settled
+        })
         .await;
     let group = cluster.group(leader);
     let heard =

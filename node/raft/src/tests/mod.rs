@@ -13,6 +13,7 @@ mod proxy;
 mod rejections;
 mod replay;
 mod reversion;
+mod rules;
 mod speed;
 mod store;
 mod suite;
@@ -21,10 +22,12 @@ mod wan;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::machine::{ApplyOutput, StateMachine, WriteSet};
+use super::types::{Proposal, RulesId};
 
 /// Adds up numbers; remembers every command in its history.
 #[derive(Default)]
 pub(super) struct Counter {
+    rules: RulesId,
     state: BTreeMap<Vec<u8>, Vec<u8>>,
     changed: BTreeSet<Vec<u8>>,
 }
@@ -41,16 +44,30 @@ pub(super) fn large_command(name: &str, number: u64, bytes: usize) -> Vec<u8> {
     command
 }
 
+/// Wraps a command for the default rules.
+pub(super) fn to_proposal(command: Vec<u8>) -> Proposal {
+    Proposal::Command {
+        rules: RulesId::default(),
+        bytes: command.into(),
+    }
+}
+
 pub(super) fn decode_number(bytes: &[u8]) -> u64 {
     u64::from_be_bytes(bytes.try_into().unwrap())
 }
 
 impl StateMachine for Counter {
+    fn rules(&self) -> RulesId {
+        self.rules
+    }
+
     fn apply(&mut self, index: u64, command: &[u8]) -> ApplyOutput {
         let (amount, name) = command.split_at(8);
         let name = name.split(|byte| *byte == 0).next().unwrap();
         let old = self.state.get(name).map_or(0, |old| decode_number(old));
-        let new = (old + decode_number(amount)).to_be_bytes().to_vec();
+        // Other rules count differently.
+        let new = old + decode_number(amount) * (1 + self.rules.0);
+        let new = new.to_be_bytes().to_vec();
         self.state.insert(name.to_vec(), new.clone());
         self.changed.insert(name.to_vec());
         ApplyOutput {

@@ -20,7 +20,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::cluster::expect_soon;
 use crate::network::PeerNetwork;
 use crate::peers::Peers;
-use crate::types::{Config, Entry, LogId, Proposal, RaftNode, Vote};
+use crate::types::{Config, Entry, LogId, RaftNode, Vote};
 use crate::{DirectConnector, Timing, convert};
 
 type AppendReplySender = mpsc::Sender<Result<pb::AppendReply, Status>>;
@@ -128,7 +128,7 @@ fn appends(
     let gone = Arc::downgrade(&alive);
     let requests = futures::stream::iter(index..).map(move |index| {
         let _ = &alive;
-        let command = Proposal(vec![7; 100 << 10].into());
+        let command = super::to_proposal(vec![7; 100 << 10]);
         AppendEntriesRequest {
             vote: Vote::new_committed(1, 1),
             prev_log_id: Some(log_id_at(index - 1)),

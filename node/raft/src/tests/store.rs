@@ -9,10 +9,10 @@ use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine};
 use openraft::{EntryPayload, Membership};
 
-use super::{Counter, add_command};
+use super::{Counter, add_command, to_proposal};
 use crate::log_store::LogStore;
 use crate::state_machine::StateMachineStore;
-use crate::types::{Entry, LogId, Proposal, RaftNode};
+use crate::types::{Entry, LogId, RaftNode};
 
 /// Opens the database and state machine as a node does.
 pub(super) fn try_open(dir: &Path) -> Result<(Arc<Db>, StateMachineStore), StorageError> {
@@ -32,9 +32,10 @@ pub(super) fn entry(term: u64, index: u64, name: &str) -> Entry {
         let members = [(1, RaftNode::default())];
         EntryPayload::Membership(Membership::from(std::collections::BTreeMap::from(members)))
     } else {
-        EntryPayload::Normal(Proposal(
-            add_command(&format!("{name}{}", index % 100), index).into(),
-        ))
+        EntryPayload::Normal(to_proposal(add_command(
+            &format!("{name}{}", index % 100),
+            index,
+        )))
     };
     Entry::new(LogId::new(term.into(), index), payload)
 }

@@ -5,6 +5,5 @@ mod archive;
 mod checks;
 mod configure;
 mod emergency_close;
-pub mod feature_level;
 mod set_time;
 mod undo;

@@ -447,11 +447,6 @@ pub enum Command {
     },
     /// Time passed: every deadline at or before `at` fires. Proposed only when one is due.
     Tick,
-    /// Raises the [`crate::admin::feature_level`]. Proposed only once every member supports it.
-    SetFeatureLevel {
-        /// The new level.
-        level: u32,
-    },
     /// Pins leadership to a region, or unpins it; see [`crate::model::nodes`].
     PinLeader {
         /// The region, 1..=`limits::ID_BYTES_MAX` bytes; `None` unpins.
@@ -596,7 +591,6 @@ impl Command {
             Self::RevokeBrowser { .. } => "revoke_browser",
             Self::RewriteClosedChat { .. } => "rewrite_closed_chat",
             Self::Tick => "tick",
-            Self::SetFeatureLevel { .. } => "set_feature_level",
             Self::PinLeader { .. } => "pin_leader",
             Self::PutApiKey(_) => "put_api_key",
             Self::RemoveApiKey { .. } => "remove_api_key",

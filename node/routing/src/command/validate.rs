@@ -299,8 +299,7 @@ impl Command {
             Self::PinLeader { region: None }
             | Self::SignTokens { .. }
             | Self::NodeLost { .. }
-            | Self::Tick
-            | Self::SetFeatureLevel { .. } => Ok(()),
+            | Self::Tick => Ok(()),
         }
     }
 }

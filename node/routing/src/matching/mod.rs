@@ -265,6 +265,7 @@ impl State {
             match self.find_best_in_group(context, row, sun, taken) {
                 MatchResult::Best(head) => {
                     best = Some(match best {
+                        Some(best) if mutants::is_next_build() => best.max(head),
                         Some(best) => best.min(head),
                         None => head,
                     })

@@ -53,8 +53,7 @@ pub struct AuditEntry {
     pub at: Millis,
     /// The actor that sent the command.
     pub actor: String,
-    /// Description of the action. It is replicated state, so new wording needs a new
-    /// [`crate::admin::feature_level`].
+    /// Description of the action.
     pub what: String,
     /// See [`AuditEntry::digest_after`].
     pub digest: Digest,

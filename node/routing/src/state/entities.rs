@@ -41,8 +41,6 @@ pub struct Meta {
     pub epoch_floor: Epoch,
     /// Number of the current [`crate::command::version::ConfigVersion`]; 0 = never configured.
     pub version: u64,
-    /// The [`crate::admin::feature_level`] of the cluster.
-    pub feature_level: u32,
     /// The leadership pin, if any.
     pub pin: Option<LeadershipPin>,
     /// The head of the audit chain.
@@ -74,7 +72,6 @@ impl Default for Meta {
             request_next: 0,
             epoch_floor: 0,
             version: 0,
-            feature_level: 1,
             pin: None,
             audit: AuditChain::default(),
             example_until: 0,

@@ -401,9 +401,6 @@ impl Play {
                 parse_emergency_close(&args, until)
             }
             "reopen" => parse_emergency_close(&args, 0),
-            "feature-level" => Command::SetFeatureLevel {
-                level: args.word(1).parse().expect("a level"),
-            },
             "pin" => Command::PinLeader {
                 region: Some(args.words.get(1).copied().unwrap_or_default().into()),
             },

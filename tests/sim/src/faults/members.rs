@@ -42,7 +42,8 @@ impl SimNemesis {
 
     fn exited_corrupt_node(&self) -> Option<usize> {
         let one = self.index_of(self.damaged?)?;
-        self.nodes[one].has_exited().then_some(one)
+        let node = &self.nodes[one];
+        (node.has_exited() && !node.needs_other_build()).then_some(one)
     }
 
     /// Replaces the corrupted node if it has exited.

@@ -16,7 +16,6 @@ use meridian_base::settings::NodeSettings;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
-use meridian_routing::admin::feature_level;
 use meridian_sim::cluster::{ORIGIN_MS, SimEnvironment, SimNode, sim_settings};
 use meridian_sim::net::SimNetwork;
 use meridian_workload::fixture::{AGENTS, RunCalendar, region_name, test_configuration};
@@ -80,6 +79,7 @@ impl ThreeRegionCluster {
             settings: node_settings,
             mail_server: None,
             checker: Some(Arc::new(HistoryChecker::new(Trace::new(false)))),
+            builds: Default::default(),
         };
         let mut machines = Vec::new();
         for (region, id) in [EU, US, AP] {
@@ -108,12 +108,8 @@ impl ThreeRegionCluster {
         };
         let mut cluster = Self::start_idle(node_settings, Duration::from_millis(1)).await;
         cluster
-            .wait_until("the feature level is in force", 30, async || {
-                let status = cluster
-                    .admin(EU)
-                    .cluster_status(ClusterStatusRequest {})
-                    .await;
-                status.is_ok_and(|s| s.into_inner().feature_level > feature_level::SUPPORTED)
+            .wait_until("all nodes are ready", 30, async || {
+                cluster.machines.iter().all(SimNode::is_ready)
             })
             .await;
         let world = ApplyRequest {

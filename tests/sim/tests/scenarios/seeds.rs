@@ -16,7 +16,7 @@ const SLOW_SEEDS: RangeInclusive<u64> = 5..=200;
 const PARTS: usize = 3;
 
 /// The counts that the slow seeds must exceed together, so that idle runs cannot pass.
-const ACTIVITY_MIN: [(&str, u64); 8] = [
+const ACTIVITY_MIN: [(&str, u64); 9] = [
     ("faults", 1_000),
     ("commands", 20_000),
     ("commands.archive_chats", 200),
@@ -25,6 +25,7 @@ const ACTIVITY_MIN: [(&str, u64); 8] = [
     ("messages", 2_000),
     ("emails", 200),
     ("lost", 100),
+    ("switches", 20),
 ];
 
 /// The sums of the reports' counts, by field and by `field.kind`.

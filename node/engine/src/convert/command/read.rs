@@ -270,7 +270,6 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             record: r.record,
         },
         Wire::Tick(_) => Command::Tick,
-        Wire::SetFeatureLevel(s) => Command::SetFeatureLevel { level: s.level },
         Wire::PinLeader(p) => Command::PinLeader {
             region: p.region.map(RegionId::from),
         },

@@ -6,11 +6,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use meridian_engine::RULES;
 use meridian_engine::convert::{archive, conversation, history};
 use meridian_engine::replica::RoutingStateMachine;
 use meridian_proto::log::v1 as log;
 use meridian_raft::state_machine::{ArchiveEditor, StateMachineStore};
-use meridian_routing::admin::feature_level;
 use meridian_routing::command::{Command, ConfigChange, NewChat, StampedCommand};
 use meridian_routing::model::conversation::{EntryList, EntryRow, MessageBatch, Participant};
 use meridian_routing::model::retention::{day_of, days_to_ms};
@@ -39,8 +39,7 @@ pub fn email_address(number: usize) -> String {
 /// Adds `chats` closed chats to the node in `data`, each of another contact. Returns the bytes of
 /// their files.
 pub async fn fill_archive(data: &Path, chats: usize, messages: usize) -> anyhow::Result<u64> {
-    let (machine, ..) =
-        RoutingStateMachine::new((1, feature_level::SUPPORTED), Arc::default(), None);
+    let (machine, ..) = RoutingStateMachine::new(1, RULES, Arc::default(), None);
     let db = Db::open(&RocksStorage, data)?;
     let store = StateMachineStore::open(db.clone(), 1, data.join("snapshots"), Box::new(machine))?;
     let (editor, text) = (store.reader().edit_archive().await, generate_text());
