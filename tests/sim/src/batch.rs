@@ -5,7 +5,7 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::path::PathBuf;
 use std::process::{Command, ExitCode, Output};
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use clap::ValueEnum as _;
 use serde_json::Value;
@@ -15,8 +15,8 @@ use crate::runtime::SEEDS_PER_PROCESS;
 
 /// Base CPU time limit of a process, in seconds. A process that exceeds its limit counts as hung.
 const CPU_LIMIT_SECS: f64 = 60.0;
-/// Additional CPU seconds per simulated minute.
-const CPU_SECS_PER_MINUTE: f64 = 10.0;
+/// Additional CPU seconds per simulated minute. They suffice for a build with few optimisations.
+const CPU_SECS_PER_MINUTE: f64 = 40.0;
 /// Ratio of the wall-clock limit to the CPU limit. It catches deadlocks but tolerates a busy or
 /// suspended machine.
 const WALL_LIMIT_FACTOR: f64 = 20.0;
@@ -107,61 +107,66 @@ impl BatchConfig {
     /// # Errors
     /// The reason the run failed.
     pub fn run_seed(&self, seed: u64) -> Result<Value, String> {
-        let (mut outcome, failed) = self.run_in_process(seed, 1);
+        let (mut outcome, failed) = self.run_in_process(seed, &[]);
         outcome.pop().ok_or_else(|| failed.unwrap_or_default())
     }
 
-    /// Runs consecutive seeds in one process until one fails. Returns the reports and the failure,
-    /// if any.
-    fn run_in_process(&self, first: u64, count: u64) -> (Vec<Value>, Option<String>) {
-        match self.build_command(first, count).output() {
+    /// Runs seeds in one process until one fails. Returns the reports and the failure, if any.
+    fn run_in_process(&self, first: u64, later: &[u64]) -> (Vec<Value>, Option<String>) {
+        match self.build_command(first, later).output() {
             Err(error) => (Vec::new(), Some(error.to_string())),
             Ok(outcome) => {
                 let reports = serde_json::Deserializer::from_slice(&outcome.stdout).into_iter();
                 let reports: Vec<Value> = reports.map_while(Result::ok).collect();
-                let all = reports.len() as u64 == count;
+                let all = reports.len() > later.len();
                 (reports, (!all).then(|| failure_reason(&outcome)))
             }
         }
     }
 
-    fn build_command(&self, first: u64, count: u64) -> Command {
+    fn build_command(&self, first: u64, later: &[u64]) -> Command {
         // External programs enforce the limits, because time in this program is simulated.
         let mut command = Command::new("timeout");
+        let count = 1 + later.len();
         let limit = CPU_LIMIT_SECS + CPU_SECS_PER_MINUTE * self.minutes * count as f64;
         command.arg((limit * WALL_LIMIT_FACTOR).to_string());
         // The soft limit sends SIGXCPU. The hard limit would kill the process without a reason.
         command.arg("prlimit");
         command.arg(format!("--cpu={}:{}", limit.ceil(), limit.ceil() + 9.0));
         command.arg(this_program()).args(self.arguments(first));
-        command.arg(format!("--in-turn={count}"));
+        command.args(later.iter().map(|seed| format!("--then={seed}")));
         command
     }
 
-    /// Runs the seeds `first..end` and passes each result to the callback.
-    ///
-    /// A run also fails if repeating it gives a different report.
-    fn run_range(&self, mut first: u64, end: u64, on_result: impl Fn(u64, Result<Value, String>)) {
-        while first < end {
-            let (outcome, failed) = self.run_in_process(first, end - first);
-            for report in outcome {
-                let again = first
-                    .is_multiple_of(RERUN_EVERY)
-                    .then(|| self.run_seed(first));
-                let checked = match again {
-                    Some(again) if again.as_ref() != Ok(&report) => Err(format!(
-                        "seed {first} is not deterministic: {report} and {again:?}"
-                    )),
-                    _ => Ok(report),
-                };
-                on_result(first, checked);
-                first += 1;
+    /// Runs seeds that may share a process, and passes each result to the callback.
+    fn run_group(&self, mut seeds: &[u64], on_result: impl Fn(u64, Result<Value, String>)) {
+        while let Some((first, later)) = seeds.split_first() {
+            let (reports, failure) = self.run_in_process(*first, later);
+            let results = reports.into_iter().map(Ok).chain(failure.map(Err));
+            let results: Vec<Result<Value, String>> = results.collect();
+
+            let (done, rest) = seeds.split_at(results.len());
+            for (&seed, result) in done.iter().zip(results) {
+                let checked = result.and_then(|report| self.check_determinism(seed, report));
+                on_result(seed, checked);
             }
-            if let Some(why) = failed {
-                on_result(first, Err(why));
-                first += 1;
-            }
+            seeds = rest;
         }
+    }
+
+    /// Repeats a sample of the seeds. Fails if the repeat gives a different report.
+    fn check_determinism(&self, seed: u64, report: Value) -> Result<Value, String> {
+        if !seed.is_multiple_of(RERUN_EVERY) {
+            return Ok(report);
+        }
+
+        let again = self.run_seed(seed);
+        if again.as_ref() != Ok(&report) {
+            return Err(format!(
+                "seed {seed} is not deterministic: {report} and {again:?}"
+            ));
+        }
+        Ok(report)
     }
 }
 
@@ -209,10 +214,9 @@ impl BatchTotals {
     }
 }
 
-/// Runs `count` seeds from `first`. Prints a command to reproduce each failure, and shrinks the
-/// first one.
-pub fn run_batch(first: u64, count: u64, config: &BatchConfig) -> ExitCode {
-    let next = AtomicU64::new(first / SEEDS_PER_PROCESS);
+/// Runs ascending seeds. Prints a command to reproduce each failure, and shrinks the first one.
+pub fn run_batch(seeds: &[u64], config: &BatchConfig) -> ExitCode {
+    let count = seeds.len() as u64;
     let sum = Mutex::new(BatchTotals::default());
     let on_result = |seed, outcome| {
         let Ok(mut sum) = sum.lock() else { return };
@@ -228,19 +232,13 @@ pub fn run_batch(first: u64, count: u64, config: &BatchConfig) -> ExitCode {
             eprintln!("{}", sum.format_progress(count));
         }
     };
-    let end = first + count;
+    // Run several seeds per process to amortize startup, such as parsing descriptors.
+    let groups = seeds.chunk_by(|a, b| a / SEEDS_PER_PROCESS == b / SEEDS_PER_PROCESS);
+    let groups: Vec<&[u64]> = groups.collect();
+    let next = AtomicUsize::new(0);
     let work = || {
-        loop {
-            // Run several seeds per process to amortize startup, such as loading language data.
-            let turn = next.fetch_add(1, Ordering::Relaxed) * SEEDS_PER_PROCESS;
-            if turn >= end {
-                return;
-            }
-            config.run_range(
-                first.max(turn),
-                end.min(turn + SEEDS_PER_PROCESS),
-                on_result,
-            );
+        while let Some(group) = groups.get(next.fetch_add(1, Ordering::Relaxed)) {
+            config.run_group(group, on_result);
         }
     };
     std::thread::scope(|scope| {
@@ -259,7 +257,7 @@ pub fn run_batch(first: u64, count: u64, config: &BatchConfig) -> ExitCode {
     println!(
         "{}",
         serde_json::json!({
-            "first": first,
+            "first": seeds.first(),
             "seeds": count,
             "minutes_each": config.minutes,
             "simulated_seconds": sum.simulated,

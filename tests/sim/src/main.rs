@@ -24,9 +24,12 @@ struct SimOptions {
     /// Run this many consecutive seeds, with one process per CPU
     #[arg(long, conflicts_with = "trace")]
     seeds: Option<u64>,
-    /// Run this many consecutive seeds in this process, stopping at the first failure
-    #[arg(long, hide = true, default_value_t = 1, conflicts_with_all = ["trace", "seeds"])]
-    in_turn: u64,
+    /// Run these ascending seeds as --seeds does
+    #[arg(long, hide = true, value_delimiter = ',', conflicts_with_all = ["trace", "seed", "seeds"])]
+    seed_list: Vec<u64>,
+    /// Run this later seed in the same process too, unless an earlier one fails; repeatable
+    #[arg(long, hide = true, conflicts_with_all = ["trace", "seeds"])]
+    then: Vec<u64>,
     /// Simulated length of a run in minutes
     #[arg(long, default_value_t = 0.5)]
     minutes: f64,
@@ -74,9 +77,12 @@ fn main() -> ExitCode {
         return batch::shrink(seed, config());
     }
     if let Some(count) = options.seeds {
-        return batch::run_batch(seed, count, &config());
+        return batch::run_batch(&Vec::from_iter(seed..seed + count), &config());
     }
-    for seed in (seed..).take(options.in_turn as usize) {
+    if !options.seed_list.is_empty() {
+        return batch::run_batch(&options.seed_list, &config());
+    }
+    for seed in [seed].into_iter().chain(options.then.clone()) {
         let options = options.clone();
         match run_deterministic(seed, move |dir| run_seed(seed, options, dir)) {
             Ok(report) => println!("{}", serde_json::json!(report)),

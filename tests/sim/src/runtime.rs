@@ -18,7 +18,7 @@ static FIRST_PANIC: OnceLock<String> = OnceLock::new();
 
 /// Runs a simulation deterministically in a temporary directory.
 ///
-/// A process may continue with the following seeds, within [`SEEDS_PER_PROCESS`], until one fails.
+/// A process may continue with higher seeds, within [`SEEDS_PER_PROCESS`], until one fails.
 ///
 /// # Errors
 /// The simulation's error, or any panic. A panic ends only its task and would otherwise go

@@ -60,8 +60,8 @@ fn slow_seed_determines_the_trace() {
 /// guard against regressions.
 #[test]
 fn slow_formerly_failing_seeds_pass() {
-    for seed in [
-        2000_u64,
+    run_seeds(&[
+        2000,
         2012,
         2013,
         2021,
@@ -70,38 +70,29 @@ fn slow_formerly_failing_seeds_pass() {
         2_256_549_882,
         4_201_618_738,
         7_000_000_044,
-    ] {
-        let outcome = sim(&["--seed", &seed.to_string()]);
-        assert!(
-            outcome.status.success(),
-            "{seed}: {}",
-            lossy_utf8(&outcome.stderr)
-        );
-    }
+    ]);
 }
 
 /// Asserts that each seed passes, and sums up the reports.
 fn run_seeds(seeds: &[u64]) -> Totals {
-    let mut totals = Totals::new();
-    for seed in seeds {
-        // A batch detects hangs, checks determinism and shrinks a failure.
-        let outcome = sim(&["--seed", &seed.to_string(), "--seeds", "1"]);
-        assert!(
-            outcome.status.success(),
-            "{}{}",
-            lossy_utf8(&outcome.stdout),
-            lossy_utf8(&outcome.stderr)
-        );
+    // A batch shares the start of a process among seeds. It also detects hangs, checks determinism
+    // and shrinks a failure.
+    let list: Vec<String> = seeds.iter().map(u64::to_string).collect();
+    let outcome = sim(&["--seed-list", &list.join(",")]);
+    assert!(
+        outcome.status.success(),
+        "{}{}",
+        lossy_utf8(&outcome.stdout),
+        lossy_utf8(&outcome.stderr)
+    );
 
-        let report = serde_json::from_slice(&outcome.stdout).expect("a report");
-        add_report(&mut totals, report);
-    }
-
+    let totals = sum_report(serde_json::from_slice(&outcome.stdout).expect("a report"));
     assert_eq!(totals["seeds"], seeds.len() as u64);
     totals
 }
 
-fn add_report(totals: &mut Totals, report: BTreeMap<String, Value>) {
+fn sum_report(report: BTreeMap<String, Value>) -> Totals {
+    let mut totals = Totals::new();
     for (field, value) in report {
         let mut sum = value.as_u64().unwrap_or(0);
         for (kind, count) in value.as_object().into_iter().flatten() {
@@ -111,6 +102,7 @@ fn add_report(totals: &mut Totals, report: BTreeMap<String, Value>) {
         }
         *totals.entry(field).or_default() += sum;
     }
+    totals
 }
 
 /// Asserts that some of the slow seeds contribute their share of [`ACTIVITY_MIN`].
