@@ -480,19 +480,24 @@ mod tests {
     }
 
     #[test]
-    fn slow_rejects_a_plan_larger_than_a_log_entry() {
-        let spans = |id: String| Schedule {
-            id,
+    fn rejects_a_plan_larger_than_a_log_entry() {
+        let schedule = Schedule {
+            id: "s".into(),
             spans: (0..5_000)
                 .map(|i| UtcSpan::from_millis(i * 1_000_000_000, i * 1_000_000_000 + 900_000_000))
                 .collect(),
             ..Default::default()
         };
         let request = put_request(Configuration {
-            schedules: (0..200).map(|i| spans(format!("s{i}"))).collect(),
+            schedules: vec![schedule],
             ..Default::default()
         });
-        let plan = expect_plan(&State::default(), &request, NOW);
+        let mut plan = expect_plan(&State::default(), &request, NOW);
+        plan.check_size().expect("one schedule fits");
+
+        // Planning this many schedules would take long.
+        let change = plan.changes.pop().expect("the schedule's change");
+        plan.changes.extend(vec![change; 200]);
         let rejection = plan.check_size().expect_err("too large");
         assert!(rejection.message().starts_with("put: "), "{rejection}");
         assert!(rejection.message().contains("split"), "{rejection}");

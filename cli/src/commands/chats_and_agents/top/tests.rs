@@ -331,10 +331,22 @@ fn colour_does_not_change_the_text() {
 #[test]
 fn slow_draws_at_any_size() {
     let model = model();
+    // The width decides the columns and the size of the map.
     for width in [0, 1, 2, 9, 40, 59, 60, 61, 79, 80, 109, 110, 111, 250] {
-        for height in 0..60 {
+        for height in [0, 1, 8, 59] {
             frame(&model, (width, height), PLAIN);
         }
+    }
+
+    // The height decides the lines of each table, at any width.
+    for height in 0..60 {
+        frame(&model, (40, height), PLAIN);
+    }
+
+    // The smallest map appears within these heights, alone or beside a table.
+    for height in 30..38 {
+        frame(&model, (60, height), PLAIN);
+        frame(&model, (110, height), PLAIN);
     }
 }
 
