@@ -16,6 +16,7 @@ mod summary;
 mod team;
 #[cfg(test)]
 mod tests;
+mod upgrade;
 mod waits;
 
 pub use self::arguments::DeployCommand;
@@ -48,8 +49,12 @@ pub async fn run(
 
     checks::check_omitted(output, &deployment, &omitted).await?;
     attachments::check_stores(command, &deployment.record).await?;
-    let servers = checks::check_servers(output, &mut deployment.record).await?;
+    let is_upgrade = command.package.is_some() && deployment.record.is_formed;
+    let mut servers = checks::check_servers(output, &mut deployment.record, is_upgrade).await?;
     let package = package::choose_package(command.package.as_deref(), &servers)?;
+    if is_upgrade && let Some(package) = &package {
+        upgrade::upgrade_servers(output, &deployment, &mut servers, package).await?;
+    }
 
     deployment.create_keys()?;
     deployment.save()?;

@@ -54,8 +54,8 @@ pub struct DeployCommand {
     /// Give every node this secret file, such as smtp-password; repeatable
     #[arg(long = "secret", value_name = "FILE", value_parser = read_secret)]
     secrets: Vec<(String, String)>,
-    /// Install this package, one server at a time; by default only new servers get one, from the
-    /// current directory
+    /// Upgrade or roll back to this package; by default only new servers get one, from the current
+    /// directory
     #[arg(long, value_name = "FILE")]
     pub(super) package: Option<PathBuf>,
     /// Account on the servers: root (default), or one with sudo that needs no password

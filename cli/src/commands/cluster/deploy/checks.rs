@@ -148,14 +148,18 @@ pub async fn check_omitted(
 
 /// Inspects all servers, and returns their states in the record's order.
 ///
-/// Raises the record's round trip if a new server needs it.
+/// Raises the record's round trip if a new server needs it. An upgrade leaves out a minority of
+/// unreachable members.
 ///
 /// # Errors
 /// Returns [`CliError::Invalid`] with every problem found.
 pub async fn check_servers(
     output: &Output,
     record: &mut DeploymentRecord,
+    is_upgrade: bool,
 ) -> Result<Vec<ServerState>, CliError> {
+    let members = record.servers.iter().filter(|server| server.has_joined);
+    let mut spare = members.count().saturating_sub(1) / 2;
     let mut states = Vec::new();
     let mut violations = Vec::new();
     for server in &record.servers {
@@ -163,6 +167,12 @@ pub async fn check_servers(
         output.print_note(&format!("{host}: checking DNS, SSH, ports and the clock"));
 
         let (state, problems) = check_server(record, server, &states).await?;
+        if is_upgrade && state.is_none() && server.has_joined && spare > 0 {
+            output.print_note(&format!("{host}: unreachable; continuing without it"));
+            spare -= 1;
+            continue;
+        }
+
         states.extend(state);
         for problem in problems {
             violations.push(Violation::new(host, problem.to_string()));
@@ -193,6 +203,7 @@ async fn check_server(
     let ssh = SshTarget {
         user: record.ssh_user.clone(),
         host: server.host.clone(),
+        socket: None,
     };
     let ports = [CLIENT_PORT, PEER_PORT].map(|port| port.to_string());
     let began_ms = now_ms();

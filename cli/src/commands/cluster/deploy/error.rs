@@ -111,6 +111,18 @@ pub enum DeployError {
         host: String,
         architecture: String,
     },
+    #[error("most nodes are down, so nothing was changed; start them, and run the command again")]
+    NoMajority,
+    #[error(
+        "the package's build did not start on most nodes; run the command with the previous \
+         package, so that all nodes return to it"
+    )]
+    NotStarted,
+    #[error(
+        "all servers have the package, except {0}; run the same command again once that is back, \
+         and before you install another package"
+    )]
+    Unfinished(String),
     #[error("another `meridian deploy` uses {0}; wait for it")]
     Busy(PathBuf),
     #[error("{path}: {why}")]
@@ -167,6 +179,9 @@ impl From<DeployError> for CliError {
             | DeployError::Store { .. }
             | DeployError::NoSshClient(_)
             | DeployError::Remote { .. }
+            | DeployError::NoMajority
+            | DeployError::NotStarted
+            | DeployError::Unfinished(_)
             | DeployError::DataLost
             | DeployError::FormerMember(_)
             | DeployError::TimedOut { .. }

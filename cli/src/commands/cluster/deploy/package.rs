@@ -4,6 +4,13 @@ use std::path::{Path, PathBuf};
 
 use super::checks::ServerState;
 use super::error::DeployError;
+use super::ssh::RemoteScript;
+
+/// Installs the package on standard input, or the staged one.
+pub const INSTALL: RemoteScript = RemoteScript {
+    action: "install the package",
+    text: include_str!("install.sh"),
+};
 
 /// A file named `meridian_VERSION_ARCHITECTURE.deb`.
 #[derive(Debug)]
@@ -33,8 +40,21 @@ impl DebianPackage {
 
     /// True if the package must be installed on the server.
     pub fn is_needed_by(&self, server: &ServerState) -> bool {
+        // Two builds may have the same version.
+        if self.is_explicit && !server.has_data {
+            return true;
+        }
+
         let may_replace = self.is_explicit || !server.has_data;
         server.version.is_empty() || (may_replace && server.version != self.version)
+    }
+
+    /// Reads the file.
+    ///
+    /// # Errors
+    /// Returns [`DeployError::File`].
+    pub fn read_content(&self) -> Result<Vec<u8>, DeployError> {
+        std::fs::read(&self.path).map_err(|why| DeployError::file(&self.path, why))
     }
 }
 
@@ -55,7 +75,9 @@ pub fn choose_package(
         },
     };
 
-    let mut receivers = servers.iter().filter(|server| package.is_needed_by(server));
+    let mut receivers = servers
+        .iter()
+        .filter(|server| package.is_explicit || package.is_needed_by(server));
     if let Some(server) = receivers.find(|server| server.architecture != package.architecture) {
         return Err(DeployError::Architecture {
             path: package.path.clone(),

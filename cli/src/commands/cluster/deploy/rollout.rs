@@ -12,7 +12,7 @@ use sha2::{Digest as _, Sha256};
 use super::checks::ServerState;
 use super::error::DeployError;
 use super::node_env::{ATTACHMENTS, collect_variables, merge_variables};
-use super::package::DebianPackage;
+use super::package::{DebianPackage, INSTALL};
 use super::record::{Deployment, ServerRecord};
 use super::ssh::RemoteScript;
 use super::{CLIENT_PORT, attachments, waits};
@@ -22,10 +22,6 @@ use crate::commands::cluster::nodes::create_join_token;
 use crate::error::CliError;
 use crate::output::{Output, pluralize};
 
-const INSTALL: RemoteScript = RemoteScript {
-    action: "install the package",
-    text: include_str!("install.sh"),
-};
 const CONFIGURE: RemoteScript = RemoteScript {
     action: "start the node with these settings",
     text: include_str!("configure.sh"),
@@ -302,8 +298,7 @@ impl<'a> Rollout<'a> {
             return Ok(());
         };
         let version = package.version.clone();
-        let content = std::fs::read(&package.path);
-        let content = content.map_err(|why| DeployError::file(&package.path, why))?;
+        let content = package.read_content()?;
 
         self.print_step(index, &format!("installing Meridian {version}"));
         self.states[index].ssh.run(&INSTALL, &[], &content).await?;

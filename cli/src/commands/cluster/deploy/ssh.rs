@@ -1,5 +1,6 @@
 //! Runs scripts as root on a server, through the user's `ssh` and its configuration.
 
+use std::path::PathBuf;
 use std::process::Stdio;
 
 use tokio::io::AsyncWriteExt as _;
@@ -30,6 +31,8 @@ pub struct SshTarget {
     pub user: String,
     /// The server's DNS name.
     pub host: String,
+    /// The socket through which scripts share a connection; `None` = each opens its own.
+    pub socket: Option<PathBuf>,
 }
 
 impl SshTarget {
@@ -58,7 +61,13 @@ impl SshTarget {
         input: &[u8],
         stdout: Stdio,
     ) -> Result<Vec<u8>, DeployError> {
-        let mut child = Command::new("ssh")
+        let mut command = Command::new("ssh");
+        if let Some(socket) = &self.socket {
+            command.args(["-o", "ControlMaster=auto", "-o", "ControlPersist=120", "-S"]);
+            command.arg(socket);
+        }
+
+        let mut child = command
             .args(OPTIONS.iter().flat_map(|option| ["-o", option]))
             .args(["-T", "-l", &self.user, &self.host])
             .arg(self.format_command(script, arguments))

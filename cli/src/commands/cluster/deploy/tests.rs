@@ -8,11 +8,12 @@ use meridian_proto::livechat::v1 as api;
 use super::DeployCommand;
 use super::checks::{ServerState, add_margin, parse_median_ms};
 use super::node_env::{collect_variables, merge_variables};
-use super::package::find_package;
+use super::package::{choose_package, find_package};
 use super::record::{DeploymentRecord, ServerRecord};
 use super::rollout::{MemberStep, choose_step};
 use super::ssh::SshTarget;
 use super::team::build_starter_team;
+use super::upgrade::needs_barrier;
 
 const SINGLE: &str = "chat.example.com --website www.example.com --user ana";
 
@@ -41,6 +42,7 @@ fn state_of(facts: &str) -> ServerState {
     let ssh = SshTarget {
         user: "root".to_owned(),
         host: "eu.example.com".to_owned(),
+        socket: None,
     };
     ServerState::parse(
         ssh,
@@ -242,6 +244,42 @@ fn new_servers_get_the_clusters_version() {
     let servers = [state_of("version=3\ndata=yes"), state_of("")];
     let error = find_package(directory.path(), &servers).unwrap_err();
     assert!(error.to_string().contains("meridian_3_amd64.deb"));
+}
+
+#[test]
+fn a_named_package_replaces_another_build_of_its_version() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("meridian_1_amd64.deb");
+    std::fs::write(&path, "").unwrap();
+
+    let package = choose_package(Some(&path), &[]).unwrap().unwrap();
+    assert!(package.is_needed_by(&state_of("version=1")));
+
+    let other = [state_of("version=1\ndata=yes\narchitecture=arm64")];
+    let error = choose_package(Some(&path), &other).unwrap_err();
+    assert!(error.to_string().contains("arm64"), "{error}");
+}
+
+#[test]
+fn only_other_rules_in_a_cluster_or_a_closed_log_need_a_barrier() {
+    for (members, next_rules, package_rules, expected) in [
+        (3, "", "a", false),
+        (3, "", "b", true),
+        (1, "", "b", false),
+        // An interrupted upgrade is finished or cancelled.
+        (3, "b", "b", true),
+        (3, "b", "a", true),
+        (1, "b", "a", true),
+    ] {
+        let status = api::ClusterStatusResponse {
+            members: vec![api::Member::default(); members],
+            rules: "a".to_owned(),
+            next_rules: next_rules.to_owned(),
+            ..Default::default()
+        };
+        let is_needed = needs_barrier(&status, package_rules);
+        assert_eq!(is_needed, expected, "{status:?} {package_rules}");
+    }
 }
 
 #[test]

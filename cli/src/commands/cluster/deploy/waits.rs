@@ -46,6 +46,17 @@ pub async fn wait_for_health(mut context: Context) -> Result<(), CliError> {
     waited.map_err(|why| to_timeout("a healthy cluster", &why).into())
 }
 
+/// Waits until the log is open under `rules`, and the context's nodes are ready.
+///
+/// # Errors
+/// Returns [`DeployError::TimedOut`].
+pub async fn wait_for_rules(mut context: Context, rules: &str) -> Result<(), CliError> {
+    context.cluster = context.cluster.with_max_timeout(ATTEMPT_TIMEOUT);
+
+    let waited = poll_until_ok(SETTLE_TIMEOUT, async || check_rules(&context, rules).await).await;
+    waited.map_err(|why| to_timeout("the restarted nodes", &why).into())
+}
+
 /// Waits until every server presents a certificate that this computer trusts, as a browser would.
 ///
 /// # Errors
@@ -70,6 +81,7 @@ pub async fn wait_for_certificates(
         let ssh = SshTarget {
             user: record.ssh_user.clone(),
             host: host.clone(),
+            socket: None,
         };
         let log = ssh.run(&READ_CERTIFICATE_LOG, &[], b"").await;
         return Err(CliError::from(DeployError::NoCertificate {
@@ -86,6 +98,15 @@ async fn check_ready(context: &Context) -> Result<(), CliError> {
         Some(problem) => Err(CliError::Failed(problem)),
         None => Ok(()),
     }
+}
+
+async fn check_rules(context: &Context, rules: &str) -> Result<(), CliError> {
+    let status = fetch_status(&context.cluster).await?.value;
+    if status.rules != rules || !status.next_rules.is_empty() {
+        let why = "messages are paused; to go back, give --package the previous package";
+        return Err(CliError::Failed(why.to_owned()));
+    }
+    check_ready(context).await
 }
 
 async fn check_health(context: &Context) -> Result<(), CliError> {
