@@ -1,5 +1,5 @@
 # A three-region trial cluster on one machine, with one container per node and TLS. See
-# docs/operate/deployment.md for the commands.
+# docs/operate/deployment.md for the commands, and docs/operate/runbooks/upgrade.md for a new image.
 name: meridian
 
 x-node: &node

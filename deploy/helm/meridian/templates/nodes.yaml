@@ -22,8 +22,8 @@ spec:
   ordinals:
     start: {{ int64 $region.first }}
   podManagementPolicy: Parallel
-  # Rolling updates would restart all regions at once. Restart one pod at a time instead; see
-  # docs/operate/deployment.md.
+  # The order of restarts depends on the builds' rules, so the operator deletes the pods; see
+  # docs/operate/runbooks/upgrade.md.
   updateStrategy:
     type: OnDelete
   selector:
@@ -64,6 +64,8 @@ spec:
         - name: node
           image: "{{ $.Values.image.repository }}:{{ $.Values.image.tag | default $.Chart.AppVersion }}"
           imagePullPolicy: {{ $.Values.image.pullPolicy }}
+          # Lets `kubectl describe pod` show why a node refuses to start.
+          terminationMessagePolicy: FallbackToLogsOnError
           env:
             - name: MERIDIAN_NODE_ID
               valueFrom:
