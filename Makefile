@@ -172,6 +172,9 @@ SHIPPED = $(if $(MERIDIAN_BIN),,release)
 release: setup ## build the release binaries
 	$(RELEASE) -p meridian-node -p meridian-cli --features jemalloc
 
+next-release: setup ## build release binaries with other rules, in target/next/release
+	bash tests/upgrade/build.sh release $(RELEASE) -p meridian-node -p meridian-cli --features jemalloc
+
 deb: $(SHIPPED) ## build the Debian package
 	@bash deploy/deb/build.sh
 
@@ -190,7 +193,7 @@ test-kubernetes: ## install and upgrade the chart on a real API server; needs a 
 	@$(INSTALL) kubernetes
 	@bash tests/deploy/kubernetes.sh
 
-test-deploy: $(SHIPPED) ## test the quick start and runbooks on clean machines, and the Compose cluster; needs root; DEPLOY=single
+test-deploy: $(SHIPPED) ## test the quick start and runbooks on clean machines, and the Compose cluster; needs root; DEPLOY=single MERIDIAN_NEXT_BIN=DIRECTORY
 	@bash tests/deploy/run.sh $(DEPLOY)
 
 ##@ Long proofs and benchmarks

@@ -80,10 +80,10 @@ wait_for_scheduled_backup() {
     fail "no scheduled backup arrived"
 }
 
-# Starts chats continuously. The cluster must accept every one.
+# Starts chats continuously. The cluster must accept every one, unless all nodes restart together.
 visitors() {
   while [ ! -e gone ]; do
-    meridian chats start --queue support --language en --quiet >>taken || touch refused
+    meridian chats start --queue support --language en --quiet >>taken || [ -e pausing ] || touch refused
     sleep 0.5
   done
 }
@@ -109,6 +109,93 @@ lose() { # MACHINE...
   for n in "$@"; do
     ssh "root@10.0.0.$n" 'systemctl kill -s KILL meridian-node; systemctl stop meridian-node; rm -rf /var/lib/meridian/*'
   done
+}
+
+read_rules() { # PACKAGE
+  dpkg-deb --extract "$1" unpacked
+  unpacked/usr/bin/meridian-node rules
+}
+
+has_other_rules() {
+  [ "$(read_rules "$old")" != "$(read_rules "$new")" ]
+}
+
+# Checks that the package is installed, and that the node runs its build.
+assert_package() { # PACKAGE MACHINE...
+  local n expected found
+  expected="$(dpkg-deb --field "$1" Version) $(read_rules "$1")"
+  for n in "${@:2}"; do
+    found="$(ssh "root@10.0.0.$n" 'dpkg-query --show --showformat "\${Version} " meridian
+      /proc/$(systemctl show --value -p MainPID meridian-node)/exe rules')"
+    [ "$found" = "$expected" ] || fail "machine $n has '$found' instead of '$expected'"
+  done
+}
+
+run_upgrade() { # HEADING
+  run_page operate/runbooks/upgrade "$1"
+}
+
+test_single_upgrade() {
+  local same=(/new/first/*.deb)
+  cp /new/*.deb .
+  run_upgrade Prepare
+  run_upgrade "One server by hand"
+  assert_package "$new" 1
+
+  # Another build with the same version number.
+  meridian deploy --package "${same[0]}"
+  assert_package "${same[0]}" 1
+  run_upgrade "Roll back"
+  assert_package "$old" 1
+  run_upgrade Upgrade
+  assert_package "$new" 1
+  outside continueChat upgraded
+}
+
+test_regions_upgrade() {
+  local before
+  cp /new/*.deb .
+  run_upgrade Prepare
+
+  if has_other_rules; then
+    scp "$new" root@10.0.0.2:/tmp
+    assert_rejected "keeps the previous one" ssh root@10.0.0.2 "apt-get install -y /tmp/$new"
+    meridian wait cluster --for healthy --timeout 2m
+    assert_package "$old" 2
+    touch pausing
+  fi
+
+  run_upgrade "Several servers by hand"
+  assert_package "$new" 1 2 3
+  run_upgrade "Roll back"
+  assert_package "$old" 1 2 3
+  run_upgrade Upgrade
+  assert_package "$new" 1 2 3
+
+  # A node is down during a rollback.
+  touch pausing
+  outside freeze node3 1
+  assert_rejected "except ap.chat.example.com" meridian deploy --package "$old"
+  assert_package "$old" 1 2
+  outside freeze node3 0
+  run_upgrade "Roll back"
+  assert_package "$old" 1 2 3
+  run_upgrade Upgrade
+  run_upgrade "Check the result"
+  rm pausing
+
+  if has_other_rules; then
+    echo 'workspace: {name: Acme, occupancy_bias: 1}' >bias.yaml
+    meridian apply -f bias.yaml --yes
+    before="$(read_starts 1 2 3)"
+    assert_rejected "no node was stopped" meridian deploy --package "$old"
+    [ "$before" = "$(read_starts 1 2 3)" ] || fail "a refused rollback restarted a node"
+  fi
+  assert_package "$new" 1 2 3
+
+  # test_single_upgrade runs this section.
+  typed+=("$(commands operate/runbooks/upgrade "One server by hand")")
+  assert_page_covered operate/runbooks/upgrade
 }
 
 # One server, which grows to three while a chat continues.
@@ -150,6 +237,7 @@ test_single() {
 
   run_page start/quickstart Backups
   wait_for_scheduled_backup
+  test_single_upgrade
 
   ssh root@10.0.0.2 ip route add prohibit 10.0.0.3
   assert_rejected "port 7101 is not reachable from us.chat.example.com" eval "$(commands start/quickstart "Grow to three")"
@@ -206,14 +294,7 @@ test_runbooks() {
   visitors &
   visitors=$!
 
-  cp /new/*.deb .
-  run_page operate/runbooks/upgrade "Prepare"
-  run_page operate/runbooks/upgrade "Upgrade the first node"
-  run_page operate/runbooks/upgrade "Roll back if needed"
-  run_page operate/runbooks/upgrade "Upgrade the first node"
-  run_page operate/runbooks/upgrade "Upgrade the other nodes"
-  assert_page_covered operate/runbooks/upgrade
-  ssh root@10.0.0.3 dpkg-query --show meridian | grep -v older || fail "the last node was not upgraded"
+  test_regions_upgrade
 
   run_page operate/runbooks/maintenance
 

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Usage: run.sh [SCENARIO...]
 # Runs the quick start and the runbooks verbatim, on clean machines with the Debian package. Uses
-# the binaries in MERIDIAN_BIN, or those from `make release`. Needs root.
+# the binaries in MERIDIAN_BIN, or those from `make release`. Upgrades to those in
+# MERIDIAN_NEXT_BIN, which have tests/upgrade/next.patch, or else to the same ones. Needs root.
 # The scenarios are single, regions, manual and containers. By default all run.
 set -euo pipefail
 . "$(dirname "$0")/../scripts/common.sh"
@@ -43,10 +44,15 @@ fi
 
 dir="$(mktemp -d -p "$TARGET/tmp" deploy.XXXXXX)"
 trap 'rm -rf --one-file-system "$dir"' EXIT
-mkdir "$dir/new" "$dir/old"
-bash deploy/deb/build.sh "$dir/new"
-# Repackage the same binaries with an older version number.
-dpkg-deb --raw-extract "$dir"/new/*.deb "$dir/older"
+mkdir -p "$dir/new/first" "$dir/old"
+bash deploy/deb/build.sh "$dir/new/first"
+if [ -n "${MERIDIAN_NEXT_BIN:-}" ]; then
+  MERIDIAN_BIN="$MERIDIAN_NEXT_BIN" bash deploy/deb/build.sh "$dir/new"
+else
+  cp "$dir"/new/first/*.deb "$dir/new"
+fi
+# Repackage the first build with an older version number.
+dpkg-deb --raw-extract "$dir"/new/first/*.deb "$dir/older"
 sed -i 's/^Version: .*/&~older/' "$dir/older/DEBIAN/control"
 dpkg-deb --root-owner-group -Zzstd --build "$dir/older" "$dir/old"
 

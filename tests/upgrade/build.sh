@@ -1,0 +1,25 @@
+#!/usr/bin/env bash
+# Usage: build.sh DIRECTORY COMMAND...
+# Runs a cargo build on a copy of the sources with next.patch. DIRECTORY is the profile's directory,
+# such as debug. The programs end up in next/DIRECTORY of the target directory.
+set -euo pipefail
+. "$(dirname "$0")/../scripts/common.sh"
+cd "$ROOT"
+
+next="$TARGET/next"
+rm -rf "$next/sources"
+mkdir -p "$next/sources"
+git ls-files -z --cached --others --exclude-standard | tar --create --null --ignore-failed-read --files-from - |
+  tar --extract --touch --directory "$next/sources"
+# `make setup` names the prebuilt RocksDB there.
+[ ! -d .cargo ] || cp -r .cargo "$next/sources"
+patch --strip 1 --no-backup-if-mismatch --directory "$next/sources" <tests/upgrade/next.patch
+
+# Start with the first build's dependencies. The copied sources are newer, so cargo compiles them.
+if [ -d "$TARGET/$1/deps" ] && [ ! -d "$next/$1" ]; then
+  (cd "$TARGET" && find "$1/.fingerprint" "$1/build" "$1"/deps/*.{d,rlib,rmeta,so} -maxdepth 0 \
+    -exec cp -a --reflink=auto --parents --target-directory "$next" {} +)
+fi
+
+cd "$next/sources"
+CARGO_TARGET_DIR="$next" env "${@:2}"
