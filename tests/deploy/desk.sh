@@ -242,7 +242,8 @@ test_single() {
   ssh root@10.0.0.2 ip route add prohibit 10.0.0.3
   assert_rejected "port 7101 is not reachable from us.chat.example.com" eval "$(commands start/quickstart "Grow to three")"
   ssh root@10.0.0.2 ip route del prohibit 10.0.0.3
-  run_deploy start/quickstart "Grow to three"
+  run_deploy start/quickstart "Grow to three" 2> >(tee notes >&2)
+  grep -qF "Every node holds every message." notes || fail "deploy did not say where data lives"
   run_page start/quickstart "Use the command line"
   outside continueChat two
   outside downloadFile

@@ -56,6 +56,11 @@ pub async fn run(
         upgrade::upgrade_servers(output, &deployment, &mut servers, package).await?;
     }
 
+    let records = &deployment.record.servers;
+    if records.len() > 1 && records.iter().any(|server| !server.has_joined) {
+        output.print_note("Every node holds every message. See docs/operate/data-location.md.");
+    }
+
     deployment.create_keys()?;
     deployment.save()?;
     save_context(output, global, &deployment, &command.name)?;
