@@ -119,6 +119,14 @@ test-failover: setup-browser build ## time failovers in Chromium across three re
 	cd tests/pages && MERIDIAN_BIN=$(or $(MERIDIAN_BIN),$(BIN)) ROUNDS="$(ROUNDS)" FAULTS="$(FAULTS)" unshare --map-root-user --net \
 	node --test --test-reporter=spec outage/rounds.js
 
+next: build ## build both programs with other rules, from tests/upgrade/next.patch, in target/next
+	bash tests/upgrade/build.sh $(notdir $(BIN)) cargo build $(CARGO_FLAGS) --bin meridian --bin meridian-node
+
+test-upgrade: setup-browser build $(if $(MERIDIAN_NEXT_BIN),,next) ## time upgrades and rollbacks between two builds in Chromium, across three regions; ROUNDS=5
+	cd tests/pages && MERIDIAN_BIN=$(or $(MERIDIAN_BIN),$(BIN)) ROUNDS="$(ROUNDS)" \
+	MERIDIAN_NEXT_BIN=$(abspath $(or $(MERIDIAN_NEXT_BIN),$(TARGET)/next/$(notdir $(BIN)))) unshare --map-root-user --net \
+	node --test --test-reporter=spec outage/upgrades.js
+
 test-observe: setup-tests ## test dashboards, alerts and the metrics table with Prometheus; REWRITE=1 updates the table
 	cargo test $(CARGO_FLAGS) --test integration dashboards
 

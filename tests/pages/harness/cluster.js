@@ -22,6 +22,8 @@ const PATIENT_FLAGS = ["--leadership=stay", "--fsync-p999-ms=500", "--round-trip
 /** Real nodes with TLS. Browsers reach them at `origin`, through the forwarder `network`. */
 export class Cluster {
   directory = mkdtempSync(join(tmpdir(), "meridian-pages-"));
+  /** The directory of the command line. A node may have `binaries` of its own. */
+  binaries = BINARIES;
   /** The running nodes. New connections go to the first. */
   nodes = [];
   /** The origins of single nodes, dead or alive. */
@@ -102,7 +104,7 @@ export class Cluster {
 
   /** Starts the process of a new or killed node, on new ports. */
   async launch(node) {
-    const child = spawn(join(BINARIES, "meridian-node"), node.flags, {
+    const child = spawn(join(node.binaries ?? BINARIES, "meridian-node"), node.flags, {
       cwd: this.directory,
       env: {
         ...process.env,
@@ -144,7 +146,7 @@ export class Cluster {
     };
     const options = { cwd: this.directory, env: { ...env, HOME: this.directory } };
     const all = [...words, `--timeout=${TIMEOUT_MS}ms`];
-    const running = promisify(execFile)(join(BINARIES, "meridian"), all, options);
+    const running = promisify(execFile)(join(this.binaries, "meridian"), all, options);
     running.child.stdin.end(input || undefined);
     return (await running).stdout.trim();
   }
@@ -212,9 +214,9 @@ export class Cluster {
     this.nodes = [node, ...this.nodes.filter((other) => other !== node)];
   }
 
-  async kill(node) {
+  async kill(node, signal = "SIGKILL") {
     this.nodes = this.nodes.filter((other) => other !== node);
-    node.child.kill("SIGKILL");
+    node.child.kill(signal);
     await node.exited;
   }
 
