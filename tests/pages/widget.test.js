@@ -312,6 +312,33 @@ describe("the widget", () => {
     await visitor.waitForThread(["Hello", "Thanks"]);
   });
 
+  it("reloads for a new version of the pages, but not while it has a draft", async (test) => {
+    const { visitor } = await shop.startChat(test, { prepare: (page) => page.clock.install() });
+    const { page, frame } = visitor;
+    await frame.evaluate(() => {
+      document.hasFocus = () => false;
+      const { fetch } = window;
+      window.fetch = async (...request) => {
+        const { body, status, headers } = await fetch(...request);
+        const newer = { ...Object.fromEntries(headers), "meridian-pages": "newer" };
+        return new Response(body, { status, headers: newer });
+      };
+    });
+    await visitor.say("Still there?");
+    await visitor.waitForThread(["Hello", "Still there?"]);
+
+    await visitor.field.fill("My order");
+    await page.clock.fastForward(60_000);
+    assert.equal(await visitor.field.inputValue(), "My order");
+
+    await visitor.field.fill("");
+    await eventually(async () => {
+      if (!frame.isDetached()) await page.clock.fastForward(60_000);
+      assert.ok(frame.isDetached());
+    });
+    await (await Visitor.findWidget(page)).waitForThread(["Hello", "Still there?"]);
+  });
+
   it("fills a small phone, in German with text of double size", async (test) => {
     await shop.openQueue();
     const viewport = { width: 320, height: 640 };

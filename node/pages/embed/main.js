@@ -2,6 +2,7 @@
 import { effect } from "@preact/signals";
 import { h, render } from "preact";
 import { useLayoutEffect } from "preact/hooks";
+import { nodeVersion } from "../shared/api.js";
 import {
   acceptDrops,
   isComposing,
@@ -11,8 +12,8 @@ import {
 import { icon, tags } from "../shared/elements.js";
 import { applyBrand } from "./brand.js";
 import { drawView } from "./cards.js";
-import { draft, sendDraft } from "./sending.js";
-import { context, isFramed, memory, open, openings, postToSite } from "./site.js";
+import { draft, isReloadUnsafe, sendDraft } from "./sending.js";
+import { context, isFramed, memory, open, openings, postToSite, startAgain } from "./site.js";
 import {
   chat,
   current,
@@ -35,6 +36,8 @@ const { bdi, button, div, footer, h1, header, main, p } = tags;
 
 /** The panel opens without its settings if they take longer than this. */
 const SETTINGS_MS = 3000;
+/** The nodes disagree during a rolling upgrade, so the version is checked rarely. */
+const VERSION_CHECK_MS = 60_000;
 
 const goBack = () => (view.value = "chat");
 
@@ -140,6 +143,16 @@ function checkSettings() {
     import("./settings-check.js").then((module) => module.checkSettings());
 }
 
+/** Loads the nodes' version of the pages, unless the visitor is using the chat or has unsent text. */
+function reloadIfOutdated() {
+  if (import.meta.url.includes(nodeVersion) || document.hasFocus() || isReloadUnsafe()) return;
+  const fields = /** @type {NodeListOf<HTMLInputElement>} */ (
+    document.querySelectorAll("input, textarea")
+  );
+  if (![...fields].some((field) => field.value)) startAgain();
+}
+
+setInterval(reloadIfOutdated, VERSION_CHECK_MS);
 addEventListener("keydown", (event) => {
   if (event.key === "Escape" && !isComposing(event)) (view.value === "chat" ? close : goBack)();
 });

@@ -155,6 +155,12 @@ function resumeInherited() {
   }
 }
 
+/** Returns true if a reload would lose a text, a file, or the chat itself. */
+export function isReloadUnsafe() {
+  const isSending = thread.value.some(({ store }) => store.unsent.value.length);
+  return !draft.isEmpty || waiting.value.length > 0 || isSending || isCookieBlocked.value;
+}
+
 /** Stores what the next page needs. Stores nothing until the visitor writes. */
 function saveMemory(isPageEnding = false) {
   const queued = thread.value.flatMap(({ id, store }) =>

@@ -151,7 +151,7 @@ function recall() {
 }
 
 /** Ends this page, with all that it shows and has queued. */
-function startAgain() {
+export function startAgain() {
   isLeaving = true;
   document.body.hidden = true;
   if (isFramed) postToSite({ type: "reload" });
