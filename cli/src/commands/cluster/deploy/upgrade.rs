@@ -152,11 +152,9 @@ impl Upgrade<'_> {
         let context = self.connect_running()?;
         let status = fetch_status(&context.cluster).await?.value;
         if status.next_rules.is_empty() {
-            for (_, cluster) in context.cluster.per_endpoint() {
-                let request = build_request(&rules, true);
-                // This only flushes the node. An unreachable one must not block the upgrade.
-                let _ = cluster.call(request, AdminServiceClient::upgrade).await;
-            }
+            let request = build_request(&rules, true);
+            // This only flushes the nodes. A failure must not keep a repair from being installed.
+            let _ = context.call(request, AdminServiceClient::upgrade).await;
             self.check_data().await?;
         }
 
