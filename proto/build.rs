@@ -3,13 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use heck::ToSnakeCase as _;
-use prost::Message as _;
 use prost_types::{FileDescriptorProto, FileDescriptorSet};
-
-/// The files of the public API whose messages nodes store.
-const STORED_FILES: [&str; 2] = ["livechat/v1/config.proto", "livechat/v1/events.proto"];
-/// The types of types.proto that stored configuration objects contain.
-const STORED_TYPES: [&str; 3] = ["LanguageLevel", "SkillLevel", "SpokenLanguage"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let root = Path::new("proto");
@@ -21,21 +15,6 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     let descriptors = protox::compile(&files, [root])?;
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
-    // Nodes reject data written with a different durable schema. Comments do not affect the
-    // fingerprint.
-    let mut durable = descriptors.clone();
-    durable.file.retain_mut(|file| {
-        file.source_code_info = None;
-        if file.name() == "livechat/v1/types.proto" {
-            file.message_type
-                .retain(|m| STORED_TYPES.contains(&m.name()));
-            file.enum_type.retain(|e| STORED_TYPES.contains(&e.name()));
-            return true;
-        }
-        file.package() == "meridian.log.v1" || STORED_FILES.contains(&file.name())
-    });
-    let schema = crc32c::crc32c(&durable.encode_to_vec());
-    std::fs::write(out.join("schema.rs"), schema.to_string())?;
 
     let messages = list_public_files(&descriptors).flat_map(|file| &file.message_type);
     let names: Vec<_> = messages.map(|message| message.name()).collect();

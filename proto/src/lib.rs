@@ -24,9 +24,6 @@ pub mod livechat {
 mod meridian {
     /// Messages in the Raft log and on disk; not for clients.
     pub mod log {
-        /// Fingerprint of these messages, stored in data directories, snapshots and backups.
-        pub const SCHEMA: u32 = include!(concat!(env!("OUT_DIR"), "/schema.rs"));
-
         /// Version 1: durable, never renumbered.
         pub mod v1 {
             tonic::include_proto!("meridian.log.v1");

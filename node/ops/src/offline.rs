@@ -1,4 +1,4 @@
-//! Offline commands for data directories and backups: verify, restore and recover.
+//! Offline commands for data directories and backups: check, verify, restore and recover.
 
 mod download;
 
@@ -29,10 +29,18 @@ use self::download::DownloadedBackup;
 /// Maximum length of an operator's name, as elsewhere in the audit log.
 const ACTOR_BYTES_MAX: usize = limits::NAME_BYTES_MAX - "operator:".len();
 
-/// Verify backups and create clusters from them. No node may be running on the given directories.
+/// Verify data and create clusters from it. Only `check-data` works on a running node's directory.
 #[derive(Debug, Parser)]
 #[command(name = "meridian-node", version)]
 pub enum OfflineCommand {
+    /// Check that this build can use a data directory, before an upgrade or a rollback
+    ///
+    /// Changes nothing, and works while a node of another build runs on the directory.
+    CheckData {
+        /// Data directory of a node
+        #[arg(long)]
+        data_dir: PathBuf,
+    },
     /// Check a backup or a data directory, and describe its contents
     Verify {
         /// A backup, a store of backups for its newest one, or the data directory of a stopped
@@ -177,7 +185,7 @@ pub enum OfflineError {
 
 impl OfflineCommand {
     /// Names of the subcommands.
-    pub const NAMES: [&str; 3] = ["verify", "restore", "recover"];
+    pub const NAMES: [&str; 4] = ["check-data", "verify", "restore", "recover"];
 
     /// Runs the command and returns a summary with the next steps. Removes temporary copies even if
     /// cancelled.
@@ -194,7 +202,7 @@ impl OfflineCommand {
 
     async fn run_command(self, env: Environment) -> Result<String, OfflineError> {
         let near = match &self {
-            Self::Verify { .. } => std::env::temp_dir(),
+            Self::CheckData { .. } | Self::Verify { .. } => std::env::temp_dir(),
             Self::Recover {
                 accept_loss: false, ..
             } => return Err(OfflineError::LossNotAccepted),
@@ -206,6 +214,7 @@ impl OfflineCommand {
         let scratch = temp_dir.path().to_owned();
 
         match self {
+            Self::CheckData { data_dir } => run_blocking(move || check_data(&env, &data_dir)).await,
             Self::Verify { file, .. } if is_data_directory(&file).await => {
                 run_blocking(move || verify_directory(&env, &file, &scratch)).await
             }
@@ -246,6 +255,13 @@ async fn is_data_directory(path: &Path) -> bool {
         Ok(store) if path.is_dir() => store.list().await.unwrap_or_default().is_empty(),
         _ => false,
     }
+}
+
+fn check_data(env: &Environment, data: &Path) -> Result<String, OfflineError> {
+    if !backup::check_data(&*env.storage, data).map_err(RestoreError::from)? {
+        return Ok(format!("{} holds no data", data.display()));
+    }
+    Ok(format!("this build can use the data in {}", data.display()))
 }
 
 fn verify_directory(

@@ -21,7 +21,7 @@ use crate::snapshots::{self, SnapshotDir};
 use crate::types::{LogId, Membership, NodeId, RaftNode, RulesId, StoredMembership, Vote};
 
 /// Every cluster currently has this one Raft group.
-const GROUP: u32 = 1;
+pub const GROUP: u32 = 1;
 
 /// A key and value of the state machine.
 pub type StateRecord = (Vec<u8>, Vec<u8>);
@@ -220,7 +220,10 @@ pub fn verify_backup(
         }
         Ok(())
     })?;
-    let found = hash(&state).map_err(invalid)?;
+    let found = hash(&state).map_err(|what| StorageError::NewerData {
+        place: path.display().to_string(),
+        what,
+    })?;
     if found != backup.state_hash {
         return Err(invalid(format!(
             "its state has the hash {found:016x}, but its header records {:016x}",

@@ -38,7 +38,8 @@ pub trait StateMachine: Send + 'static {
     /// and after a snapshot from the leader was installed.
     ///
     /// # Errors
-    /// A description of what is corrupt; the node then refuses to run.
+    /// A description of what this build cannot read. The node then refuses to run. The entries have
+    /// passed their checksums, so a newer build wrote them.
     fn restore(&mut self, entries: Vec<(Vec<u8>, Vec<u8>)>) -> Result<(), String>;
 
     /// Returns the index of the last applied command, if the state tracks it. Startup compares it

@@ -151,7 +151,10 @@ pub fn read_applied(db: &Db, view: &dyn ReadView, group: u32) -> Result<pb::Appl
 }
 
 /// Returns the manifest of the generation that is live in `view`.
-pub(crate) fn live_manifest<'a>(
+///
+/// # Errors
+/// [`StorageError`] if the applied position is unreadable.
+pub fn live_manifest<'a>(
     db: &'a Db,
     view: &dyn ReadView,
     group: u32,

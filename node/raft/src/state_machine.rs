@@ -515,7 +515,7 @@ impl StoreInner {
         let mut live = self.live.lock();
         live.machine
             .restore(entries)
-            .map_err(|what| StorageError::Corrupt {
+            .map_err(|what| StorageError::NewerData {
                 place: format!("the state in {}", self.db.dir().display()),
                 what,
             })?;

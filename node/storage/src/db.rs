@@ -94,6 +94,30 @@ impl Db {
         }
     }
 
+    /// Opens a directory's database for reading, even while a node runs on it. Changes nothing.
+    /// Returns `None` if no database was ever made.
+    ///
+    /// # Errors
+    /// As for [`Db::open`].
+    pub fn open_read_only(
+        storage: &dyn Storage,
+        data_dir: &Path,
+    ) -> Result<Option<Self>, StorageError> {
+        let DirectoryState::Claimed(_) = identity::check_directory(storage, data_dir)? else {
+            return Ok(None);
+        };
+
+        let dir = data_dir.join("db");
+        Ok(Some(Self {
+            flusher: None,
+            engine: storage.open_read_only(&dir)?,
+            data_dir: data_dir.to_owned(),
+            dir,
+            files: storage.files(),
+            closed: watch::Sender::new(()),
+        }))
+    }
+
     /// Checks that the directory belongs to `expected`. Records the owner at the first start.
     ///
     /// # Errors

@@ -28,6 +28,15 @@ pub trait Storage: Send + Sync {
     /// [`StorageError::Database`] if it cannot be recovered.
     fn open(&self, dir: &Path, create: bool) -> Result<Arc<dyn Engine>, StorageError>;
 
+    /// Opens the database in `dir` as it is now. Takes no lock and creates no file.
+    ///
+    /// # Errors
+    /// [`StorageError::Database`], also if a running node has just replaced a file.
+    fn open_read_only(&self, dir: &Path) -> Result<Arc<dyn Engine>, StorageError> {
+        // A simulated disk has no second process.
+        self.open(dir, false)
+    }
+
     /// True if `dir` is not empty.
     fn has_data(&self, dir: &Path) -> bool;
 

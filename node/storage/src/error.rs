@@ -112,16 +112,16 @@ pub enum StorageError {
         /// The newest format this version reads.
         supported: u8,
     },
-    /// Written by a build with a different storage schema.
+    /// An intact record has a field or a value that this build does not know.
     #[error(
-        "{} was written by another build of Meridian, and no data is migrated before release 0.1. \
-         To start over: save the configuration with `meridian config show` of that build, give \
-         every node an empty data directory, form the cluster, and `meridian apply` the file",
-        place.display()
+        "{place} holds data of a newer build, which this build would damage ({what}): run the \
+         newer build. To go back, restore a backup from before the upgrade"
     )]
-    OtherBuild {
-        /// The data directory, or the file of a snapshot or backup.
-        place: PathBuf,
+    NewerData {
+        /// The file, or the directory and the record in it.
+        place: String,
+        /// The unknown part.
+        what: String,
     },
     /// A file operation failed.
     #[error("{path}: {source}")]

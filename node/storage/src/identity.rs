@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
-use meridian_proto::log::{SCHEMA, v1 as pb};
+use meridian_proto::log::v1 as pb;
 use prost::Message;
 
 use crate::engine::Storage;
@@ -104,11 +104,6 @@ pub(crate) fn read_state(data_dir: &Path) -> Result<DirectoryState, StorageError
         place: path.display().to_string(),
         what: error.to_string(),
     })?;
-    if directory.schema != SCHEMA {
-        return Err(StorageError::OtherBuild {
-            place: data_dir.to_owned(),
-        });
-    }
     Ok(directory
         .owner
         .map_or(DirectoryState::Creating, DirectoryState::Claimed))
@@ -122,7 +117,6 @@ pub(crate) fn write_owner(
 ) -> Result<(), StorageError> {
     let directory = pb::DataDirectory {
         owner: owner.cloned(),
-        schema: SCHEMA,
     };
     let sealed = record::seal(NAME.as_bytes(), &directory.encode_to_vec());
     let temporary = TempFile::new(data_dir.join(NAME).with_extension(TEMP_EXTENSION));

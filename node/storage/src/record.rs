@@ -7,7 +7,9 @@ use meridian_mutants::{self as mutants, Mutant};
 
 use crate::error::StorageError;
 
-/// The newest format this version writes and reads.
+/// The newest format of records and files that this version writes and reads.
+///
+/// Only a migration raises it. A new field in a proto does not.
 pub const FORMAT: u8 = 1;
 
 const HEAD: usize = 5;

@@ -69,6 +69,16 @@ impl Storage for RocksStorage {
         }
     }
 
+    fn open_read_only(&self, dir: &Path) -> Result<Arc<dyn Engine>, StorageError> {
+        match DB::open_cf_for_read_only(&options(false), dir, keys::FAMILIES, false) {
+            Ok(db) => Ok(Arc::new(RocksEngine(db))),
+            Err(source) => Err(StorageError::Database {
+                dir: dir.to_owned(),
+                source: error(source),
+            }),
+        }
+    }
+
     fn has_data(&self, dir: &Path) -> bool {
         std::fs::read_dir(dir).is_ok_and(|mut files| files.next().is_some())
     }

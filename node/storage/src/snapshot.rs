@@ -1,6 +1,6 @@
 //! Snapshot files: written in one pass, read in one pass, checked throughout.
 //!
-//! `magic "MRDNSNAP" | format u8 | schema u32 BE`, then frames
+//! `magic "MRDNSNAP" | format u8`, then frames
 //! `kind u8 | length u32 BE | crc32c u32 BE | payload`:
 //! one header, any number of record frames, one footer with the number of records and the checksum
 //! of everything before it. A file is complete only with its footer and nothing after it.
@@ -11,15 +11,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use meridian_proto::log::{SCHEMA, v1 as pb};
+use meridian_proto::log::v1 as pb;
 use prost::Message;
 
 use crate::error::StorageError;
 use crate::files::FileSyncer;
+use crate::record::FORMAT;
 
 const MAGIC: &[u8; 8] = b"MRDNSNAP";
-/// The newest snapshot format this version writes and reads.
-pub const FORMAT: u8 = 1;
 /// A record frame is written once it holds this many bytes.
 const FRAME_BYTES: usize = 256 << 10;
 /// Maximum frame size, so that a corrupt length cannot cause a huge allocation. Every record must
@@ -272,7 +271,6 @@ impl SnapshotWriter {
         };
         writer.write_bytes(MAGIC)?;
         writer.write_bytes(&[FORMAT])?;
-        writer.write_bytes(&SCHEMA.to_be_bytes())?;
         writer.write_frame(HEADER, &header.encode_to_vec())?;
         Ok(writer)
     }
@@ -409,13 +407,6 @@ impl<'a> FrameReader<'a> {
                 place: format!("snapshot {}", path.display()),
                 found: format[0],
                 supported: FORMAT,
-            });
-        }
-        let mut schema = [0; size_of_val(&SCHEMA)];
-        frames.read_bytes(&mut schema)?;
-        if schema != SCHEMA.to_be_bytes() {
-            return Err(StorageError::OtherBuild {
-                place: path.to_owned(),
             });
         }
         let (kind, payload, _) = frames.read_frame()?;

@@ -7,7 +7,7 @@ use futures::executor::block_on;
 use meridian_engine::convert::entity;
 use meridian_engine::replica;
 use meridian_ops::backup::{VerifiedBackup, ensure_empty};
-use meridian_proto::log::{SCHEMA, v1 as pb};
+use meridian_proto::log::v1 as pb;
 use meridian_raft::backup::RestoreError;
 use meridian_raft::convert;
 use meridian_raft::log_store::LogStore;
@@ -332,7 +332,6 @@ fn split_by_family(records: &[(i32, pb::KeyValue)]) -> (Vec<KeyValueBytes>, Vec<
 /// Generates frames with valid checksums in arbitrary order.
 fn gen_frames(source: &mut FuzzInput<'_>) -> Vec<u8> {
     let mut file = b"MRDNSNAP\x01".to_vec();
-    file.extend(SCHEMA.to_be_bytes());
     let mut count = 0;
     for n in 0..1 + source.below(6) {
         // A header first and then records, as a rule.

@@ -8,7 +8,7 @@ use meridian_routing::model::channel::*;
 use meridian_routing::model::retention::{ArchivePlan, day_of};
 use meridian_routing::state::{Chat, State};
 
-use super::model::{CodecResult, require_field};
+use super::model::{CodecResult, require_field, require_known};
 
 /// Key prefix of the digests of received messages.
 pub const DIGEST_PREFIX: u8 = b'd';
@@ -95,12 +95,14 @@ pub(super) fn write_item(item: ChannelItem) -> log::ChannelItem {
     }
 }
 
-pub(super) fn read_item(item: log::ChannelItem) -> ChannelItem {
-    read_notice(item.notice).map_or(ChannelItem::Message(item.number), ChannelItem::Notice)
+pub(super) fn read_item(item: log::ChannelItem) -> CodecResult<ChannelItem> {
+    let notice = read_notice(item.notice)?;
+    Ok(notice.map_or(ChannelItem::Message(item.number), ChannelItem::Notice))
 }
 
-fn read_notice(number: u32) -> Option<ChannelNotice> {
-    ChannelNotice::ALL.into_iter().find(|n| *n as u32 == number)
+fn read_notice(number: u32) -> CodecResult<Option<ChannelNotice>> {
+    let notice = ChannelNotice::ALL.into_iter().find(|n| *n as u32 == number);
+    require_known(notice, number, "channel.notice")
 }
 
 pub(super) fn write_link(link: &ChannelLink) -> log::ChannelLink {
@@ -115,16 +117,18 @@ pub(super) fn write_link(link: &ChannelLink) -> log::ChannelLink {
     }
 }
 
-pub(super) fn read_link(link: log::ChannelLink) -> Box<ChannelLink> {
-    Box::new(ChannelLink {
+pub(super) fn read_link(link: log::ChannelLink) -> CodecResult<Box<ChannelLink>> {
+    let waiting = link.waiting.into_iter().map(read_item);
+
+    Ok(Box::new(ChannelLink {
         recipient: link.recipient,
         visitor_wrote_at: link.visitor_wrote_at,
-        waiting: link.waiting.into_iter().map(read_item).collect(),
+        waiting: waiting.collect::<CodecResult<_>>()?,
         sent_number: link.sent_number,
         delivered_number: link.delivered_number,
         failures: link.failures,
-        last_notice: read_notice(link.last_notice),
-    })
+        last_notice: read_notice(link.last_notice)?,
+    }))
 }
 
 pub(super) fn write_receipt(receipt: &ChannelReceipt) -> log::RecordChannelReceipt {

@@ -12,7 +12,7 @@ use super::CodecError;
 use super::contact::{read_details, read_profile, write_details, write_profile};
 use super::conversation::{read_conversation, read_visit, write_conversation, write_visit};
 use super::model::{
-    CodecResult, read_skills, read_wanted_languages, require_field, write_skills,
+    CodecResult, read_skills, read_wanted_languages, require_field, require_known, write_skills,
     write_wanted_languages,
 };
 use super::quality::{read_quality, write_quality};
@@ -288,11 +288,11 @@ pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
         waiting_since: c.waiting_since,
         handling_since: c.handling_since,
         returning: c.returning,
-        ended_by: Party::ALL.into_iter().find(|p| *p as u32 == c.ended_by),
+        ended_by: read_party(c.ended_by)?,
         tags: c.tags,
         visit: read_visit(c.visit),
         tracking: read_tracking(c.tracking)?,
-        conversation: read_conversation(c.conversation.unwrap_or_default()),
+        conversation: read_conversation(c.conversation.unwrap_or_default())?,
         call_back: c.call_back,
     })
 }
@@ -308,6 +308,11 @@ pub(super) fn read_target_region(t: log::TargetRegion) -> RegionHold {
         region: RegionId::from(t.region),
         hold_ms: t.hold_ms,
     }
+}
+
+fn read_party(number: u32) -> CodecResult<Option<Party>> {
+    let party = Party::ALL.into_iter().find(|p| *p as u32 == number);
+    require_known(party, number, "chat.ended_by")
 }
 
 pub(super) fn read_purpose(number: u32) -> CodecResult<Purpose> {

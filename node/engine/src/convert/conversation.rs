@@ -11,7 +11,7 @@ use prost::Message as _;
 use super::CodecError;
 use super::access::read_exact_digest;
 use super::channel::{read_channel_marks, read_link, write_channel_marks, write_link};
-use super::model::{CodecResult, decode_message, require_field};
+use super::model::{CodecResult, decode_stored, require_field};
 use super::translation::{read_translation, write_translation};
 
 /// Returns the history key of an entry. Each list is a key range of its own, in number order.
@@ -40,7 +40,7 @@ pub fn encode_row(row: &EntryRow) -> (Vec<u8>, Vec<u8>) {
 /// # Errors
 /// The bytes are not an entry supported by this version.
 pub fn decode_entry(bytes: &[u8]) -> Result<ConversationEntry, CodecError> {
-    read_entry(decode_message(bytes, "conversation entry")?)
+    read_entry(decode_stored(bytes, "conversation entry")?)
 }
 
 fn write_entry(e: &ConversationEntry) -> log::ConversationEntry {
@@ -308,14 +308,14 @@ pub(super) fn write_conversation(c: &Conversation) -> log::Conversation {
     }
 }
 
-pub(super) fn read_conversation(c: log::Conversation) -> Conversation {
+pub(super) fn read_conversation(c: log::Conversation) -> CodecResult<Conversation> {
     let senders = c.senders.into_iter().map(|s| SenderPosition {
         person: read_person(s.person.unwrap_or_default()),
         id: s.id,
         sequence: s.sequence,
         number: s.number,
     });
-    Conversation {
+    Ok(Conversation {
         public_count: c.public_count,
         internal_count: c.internal_count,
         text_bytes: c.text_bytes,
@@ -333,7 +333,7 @@ pub(super) fn read_conversation(c: log::Conversation) -> Conversation {
         transcript_emails: c.transcript_emails,
         verification: c.verification.map(read_verification),
         checksum: c.checksum,
-        channel: c.channel.map(read_link),
+        channel: c.channel.map(read_link).transpose()?,
         mailed: MailedAnswers {
             last_number: c.mailed_number,
             sent: c.mail_sent,
@@ -347,7 +347,7 @@ pub(super) fn read_conversation(c: log::Conversation) -> Conversation {
             visitor_ms: c.visitor_response_ms,
         },
         senders: senders.collect(),
-    }
+    })
 }
 
 pub(super) fn write_visit(visit: &VisitContext) -> log::VisitContext {

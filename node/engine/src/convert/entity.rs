@@ -145,7 +145,7 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
 /// The bytes are not an entity supported by this version.
 pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
     use log::entity::Entity as In;
-    let entity: log::Entity = model::decode_message(bytes, "state")?;
+    let entity: log::Entity = model::decode_stored(bytes, "state")?;
     Ok(match entity.entity.ok_or(CodecError::Missing("entity"))? {
         In::Meta(m) => {
             let totals = Totals {

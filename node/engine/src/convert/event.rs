@@ -9,7 +9,7 @@ use prost::Message as _;
 
 use super::CodecError;
 use super::invitation::counts_to_api;
-use super::model::decode_message;
+use super::model::decode_stored;
 use super::view::presence_to_api;
 
 /// Key prefix of event rows.
@@ -43,7 +43,7 @@ pub fn encode_event(event: &Event) -> (Vec<u8>, Vec<u8>) {
 /// # Errors
 /// The bytes are not an event.
 pub fn decode_event(bytes: &[u8]) -> Result<api::Event, CodecError> {
-    decode_message(bytes, "event")
+    decode_stored(bytes, "event")
 }
 
 /// Converts an event.

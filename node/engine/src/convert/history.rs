@@ -10,7 +10,7 @@ use prost::Message as _;
 
 use super::access::read_exact_digest;
 use super::command::{read_change, write_change};
-use super::model::{decode_message, require_field};
+use super::model::{decode_stored, require_field};
 use super::{CodecError, archive, channel, chat, conversation, event};
 
 /// Encodes all history entries that a command produces.
@@ -75,7 +75,7 @@ pub fn encode_chat(closed: &Chat) -> (Vec<u8>, Vec<u8>) {
 /// # Errors
 /// The bytes are not a chat supported by this version.
 pub fn decode_chat(bytes: &[u8]) -> Result<Chat, CodecError> {
-    chat::read_chat(decode_message(bytes, "closed chat")?)
+    chat::read_chat(decode_stored(bytes, "closed chat")?)
 }
 
 /// Returns the storage key of a configuration version. Numbers are big-endian, so keys sort
@@ -115,7 +115,7 @@ pub fn encode_version(version: &ConfigVersion) -> Vec<(Vec<u8>, Vec<u8>)> {
 /// # Errors
 /// The bytes are not a version header.
 pub fn decode_version(bytes: &[u8]) -> Result<(ConfigVersion, u32), CodecError> {
-    let head: log::Version = decode_message(bytes, "version")?;
+    let head: log::Version = decode_stored(bytes, "version")?;
     let version = ConfigVersion {
         number: head.number,
         index: head.index,
@@ -131,7 +131,7 @@ pub fn decode_version(bytes: &[u8]) -> Result<(ConfigVersion, u32), CodecError> 
 /// # Errors
 /// The bytes are not a change supported by this version.
 pub fn decode_change(bytes: &[u8]) -> Result<UndoEntry, CodecError> {
-    let decoded: log::VersionChange = decode_message(bytes, "change")?;
+    let decoded: log::VersionChange = decode_stored(bytes, "change")?;
     let all = [EditKind::Added, EditKind::Replaced, EditKind::Removed];
     let how = all.into_iter().find(|how| *how as u32 == decoded.kind);
     Ok(UndoEntry {
@@ -163,7 +163,7 @@ pub fn encode_record(record: &AuditEntry) -> (Vec<u8>, Vec<u8>) {
 /// # Errors
 /// The bytes are not an audit record.
 pub fn decode_record(bytes: &[u8]) -> Result<AuditEntry, CodecError> {
-    let read: log::AuditRecord = decode_message(bytes, "record")?;
+    let read: log::AuditRecord = decode_stored(bytes, "record")?;
     Ok(AuditEntry {
         number: read.number,
         index: read.index,
@@ -193,5 +193,24 @@ pub fn encode_cluster_origin(number: u64, origin: &log::ClusterOrigin) -> (Vec<u
 /// # Errors
 /// The bytes are not a cluster origin.
 pub fn decode_cluster_origin(bytes: &[u8]) -> Result<log::ClusterOrigin, CodecError> {
-    decode_message(bytes, "founding")
+    decode_stored(bytes, "founding")
+}
+
+/// Checks that this build knows all of a history record.
+///
+/// # Errors
+/// The record has an unknown kind, field or value.
+pub fn check_record(key: &[u8], value: &[u8]) -> Result<(), CodecError> {
+    match key.first().copied() {
+        Some(b'a') => decode_record(value).map(drop),
+        Some(b'c') => decode_chat(value).map(drop),
+        Some(b'm') => conversation::decode_entry(value).map(drop),
+        Some(b'v') => decode_version(value).map(drop),
+        Some(b'w') => decode_change(value).map(drop),
+        Some(CLUSTER_ORIGIN_PREFIX) => decode_cluster_origin(value).map(drop),
+        Some(event::EVENT_PREFIX) => event::decode_event(value).map(drop),
+        // These values are not messages.
+        Some(archive::OWNER_PREFIX | archive::TOMBSTONE_PREFIX | channel::DIGEST_PREFIX) => Ok(()),
+        _ => Err(CodecError::Missing("the kind of the record")),
+    }
 }

@@ -17,7 +17,19 @@ pub(super) fn require_field<T>(value: Option<T>, what: &'static str) -> CodecRes
     value.ok_or(CodecError::Missing(what))
 }
 
-/// Decodes a stored message. `what` names it in the error.
+/// Returns the variant `found` for a stored `number`, where 0 means none. Rejects unknown numbers.
+pub(super) fn require_known<T>(
+    found: Option<T>,
+    number: u32,
+    what: &'static str,
+) -> CodecResult<Option<T>> {
+    match number {
+        0 => Ok(None),
+        _ => require_field(found, what).map(Some),
+    }
+}
+
+/// Decodes a message and skips its unknown fields. `what` names it in the error.
 pub(super) fn decode_message<M: prost::Message + Default>(
     bytes: &[u8],
     what: &'static str,
@@ -26,6 +38,21 @@ pub(super) fn decode_message<M: prost::Message + Default>(
         what,
         why: error.to_string(),
     })
+}
+
+/// Decodes a record of the state or the history. `what` names it in the error.
+///
+/// Rejects unknown fields and oneof cases at any depth, because writing the record back would drop
+/// them. The decoder skips both, so the message is then shorter than its bytes.
+pub(super) fn decode_stored<M: prost::Message + Default>(
+    bytes: &[u8],
+    what: &'static str,
+) -> CodecResult<M> {
+    let message: M = decode_message(bytes, what)?;
+    if message.encoded_len() != bytes.len() {
+        return Err(CodecError::Missing("a field of the record"));
+    }
+    Ok(message)
 }
 
 pub(super) fn write_presence(presence: Presence) -> i32 {

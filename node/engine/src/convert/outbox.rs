@@ -61,7 +61,7 @@ pub(super) fn write_delivery(id: &DeliveryId, delivery: &Delivery) -> log::Deliv
 pub(super) fn read_delivery(stored: log::Delivery) -> Result<Entity, CodecError> {
     let id = read_delivery_id(require_field(stored.id, "delivery.id")?);
     let destination = match require_field(stored.destination, "delivery.destination")? {
-        log::delivery::Destination::Channel(item) => Destination::Channel(read_item(item)),
+        log::delivery::Destination::Channel(item) => Destination::Channel(read_item(item)?),
         log::delivery::Destination::Email(email) => {
             let kind = EmailKind::ALL.get(email.kind as usize).copied();
             Destination::Email(Email {

@@ -27,6 +27,10 @@ fn round_trip_command(stamped: StampedCommand) -> StampedCommand {
 }
 
 fn assert_outcome_round_trips(outcome: &Outcome) {
+    for (key, value) in history::encode_outcome(outcome) {
+        assert_eq!(history::check_record(&key, &value), Ok(()), "{key:?}");
+    }
+
     let bytes = command::encode_reply(&outcome.result);
     assert_eq!(
         command::decode_reply(&bytes).expect("a written reply is read"),

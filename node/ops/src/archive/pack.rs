@@ -143,7 +143,7 @@ pub(super) fn delete_old_digests(
 }
 
 pub(super) fn decode_chat_row(key: &[u8], value: &[u8]) -> Result<Chat, StorageError> {
-    history::decode_chat(value).map_err(|error| StorageError::Corrupt {
+    history::decode_chat(value).map_err(|error| StorageError::NewerData {
         place: format!("history record {}", String::from_utf8_lossy(key)),
         what: error.to_string(),
     })

@@ -17,6 +17,7 @@ use meridian_storage::snapshot::SnapshotFile;
 use parking_lot::Mutex;
 
 use super::VerifiedBackup;
+use super::compatibility::check_history;
 
 /// An attachment that a message names.
 #[derive(Clone, Debug)]
@@ -32,7 +33,7 @@ impl VerifiedBackup {
     /// Leaves out the chats in `erased`, and those that the backup marks as erased.
     ///
     /// # Errors
-    /// An archive file is missing or damaged.
+    /// An archive file is missing or damaged, or the history has data of a newer build.
     pub fn list_sent_files(
         &self,
         archive_folder: &Path,
@@ -42,6 +43,7 @@ impl VerifiedBackup {
         for file in &self.header().archive {
             visit_archive_file(archive_folder, file, |path, block| {
                 for bundle in unpack_block(path, block)? {
+                    check_history(path, &bundle.records)?;
                     note_rows(&mut files, bundle.records);
                 }
                 Ok(())
@@ -49,6 +51,7 @@ impl VerifiedBackup {
         }
         self.file.read_records(|frame| {
             if frame.family() == log::Family::History {
+                check_history(self.file.path(), &frame.records)?;
                 note_rows(&mut files, frame.records);
             }
             Ok(())

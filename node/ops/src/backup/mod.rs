@@ -3,6 +3,7 @@
 
 mod api_keys;
 mod attachments;
+mod compatibility;
 mod erasure;
 mod pause;
 pub mod schedule;
@@ -26,12 +27,13 @@ use meridian_raft::backup::{
 use meridian_routing::ids::{ChatId, Millis};
 use meridian_routing::model::conversation::EntryList;
 use meridian_routing::state::State;
-use meridian_storage::Storage;
 use meridian_storage::snapshot::{SnapshotFile, TempFile};
+use meridian_storage::{Storage, StorageError};
 use parking_lot::Mutex;
 
 pub use self::api_keys::RestoredKeys;
 pub use self::attachments::SentFile;
+pub use self::compatibility::check_data;
 pub use self::secrets::RESTORE_NOTICE;
 pub use meridian_raft::backup::ensure_empty;
 
@@ -124,7 +126,10 @@ fn history_value_at(then: &State, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
     let number = |at: &[u8]| at.first_chunk().map(|n| u64::from_be_bytes(*n));
     match key.split_first()? {
         (b'c', _) => {
-            let chat = history::decode_chat(value).ok()?;
+            let Ok(chat) = history::decode_chat(value) else {
+                // A newer build wrote the record. The backup must not lose it.
+                return Some(value.to_vec());
+            };
             let (index, now) = (then.meta().index, then.meta().now);
             match then.chats().get(&chat.id) {
                 _ if chat.index <= index => Some(value.to_vec()),
@@ -288,7 +293,11 @@ pub fn salvage(
     let entities = remains.read_state()?;
     let entities = entities.iter().map(|(_, value)| entity::decode(value));
     let entities: Result<Vec<_>, _> = entities.collect();
-    let mut state = State::restore(entities.map_err(|e| reject(e.to_string()))?);
+    let entities = entities.map_err(|error| StorageError::NewerData {
+        place: data.display().to_string(),
+        what: error.to_string(),
+    })?;
+    let mut state = State::restore(entities);
     let (mut added, mut decode_error) = (Vec::new(), None);
     remains.visit_unapplied(
         RULES,

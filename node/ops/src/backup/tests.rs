@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_engine::test_util::{put_queue, start_chat, write_log};
 use meridian_routing::command::Command;
-use meridian_storage::{Db, RocksStorage};
+use meridian_storage::snapshot::SnapshotWriter;
+use meridian_storage::{Batch, Db, RocksStorage, keys, record};
+use prost::Message as _;
 
 use super::*;
 
@@ -65,6 +67,114 @@ async fn point_in_time_backup_has_matching_history() {
         let shown: BTreeMap<_, _> = now.iter().filter_map(shown).collect();
         assert_eq!(shown, history_of(&lived[..=n]), "after command {}", n + 1);
     }
+}
+
+/// Returns a message with one more field, as a newer build would write it.
+fn add_unknown_field(message: &[u8]) -> Vec<u8> {
+    let mut bytes = message.to_vec();
+    prost::encoding::bool::encode(1_000, &true, &mut bytes);
+    bytes
+}
+
+/// Returns a state record of a queue, with an unknown field inside the queue.
+fn encode_newer_queue() -> StateRecord {
+    let queue = meridian_proto::livechat::v1::Queue::default();
+    let entity = log::Entity {
+        entity: Some(log::entity::Entity::Queue(queue)),
+    };
+    let bytes = entity.encode_to_vec();
+    let (tag, _) = prost::encoding::decode_key(&mut &bytes[..]).expect("a field");
+
+    let mut value = Vec::new();
+    prost::encoding::bytes::encode(tag, &add_unknown_field(&[]), &mut value);
+    (b"qq".to_vec(), value)
+}
+
+#[track_caller]
+fn assert_names_a_newer_build(error: impl ToString) {
+    let text = error.to_string();
+    assert!(text.contains("run the newer build"), "{text}");
+    assert!(!text.contains("corrupt"), "{text}");
+}
+
+#[tokio::test]
+async fn check_data_rejects_all_that_this_build_does_not_know() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let data = dir.path().join("1");
+    assert!(!check_data(&RocksStorage, &data).expect("no data"));
+    assert!(!data.exists());
+
+    // The database stays open, as that of a running node does.
+    let lived = write_log_only_node(&data, commands()).await;
+    let db = Db::open(&RocksStorage, &data).expect("a database");
+    let check_with = |family, (key, value): &StateRecord| {
+        let stored_key = keys::data(1, 0, key);
+        let mut put = Batch::default();
+        put.put(family, stored_key.clone(), record::seal(key, value));
+        db.write(put).expect("written");
+        db.sync_blocking().expect("synced");
+        let checked = check_data(&RocksStorage, &data);
+
+        let mut delete = Batch::default();
+        delete.delete(family, stored_key);
+        db.write(delete).expect("deleted");
+        checked
+    };
+
+    let state = encode_records(&lived[1].0).map(|record| (keys::STATE, record));
+    let history = history_of(&lived).into_iter();
+    let history = history.filter(|(key, _)| key[0] != archive::OWNER_PREFIX);
+    for (family, (key, value)) in state.chain(history.map(|record| (keys::HISTORY, record))) {
+        let newer = (key.clone(), add_unknown_field(&value));
+        assert!(check_with(family, &(key, value)).expect("a known record"));
+        assert_names_a_newer_build(check_with(family, &newer).expect_err("an unknown field"));
+    }
+
+    let chat_key = history::chat_key(&"c1".into());
+    let mut chat = log::Chat::decode(&history_of(&lived)[&chat_key][..]).expect("a chat");
+    chat.ended_by = 99;
+    for (family, record) in [
+        (keys::STATE, encode_newer_queue()),
+        (keys::STATE, (b"?".to_vec(), add_unknown_field(&[]))),
+        (keys::HISTORY, (b"?".to_vec(), Vec::new())),
+        (keys::HISTORY, (chat_key, chat.encode_to_vec())),
+    ] {
+        assert_names_a_newer_build(check_with(family, &record).expect_err("unknown data"));
+    }
+}
+
+/// Writes a backup with one record.
+fn write_backup_of(path: &Path, family: log::Family, record: &StateRecord) {
+    let state = (family == log::Family::State).then_some(record);
+    let header = log::SnapshotHeader {
+        backup: Some(log::Backup {
+            state_hash: replica::hash_records(state),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+
+    let temporary = TempFile::new(path.with_extension("tmp"));
+    let mut writer = SnapshotWriter::create(path, temporary, &header).expect("a file");
+    let (key, value) = record;
+    writer.add_record(family, key, value).expect("written");
+    writer.finish().expect("complete");
+}
+
+#[test]
+fn backup_of_a_newer_build_is_rejected() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = dir.path().join("backup");
+
+    write_backup_of(&path, log::Family::State, &encode_newer_queue());
+    let opened = VerifiedBackup::open(&path).map(drop);
+    assert_names_a_newer_build(opened.expect_err("a newer state"));
+
+    let version = (history::version_key(1), add_unknown_field(&[]));
+    write_backup_of(&path, log::Family::History, &version);
+    let backup = VerifiedBackup::open(&path).expect("a known state");
+    let files = backup.list_sent_files(dir.path(), &BTreeSet::new());
+    assert_names_a_newer_build(files.expect_err("a newer history"));
 }
 
 #[tokio::test]

@@ -147,7 +147,9 @@ async fn rejected_state_fails_startup() {
     let db = Db::open(&RocksStorage, dir.path()).unwrap();
     let snapshots = dir.path().join("snapshots");
     let opened = StateMachineStore::open(db, 1, snapshots, Box::new(Counter::default()));
-    assert!(opened.err().unwrap().to_string().contains("eight bytes"));
+    let error = opened.err().unwrap().to_string();
+    assert!(error.contains("eight bytes"), "{error}");
+    assert!(error.contains("run the newer build"), "{error}");
 }
 
 #[tokio::test]

@@ -6,7 +6,6 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use meridian_proto::log::v1 as pb;
-use prost::Message as _;
 use tempfile::TempDir;
 
 use super::{identity, put_vote, term};
@@ -190,20 +189,17 @@ fn a_crash_while_a_directory_is_made_does_no_harm() {
 }
 
 #[test]
-fn rejects_data_of_another_build() {
-    let dir = TempDir::new().unwrap();
-    drop(Db::open(&RocksStorage, dir.path()).unwrap());
-    let other = pb::DataDirectory {
-        owner: Some(own_identity()),
-        schema: !meridian_proto::log::SCHEMA,
-    };
-    let sealed = record::seal(b"IDENTITY", &other.encode_to_vec());
-    std::fs::write(dir.path().join("IDENTITY"), sealed).unwrap();
+fn rejects_a_directory_of_a_newer_format() {
+    let dir = claimed_dir();
+    let path = dir.path().join("IDENTITY");
+    let mut bytes = std::fs::read(&path).unwrap();
+    bytes[0] = record::FORMAT + 1;
+    std::fs::write(&path, bytes).unwrap();
+
     let error = Db::open(&RocksStorage, dir.path())
         .err()
         .expect("it is refused");
-    assert!(matches!(error, StorageError::OtherBuild { .. }), "{error}");
-    assert!(error.to_string().contains("To start over"), "{error}");
+    assert!(matches!(error, StorageError::NewerFormat { .. }), "{error}");
 }
 
 #[test]
