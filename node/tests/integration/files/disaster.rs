@@ -41,7 +41,7 @@ async fn wait_for_backup(store: &BackupStore, node: &Process) -> String {
     store.full_name(&find().await.unwrap().file.key)
 }
 
-fn list_files(path: &Path) -> Vec<PathBuf> {
+pub(super) fn list_files(path: &Path) -> Vec<PathBuf> {
     match path.read_dir() {
         Ok(entries) => entries
             .flatten()
@@ -52,7 +52,7 @@ fn list_files(path: &Path) -> Vec<PathBuf> {
 }
 
 #[track_caller]
-fn assert_prints(output: &Output, succeeds: bool, part: &str) {
+pub(super) fn assert_prints(output: &Output, succeeds: bool, part: &str) {
     let text = output_text(output);
     assert!(
         output.status.success() == succeeds && text.contains(part),
@@ -62,7 +62,11 @@ fn assert_prints(output: &Output, succeeds: bool, part: &str) {
 
 impl FilesFixture {
     /// Starts a chat with a message and a file. Returns its id and the file's download query.
-    async fn start_chat_with_file(&mut self, name: &str, content: &str) -> (String, String) {
+    pub(super) async fn start_chat_with_file(
+        &mut self,
+        name: &str,
+        content: &str,
+    ) -> (String, String) {
         let chat = self.start_chat(name, "").await;
         self.send_text(&chat, &VISITOR, WORD).await;
         let number = self.send_file(&chat, &format!("{name}.txt"), content).await;

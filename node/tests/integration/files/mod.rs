@@ -5,6 +5,7 @@ mod delivery;
 mod disaster;
 mod email;
 mod replies;
+mod samples;
 pub mod smtp;
 mod support;
 mod survey;
@@ -104,7 +105,9 @@ impl FilesFixture {
         fixture
     }
 
+    /// Returns the URL of a path on a node, or on the last one if there are fewer nodes.
     fn url(&self, node: usize, path: &str) -> String {
+        let node = node.min(self.nodes.len() - 1);
         format!("http://{}{path}", self.nodes[node].listen)
     }
 
