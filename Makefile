@@ -84,9 +84,13 @@ style: ## check the format of the Rust sources, and the rules of CONTRIBUTING.md
 	cargo fmt --all --check
 	@python3 tests/style.py
 
-schema: ## lint the protos
+BUF = cd proto && ../tests/pages/node_modules/.bin/buf
+
+schema: ## lint the protos, and check that they only grow; REWRITE=1 renews the baseline
 	@$(INSTALL) pages
-	cd proto && ../tests/pages/node_modules/.bin/buf lint
+	$(BUF) lint
+	$(if $(REWRITE),$(BUF) build --exclude-source-info --output baseline.binpb)
+	$(BUF) breaking --against baseline.binpb
 
 pages: ## check the format, types and translations of the web pages; REWRITE=1 formats them
 	@bash tests/pages/check.sh

@@ -1,4 +1,4 @@
-# Lint rules for `make schema`.
+# Rules for `make schema`.
 version: v2
 modules:
   - path: proto
@@ -13,3 +13,7 @@ lint:
   ignore: [proto/buf]
   ignore_only:
     SERVICE_SUFFIX: [proto/meridian/peer]
+breaking:
+  # This also forbids deleting a field. A build rejects stored records with fields that it lacks.
+  use: [PACKAGE]
+  ignore: [proto/buf]
