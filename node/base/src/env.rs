@@ -154,7 +154,7 @@ pub trait ApplyObserver: Send + Sync + 'static {
     /// Called after each command is applied.
     ///
     /// # Errors
-    /// An invariant is broken. The node then aborts.
+    /// An invariant is broken. The node then stops.
     fn on_apply(&self, event: ApplyEvent<'_>) -> Result<(), String>;
 }
 

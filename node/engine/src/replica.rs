@@ -148,15 +148,12 @@ impl RoutingStateMachine {
         }
     }
 
-    /// Decodes a committed command and its trace context. Aborts if this node cannot apply it,
+    /// Decodes a committed command and its trace context. Panics if this node cannot apply it,
     /// because skipping it would make this replica diverge.
-    fn decode_or_abort(&self, index: u64, bytes: &[u8]) -> (StampedCommand, String) {
+    fn decode_or_panic(&self, index: u64, bytes: &[u8]) -> (StampedCommand, String) {
         match command::decode(index, bytes) {
             Ok(decoded) => decoded,
-            Err(e) => {
-                tracing::error!(index, error = %e, "a committed command cannot be read; aborting");
-                std::process::abort();
-            }
+            Err(error) => panic!("{error}"),
         }
     }
 
@@ -234,7 +231,7 @@ impl StateMachine for RoutingStateMachine {
     }
 
     fn apply(&mut self, index: u64, bytes: &[u8]) -> ApplyOutput {
-        let (mut stamped, traceparent) = self.decode_or_abort(index, bytes);
+        let (mut stamped, traceparent) = self.decode_or_panic(index, bytes);
         if mutants::is(Mutant::ReplicasDiffer) {
             stamped.at += self.node as i64;
         }
@@ -267,13 +264,7 @@ impl StateMachine for RoutingStateMachine {
                 hash: &mut || self.refresh_hash(&state),
             })
         {
-            tracing::error!(
-                index,
-                command = stamped.command.name(),
-                broken,
-                "an invariant is broken; aborting"
-            );
-            std::process::abort();
+            panic!("an invariant is broken: {broken}");
         }
         if state.untranslated_chats().next().is_some() {
             self.subscriptions.notify_translations();
@@ -310,6 +301,10 @@ impl StateMachine for RoutingStateMachine {
             reply: command::encode_reply(&outcome.result),
             history,
         }
+    }
+
+    fn name_command(&self, bytes: &[u8]) -> &'static str {
+        command::decode_name(bytes)
     }
 
     fn take_changes(&mut self) -> WriteSet {

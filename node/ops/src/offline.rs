@@ -49,6 +49,9 @@ pub enum OfflineCommand {
         /// Private key from `meridian backup keygen`, for an encrypted backup
         #[arg(long, value_name = "FILE")]
         identity: Option<PathBuf>,
+        /// For a data directory: show what `recover --before-index` would keep and discard
+        #[arg(long, value_name = "INDEX")]
+        before_index: Option<u64>,
     },
     /// Create the first node of a new cluster from a backup
     ///
@@ -76,6 +79,9 @@ pub enum OfflineCommand {
         /// Confirm that the majority is permanently lost, and accept losing data that only it had
         #[arg(long)]
         accept_loss: bool,
+        /// Discard this log entry and all later ones, because its command crashes every node
+        #[arg(long, value_name = "INDEX")]
+        before_index: Option<u64>,
     },
 }
 
@@ -215,18 +221,26 @@ impl OfflineCommand {
 
         match self {
             Self::CheckData { data_dir } => run_blocking(move || check_data(&env, &data_dir)).await,
-            Self::Verify { file, .. } if is_data_directory(&file).await => {
-                run_blocking(move || verify_directory(&env, &file, &scratch)).await
+            Self::Verify {
+                file, before_index, ..
+            } if is_data_directory(&file).await => {
+                run_blocking(move || verify_directory(&env, &file, before_index, &scratch)).await
             }
-            Self::Verify { file, identity } => {
+            Self::Verify { file, identity, .. } => {
                 let download = DownloadedBackup::fetch(&file, identity.as_deref(), scratch).await?;
                 let files = download.verify_attachments().await?;
                 let content = describe_backup(download.backup.header());
                 Ok(format!("{} is intact: {content}{files}", download.name))
             }
             Self::Restore { source, first } => restore_cluster(env, source, first, scratch).await,
-            Self::Recover { from, first, .. } => {
-                run_blocking(move || recover_cluster(&env, &from, &first, &scratch)).await
+            Self::Recover {
+                from,
+                first,
+                before_index,
+                ..
+            } => {
+                run_blocking(move || recover_cluster(&env, &from, before_index, &first, &scratch))
+                    .await
             }
         }
     }
@@ -267,27 +281,29 @@ fn check_data(env: &Environment, data: &Path) -> Result<String, OfflineError> {
 fn verify_directory(
     env: &Environment,
     data: &Path,
+    before_index: Option<u64>,
     scratch: &Path,
 ) -> Result<String, OfflineError> {
-    let salvaged = backup::salvage(&*env.storage, data, scratch.join("copy"))?;
+    let salvaged = backup::salvage(&*env.storage, data, scratch.join("copy"), before_index)?;
     let folder = archive::directory_in(data);
-    for file in &salvaged.header().archive {
+    for file in &salvaged.file.header().archive {
         meridian_raft::backup::visit_archive_file(&folder, file, |_, _| Ok(()))
             .map_err(RestoreError::from)?;
     }
 
-    let content = describe_backup(salvaged.header());
+    let content = describe_backup(salvaged.file.header()) + &salvaged.discarded;
     Ok(format!("{} is intact: {content}", data.display()))
 }
 
 fn recover_cluster(
     env: &Environment,
     from: &Path,
+    before_index: Option<u64>,
     first: &NewClusterArgs,
     scratch: &Path,
 ) -> Result<String, OfflineError> {
-    let salvaged = backup::salvage(&*env.storage, from, scratch.join("copy"))?;
-    let backup = VerifiedBackup::open(salvaged.path())?;
+    let salvaged = backup::salvage(&*env.storage, from, scratch.join("copy"), before_index)?;
+    let backup = VerifiedBackup::open(salvaged.file.path())?;
     let keys = backup.sort_api_keys(None)?;
 
     let node = first.first_node(backup.header(), env.new_id());
@@ -300,7 +316,7 @@ fn recover_cluster(
     backup.restore(&*env.storage, &first.data_dir, &node, &audit, &inputs)?;
 
     let steps = first.describe_next_steps(backup.header(), &node);
-    Ok(steps + &describe_keys(&keys))
+    Ok(steps + &salvaged.discarded + &describe_keys(&keys))
 }
 
 async fn restore_cluster(

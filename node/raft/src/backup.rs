@@ -75,6 +75,19 @@ pub enum RestoreError {
     /// The directory holds no state.
     #[error("{} holds nothing to recover: no entry was ever applied there", .0.display())]
     NoState(PathBuf),
+    /// The recovery cannot stop at that index.
+    #[error(
+        "--before-index: this node cannot stop before entry {index}. Its state lacks the entries \
+         from {first} on, and its log ends at {last}: check the index, or use another node"
+    )]
+    IndexOutOfRange {
+        /// The first entry to discard.
+        index: u64,
+        /// The first entry that the state lacks.
+        first: u64,
+        /// The last entry of the log.
+        last: u64,
+    },
     /// The data is corrupt, or I/O failed.
     #[error(transparent)]
     Storage(#[from] StorageError),
@@ -378,6 +391,26 @@ impl OfflineStore {
         self.end
     }
 
+    /// Ignores the log entries from `index` on. Changes nothing on disk.
+    ///
+    /// # Errors
+    /// [`RestoreError::IndexOutOfRange`] if the state has that entry already, or the log lacks it.
+    pub fn stop_before(&mut self, index: u64) -> Result<(), RestoreError> {
+        let mut previous = convert::decode_log_id_opt(self.applied.last_applied.as_ref());
+        let first = previous.map_or(0, |id| id.index + 1);
+        let last = self.end.index;
+
+        let log = LogStore::new(self.db.clone(), GROUP);
+        log.visit_entries(first, index.saturating_sub(1), &mut |entry, _| {
+            previous = Some(entry.log_id);
+            true
+        })?;
+
+        let end = previous.filter(|id| id.index + 1 == index && index <= last);
+        self.end = end.ok_or(RestoreError::IndexOutOfRange { index, first, last })?;
+        Ok(())
+    }
+
     /// Returns the owner of the directory.
     pub fn identity(&self) -> &pb::Identity {
         &self.identity
@@ -421,7 +454,7 @@ impl OfflineStore {
         let from = self.applied.last_applied.map_or(0, |id| id.index + 1);
         let log = LogStore::new(self.db.clone(), GROUP);
         let gate = RulesGate::decode(self.applied.gate);
-        let foreign = log.visit_commands(from, gate, own, each)?;
+        let foreign = log.visit_commands(from..=self.end.index, gate, own, each)?;
         foreign.map_or(Ok(()), |needed| Err(RestoreError::Rules(needed)))
     }
 

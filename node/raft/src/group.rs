@@ -377,6 +377,10 @@ impl RaftGroup {
             .wait_for(|status| status.role == RaftRole::Stopped)
             .await;
 
+        // The state's own error names the cause and the fix, whatever Raft has made of it.
+        if let Some(failure) = self.reader.failure() {
+            return failure.to_owned();
+        }
         let failure = ended.ok().and_then(|status| status.failure.clone());
         // Raft wraps the state machine's error in terms that do not help an operator.
         let failure = self.reader.failure().map(str::to_owned).or(failure);

@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 use std::io;
-use std::ops::{Bound, RangeBounds};
+use std::ops::{Bound, RangeBounds, RangeInclusive};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -136,20 +136,20 @@ impl LogStore {
         Ok(())
     }
 
-    /// Calls `each` with every command from `from` on that `gate` lets pass. Stops before the first
+    /// Calls `each` with every command in `indexes` that `gate` lets pass. Stops before the first
     /// entry that needs other rules than `own`, and returns those.
     ///
     /// # Errors
     /// [`StorageError::Corrupt`] if an entry is damaged.
     pub(crate) fn visit_commands(
         &self,
-        from: u64,
+        indexes: RangeInclusive<u64>,
         mut gate: RulesGate,
         own: RulesId,
         each: &mut dyn FnMut(u64, &[u8]),
     ) -> Result<Option<RulesId>, StorageError> {
         let mut foreign = None;
-        self.visit_entries(from, u64::MAX, &mut |entry, _| {
+        self.visit_entries(*indexes.start(), *indexes.end(), &mut |entry, _| {
             match gate.pass_entry(own, &entry) {
                 Ok(Some(command)) => each(entry.log_id.index, command),
                 Ok(None) => {}

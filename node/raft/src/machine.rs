@@ -1,5 +1,7 @@
 //! The state machine the caller plugs in.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use crate::types::RulesId;
 
 /// The result of applying one command.
@@ -29,7 +31,14 @@ pub trait StateMachine: Send + 'static {
 
     /// Applies the command committed at `index`. A rejected command counts as applied, with the
     /// rejection as its response.
+    ///
+    /// A panic stops the node with an error that names `index`. The state is not persisted again.
     fn apply(&mut self, index: u64, command: &[u8]) -> ApplyOutput;
+
+    /// Returns the kind of a command, for errors.
+    fn name_command(&self, _command: &[u8]) -> &'static str {
+        "a command"
+    }
 
     /// Returns the current value of each state key that changed since the last call or restore.
     fn take_changes(&mut self) -> WriteSet;
@@ -54,4 +63,16 @@ pub trait StateMachine: Send + 'static {
     /// Called after each batch of commands. Effects buffered since the last call may now be
     /// published.
     fn publish_effects(&mut self) {}
+}
+
+/// Runs `apply`, and catches its panic. The caller must then discard the half-changed state.
+///
+/// # Errors
+/// The panic's message.
+pub fn catch_panic<T>(apply: impl FnOnce() -> T) -> Result<T, String> {
+    catch_unwind(AssertUnwindSafe(apply)).map_err(|payload| {
+        let formatted = payload.downcast_ref::<String>().map(String::as_str);
+        let literal = payload.downcast_ref::<&str>().copied();
+        formatted.or(literal).unwrap_or("a panic").to_owned()
+    })
 }

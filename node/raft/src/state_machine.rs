@@ -30,7 +30,7 @@ use crate::backup::{self, BackupView, ReplayedState, StateFilter};
 use crate::convert::{self, MalformedMessage};
 use crate::log_cache::command_bytes;
 use crate::log_store::LogStore;
-use crate::machine::{StateMachine, WriteSet};
+use crate::machine::{ApplyOutput, StateMachine, WriteSet, catch_panic};
 use crate::replay::ReplayLog;
 use crate::rules::RulesGate;
 use crate::snapshot_pacer::SnapshotPacer;
@@ -97,7 +97,7 @@ struct StoreInner {
     gate: watch::Sender<RulesGate>,
     /// History that is not on disk yet.
     history: Mutex<HistoryBuffer>,
-    /// The first failure. No entry is applied after it.
+    /// The first failed write or command. Nothing is applied or flushed after it.
     failure: OnceLock<String>,
     current: Mutex<Option<SnapshotFile>>,
     /// The error of the last failed snapshot.
@@ -426,7 +426,7 @@ impl StoreInner {
             return Ok(None);
         };
 
-        let applied = live.machine.apply(entry.log_id.index, command);
+        let applied = self.apply_command(live, entry.log_id.index, command)?;
         if !applied.history.is_empty() {
             let bytes = applied.history.iter().map(|(key, value)| {
                 let value = value.as_ref().map_or(0, Vec::len);
@@ -441,6 +441,9 @@ impl StoreInner {
     /// Writes all applied changes in one batch, durable after the next fsync. A failure is
     /// permanent.
     fn flush_state(&self, live: &mut LiveState) -> Result<(), StorageError> {
+        if let Some(what) = self.failure.get() {
+            return Err(StorageError::WriteFailed { what: what.clone() });
+        }
         let Some(last) = live.last_applied.filter(|_| live.unflushed.entries > 0) else {
             return Ok(());
         };
@@ -547,6 +550,23 @@ impl StoreInner {
         Err(StorageError::Corrupt {
             place: format!("the state in {}", self.db.dir().display()),
             what: format!("the applied index is {applied}, but its last command is {seen}"),
+        })
+    }
+
+    /// Applies a command. Its panic is a permanent failure, because it leaves half of its changes.
+    fn apply_command(
+        &self,
+        live: &mut LiveState,
+        index: u64,
+        command: &[u8],
+    ) -> Result<ApplyOutput, StorageError> {
+        let applied = catch_panic(|| live.machine.apply(index, command));
+
+        applied.map_err(|what| {
+            let kind = live.machine.name_command(command);
+            let error = StorageError::CommandCrashed { index, kind, what };
+            self.record_failure(&error.to_string());
+            error
         })
     }
 

@@ -123,6 +123,20 @@ pub enum StorageError {
         /// The unknown part.
         what: String,
     },
+    /// A command in the log crashes the state machine, and will do so on every node.
+    #[error(
+        "log entry {index} ({kind}) cannot be applied: {what}. A restart will not help. To discard \
+         it and all later entries, run `meridian cluster recover --before-index {index}` as \
+         docs/operate/runbooks/command-crashes.md describes"
+    )]
+    CommandCrashed {
+        /// The command's log index.
+        index: u64,
+        /// The command's kind.
+        kind: &'static str,
+        /// The panic's message, or the decoder's error.
+        what: String,
+    },
     /// A file operation failed.
     #[error("{path}: {source}")]
     Io {

@@ -32,6 +32,9 @@ pub struct RecoverArgs {
     /// Confirm that the majority is permanently lost, and accept possible data loss
     #[arg(long)]
     accept_loss: bool,
+    /// Discard this log entry and all later ones, because its command crashes every node
+    #[arg(long, value_name = "INDEX")]
+    before_index: Option<u64>,
     /// Skip the prompt for the old cluster's name
     #[arg(long)]
     yes: bool,
@@ -107,13 +110,18 @@ pub async fn recover_cluster(output: &Output, command: RecoverArgs) -> Result<()
         from,
         first,
         accept_loss,
+        before_index,
         yes,
     } = command;
     let program = first.program.resolve_path()?;
+    let stop = before_index.map(|index| format_flag("before-index", index.to_string()));
+
     // Without `--accept-loss` the node binary fails with an explanation, so no prompt is needed.
     if accept_loss && !yes {
         confirm::require_terminal("Recovery abandons the old cluster.")?;
-        let summary = run_node_binary(&program, &["verify".into(), from.clone().into()]).await?;
+        let mut verify: Vec<OsString> = vec!["verify".into(), from.clone().into()];
+        verify.extend(stop.clone());
+        let summary = run_node_binary(&program, &verify).await?;
         let question = format!(
             "{summary}\n\
              Entries that only other nodes had are lost. This node's uncommitted entries apply.\n\
@@ -124,9 +132,11 @@ pub async fn recover_cluster(output: &Output, command: RecoverArgs) -> Result<()
         let is_named = |name: &str| summary.contains(&format!("cluster '{name}' "));
         confirm::confirm_by_name(&question, is_named)?;
     }
-    let loss = Vec::from_iter(accept_loss.then(|| "--accept-loss".into()));
+
+    let mut flags = Vec::from_iter(stop);
+    flags.extend(accept_loss.then(|| OsString::from("--accept-loss")));
     first
-        .create_node(output, &program, "recover", &from, loss)
+        .create_node(output, &program, "recover", &from, flags)
         .await
 }
 

@@ -116,6 +116,11 @@ pub fn decode(index: u64, bytes: &[u8]) -> Result<(StampedCommand, String), Code
     read_envelope(index, decode_envelope(bytes)?)
 }
 
+/// Returns the name of an encoded command, for errors.
+pub fn decode_name(bytes: &[u8]) -> &'static str {
+    decode(0, bytes).map_or("unreadable", |(stamped, _)| stamped.command.name())
+}
+
 fn read_envelope(
     index: u64,
     stamped: log::StampedCommand,

@@ -10,7 +10,7 @@ pub mod schedule;
 mod secrets;
 pub mod source;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use meridian_engine::RULES;
@@ -24,6 +24,7 @@ use meridian_raft::backup::{
     self, HistoryFilter, OfflineStore, ReplayedState, RestoreEdits, RestoreError, SeedNode,
     StateRecord,
 };
+use meridian_raft::machine::catch_panic;
 use meridian_routing::ids::{ChatId, Millis};
 use meridian_routing::model::conversation::EntryList;
 use meridian_routing::state::State;
@@ -274,9 +275,18 @@ impl VerifiedBackup {
     }
 }
 
+/// A backup of a stopped node's data directory.
+pub struct SalvagedBackup {
+    /// The backup's temporary file.
+    pub file: SnapshotFile,
+    /// The summary's line about the discarded log entries; empty = none.
+    pub discarded: String,
+}
+
 /// Writes a backup from the data directory of a stopped node, without changing the directory.
 ///
-/// Includes every log entry, committed or not. Use it only if the majority is permanently lost.
+/// Includes every log entry, committed or not, or only those before `before_index`. Use it only if
+/// the old cluster can never run again.
 ///
 /// # Errors
 /// [`RestoreError`].
@@ -284,12 +294,14 @@ pub fn salvage(
     storage: &dyn Storage,
     data: &Path,
     into: PathBuf,
-) -> Result<SnapshotFile, RestoreError> {
-    let reject = |what: String| RestoreError::Invalid {
-        path: data.to_owned(),
-        what,
+    before_index: Option<u64>,
+) -> Result<SalvagedBackup, RestoreError> {
+    let mut remains = OfflineStore::open(storage, data)?;
+    let discarded = match before_index {
+        Some(index) => discard_entries(&mut remains, index)?,
+        None => String::new(),
     };
-    let remains = OfflineStore::open(storage, data)?;
+
     let entities = remains.read_state()?;
     let entities = entities.iter().map(|(_, value)| entity::decode(value));
     let entities: Result<Vec<_>, _> = entities.collect();
@@ -298,23 +310,17 @@ pub fn salvage(
         what: error.to_string(),
     })?;
     let mut state = State::restore(entities);
-    let (mut added, mut decode_error) = (Vec::new(), None);
-    remains.visit_unapplied(
-        RULES,
-        &mut |index, bytes| match command::decode(index, bytes) {
-            Ok((stamped, _)) => added.extend(history::encode_outcome(&state.apply(&stamped))),
-            Err(error) => {
-                decode_error = decode_error
-                    .take()
-                    .or(Some(format!("log entry {index}: {error}")))
-            }
-        },
-    )?;
-    if let Some(decode_error) = decode_error {
-        return Err(reject(decode_error));
-    }
-    // The last value of a key wins, as on disk.
-    let added: std::collections::BTreeMap<_, _> = added.into_iter().collect();
+    let mut added: Result<BTreeMap<Vec<u8>, Vec<u8>>, StorageError> = Ok(BTreeMap::new());
+    remains.visit_unapplied(RULES, &mut |index, bytes| {
+        let Ok(rows) = &mut added else { return };
+        match apply_command(&mut state, index, bytes) {
+            // The last value of a key wins, as on disk.
+            Ok(new) => rows.extend(new),
+            Err(error) => added = Err(error),
+        }
+    })?;
+    let added = added?;
+
     let records: Vec<StateRecord> = encode_records(&state).collect();
     let known = added.clone();
     let now: Millis = state.meta().now;
@@ -336,5 +342,41 @@ pub fn salvage(
         version: env!("CARGO_PKG_VERSION").to_owned(),
         state_hash: 0,
     };
-    Ok(remains.write_backup(whole, secrets::KEEP_SECRETS, backup, TempFile::new(into))?)
+    let file = remains.write_backup(whole, secrets::KEEP_SECRETS, backup, TempFile::new(into))?;
+    Ok(SalvagedBackup { file, discarded })
+}
+
+/// Applies a logged command, and returns its history records.
+fn apply_command(
+    state: &mut State,
+    index: u64,
+    bytes: &[u8],
+) -> Result<Vec<StateRecord>, StorageError> {
+    let crashed = |what: String| StorageError::CommandCrashed {
+        index,
+        kind: command::decode_name(bytes),
+        what,
+    };
+
+    let (stamped, _) = command::decode(index, bytes).map_err(|error| crashed(error.to_string()))?;
+    let outcome = catch_panic(|| state.apply(&stamped)).map_err(crashed)?;
+    Ok(history::encode_outcome(&outcome).collect())
+}
+
+/// Makes `remains` ignore the entries from `first` on. Returns the summary's line about them.
+fn discard_entries(remains: &mut OfflineStore, first: u64) -> Result<String, RestoreError> {
+    let last = remains.last_log_id().index;
+    let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
+    remains.visit_unapplied(RULES, &mut |index, bytes| {
+        if index >= first {
+            *counts.entry(command::decode_name(bytes)).or_default() += 1;
+        }
+    })?;
+    remains.stop_before(first)?;
+
+    let counts = counts.iter().map(|(name, count)| format!("{count} {name}"));
+    Ok(format!(
+        "\nDiscarded: log entries {first} to {last}, with these commands: {}.",
+        Vec::from_iter(counts).join(", ")
+    ))
 }

@@ -177,14 +177,61 @@ fn backup_of_a_newer_build_is_rejected() {
     assert_names_a_newer_build(files.expect_err("a newer history"));
 }
 
+/// Replaces the command of a log entry with bytes that no build can apply.
+fn break_command(data: &Path, index: u64) {
+    let db = Db::open(&RocksStorage, data).expect("a database");
+    let key = keys::log(1, index);
+    let stored = db.last(keys::LOG, &key, &keys::log_after(1, index));
+    let (_, value) = stored.expect("readable").expect("the entry");
+    let mut entry: log::Entry = db.decode_record(&key, &value, "entry").expect("an entry");
+    entry.payload = Some(log::entry::Payload::Command(vec![0xff].into()));
+
+    let mut batch = Batch::default();
+    batch.put(keys::LOG, key, record::seal(&key, &entry.encode_to_vec()));
+    db.write(batch).expect("written");
+}
+
+#[tokio::test]
+async fn salvage_stops_before_a_command_that_cannot_be_applied() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let data = dir.path().join("1");
+    let lived = write_log_only_node(&data, commands()).await;
+    break_command(&data, 3);
+    let salvage_before = |index| salvage(&RocksStorage, &data, dir.path().join("copy"), index);
+
+    for (index, expected) in [
+        (None, "recover --before-index 3`"),
+        (Some(4), "recover --before-index 3`"),
+        (Some(0), "cannot stop before entry 0"),
+        (Some(5), "its log ends at 4"),
+    ] {
+        let error = salvage_before(index).map(drop).expect_err("no backup");
+        assert!(error.to_string().contains(expected), "{error}");
+    }
+
+    let salvaged = salvage_before(Some(3)).expect("salvaged");
+    let discarded = "log entries 3 to 4, with these commands: 1 configure, 1 unreadable.";
+    assert!(
+        salvaged.discarded.ends_with(discarded),
+        "{}",
+        salvaged.discarded
+    );
+    let header = salvaged.file.header();
+    assert_eq!(last_applied_index(header), 2);
+    assert_eq!(
+        header.backup.as_ref().map(|backup| backup.state_hash),
+        Some(replica::hash_records(encode_records(&lived[1].0)))
+    );
+}
+
 #[tokio::test]
 async fn salvage_rebuilds_history_from_the_log() {
     let dir = tempfile::tempdir().expect("a directory");
     let data = dir.path().join("1");
     let lived = write_log_only_node(&data, commands()).await;
-    let whole = salvage(&RocksStorage, &data, dir.path().join("whole")).expect("salvaged");
+    let whole = salvage(&RocksStorage, &data, dir.path().join("whole"), None).expect("salvaged");
     let mut found = BTreeMap::new();
-    let read = whole.read_records(|records| {
+    let read = whole.file.read_records(|records| {
         if records.family() == log::Family::History {
             found.extend(records.records.into_iter().map(|r| (r.key, r.value)));
         }

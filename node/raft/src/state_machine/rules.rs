@@ -33,7 +33,7 @@ impl StateMachineStore {
         // A barrier among the unapplied entries is fine: this build applies up to it.
         let mut has_own_commands = live.gate.rules == Some(own);
         let from = live.last_applied.map_or(0, |id| id.index + 1);
-        let foreign = log.visit_commands(from, live.gate, own, &mut |_, _| {
+        let foreign = log.visit_commands(from..=u64::MAX, live.gate, own, &mut |_, _| {
             has_own_commands = true;
         })?;
         match foreign.filter(|_| !has_own_commands) {
@@ -60,20 +60,13 @@ impl StateReader {
         self.0.gate.subscribe()
     }
 
-    /// Makes all applied changes durable. After a failure, the state in memory may be incomplete
-    /// and is not written.
+    /// Makes all applied changes durable.
     ///
     /// # Errors
     /// [`StorageError`].
     pub(crate) async fn flush_state(&self) -> Result<(), StorageError> {
         let shared = self.0.clone();
-        let flushed = spawn_blocking(move || {
-            let mut live = shared.live.lock();
-            match shared.failure.get() {
-                Some(what) => Err(StorageError::WriteFailed { what: what.clone() }),
-                None => shared.flush_state(&mut live),
-            }
-        });
+        let flushed = spawn_blocking(move || shared.flush_state(&mut shared.live.lock()));
         let flushed = flushed.await.map_err(|panic| StorageError::WriteFailed {
             what: panic.to_string(),
         });

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
 use meridian_storage::{Db, RocksStorage};
+use openraft::EntryPayload;
 use openraft::storage::{RaftSnapshotBuilder, RaftStateMachine};
 use tempfile::TempDir;
 use tokio::sync::Notify;
@@ -13,6 +14,7 @@ use super::cluster::{RaftTestCluster, expect_soon};
 use super::store::{append_and_apply, entry, open_store};
 use super::{Counter, add_command, decode_number};
 use crate::ApplyOutput;
+use crate::RaftGroup;
 use crate::RaftRole;
 use crate::StateMachine;
 use crate::WriteSet;
@@ -101,6 +103,43 @@ async fn state_write_failure_is_permanent() {
         before,
         "the failed entries are not published"
     );
+}
+
+#[tokio::test]
+async fn a_command_that_panics_is_named_at_every_start() {
+    let mut cluster = RaftTestCluster::new(1).await;
+    let (index, _) = cluster.propose(&add_command("a", 1)).await;
+    let expected = format!("recover --before-index {}`", index + 1);
+
+    // The counter cannot split so short a command.
+    let group = cluster.group(1);
+    let proposed = group.propose(vec![0]);
+    assert!(expect_soon("the proposal ends", proposed).await.is_err());
+    let failure = expect_soon("the group stops", group.wait_stopped()).await;
+    assert!(failure.contains(&expected), "{failure}");
+    cluster.kill(1).await;
+
+    let failure = match RaftGroup::start(cluster.config(1), Counter::default()).await {
+        Ok(group) => expect_soon("the group stops again", group.wait_stopped()).await,
+        Err(error) => error.to_string(),
+    };
+    assert!(failure.contains(&expected), "{failure}");
+}
+
+#[tokio::test]
+async fn state_is_not_flushed_after_a_panic() {
+    let dir = TempDir::new().unwrap();
+    let (db, mut machine) = open_store(dir.path());
+    append_and_apply(&db, &mut machine, 0..3, "a").await;
+
+    let mut broken = entry(1, 3, "a");
+    broken.payload = EntryPayload::Normal(super::to_proposal(vec![0]));
+    let entries = futures::stream::iter(vec![Ok((broken, None))]);
+    let error = machine.apply(entries).await.unwrap_err();
+
+    assert!(error.to_string().contains("log entry 3 "), "{error}");
+    assert!(machine.flush_state().is_err());
+    assert_eq!(machine.reader().last_applied().map(|id| id.index), Some(2));
 }
 
 #[tokio::test]
