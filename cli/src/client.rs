@@ -431,8 +431,10 @@ fn parse_endpoint(url: &str, trust: &CredentialArgs) -> Result<NodeEndpoint, Cli
         Some(_) if trust.cert.is_some() => Some(trust.without_certificate().build_connector("h2")?),
         tls => tls.clone(),
     };
+    // A stream outlives its channel. hyper then takes the connection for idle, but must still ping.
     let endpoint = Endpoint::from(uri)
         .tcp_nodelay(true)
+        .keep_alive_while_idle(true)
         .http2_keep_alive_interval(Duration::from_secs(20));
     Ok(NodeEndpoint {
         url: full,

@@ -180,17 +180,12 @@ async fn talk_while_the_leader_gets(signal: Signal) {
     let notes = finish_chat(agent).await;
     assert!(notes.contains("opening it again"), "{notes}");
 
-    watcher.wait_for_text("#19 the chat closed").await;
-    let texts = watcher
-        .screen
-        .lines()
+    let (lines, _) = watcher.expect_exit(0).await;
+    let texts = lines
+        .iter()
         .filter_map(|line| Some(line.split_once(" visitor: ")?.1));
     assert_eq!(texts.skip(1).collect::<Vec<_>>(), questions);
-
-    // The stream of the chat's states does not notice a frozen node, so that watcher keeps running.
-    if signal == Signal::KILL {
-        watcher.expect_exit(0).await;
-    }
+    assert_eq!(lines[lines.len() - 2], "#19 the chat closed");
 }
 
 /// Ends the agent's chat and signs off. Returns stderr.

@@ -1,5 +1,7 @@
 //! `meridian chats watch`: prints a chat's changes and its conversation.
 
+use std::cell::RefCell;
+
 use meridian_client::{ChatParticipant, ConversationFollower, FollowOptions};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
@@ -85,12 +87,17 @@ pub(crate) async fn for_each_change(
         chat_id,
         ..Default::default()
     };
+    let next_nodes = RefCell::new(context.cluster.with_frequent_pings());
     let open = async || {
-        let call = context
-            .cluster
-            .open_stream(request.clone(), SupervisorServiceClient::watch_chat);
-        call.await
+        let nodes = next_nodes.borrow().clone();
+        let call = nodes.open_stream(request.clone(), SupervisorServiceClient::watch_chat);
+        let answer = call.await?;
+
+        // This node may be frozen when the stream breaks.
+        next_nodes.replace(nodes.with_last(&answer.endpoint));
+        Ok::<_, CliError>(answer)
     };
+
     let mut last: Option<api::Chat> = None;
     let skip_stale = |chat: api::Chat| {
         // A reopened stream repeats the last state, or an older one if the replica lags.
