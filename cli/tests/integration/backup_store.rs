@@ -211,6 +211,32 @@ async fn multipart_backup_survives_a_lost_response() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn another_node_replaces_one_with_damaged_data() {
+    let store = MockS3::start();
+    let healthy = mock_with_backup(b"state".to_vec(), |_| {}).await;
+    let faults: [fn(&mut Script); 4] = [
+        |s| s.backup_parts = vec!["archive.00.1".to_owned()],
+        |s| s.backup_problem = "an archive file is damaged".to_owned(),
+        |s| s.backup_end = Some(tonic::Status::internal("the state is damaged")),
+        |s| s.backup.crc32c ^= 1,
+    ];
+
+    for (case, fault) in faults.into_iter().enumerate() {
+        let damaged = mock_with_backup(b"other".to_vec(), fault).await;
+        let endpoints = format!("{},{}", damaged.url(), healthy.url());
+        let place = format!("s3://{BUCKET}/{case}");
+        let create = ["backup", "create", &place, "--endpoint", &endpoints];
+        let created = meridian(&store, &create).await;
+
+        let notes = err(&created);
+        assert_eq!(created.status.code(), Some(0), "{case}: {notes}");
+        assert!(notes.contains("trying another node"), "{case}: {notes}");
+        let key = format!("{case}/{BACKUP_ID}-manual.backup");
+        assert_eq!(store.lock_state().objects[&key], b"state".to_vec());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn slow_incomplete_backup_leaves_nothing() {
     let store = MockS3::start();
     let lost = tonic::Status::unavailable("the node is gone");

@@ -63,6 +63,10 @@ pub struct Script {
     pub backup: BackupHead,
     /// The backup content.
     pub backup_data: Vec<u8>,
+    /// The names of the backup's parts. None of them can be read.
+    pub backup_parts: Vec<String>,
+    /// The reason that the backup lacks attachments; empty = none.
+    pub backup_problem: String,
     /// The error that ends the backup stream, if any.
     pub backup_end: Option<tonic::Status>,
     /// Number of requests received.

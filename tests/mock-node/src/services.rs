@@ -269,12 +269,17 @@ impl AdminService for MockServices {
         let head = part(backup_response::Part::Head(script.backup.clone()));
         let plan = part(backup_response::Part::Plan(BackupPlan {
             backup_id: crate::BACKUP_ID.to_owned(),
+            attachments_problem: script.backup_problem.clone(),
             ..Default::default()
+        }));
+        let names = part(backup_response::Part::PartNames(BackupPartNames {
+            names: script.backup_parts.clone(),
         }));
         let parts = script.backup_data.chunks(256 << 10);
         let parts = parts.map(|data| part(backup_response::Part::Data(data.to_vec())));
         let end = script.backup_end.clone().map(Err);
-        let sent: Vec<_> = [head, plan].into_iter().chain(parts).chain(end).collect();
+        let first = [head, plan, names].into_iter();
+        let sent: Vec<_> = first.chain(parts).chain(end).collect();
         Ok(Response::new(Box::pin(tokio_stream::iter(sent))))
     }
 

@@ -25,6 +25,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status, Streaming};
 
 use super::S3_HELP;
+use crate::client::ClusterClient;
 use crate::commands::security::visitors::update_erased_list;
 use crate::commands::{Context, stop_signal};
 use crate::error::{CliError, ServerError};
@@ -90,6 +91,34 @@ struct ReceivedBackup {
     state: File,
 }
 
+/// A backup that is in the store.
+struct StoredBackup {
+    node: SourceNode,
+    head: api::BackupHead,
+    plan: api::BackupPlan,
+    job: BackupJob,
+    written: WrittenBackup,
+}
+
+/// The failure of an attempt to store one node's backup.
+enum AttemptError {
+    /// The node failed, or its data is damaged. Another node may succeed.
+    Source(CliError),
+    /// No other node would do better.
+    Final(CliError),
+}
+
+impl From<BackupStoreError> for AttemptError {
+    fn from(error: BackupStoreError) -> Self {
+        match error {
+            BackupStoreError::Source { .. } | BackupStoreError::Incomplete { .. } => {
+                Self::Source(error.into())
+            }
+            _ => Self::Final(error.into()),
+        }
+    }
+}
+
 /// Creates a backup, then updates the lists beside it and deletes old backups.
 pub(super) async fn create_backup(
     context: &Context,
@@ -99,13 +128,13 @@ pub(super) async fn create_backup(
     // Check the store first, so that the node does not build a backup that cannot be saved.
     store.prepare().await?;
 
-    let (node, stream) = choose_node(context, args).await?;
-    let received = receive_backup(stream, &node.endpoint).await?;
-    let job = plan_job(args, &received)?;
-    let ReceivedBackup {
-        head, plan, state, ..
-    } = received;
-    let written = write_backup(context, &store, &job, state, (&node, &plan.ticket)).await?;
+    let StoredBackup {
+        node,
+        head,
+        plan,
+        job,
+        written,
+    } = store_from_any_node(context, args, &store).await?;
 
     let file = store.full_name(&written.name);
     let updated = update_lists(context, &store, &job, &head, plan).await;
@@ -136,6 +165,63 @@ pub(super) async fn create_backup(
         .print_document(&output, || format_backup(&output))
 }
 
+/// Stores a backup. Makes at most one attempt per endpoint.
+async fn store_from_any_node(
+    context: &Context,
+    args: &CreateBackupArgs,
+    store: &BackupStore,
+) -> Result<StoredBackup, CliError> {
+    let mut cluster = context.cluster.clone();
+    let mut retries = cluster.per_endpoint().len() - 1;
+    loop {
+        let (node, stream) = choose_node(context, &cluster, args).await?;
+        let endpoint = node.endpoint.clone();
+
+        let error = match store_from_node(context, args, store, node, stream, retries > 0).await {
+            Ok(stored) => return Ok(stored),
+            Err(AttemptError::Source(error)) if retries > 0 => error,
+            Err(AttemptError::Source(error) | AttemptError::Final(error)) => return Err(error),
+        };
+
+        let note = format!("{endpoint}: {error}; trying another node");
+        context.output.print_note(&note);
+        cluster = cluster.with_last(&endpoint);
+        retries -= 1;
+    }
+}
+
+async fn store_from_node(
+    context: &Context,
+    args: &CreateBackupArgs,
+    store: &BackupStore,
+    node: SourceNode,
+    stream: Streaming<api::BackupResponse>,
+    may_retry: bool,
+) -> Result<StoredBackup, AttemptError> {
+    // An earlier attempt has replaced the default handlers of the signals.
+    let received = tokio::select! {
+        received = receive_backup(stream, &node.endpoint) => received,
+        stopped = stop_signal() => return Err(AttemptError::Final(stopped)),
+    };
+    let received = received.map_err(AttemptError::Source)?;
+    let job = plan_job(args, &received).map_err(AttemptError::Source)?;
+
+    // A damaged archive file also keeps a node from listing the attachments.
+    if may_retry && let Some(problem) = &job.attachments_problem {
+        return Err(AttemptError::Source(CliError::Failed(problem.clone())));
+    }
+
+    let ticket = received.plan.ticket.as_str();
+    let written = write_backup(context, store, &job, received.state, (&node, ticket)).await?;
+    Ok(StoredBackup {
+        node,
+        head: received.head,
+        plan: received.plan,
+        job,
+        written,
+    })
+}
+
 fn follow_up_error(file: &str, step: &str, error: &dyn std::fmt::Display) -> CliError {
     CliError::Failed(format!("{file} has all chats, but {step}: {error}"))
 }
@@ -149,16 +235,17 @@ fn malformed_error(what: &str) -> CliError {
 /// Opens the stream of a current node. Falls back to any node only with `--allow-stale`.
 async fn choose_node(
     context: &Context,
+    cluster: &ClusterClient,
     args: &CreateBackupArgs,
 ) -> Result<(SourceNode, Streaming<api::BackupResponse>), CliError> {
-    let current = open_backup(context, args, false).await;
+    let current = open_backup(cluster, args, false).await;
     match &current {
         Err(CliError::Unreachable { .. }) => {}
         Err(CliError::Server(error)) if error.code == Code::Unavailable => {}
         _ => return current,
     }
     if args.allow_stale {
-        return open_backup(context, args, true).await;
+        return open_backup(cluster, args, true).await;
     }
 
     context.output.print_note(
@@ -168,7 +255,7 @@ async fn choose_node(
 }
 
 async fn open_backup(
-    context: &Context,
+    cluster: &ClusterClient,
     args: &CreateBackupArgs,
     allow_stale: bool,
 ) -> Result<(SourceNode, Streaming<api::BackupResponse>), CliError> {
@@ -184,7 +271,7 @@ async fn open_backup(
         let response = client.backup(request).await?;
         Ok::<_, Status>(response.map(|stream| (client.clone(), metadata, stream)))
     };
-    let answer = context.cluster.open_stream(request, open).await?;
+    let answer = cluster.open_stream(request, open).await?;
 
     let (client, metadata, stream) = answer.value;
     let node = SourceNode {
@@ -268,7 +355,7 @@ async fn write_backup(
     job: &BackupJob,
     state: File,
     (node, ticket): (&SourceNode, &str),
-) -> Result<WrittenBackup, CliError> {
+) -> Result<WrittenBackup, AttemptError> {
     let template = "{pos} archive files and attachments copied";
     let bar = context
         .output
@@ -279,13 +366,13 @@ async fn write_backup(
     }));
 
     let written = tokio::select! {
-        written = &mut writing => written.map_err(CliError::from),
+        written = &mut writing => written.map_err(AttemptError::from),
         stopped = stop_signal() => {
             job.stop.cancel();
             if let Err(error @ BackupStoreError::AbortFailed { .. }) = writing.await {
                 context.output.print_note(&error.to_string());
             }
-            Err(stopped)
+            Err(AttemptError::Final(stopped))
         }
     };
     bar.finish_and_clear();
