@@ -21,6 +21,9 @@ pub enum StoreError {
     /// Another process keeps the write-ahead log from being emptied.
     #[error("another program reads the store's file; close it")]
     InUse,
+    /// The file is not the one that the store has written.
+    #[error("the store's file was deleted, replaced or damaged")]
+    Changed,
     /// The query was stopped.
     #[error("the query took too long; choose a shorter period, fewer queues or rarer words")]
     Interrupted,
@@ -48,12 +51,22 @@ impl StoreError {
 
     /// Returns true if the file is damaged, so that only a rebuild helps.
     pub fn is_damage(&self) -> bool {
-        let Self::Sqlite(error) = self else {
-            return false;
-        };
-        matches!(
-            error.sqlite_error_code(),
-            Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase)
-        )
+        use ErrorCode::{DatabaseCorrupt, NotADatabase};
+        matches!(self, Self::Changed)
+            || matches!(self.sqlite_code(), Some(DatabaseCorrupt | NotADatabase))
+    }
+
+    /// Returns true if a lock, or a lack of memory or file descriptors, can cause the error.
+    pub(crate) fn may_be_transient(&self) -> bool {
+        use ErrorCode::{CannotOpen, DatabaseBusy, OutOfMemory};
+        let code = self.sqlite_code();
+        matches!(code, Some(CannotOpen | DatabaseBusy | OutOfMemory))
+    }
+
+    fn sqlite_code(&self) -> Option<ErrorCode> {
+        match self {
+            Self::Sqlite(error) => error.sqlite_error_code(),
+            _ => None,
+        }
     }
 }

@@ -169,17 +169,22 @@ impl Store {
     /// # Errors
     /// [`StoreError`].
     pub fn read_cursor(&self) -> Result<Cursor, StoreError> {
-        let select = "SELECT event, scanned_through, purged_run FROM progress";
-        self.read(|connection| {
-            let cursor = connection.query_row(select, [], |row| {
-                Ok(Cursor {
-                    event: row.get::<_, i64>(0)?.cast_unsigned(),
-                    scanned_through: row.get::<_, Option<i64>>(1)?.map(i64::cast_unsigned),
-                    purged_run: row.get::<_, i64>(2)?.cast_unsigned(),
-                })
-            });
-            Ok(cursor?)
-        })
+        self.read(select_cursor)
+    }
+
+    /// Checks that readers see what the writer has written. Call it between writes.
+    ///
+    /// The writer keeps its file open, so it does not notice a deleted or replaced one.
+    ///
+    /// # Errors
+    /// [`StoreError::Changed`].
+    pub fn check_file(&self) -> Result<(), StoreError> {
+        let written = self.write(|transaction| select_cursor(transaction)).ok();
+        match self.read_cursor() {
+            Ok(read) if Some(read) == written => Ok(()),
+            Err(error) if error.may_be_transient() && self.dir.join(FILE_NAME).exists() => Ok(()),
+            _ => Err(StoreError::Changed),
+        }
     }
 
     /// Records that the index has all chats that closed or changed up to the event `through`.
@@ -259,5 +264,56 @@ impl Store {
 
         let transaction = connection.transaction()?;
         read(&transaction)
+    }
+}
+
+fn select_cursor(connection: &Connection) -> Result<Cursor, StoreError> {
+    let select = "SELECT event, scanned_through, purged_run FROM progress";
+    let cursor = connection.query_row(select, [], |row| {
+        Ok(Cursor {
+            event: row.get::<_, i64>(0)?.cast_unsigned(),
+            scanned_through: row.get::<_, Option<i64>>(1)?.map(i64::cast_unsigned),
+            purged_run: row.get::<_, i64>(2)?.cast_unsigned(),
+        })
+    });
+    Ok(cursor?)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    fn replace_with_empty_store(dir: &Path) {
+        fs::remove_dir_all(dir).unwrap();
+        Store::new(dir).open("test").unwrap();
+    }
+
+    #[test]
+    fn notices_a_deleted_replaced_truncated_or_overwritten_file() {
+        let faults: [fn(&Path); 5] = [
+            |dir| fs::remove_dir_all(dir).unwrap(),
+            |dir| fs::remove_file(dir.join(FILE_NAME)).unwrap(),
+            replace_with_empty_store,
+            |dir| fs::write(dir.join(FILE_NAME), "").unwrap(),
+            |dir| fs::write(dir.join(FILE_NAME), [7_u8; 8_192]).unwrap(),
+        ];
+
+        for (case, fault) in faults.into_iter().enumerate() {
+            let root = tempfile::tempdir().unwrap();
+            let dir = root.path().join("store");
+            let store = Store::new(&dir);
+            store.open("test").unwrap();
+            store.complete_scan(7).unwrap();
+            store.truncate_log().unwrap();
+            store.check_file().unwrap();
+
+            fault(&dir);
+            assert!(store.check_file().is_err_and(|e| e.is_damage()), "{case}");
+
+            store.reset("test").unwrap();
+            store.check_file().unwrap();
+        }
     }
 }

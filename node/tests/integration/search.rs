@@ -136,6 +136,14 @@ async fn slow_all_nodes_find_the_same_chats_and_forget_erased_and_expired_words(
     }
     assert!(nodes[2].log().contains("rebuilds"), "{}", nodes[2].log());
 
+    // A store that is deleted under a running node comes back by itself.
+    std::fs::remove_dir_all(dir.join("1/reporting")).expect("a store");
+    wait_until("the store is created again", async || {
+        dir.join("1/reporting/store.sqlite").exists()
+    })
+    .await;
+    assert_eq!(find_ids(&nodes[0], KEPT).await, [&*kept]);
+
     let request = EraseVisitorRequest {
         visitor_id: ERASED.into(),
         ..Default::default()

@@ -310,6 +310,7 @@ impl Reporting {
         if self.progress.borrow().is_damaged {
             return Err(IndexError::Outdated("a query has found damage in its file"));
         }
+        self.edit_store(Store::check_file).await?;
 
         let started = Instant::now();
         let last_event = self.history.last_event();

@@ -1,4 +1,4 @@
-//! Tests how the indexer yields to writes.
+//! Tests how the indexer yields to writes, and that it notices a lost file.
 
 use futures::future::try_join_all;
 use meridian_engine::test_util::{TestNode, put_queue, start_chat};
@@ -45,5 +45,21 @@ async fn pauses_in_a_flood_and_then_catches_up() {
     let calm = reporting.yield_to_writes(|| WritePressure::Calm);
     calm.await.unwrap();
     assert!(history.last_event() - reporting.read_cursor().event <= BATCH_EVENTS as u64);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn an_idle_pass_notices_a_deleted_store() {
+    let node = TestNode::start().await;
+    let driver = &node.context.driver;
+    driver.write_as_node(put_queue("q")).await.unwrap();
+    let reporting = Reporting::new(&node.context);
+    reporting.open_store().await.unwrap();
+    reporting.catch_up().await.unwrap();
+
+    let data_dir = &node.context.settings.data_dir;
+    std::fs::remove_dir_all(data_dir.join(crate::reporting::DIRECTORY)).unwrap();
+
+    assert!(reporting.catch_up().await.unwrap_err().needs_rebuild());
     node.stop().await;
 }
