@@ -18,8 +18,8 @@ use meridian_routing::state::{Entity, EntityKey};
 pub const RESTORE_NOTICE: &str = "\
 A backup holds no signing secret, so this cluster has a new one.
   Still valid: wallboards with a key, and visitors' cookies, links and chat tokens.
-  Ended: sessions at the desk (the staff signs in again), sign-in links, email codes, and the
-    reply addresses of emails already sent. The links in those emails still open the chat.
+  Ended: sessions at the desk (the staff signs in again), sign-in links and email codes.
+    A reply to an email already sent starts a new chat. The email's link still opens the old one.
     Blocks of visitors now cover only their contacts, not their network addresses.
   If you ran `meridian keys revoke-tokens` or `revoke-sessions` after the backup, run it again.";
 

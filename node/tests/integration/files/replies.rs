@@ -2,8 +2,10 @@
 
 use super::smtp::SmtpServer;
 use super::*;
+use crate::backup::{download_backup, restore_and_start};
 
 const ADDRESS: &str = "kim@example.com";
+const REPLY_FLAG: &str = "--email-reply-to=Reply@example.com";
 
 /// A chat whose answer was mailed.
 struct MailedChat {
@@ -18,7 +20,7 @@ impl MailedChat {
         let mut smtp = SmtpServer::new(dir);
         smtp.listen("starttls", "smtp").await;
         let mut flags = smtp.node_flags("smtp");
-        flags.push("--email-reply-to=Reply@example.com".into());
+        flags.push(REPLY_FLAG.into());
 
         let mut f = FilesFixture::start(dir, &flags, 1).await;
         let chat = f.start_chat("v1", ADDRESS).await;
@@ -36,7 +38,7 @@ impl MailedChat {
         text_of(&self.email["reply_to"])
     }
 
-    /// Posts an email to the second node.
+    /// Posts an email to the last node.
     async fn post(&self, to: &str, headers: &str, body: &str) -> CurlResponse {
         let file = self.f.dir.join(unique_id());
         let raw = format!("From: Kim <{ADDRESS}>\nTo: Help <{to}>\n{headers}\n\n{body}\n");
@@ -44,7 +46,7 @@ impl MailedChat {
         curl(&[
             "--data-binary",
             &format!("@{}", file.display()),
-            &self.f.url(1, "/email"),
+            &self.f.url(self.f.nodes.len() - 1, "/email"),
         ])
         .await
     }
@@ -172,6 +174,43 @@ async fn slow_replies_after_the_close_share_one_linked_chat_until_their_limit() 
         repeated,
         json!({"result": "EMAIL_RESULT_DUPLICATE", "chatId": next})
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_a_reply_after_a_restore_starts_an_unverified_chat() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut m = MailedChat::start(dir.path()).await;
+    let file = dir.path().join("backup");
+    download_backup(&m.f.nodes[0], None, &file).await;
+    m.f.nodes.clear();
+
+    let how = ["restore", "--from", file.to_str().unwrap()];
+    let (mut restored, _) = restore_and_start(dir.path(), 7, &how);
+    restored.kill();
+    restored.arguments.extend(m.smtp.node_flags("smtp"));
+    restored.arguments.push(REPLY_FLAG.into());
+    restored.restart();
+    wait_until("the node has the restored state", async || {
+        restored.status().await.is_some_and(|s| s.leader_id == 7)
+    })
+    .await;
+    m.f.nodes.push(restored);
+
+    let old = m.read_chat(&m.chat).await;
+    let after_the_backup = m.reply_address().replace(&m.chat, "unknown");
+    for (to, text) in [(m.reply_address(), "One"), (after_the_backup, "Two")] {
+        let stored = expect_json(m.post(&to, "Subject: Re", text).await);
+        let chat = text_of(&stored["chatId"]);
+        let new = m.read_chat(&chat).await;
+
+        assert_eq!(new["queueId"], "support");
+        assert_ne!(new["contactId"], old["contactId"]);
+        assert_eq!(new["contactDetails"]["email"], ADDRESS);
+        assert_eq!(m.list_mailed(&chat).await.len(), 1);
+    }
+
+    let other = m.post("other@example.com", "Subject: Hi", "Three").await;
+    assert_fails(other, 404, "belongs to no chat");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -62,7 +62,10 @@ impl EmailHandler {
             return self.receive_reply(caller, addressed, &claim, email).await;
         }
 
-        let support = self.find_support_address(caller, &email.recipients);
+        let mut support = self.find_support_address(caller, &email.recipients);
+        if support.is_none() {
+            support = self.find_former_address(caller, &email.recipients).await?;
+        }
         let support = support.ok_or_else(unknown_address)?;
         self.receive_question(caller, &support, email).await
     }
@@ -347,7 +350,7 @@ impl EmailHandler {
 }
 
 /// Rejects a reply if its own chat or contact is blocked. Colleagues share a blocked address.
-fn check_sender(state: &State, chat: &ChatId, contact: &str) -> Result<(), Reject> {
+pub(super) fn check_sender(state: &State, chat: &ChatId, contact: &str) -> Result<(), Reject> {
     if state.blocks().contains_key(chat) {
         return Err(Reject::Blocked);
     }
@@ -365,7 +368,7 @@ fn clear_blocked_source(state: &State, new: &mut NewChat) {
 }
 
 /// Returns the contact of the chats that continue `chat`. A chat without one gives them its own id.
-fn continue_contact(chat: &Chat) -> String {
+pub(super) fn continue_contact(chat: &Chat) -> String {
     match chat.visitor.as_str() {
         "" => join_contact_id(REPLY_NAMESPACE, chat.id.as_str()),
         contact => contact.to_owned(),

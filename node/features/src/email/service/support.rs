@@ -22,10 +22,11 @@ use meridian_routing::model::conversation::VisitContext;
 use meridian_routing::state::Chat;
 use tonic::Status;
 
-use super::receive::{divide_text, respond};
+use super::receive::{check_sender, continue_contact, divide_text, respond};
 use super::{EmailCaller, EmailHandler};
 use crate::email::EMAIL_CHANNEL;
 use crate::email::incoming::IncomingEmail;
+use crate::email::reply_address::ReplyClaim;
 
 impl EmailHandler {
     /// Returns the first recipient that is a support address of the caller's queues.
@@ -41,6 +42,47 @@ impl EmailHandler {
             .filter_map(|recipient| known.iter().find(|support| support.address == *recipient))
             .find(|support| caller.principal.covers_queue(support.queue.as_str()))
             .cloned()
+    }
+
+    /// Treats a reply address as a support address if the cluster was restored. The restore has
+    /// replaced the secret, so nothing can verify the addresses of earlier emails.
+    pub(super) async fn find_former_address(
+        &self,
+        caller: &EmailCaller,
+        recipients: &[String],
+    ) -> Result<Option<SupportAddress>, Status> {
+        let is_restored = !self.driver.state().keyring().restored_keys().is_empty();
+        let Some(mailbox) = self.reply_to.as_ref().filter(|_| is_restored) else {
+            return Ok(None);
+        };
+        let mut recipients = recipients.iter();
+        let Some(claim) = recipients.find_map(|to| ReplyClaim::parse(mailbox, to)) else {
+            return Ok(None);
+        };
+
+        let chat = self.history.find_chat(&claim.chat).await?;
+        let state = self.driver.state();
+        if let Some(chat) = &chat {
+            let is_blocked = check_sender(&state, &chat.id, &continue_contact(chat)).is_err();
+            if is_blocked || !caller.principal.covers_queue(chat.queue.as_str()) {
+                return Ok(None);
+            }
+        }
+
+        // The backup lacks the chats that began after it.
+        let own = chat.iter().map(|chat| &chat.queue);
+        let supports = state.workspace().support_addresses.iter();
+        let queue = own
+            .chain(supports.map(|support| &support.queue))
+            .chain(state.queues().keys())
+            .filter(|queue| state.queues().contains_key(*queue))
+            .find(|queue| caller.principal.covers_queue(queue.as_str()));
+
+        Ok(queue.map(|queue| SupportAddress {
+            address: mailbox.to_string(),
+            queue: queue.clone(),
+            language: None,
+        }))
     }
 
     /// Stores an email once, as the first messages of a new chat.
