@@ -63,7 +63,7 @@ impl HookCaller {
             "queueId": chat.queue.as_str(),
             "contact": describe_contact(chat),
         });
-        let id = self.format_id(&self.driver.new_id());
+        let id = self.driver.new_id();
         let payload = self.build_cloud_event(id, "customer_lookup", chat.id.as_str(), data);
 
         let response = limit_time(LOOKUP_TIMEOUT, self.post(lookup.into(), payload)).await?;

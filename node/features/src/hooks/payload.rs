@@ -1,5 +1,6 @@
 //! Selects a hook's events, and builds the bodies of its calls.
 
+use meridian_blob_store::digest_name;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::event::Fact;
 use meridian_proto::time::ToMillis as _;
@@ -74,12 +75,15 @@ fn is_answered_by_supervisor(wait: &api::ChatWait) -> bool {
     wait.result() == api::WaitResult::Answered && wait.agent.is_none()
 }
 
-/// Identifies an event within its cluster's UUID.
+/// Returns an id that stays the same after a restore, a replay or an upgrade.
 ///
-/// A cluster that is created again with the same name and members has the same UUID, and counts
-/// from 1 again. The time tells their events apart.
-fn identify_event(event: &api::Event) -> String {
-    format!("{:x}-{}", event.occurred_at.to_millis(), event.number)
+/// A restored or recreated cluster reuses event numbers. The time tells such events apart. The type
+/// and the subject do so if two copies of a cluster emit the number at the same time.
+fn identify_event(cluster: &str, event: &api::Event) -> String {
+    let fact = format!("{cluster} {} {}", find_type(event), find_subject(event));
+    let digest = digest_name(fact.as_bytes(), 8);
+    let time = event.occurred_at.to_millis();
+    format!("{digest}-{time:x}-{}", event.number)
 }
 
 impl HookCaller {
@@ -91,7 +95,7 @@ impl HookCaller {
         let mut data = json!(event);
         self.add_chat_data(hook, event, &mut data).await?;
 
-        let id = self.format_id(&identify_event(event));
+        let id = identify_event(&self.cluster, event);
         if hook.format == HookFormat::Slack {
             return Ok(build_slack_payload(id, &describe_event(event, &data)));
         }
@@ -99,7 +103,7 @@ impl HookCaller {
     }
 
     pub(super) fn build_test_payload(&self, hook: &Hook) -> Payload {
-        let id = self.format_id(&self.driver.new_id());
+        let id = self.driver.new_id();
         if hook.format == HookFormat::Slack {
             return build_slack_payload(id, &format!("Test of Meridian's hook {}", hook.id));
         }
@@ -144,13 +148,6 @@ impl HookCaller {
             }
         }
         Ok(())
-    }
-
-    /// Prefixes the cluster's UUID, because a restored cluster reuses event numbers.
-    pub(super) fn format_id(&self, own: &str) -> String {
-        let group = self.driver.group();
-        let uuid = group.map(|group| group.status().cluster_uuid().to_owned());
-        format!("{}-{own}", uuid.unwrap_or_default())
     }
 
     /// Builds a CloudEvent 1.0 in structured mode.
@@ -343,13 +340,26 @@ mod tests {
     }
 
     #[test]
-    fn events_of_a_recreated_cluster_have_new_ids() {
+    fn different_events_with_one_number_have_different_ids() {
         let [old, new] = [1_000, 2_000].map(|at| api::Event {
             number: 7,
             occurred_at: meridian_proto::time::to_timestamp(at),
             ..api::Event::default()
         });
-        assert_ne!(identify_event(&old), identify_event(&new));
+        let of_other_chat = api::Event {
+            chat_id: "other".to_owned(),
+            ..old.clone()
+        };
+        let of_other_type = api::Event {
+            fact: Some(Fact::MessageAdded(api::MessageAdded::default())),
+            ..old.clone()
+        };
+
+        let id = identify_event("c", &old);
+        assert_ne!(id, identify_event("other", &old));
+        for event in [new, of_other_chat, of_other_type] {
+            assert_ne!(id, identify_event("c", &event));
+        }
     }
 
     #[test]

@@ -331,8 +331,11 @@ async fn slow_a_rejected_event_holds_only_its_chat_and_waits_after_a_restore() {
     let resumed = receiver.collect_events(undelivered).await;
     assert_eq!(list_texts(&resumed, &held), ["poison", "behind"].map(Some));
 
-    // The restored cluster reuses numbers, so its ids must differ.
-    let [before, after] =
-        [&events[0], &resumed[0]].map(|e| e["id"].as_str().unwrap().rsplit_once('-'));
-    assert_ne!(before.unwrap().0, after.unwrap().0);
+    // An event from before the backup keeps its id.
+    wait_idle(&restored).await;
+    let number = read_number(&events[0]["data"]["number"]);
+    let replay = json!({"requestId": "replay", "hookId": "crm", "fromEvent": number});
+    call(&restored, "HookService/ReplayHook", replay).await;
+    let repeated = receiver.collect_events([number].into()).await;
+    assert_eq!(repeated.last().unwrap()["id"], events[0]["id"]);
 }
