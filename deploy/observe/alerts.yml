@@ -231,6 +231,24 @@ groups:
           summary: "The hook {{ $labels.hook }} does not get all its events"
           runbook_url: docs/operate/runbooks/hook-failing.md
 
+      - alert: MeridianSecretMissing
+        expr: max by (meridian_cluster, meridian_node, secret) (meridian_secret_missing) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.meridian_node }} cannot read the secret {{ $labels.secret }}"
+          runbook_url: docs/operate/runbooks/secret-missing.md
+
+      - alert: MeridianMessengerFailing
+        expr: >
+          sum by (meridian_cluster) (increase(meridian_channel_sent_total{result="retried"}[10m])) > 0
+          or sum by (meridian_cluster) (increase(meridian_channel_sent_total{result="expired"}[1h])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Answers do not reach a messenger, and are given up after an hour
+          runbook_url: docs/operate/runbooks/messenger-failing.md
+
       - alert: MeridianEmailStuck
         expr: >
           max by (meridian_cluster) (meridian_outbox_emails) > 0

@@ -383,6 +383,34 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'meridian_secret_missing{meridian_cluster="c", meridian_node="1", secret="bot"}', values: '0x10'}
+      - {series: 'meridian_secret_missing{meridian_cluster="c", meridian_node="2", secret="bot"}', values: '1x10'}
+    alert_rule_test:
+      - {alertname: MeridianSecretMissing, eval_time: 4m}
+      - alertname: MeridianSecretMissing
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "2", secret: bot}
+            exp_annotations:
+              summary: Node 2 cannot read the secret bot
+              runbook_url: docs/operate/runbooks/secret-missing.md
+
+  - interval: 1m
+    input_series:
+      - {series: 'meridian_channel_sent_total{meridian_cluster="c", meridian_node="1", result="retried"}', values: '0+1x20'}
+      - {series: 'meridian_channel_sent_total{meridian_cluster="brief", meridian_node="1", result="retried"}', values: '0 1 2x18'}
+    alert_rule_test:
+      - {alertname: MeridianMessengerFailing, eval_time: 14m}
+      - alertname: MeridianMessengerFailing
+        eval_time: 18m
+        exp_alerts:
+          - exp_labels: {severity: warning, meridian_cluster: c}
+            exp_annotations:
+              summary: Answers do not reach a messenger, and are given up after an hour
+              runbook_url: docs/operate/runbooks/messenger-failing.md
+
+  - interval: 1m
+    input_series:
       - {series: 'meridian_hook_failure_age_seconds{meridian_cluster="c", meridian_node="1", hook="crm"}', values: '0+60x20'}
       - {series: 'meridian_hook_skipped{meridian_cluster="c", meridian_node="1", hook="crm"}', values: '0x20'}
       - {series: 'meridian_hook_skipped{meridian_cluster="c", meridian_node="1", hook="slack"}', values: '0x15 1x5'}

@@ -43,6 +43,7 @@ async fn a_failing_channel_is_explained_without_its_token() {
     std::fs::write(&file, CHANNELS.replace("PROVIDER", "telegram")).unwrap();
     expect(&apply, "").await;
     expect("channels list", "check --secrets").await;
+    expect("doctor", "it cannot read a secret").await;
 
     std::fs::write(secrets.path().join("bot"), "7:T0KEN").unwrap();
     let private = "the address is private; allow it with --allow-private-destinations";

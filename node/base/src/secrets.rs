@@ -46,6 +46,21 @@ impl SecretStore {
     /// # Errors
     /// [`SecretError`].
     pub async fn read(&self, name: &str) -> Result<String, SecretError> {
+        let store = self.clone();
+        let owned = name.to_owned();
+        let read = tokio::task::spawn_blocking(move || store.read_blocking(&owned));
+
+        read.await.map_err(|why| SecretError::Unreadable {
+            path: self.0.clone().unwrap_or_default(),
+            why: why.into(),
+        })?
+    }
+
+    /// Returns a secret as [`Self::read`] does, but blocks the thread.
+    ///
+    /// # Errors
+    /// [`SecretError`].
+    pub fn read_blocking(&self, name: &str) -> Result<String, SecretError> {
         if !is_secret_name(name) {
             return Err(SecretError::InvalidName);
         }
@@ -54,11 +69,11 @@ impl SecretStore {
         };
 
         let path = dir.join(name);
-        let read = match tokio::fs::metadata(&path).await {
+        let read = match std::fs::metadata(&path) {
             Ok(file) if file.len() > SECRET_BYTES_MAX => {
                 return Err(SecretError::InvalidSize(path));
             }
-            _ => tokio::fs::read_to_string(&path).await,
+            _ => std::fs::read_to_string(&path),
         };
         let text = match read {
             Ok(text) => text,

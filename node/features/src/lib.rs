@@ -13,6 +13,7 @@ pub mod invitations;
 mod leader_jobs;
 mod outbox;
 pub mod reporting;
+pub mod secrets;
 pub mod transcript;
 pub mod translation;
 

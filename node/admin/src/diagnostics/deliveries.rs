@@ -7,6 +7,7 @@ use meridian_engine::driver::Driver;
 use meridian_engine::grants::digest_secret;
 use meridian_features::Features;
 use meridian_features::email::smtp::{SmtpFailure, TEST_TIMEOUT};
+use meridian_features::secrets::list_configured_secrets;
 use meridian_proto::livechat::v1::{ChannelStatus, Finding, Severity};
 use meridian_routing::ids::Millis;
 use meridian_routing::model::outbox::{Delivery, DestinationKind};
@@ -57,10 +58,12 @@ impl DeliveryFacts {
             facts.smtp_failure = relay.run_session(None, TEST_TIMEOUT).await.failure;
         }
 
-        let names = secrets.list_names().await.unwrap_or_else(|error| {
+        let present = secrets.list_names().await.unwrap_or_else(|error| {
             facts.secret_problems.push(error.to_string());
             Vec::new()
         });
+        let mut names = list_configured_secrets(driver.state().workspace());
+        names.extend(present);
         for name in names {
             match secrets.read(&name).await {
                 Ok(secret) => {
@@ -106,7 +109,8 @@ pub(super) fn check_deliveries(state: &State, facts: &NodeFacts, found: &mut Vec
     }
     for problem in &facts.deliveries.secret_problems {
         let what = format!("it cannot read a secret: {problem}");
-        let fix = "give every node the same readable files in --secrets";
+        let fix = "give every node the same readable files in --secrets; \
+                   see docs/operate/runbooks/secret-missing.md";
         found.push(facts.build_finding(Severity::Warning, &what, fix));
     }
 

@@ -93,6 +93,7 @@ pub fn start_exporters(
         routing::register_metrics(&meter, driver);
         register_store_lag(&meter, driver, features.reporting.clone());
         meridian_features::hooks::register_hook_gauges(&meter, driver);
+        meridian_features::secrets::register_secret_gauge(&meter, context);
         if let Some(tls) = context.tls.clone() {
             register_certificate_expiry(&meter, tls);
         }
