@@ -195,6 +195,7 @@ mod tests {
                 ..RaftNode::default()
             },
             voter,
+            fault: None,
             matched: None,
             last_ack: None,
             round_trip: None,

@@ -106,6 +106,9 @@ impl NodeContext {
             let group = RaftGroup::start(self.configure_group(), machine).await?;
 
             self.driver.replica().attach_group(group.clone());
+            if group.is_diverged() {
+                self.driver.lifecycle().set_diverged();
+            }
             if let Some(tls) = &self.tls {
                 self.driver.attach_challenges(tls.challenges());
             }

@@ -71,6 +71,8 @@ pub struct ReplicaProgress {
 pub struct HashCheckpoint {
     /// Minutes since 1970, by the stamps in the log. The hash follows that minute's last command.
     pub minute: i64,
+    /// The last log index that the hash covers.
+    pub index: u64,
     /// The hash.
     pub hash: u64,
 }
@@ -130,8 +132,8 @@ impl RoutingStateMachine {
         self.hash
     }
 
-    /// Records the hash before the first command of a new minute.
-    fn checkpoint_hash(&mut self, at: i64) {
+    /// Records the hash before the command at `index`, if that is the first of a new minute.
+    fn checkpoint_hash(&mut self, index: u64, at: i64) {
         let minute = at.div_euclid(MINUTE_MS);
         if minute <= self.minute {
             return;
@@ -143,6 +145,7 @@ impl RoutingStateMachine {
             let hash = self.state_hash();
             self.checkpoint = Some(HashCheckpoint {
                 minute: ended,
+                index: index.saturating_sub(1),
                 hash,
             });
         }
@@ -235,7 +238,7 @@ impl StateMachine for RoutingStateMachine {
         if mutants::is(Mutant::ReplicasDiffer) {
             stamped.at += self.node as i64;
         }
-        self.checkpoint_hash(stamped.at);
+        self.checkpoint_hash(index, stamped.at);
 
         let began = std::time::Instant::now();
         let span = tracing::info_span!("apply", index, request_id = %stamped.request_id);

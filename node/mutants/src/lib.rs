@@ -55,6 +55,8 @@ pub enum Mutant {
     ReadsStale,
     /// A decision depends on the node that makes it.
     ReplicasDiffer,
+    /// A node whose state differs from the majority's goes on serving.
+    DivergenceIgnored,
     /// A snapshot omits data.
     SnapshotLacks,
     /// A restart omits data.
@@ -98,7 +100,7 @@ pub enum Mutant {
 }
 
 /// All mutants.
-pub const ALL: [Mutant; 43] = [
+pub const ALL: [Mutant; 44] = [
     Mutant::AcceptsOldOffers,
     Mutant::AcceptsWithoutOffer,
     Mutant::SessionsUnfenced,
@@ -122,6 +124,7 @@ pub const ALL: [Mutant; 43] = [
     Mutant::SyncFailureIgnored,
     Mutant::ReadsStale,
     Mutant::ReplicasDiffer,
+    Mutant::DivergenceIgnored,
     Mutant::SnapshotLacks,
     Mutant::RestartLacks,
     Mutant::ChecksumIgnored,

@@ -5,6 +5,7 @@ pub mod acme;
 mod archive;
 pub mod backup;
 mod barrier;
+mod divergence;
 pub mod example;
 pub mod exporter;
 pub mod isolation;
@@ -90,6 +91,7 @@ pub fn install(
     registry.add_task(archive::scrub_files(driver.clone()));
     registry.add_task(archive::repair_files(driver.clone()));
     registry.add_task(isolation::monitor_isolation(driver.clone(), timing.clone()));
+    registry.add_task(divergence::monitor_divergence(driver.clone()));
     registry.add_task(promotion::run_promotions(driver.clone()));
     registry.add_task(node_urls::announce_node_url(
         driver.clone(),
@@ -98,7 +100,8 @@ pub fn install(
     registry.add_task(start::announce_start(driver.clone()));
 
     if let Some(schedule) = &schedule {
-        registry.add_task(schedule.clone().run_backups());
+        let backups = schedule.clone().run_backups();
+        registry.add_task(divergence::run_until_diverged(driver.clone(), backups));
     }
     if let Some(join_client) = join_client {
         registry.add_task(join_client.run(driver.clone()));

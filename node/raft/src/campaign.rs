@@ -145,7 +145,8 @@ async fn poll_candidates(
 ) -> Vec<CampaignCandidate> {
     let voters = status.members.iter().filter(|(id, member)| {
         // The leader is silent: an answer would come too late.
-        member.voter && **id != status.node_id && Some(**id) != status.leader
+        let is_other = **id != status.node_id && Some(**id) != status.leader;
+        member.voter && member.fault.is_none() && is_other
     });
     let pings = voters.map(|(&id, member)| async move {
         let sent = Instant::now();

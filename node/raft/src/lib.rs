@@ -11,7 +11,9 @@ mod campaign;
 pub mod chunks;
 pub mod clocks;
 pub mod convert;
+mod divergence;
 pub mod error;
+mod fault;
 mod forwarder;
 pub mod group;
 mod log_cache;
@@ -38,6 +40,7 @@ pub mod wire;
 mod tests;
 
 pub use error::{MemberError, ProposeError, ReadError, SnapshotError, StartError};
+pub use fault::ReplicaFault;
 pub use group::{GroupConfig, RaftGroup};
 pub use machine::{ApplyOutput, StateMachine, WriteSet};
 pub use peers::{Connector, DirectConnector, PingFailure};

@@ -315,6 +315,10 @@ impl RaftNetworkV2<Config> for Peer {
         if self.peers.is_paused() {
             return Err(self.paused_error().into());
         }
+        if self.peers.is_diverged(self.peers.node_id()) {
+            let error: RpcError = Unreachable::from_string("a diverged state is not copied").into();
+            return Err(error.into());
+        }
         let answer = tokio::select! {
             closed = cancel => return Err(closed.into()),
             sent = self.send_snapshot(vote, snapshot.snapshot, option.soft_ttl()) => sent?,

@@ -1,5 +1,6 @@
 //! Maintains two long-lived connections to each peer.
 
+mod health;
 mod lag;
 mod ping;
 
@@ -17,6 +18,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint, Server};
 
+use self::health::OwnHealth;
 use self::lag::LinkLags;
 pub use self::ping::{PingError, PingFailure};
 use crate::clocks::{ClockReading, Millis};
@@ -139,6 +141,7 @@ struct PeersInner {
     clocks: Mutex<BTreeMap<NodeId, ClockSample>>,
     campaign_until: Mutex<Option<Instant>>,
     lags: Mutex<LinkLags>,
+    health: Mutex<OwnHealth>,
 }
 
 impl Peers {
@@ -175,6 +178,7 @@ impl Peers {
             clocks: Mutex::default(),
             campaign_until: Mutex::default(),
             lags: Mutex::default(),
+            health: Mutex::default(),
         })))
     }
 

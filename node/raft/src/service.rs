@@ -281,8 +281,11 @@ impl peer_server::Peer for PeerService {
         // Two nodes that campaign within half a round trip would grant each other's pre-vote, then
         // split the vote. With equal logs, the higher ID proceeds. Denying a pre-vote is always
         // safe, and this lasts only during our own campaign.
-        let rivals = self.peers.is_campaigning() && self.peers.node_id() > from;
-        if rivals && response.last_log_id == candidate_log {
+        let own = self.peers.node_id();
+        let rivals = self.peers.is_campaigning() && own > from;
+        // A diverged node is elected only for entries that a sound voter lacks.
+        let goes_first = (rivals || self.peers.is_diverged(from)) && !self.peers.is_diverged(own);
+        if goes_first && response.last_log_id == candidate_log {
             response.vote_granted = false;
         }
         Ok(self.vote_reply(&response, committed))
@@ -406,6 +409,8 @@ impl peer_server::Peer for PeerService {
             round_trips: self.peers.median_round_trips(),
             forwards_many: true,
             clock_ms: self.clock.now(),
+            state_hashes: self.peers.state_hashes(self.peers.node_id()),
+            diverged: self.peers.is_diverged(self.peers.node_id()),
         }))
     }
 }

@@ -11,6 +11,7 @@ use openraft::{Instant as _, ServerState};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::fault::ReplicaFault;
 use crate::peers::Peers;
 use crate::timing::Timing;
 use crate::types::{Config, NodeId, RaftNode};
@@ -45,6 +46,8 @@ pub struct RaftMember {
     pub node: RaftNode,
     /// True for a voter, false for a learner.
     pub voter: bool,
+    /// The known fault of its replica.
+    pub fault: Option<ReplicaFault>,
     /// The highest index known to be replicated to the member. Set only on the leader.
     pub matched: Option<u64>,
     /// Send time of the last message that the member acknowledged. Set only on the leader, for
@@ -131,6 +134,7 @@ impl RaftStatus {
                     let member = RaftMember {
                         node: node.clone(),
                         voter: voters.contains(&id),
+                        fault: peers.find_fault(id),
                         matched: matched(id),
                         last_ack: last_ack(id),
                         round_trip,

@@ -27,6 +27,8 @@ pub enum MetaKey {
     Identity,
     /// The node's vote.
     Vote,
+    /// The index at which the state was found to differ from the majority's.
+    Diverged,
     /// The last index known to be committed.
     Committed,
     /// The last entry that Raft purged because a snapshot covers it.
@@ -45,6 +47,7 @@ impl MetaKey {
         match self {
             Self::Identity => "identity",
             Self::Vote => "vote",
+            Self::Diverged => "diverged",
             Self::Committed => "committed",
             Self::Purged => "purged",
             Self::Trimmed => "trimmed",

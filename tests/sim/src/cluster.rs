@@ -370,6 +370,11 @@ impl SimNode {
         )
     }
 
+    /// Returns the disk of a stopped node, and the directory of its database.
+    pub fn database(&self) -> (&MemoryStorage, PathBuf) {
+        (&self.disk, self.dir.join("db"))
+    }
+
     /// Returns true if the node stopped by itself.
     pub fn has_exited(&self) -> bool {
         let group = self.running.as_ref().and_then(|n| n.driver().group().ok());

@@ -7,6 +7,7 @@
 pub mod batch;
 pub mod builds;
 pub mod cluster;
+pub mod divergence;
 pub mod faults;
 pub mod mail;
 pub mod message_faults;

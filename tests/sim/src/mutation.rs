@@ -7,6 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use meridian_mutants::{ALL, Mutant};
 
 use crate::batch::BatchConfig;
+use crate::divergence::{DivergenceLoad, check_divergence};
+use crate::runtime::run_deterministic;
 
 /// Maximum number of characters printed for a failure.
 const SHOWN_MAX: usize = 300;
@@ -28,7 +30,11 @@ pub fn catch_mutants(first: u64, most: u64, config: &BatchConfig) -> ExitCode {
     let mut table = Vec::new();
     for mutant in ALL {
         let with = config.clone().with_mutant(mutant);
-        match first_to_fail(first, most, &with) {
+        let failure = match mutant {
+            Mutant::DivergenceIgnored => fail_divergence_scenario(first),
+            _ => first_to_fail(first, most, &with),
+        };
+        match failure {
             Some((seed, why)) => {
                 if let Err(why) = config.run_seed(seed) {
                     println!(
@@ -59,6 +65,19 @@ pub fn catch_mutants(first: u64, most: u64, config: &BatchConfig) -> ExitCode {
         true => ExitCode::SUCCESS,
         false => ExitCode::FAILURE,
     }
+}
+
+/// Runs the divergence scenario in this process. Returns the error that only its mutant causes.
+fn fail_divergence_scenario(seed: u64) -> Option<(u64, String)> {
+    let run = || run_deterministic(seed, |dir| check_divergence(dir, DivergenceLoad::Idle));
+    if let Err(why) = run() {
+        println!("the divergence scenario also fails without its mutant: {why:#}");
+        return None;
+    }
+
+    // All other runs have processes of their own.
+    meridian_mutants::choose(Mutant::DivergenceIgnored);
+    run().err().map(|why| (seed, format!("{why:#}")))
 }
 
 /// Returns the first failing seed and its error.

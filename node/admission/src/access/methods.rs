@@ -248,6 +248,17 @@ const PUBLIC: [&str; 4] = [
     "/livechat.v1.VisitorService/StartChat",
 ];
 
+/// The methods of `AdminService` that read or change the data, unlike those about nodes.
+const ADMIN_DATA_METHODS: [&str; 7] = [
+    "Apply",
+    "Backup",
+    "GetConfiguration",
+    "ListConfigurationVersions",
+    "ListEmergencyCloses",
+    "ReadBackupPart",
+    "SetEmergencyClose",
+];
+
 /// The access rule of a method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AccessRule {
@@ -300,6 +311,15 @@ impl AccessRules {
 /// Returns true if an anonymous visitor may call this method.
 pub fn is_public(path: &str) -> bool {
     PUBLIC.contains(&path)
+}
+
+/// Returns true if this method diagnoses or administers nodes.
+pub(super) fn is_about_nodes(path: &str) -> bool {
+    match path.strip_prefix("/livechat.v1.AdminService/") {
+        Some(method) => !ADMIN_DATA_METHODS.contains(&method),
+        // Health and reflection.
+        None => path.starts_with("/grpc."),
+    }
 }
 
 /// Returns true if this method responds with a stream.

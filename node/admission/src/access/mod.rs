@@ -7,6 +7,7 @@
 
 mod audit;
 pub mod chats;
+pub mod divergence;
 pub mod methods;
 pub mod oidc;
 mod revocation;

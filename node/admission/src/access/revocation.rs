@@ -19,6 +19,7 @@ use meridian_engine::driver::Driver;
 use meridian_routing::ids::Millis;
 use meridian_routing::model::access::Secret;
 use tokio::time::sleep;
+use tonic::Status;
 
 use super::methods::is_stream;
 use super::widget::WidgetVisit;
@@ -82,7 +83,10 @@ impl StreamToken {
 
     /// Wraps a gRPC body, so that it ends with UNAUTHENTICATED after a revocation.
     pub(super) fn guard_body(self, body: Body) -> Body {
-        Body::new(RevocableBody(Some((body, self.wait_revoked().boxed()))))
+        let revoked = self
+            .wait_revoked()
+            .map(|()| unauthenticated("the token was revoked or has expired: get a new one"));
+        end_body_with(body, revoked.boxed())
     }
 
     async fn wait_revoked(self) {
@@ -124,8 +128,13 @@ impl StreamToken {
     }
 }
 
+/// Wraps a gRPC body, so that it ends with the status of `end` once that is ready.
+pub(super) fn end_body_with(body: Body, end: BoxFuture<'static, Status>) -> Body {
+    Body::new(RevocableBody(Some((body, end))))
+}
+
 /// A body and the wait for its revocation. `None` after the revocation.
-struct RevocableBody(Option<(Body, BoxFuture<'static, ()>)>);
+struct RevocableBody(Option<(Body, BoxFuture<'static, Status>)>);
 
 impl http_body::Body for RevocableBody {
     type Data = Bytes;
@@ -138,14 +147,12 @@ impl http_body::Body for RevocableBody {
         let Some((body, revoked)) = &mut self.0 else {
             return Poll::Ready(None);
         };
-        if revoked.poll_unpin(cx).is_pending() {
+        let Poll::Ready(status) = revoked.poll_unpin(cx) else {
             return Pin::new(body).poll_frame(cx);
-        }
+        };
         self.0 = None;
         let mut trailers = HeaderMap::new();
-        unauthenticated("the token was revoked or has expired: get a new one")
-            .add_header(&mut trailers)
-            .map_err(axum::Error::new)?;
+        status.add_header(&mut trailers).map_err(axum::Error::new)?;
         Poll::Ready(Some(Ok(Frame::trailers(trailers))))
     }
 

@@ -51,6 +51,9 @@ pub enum WriteError {
     /// This node is drained.
     #[error("this node is drained; use another node")]
     Drained,
+    /// This node's state differs from the majority's.
+    #[error("this node's state differs from the majority's; use another node")]
+    Diverged,
     /// The write is committed, but this replica did not apply it in time.
     #[error("{}", ReplicaError::Lagging)]
     Lagging,
@@ -94,7 +97,9 @@ impl From<WriteError> for Status {
             WriteError::Crowded(delay) => return rate_limited(&error.to_string(), *delay),
             WriteError::NoLeader(_) => StatusReason::NoLeader,
             WriteError::Starting => StatusReason::Starting,
-            WriteError::Stopping | WriteError::Drained => StatusReason::Stopping,
+            WriteError::Stopping | WriteError::Drained | WriteError::Diverged => {
+                StatusReason::Stopping
+            }
             WriteError::Lagging => StatusReason::ReplicaLags,
             WriteError::NotYet(_) => StatusReason::Lagging,
             WriteError::ChangeRejected(reason) => return conflict(reason),

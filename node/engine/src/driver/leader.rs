@@ -11,7 +11,7 @@ use tonic::Status;
 use tracing::{Instrument as _, Span};
 
 use super::Driver;
-use super::error::{AttemptError, retryable, to_peer_status};
+use super::error::{AttemptError, WriteError, retryable, to_peer_status};
 use crate::convert::{command, typing};
 use crate::history::HistoryReader;
 use crate::membership;
@@ -24,6 +24,11 @@ impl Driver {
         bytes: &[u8],
         span: Span,
     ) -> Result<peer::ForwardedResponse, AttemptError> {
+        // The reply would come from this node's state. The next leader takes the retry.
+        if self.lifecycle.is_diverged() {
+            return Err(retryable(WriteError::Diverged));
+        }
+
         let at = self.next_stamp()?;
         let stamped = command::stamp(bytes, at, |trace| {
             telemetry::propagate_context(&span, trace)

@@ -1,4 +1,4 @@
-//! Tracks whether this node is ready, isolated, lagging or stopping.
+//! Tracks whether this node is ready, isolated, lagging, diverged or stopping.
 
 use std::time::Duration;
 
@@ -14,6 +14,7 @@ pub struct Lifecycle {
     ready: watch::Sender<bool>,
     isolated_since: watch::Sender<Option<Instant>>,
     lagging_since: Mutex<Option<Instant>>,
+    diverged: watch::Sender<bool>,
     stop: watch::Sender<bool>,
 }
 
@@ -28,9 +29,9 @@ impl Lifecycle {
         *self.ready.borrow()
     }
 
-    /// Marks this node ready to accept agents.
+    /// Marks this node ready to accept agents, unless it has diverged.
     pub fn set_ready(&self) {
-        self.ready.send_replace(true);
+        self.ready.send_modify(|ready| *ready = !self.is_diverged());
     }
 
     /// Marks this node as not ready; the streams of agents and of visitors' pages end.
@@ -42,6 +43,23 @@ impl Lifecycle {
     pub async fn wait_not_ready(&self) {
         let mut ready = self.ready.subscribe();
         drop(ready.wait_for(|ready| !*ready).await);
+    }
+
+    /// Returns true if this node's state differs from the majority's.
+    pub fn is_diverged(&self) -> bool {
+        *self.diverged.borrow()
+    }
+
+    /// Marks this node as diverged. It is never ready again.
+    pub fn set_diverged(&self) {
+        self.diverged.send_replace(true);
+        self.set_not_ready();
+    }
+
+    /// Waits until this node has diverged.
+    pub async fn wait_diverged(&self) {
+        let mut diverged = self.diverged.subscribe();
+        drop(diverged.wait_for(|diverged| *diverged).await);
     }
 
     /// Returns the time of the last contact with a leader, if this node is isolated. Its state may

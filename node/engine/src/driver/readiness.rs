@@ -20,6 +20,10 @@ impl Driver {
         if self.lifecycle.is_stopping() {
             return Some("this node is shutting down".to_owned());
         }
+        if self.lifecycle.is_diverged() {
+            let fix = "see docs/operate/runbooks/replicas-diverged.md";
+            return Some(format!("its state differs from the majority's: {fix}"));
+        }
         let Ok(group) = self.group() else {
             return Some("this node is starting".to_owned());
         };

@@ -360,6 +360,9 @@ impl RaftGroup {
         if !member.voter {
             return Err(unsuitable("a learner: promote it first"));
         }
+        if member.fault.is_some() {
+            return Err(unsuitable("unfit to lead: `meridian doctor` says why"));
+        }
         check_lag(status, id)?;
         self.check_distance(id, member)?;
         let max = self.timing.silence_max();
@@ -506,7 +509,7 @@ fn voter_ids(status: &RaftStatus) -> BTreeSet<NodeId> {
 /// Returns the voters that can take over leadership, best last.
 fn rank_candidates(status: &RaftStatus, silence_max: Duration) -> Vec<NodeId> {
     let voters = status.members.iter().filter(|(id, member)| {
-        let other = member.voter && **id != status.node_id;
+        let other = member.voter && member.fault.is_none() && **id != status.node_id;
         other && !member.too_far && responded_within(member, silence_max)
     });
     let mut candidates: Vec<_> = voters

@@ -7,7 +7,8 @@ use meridian_proto::log::v1 as log_pb;
 use meridian_runtime::blocking::spawn_blocking;
 use meridian_runtime::clock::{Clock, WallClock};
 use meridian_runtime::spawn_task;
-use meridian_storage::{Db, Storage};
+use meridian_storage::keys::MetaKey;
+use meridian_storage::{Db, Storage, StorageError};
 use openraft::Raft;
 use tokio::sync::Semaphore;
 use tokio_util::task::AbortOnDropHandle;
@@ -127,6 +128,10 @@ impl RaftGroup {
         // Set the cluster UUID before serving, so that no request from another cluster is ever
         // accepted.
         peers.set_members(reader.members());
+        let diverged: Option<log_pb::LogId> = db.get_meta(config.group, MetaKey::Diverged)?;
+        if diverged.is_some() {
+            peers.set_diverged();
+        }
 
         let started = Raft::new(
             config.node_id,

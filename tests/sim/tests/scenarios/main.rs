@@ -3,6 +3,7 @@
 //! The tests of the `sim` and `sun` programs share this test program, which saves a link.
 
 mod conversation;
+mod divergence;
 mod leadership;
 mod seeds;
 mod shrinking;

@@ -1,0 +1,110 @@
+//! Compares this node's state with the hashes that the voters report in their pings.
+//!
+//! Only hashes of the same log index are compared. Clocks, restarts, snapshots and lag can thus
+//! delay a comparison, but never falsify it.
+
+use meridian_mutants::{self as mutants, Mutant};
+use meridian_proto::log::v1 as log_pb;
+use meridian_proto::peer::v1::StateHash;
+use meridian_runtime::blocking::block_in_place;
+use meridian_storage::keys::MetaKey;
+use meridian_storage::{Batch, StorageError};
+
+use crate::group::RaftGroup;
+
+impl RaftGroup {
+    /// Offers this node's hashes to its peers. Returns a log index at which a majority of the
+    /// voters has another hash, if there is one.
+    ///
+    /// Busy replicas share the index of `checkpoint`, and idle ones that of their current state.
+    pub fn compare_state(&self, checkpoint: Option<StateHash>) -> Option<u64> {
+        let (index, hash) = block_in_place(|| self.state_hash());
+        let mut own = vec![StateHash { index, hash }];
+        own.extend(checkpoint);
+        // Index 0 also stands for a node that has applied nothing.
+        own.retain(|own| own.index > 0);
+        self.peers.set_state_hashes(own.clone());
+
+        let status = self.status();
+        let voters = status.members.keys().filter(|id| status.is_voter(**id));
+        let reports: Vec<_> = voters.map(|id| self.peers.state_hashes(*id)).collect();
+        find_divergence(&own, &reports).filter(|_| !mutants::is(Mutant::DivergenceIgnored))
+    }
+
+    /// Records that the state differs from the majority's at `index`. Only a rebuild undoes this.
+    ///
+    /// # Errors
+    /// [`StorageError`] if the record is not durable. It holds until a restart even so.
+    pub async fn mark_diverged(&self, index: u64) -> Result<(), StorageError> {
+        self.peers.set_diverged();
+
+        let db = self.state_reader().db();
+        let record = log_pb::LogId { term: 0, index };
+        let mut batch = Batch::default();
+        db.put_meta(&mut batch, self.peers.group(), MetaKey::Diverged, &record);
+        db.write(batch)?;
+        db.wait_synced().await
+    }
+
+    /// Returns true if this node's state was found to differ from the majority's.
+    pub fn is_diverged(&self) -> bool {
+        self.peers.is_diverged(self.peers.node_id())
+    }
+}
+
+/// Returns an index of `own` at which a majority reports one other hash. `reports` has an item for
+/// each voter, also for a silent one.
+fn find_divergence(own: &[StateHash], reports: &[Vec<StateHash>]) -> Option<u64> {
+    let mut contradictions = reports.iter().flatten().filter(|other| {
+        own.iter()
+            .any(|own| own.index == other.index && own.hash != other.hash)
+    });
+    let agreed = contradictions.find(|other| {
+        let backers = reports.iter().filter(|report| report.contains(other));
+        backers.count() > reports.len() / 2
+    });
+
+    agreed.map(|other| other.index)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the verdict of the first node. Each voter reports pairs of an index and a hash.
+    fn judge(voters: &[&[(u64, u64)]]) -> Option<u64> {
+        let to_hash = |&(index, hash): &(u64, u64)| StateHash { index, hash };
+        let reports: Vec<Vec<_>> = voters
+            .iter()
+            .map(|pairs| pairs.iter().map(to_hash).collect())
+            .collect();
+        find_divergence(&reports[0], &reports)
+    }
+
+    #[test]
+    fn only_the_node_that_differs_from_a_majority_has_diverged() {
+        assert_eq!(judge(&[&[(9, 1)], &[(9, 2)], &[(9, 2)]]), Some(9));
+        assert_eq!(judge(&[&[(9, 2)], &[(9, 1)], &[(9, 2)]]), None);
+    }
+
+    #[test]
+    fn busy_replicas_are_compared_at_their_checkpoint() {
+        let verdict = judge(&[&[(21, 7), (9, 1)], &[(22, 8), (9, 2)], &[(23, 9), (9, 2)]]);
+        assert_eq!(verdict, Some(9));
+    }
+
+    #[test]
+    fn no_node_has_diverged_without_a_majority_for_one_hash() {
+        assert_eq!(judge(&[&[(9, 1)], &[(9, 2)], &[(9, 3)]]), None);
+        assert_eq!(judge(&[&[(9, 1)], &[(9, 2)], &[]]), None);
+        assert_eq!(judge(&[&[(9, 1)], &[(9, 2)]]), None);
+        assert_eq!(judge(&[&[(9, 1)], &[(9, 2)], &[(9, 2)], &[]]), None);
+        // A voter counts once, even if its checkpoint is its current state.
+        assert_eq!(judge(&[&[(9, 1)], &[(9, 2), (9, 2)], &[]]), None);
+    }
+
+    #[test]
+    fn a_lagging_node_has_not_diverged() {
+        assert_eq!(judge(&[&[(5, 1)], &[(9, 2)], &[(9, 2)]]), None);
+    }
+}

@@ -1,0 +1,53 @@
+//! Tracks the condition of this node's replica, and of those of its peers.
+
+use meridian_proto::peer::v1::StateHash;
+
+use super::Peers;
+use crate::fault::ReplicaFault;
+use crate::types::NodeId;
+
+/// The condition of this node's replica, which its ping replies report.
+#[derive(Default)]
+pub(super) struct OwnHealth {
+    state_hashes: Vec<StateHash>,
+    is_diverged: bool,
+}
+
+impl Peers {
+    /// Sets the hashes that this node reports.
+    pub(crate) fn set_state_hashes(&self, hashes: Vec<StateHash>) {
+        self.0.health.lock().state_hashes = hashes;
+    }
+
+    /// Returns the hashes that `id` last reported. It may be this node.
+    pub(crate) fn state_hashes(&self, id: NodeId) -> Vec<StateHash> {
+        if id == self.0.from {
+            return self.0.health.lock().state_hashes.clone();
+        }
+
+        let pings = self.0.last_pings.lock();
+        pings
+            .get(&id)
+            .map_or_else(Vec::new, |ping| ping.state_hashes.clone())
+    }
+
+    /// Reports from now on that this node's state differs from the majority's.
+    pub(crate) fn set_diverged(&self) {
+        self.0.health.lock().is_diverged = true;
+    }
+
+    /// Returns true if `id` is known to have diverged. It may be this node.
+    pub(crate) fn is_diverged(&self, id: NodeId) -> bool {
+        if id == self.0.from {
+            return self.0.health.lock().is_diverged;
+        }
+
+        let pings = self.0.last_pings.lock();
+        pings.get(&id).is_some_and(|ping| ping.diverged)
+    }
+
+    /// Returns the known fault of the replica of `id`, which may be this node.
+    pub(crate) fn find_fault(&self, id: NodeId) -> Option<ReplicaFault> {
+        self.is_diverged(id).then_some(ReplicaFault::Diverged)
+    }
+}

@@ -1,0 +1,213 @@
+//! Checks invariant 21: a node that disagrees with the majority serves nobody.
+//!
+//! Random runs cannot check it, because their checker aborts at the first difference of states.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
+use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
+use meridian_proto::livechat::v1::*;
+use meridian_storage::{Batch, Storage as _, keys};
+use meridian_workload::fixture::{AGENTS, RunCalendar, test_configuration};
+use meridian_workload::harness::ClusterChannels as _;
+use meridian_workload::operator::{OPERATOR, form_cluster};
+use tokio::time::{Instant, sleep, timeout};
+use tonic::transport::Channel;
+use tonic::{Code, Status};
+
+use crate::cluster::{ORIGIN_MS, SimEnvironment, SimNode, sim_settings};
+use crate::net::SimNetwork;
+
+/// The last of the three nodes, which loses a record of its state.
+const FAULTY: u64 = 3;
+/// The id of the agent whose record is lost.
+const LOST_AGENT: &str = "forgotten";
+/// The promised time in which a node notices its divergence.
+const NOTICE_MAX: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The writes that arrive while the faulty node leads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DivergenceLoad {
+    /// No client writes.
+    Idle,
+    /// A chat starts each second.
+    Busy,
+}
+
+/// Restarts one of three nodes on a damaged state, makes it lead, and checks the promise.
+///
+/// # Errors
+/// The promise is broken.
+pub async fn check_divergence(dir: PathBuf, load: DivergenceLoad) -> anyhow::Result<()> {
+    let (net, mut nodes) = start_cluster(dir).await?;
+    let faulty = net.channel(OPERATOR, FAULTY);
+    let mut admin = AdminServiceClient::new(faulty.clone());
+
+    nodes[2].stop().await?;
+    delete_agent_record(&nodes[2])?;
+    nodes[2].start().await?;
+    let began = Instant::now();
+    wait_until("the faulty node is back", || nodes[2].is_ready()).await?;
+    let mut sound = AdminServiceClient::new(net.channel(OPERATOR, 1));
+    let to_faulty = TransferLeaderRequest { node_id: FAULTY };
+    while sound.transfer_leader(to_faulty).await.is_err() {
+        ensure!(began.elapsed() < NOTICE_MAX, "the faulty node never leads");
+        sleep(POLL_INTERVAL).await;
+    }
+
+    let mut supervisor = SupervisorServiceClient::new(faulty.clone());
+    let watched = supervisor.watch_queues(WatchQueuesRequest::default()).await;
+    let mut stream = watched?.into_inner();
+    let ended = tokio::spawn(async move {
+        while stream.message().await?.is_some() {}
+        Ok::<_, Status>(())
+    });
+
+    let visitors = net.channel(OPERATOR, 1);
+    while nodes[2].is_ready() {
+        ensure!(began.elapsed() < NOTICE_MAX, "a diverged node still serves");
+        if load == DivergenceLoad::Busy {
+            start_chat(&visitors, format!("v{}", began.elapsed().as_millis())).await?;
+        }
+        sleep(Duration::from_secs(1)).await;
+    }
+
+    sleep(Duration::from_secs(3)).await;
+    ensure!(nodes[2].leader_term().is_none(), "a diverged node leads");
+    let ended = timeout(POLL_INTERVAL, ended).await;
+    ensure_refused("a stream", ended.context("a stream stays open")??)?;
+    ensure_refused("a chat", start_chat(&faulty, "late".to_owned()).await)?;
+    ensure_refused("a backup", admin.backup(BackupRequest::default()).await)?;
+    let status = admin.cluster_status(ClusterStatusRequest {}).await?;
+    ensure!(status.get_ref().not_ready.contains("differs"), "{status:?}");
+
+    check_aftermath(&net, &mut nodes).await
+}
+
+/// Checks that the diverged node stays out after a restart, but still votes and stores entries.
+async fn check_aftermath(net: &SimNetwork, nodes: &mut [SimNode]) -> anyhow::Result<()> {
+    nodes[2].stop().await?;
+    nodes[2].start().await?;
+    for _ in 0..75 {
+        sleep(POLL_INTERVAL).await;
+        ensure!(!nodes[2].is_ready(), "a restart lets a diverged node serve");
+    }
+    let are_ready = nodes[..2].iter().all(SimNode::is_ready);
+    ensure!(are_ready, "a sound node has stopped serving");
+
+    let leader = usize::from(nodes[1].leader_term().is_some());
+    nodes[leader].kill();
+    let survivor = &nodes[1 - leader];
+    wait_until("the sound node leads", || survivor.leader_term().is_some()).await?;
+    start_chat(&net.channel(OPERATOR, survivor.id), "last".to_owned()).await?;
+    Ok(())
+}
+
+/// Starts three configured nodes. The last has written the lost agent's record to its disk.
+async fn start_cluster(dir: PathBuf) -> anyhow::Result<(SimNetwork, Vec<SimNode>)> {
+    let net = SimNetwork::new(1);
+    for (a, b) in [(0, 1), (0, 2), (1, 2)] {
+        net.set_delay(a, b, Duration::from_millis(5), Duration::from_millis(6));
+    }
+    let origin = Instant::now();
+    let day_length = Duration::from_secs(24 * 3_600);
+    let calendar = RunCalendar {
+        origin,
+        origin_ms: ORIGIN_MS,
+        begins: origin,
+        day_length,
+        ends: origin + day_length,
+    };
+    let environment = SimEnvironment {
+        net: net.clone(),
+        calendar,
+        dir,
+        settings: sim_settings(),
+        mail_server: None,
+        checker: None,
+        builds: Default::default(),
+    };
+
+    let mut nodes = Vec::new();
+    for id in 1..=FAULTY {
+        let place = (id, id as usize % 3);
+        let mut node = SimNode::new(&environment, place, id, Duration::from_millis(1));
+        node.start().await?;
+        nodes.push(node);
+    }
+    form_cluster(&net, nodes.iter().map(SimNode::member).collect()).await?;
+    wait_until("all are ready", || nodes.iter().all(SimNode::is_ready)).await?;
+
+    let mut configuration = test_configuration(&calendar, AGENTS, false);
+    let mut agent = configuration.agents[0].clone();
+    agent.id = LOST_AGENT.to_owned();
+    configuration.agents.push(agent);
+    let request = ApplyRequest {
+        request_id: "world".to_owned(),
+        put: Some(configuration),
+        ..Default::default()
+    };
+    let mut admin = AdminServiceClient::new(net.channel(OPERATOR, FAULTY));
+    admin.apply(request).await?;
+    admin.snapshot(SnapshotRequest {}).await?;
+    Ok((net, nodes))
+}
+
+/// Deletes the lost agent from a stopped node's state, in a way that no checksum reveals.
+fn delete_agent_record(node: &SimNode) -> anyhow::Result<()> {
+    let (disk, dir) = node.database();
+    let engine = disk.open(&dir, false)?;
+
+    let mut batch = Batch::default();
+    for record in engine.range(keys::STATE, &[], &keys::log_end(u32::MAX)) {
+        let (key, _) = record?;
+        if key.ends_with(LOST_AGENT.as_bytes()) {
+            batch.delete(keys::STATE, key);
+        }
+    }
+    ensure!(!batch.is_empty(), "the agent is not stored");
+
+    engine.write(batch)?;
+    Ok(engine.sync()?)
+}
+
+async fn start_chat(channel: &Channel, visitor: String) -> Result<(), Status> {
+    let request = StartChatRequest {
+        request_id: visitor.clone(),
+        visitor_id: visitor,
+        queue_id: "q".to_owned(),
+        languages: vec!["en".to_owned()],
+        ..Default::default()
+    };
+    let mut client = VisitorServiceClient::new(channel.clone());
+    let chat = client.start_chat(request).await?.into_inner().chat;
+
+    let chat_id = chat.unwrap_or_default().chat_id;
+    let request = LeaveChatRequest {
+        request_id: format!("leave {chat_id}"),
+        chat_id,
+    };
+    client.leave_chat(request).await.map(drop)
+}
+
+fn ensure_refused<T>(what: &str, result: Result<T, Status>) -> anyhow::Result<()> {
+    let status = result.err();
+    let is_refused = status.as_ref().is_some_and(|status| {
+        status.code() == Code::Unavailable && status.message().contains("differs")
+    });
+    ensure!(is_refused, "a diverged node gives {what}: {status:?}");
+    Ok(())
+}
+
+async fn wait_until(what: &str, condition: impl Fn() -> bool) -> anyhow::Result<()> {
+    let began = Instant::now();
+    while !condition() {
+        ensure!(began.elapsed() < NOTICE_MAX, "timed out until {what}");
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
+}
