@@ -201,11 +201,12 @@ impl Node {
     }
 
     /// Waits until Raft or a background task fails, and returns the reason: a disk error or a bug.
-    /// The node then serves no clients and must be stopped.
+    /// A rebuild ends the wait too. The node then serves no clients and must be stopped.
     pub fn wait_failure(&self) -> BoxFuture<'_, String> {
         let failed = async {
             let why = tokio::select! {
                 why = self.group.wait_stopped() => why,
+                () = self.group.wait_rebuild_due() => "its replica is rebuilt at its next start".to_owned(),
                 () = self.tasks.wait_panic() => "a background task panicked; see the log".to_owned(),
             };
             // Agents and visitors go to other nodes at once.

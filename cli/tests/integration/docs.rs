@@ -93,6 +93,10 @@ const COMMANDS_TESTED_ELSEWHERE: &[(&str, &str)] = &[
         "node/tests/integration/dashboards.rs",
     ),
     ("meridian cluster init", "by every page's own cluster"),
+    (
+        "meridian cluster rebuild",
+        "node/tests/integration/rebuild.rs",
+    ),
     ("meridian wait", "cli/tests/integration/real_nodes.rs"),
     ("systemctl ", "docs/operate/runbooks/maintenance.md"),
     ("helm install meridian", NOT_RUN),

@@ -100,7 +100,8 @@ pub(super) fn validate_join(
     if status.is_voter(id) {
         // A voter only asks to join if it has lost its data.
         return Err(conflict(format!(
-            "node {id} is a voter but has lost its Raft state; start it with a new id, invited by \
+            "node {id} is a voter but has lost its Raft state; run `meridian cluster rebuild {id}`, \
+             or start it with a new id, invited by \
              `meridian cluster invite NUMBER --replaces {id}`"
         )));
     }

@@ -524,6 +524,23 @@ impl AdminService for AdminHandler {
         Ok(Response::new(drained))
     }
 
+    async fn rebuild_node(
+        &self,
+        request: Request<RebuildNodeRequest>,
+    ) -> Result<Response<RebuildNodeResponse>, Status> {
+        let principal = principal_of(&request);
+        let id = request.into_inner().node_id;
+        if id == 0 {
+            return Err(invalid("node_id", "is 0; give the id of a member"));
+        }
+
+        // No linearizable read comes first: this node may be the one that cannot catch up.
+        let rebuild = forwarded_request::Request::Rebuild(id);
+        self.driver.change_cluster(rebuild).await?;
+        self.record_audit(&principal, format!("ordered a rebuild of node {id}"));
+        Ok(Response::new(RebuildNodeResponse {}))
+    }
+
     async fn add_learner(
         &self,
         request: Request<AddLearnerRequest>,

@@ -100,7 +100,7 @@ pub(crate) async fn run_campaigns(
             continue;
         }
         let now = status.borrow().clone();
-        let voter = now.is_voter(now.node_id);
+        let voter = now.is_voter(now.node_id) && !peers.is_rebuilding(now.node_id);
         if !voter || matches!(now.role, RaftRole::Leader | RaftRole::Stopped) {
             leader_contact.reset_and_wait().await;
             continue;

@@ -5,4 +5,6 @@
 pub enum ReplicaFault {
     /// Its state differs from the majority's. It still votes and stores entries.
     Diverged,
+    /// It has set its data aside, and has not caught up yet.
+    Rebuilding,
 }

@@ -2,6 +2,7 @@
 
 mod barrier;
 mod members;
+mod rebuild;
 mod snapshot;
 mod start;
 
@@ -25,6 +26,7 @@ use openraft::{Raft, ReadPolicy};
 use rustix::fs::StatVfs;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::backup::{ReplayedState, StateFilter};
@@ -70,6 +72,9 @@ pub struct RaftGroup {
     _campaign_task: Arc<AbortOnDropHandle<Infallible>>,
     _snapshot_task: Arc<AbortOnDropHandle<()>>,
     _opener_task: Arc<AbortOnDropHandle<()>>,
+    _rebuild_task: Arc<AbortOnDropHandle<()>>,
+    /// Cancelled when the leader has ordered a rebuild.
+    rebuild_due: CancellationToken,
     leader_contact: LeaderContact,
     cluster: String,
     reader: StateReader,

@@ -87,6 +87,21 @@ impl LogStore {
         Ok(self.trimmed_index()?.unwrap_or(0))
     }
 
+    /// Returns the last log ID, counting purged entries.
+    pub(crate) fn last_log_id(&self) -> Result<Option<LogId>, StorageError> {
+        let last = self
+            .db
+            .last(
+                keys::LOG,
+                &keys::log(self.group, self.first_index()?),
+                &keys::log_end(self.group),
+            )?
+            .map(|(key, value)| self.decode_entry(&key, &value))
+            .transpose()?
+            .map(|entry| entry.log_id);
+        Ok(last.or(self.purged()?))
+    }
+
     fn trimmed_index(&self) -> Result<Option<u64>, StorageError> {
         let trimmed = match self.meta_log_id(MetaKey::Trimmed)? {
             Some(trimmed) => Some(trimmed),
@@ -368,20 +383,9 @@ impl RaftLogStorage<Config> for LogStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<Config>, io::Error> {
-        let last_purged_log_id = self.purged()?;
-        let last = self
-            .db
-            .last(
-                keys::LOG,
-                &keys::log(self.group, self.first_index()?),
-                &keys::log_end(self.group),
-            )?
-            .map(|(key, value)| self.decode_entry(&key, &value))
-            .transpose()?
-            .map(|entry| entry.log_id);
         Ok(LogState {
-            last_purged_log_id,
-            last_log_id: last.or(last_purged_log_id),
+            last_purged_log_id: self.purged()?,
+            last_log_id: self.last_log_id()?,
         })
     }
 

@@ -143,9 +143,8 @@ impl Peer {
         })
     }
 
-    /// Records an append result, and fails if the follower has lost acknowledged entries. openraft
-    /// would treat that loss as its own bug and stop this node. Such a follower counts neither as
-    /// alive nor towards a majority.
+    /// Records an append result, and fails if the follower has lost acknowledged entries. Such a
+    /// follower counts neither as alive nor towards a majority, until it is being rebuilt.
     pub(crate) fn check_append_result(
         &self,
         term: u64,
@@ -153,6 +152,10 @@ impl Peer {
     ) -> Result<StreamAppendResult<Config>, RpcError> {
         match &result {
             Ok(Some(matched)) => self.peers.record_match(self.target, term, *matched),
+            // Its floor stands in for the entries that it had acknowledged.
+            Err(StreamAppendError::Conflict(_)) if self.peers.is_rebuilding(self.target) => {
+                self.peers.reset_progress(self.target);
+            }
             Err(StreamAppendError::Conflict(lacking)) => {
                 let matched = self.peers.matched(self.target, term);
                 if let Some(matched) = matched.filter(|matched| lacking.index <= matched.index) {
@@ -161,7 +164,7 @@ impl Peer {
                             node = self.target,
                             acknowledged = matched.index,
                             lacking = lacking.index,
-                            "node {} has lost log entries it had acknowledged: its data directory was emptied or rolled back. Remove it from the cluster, clear its directory, and add it again under a new id",
+                            "node {0} has lost log entries it had acknowledged: its data directory was emptied or rolled back. Run `meridian cluster rebuild {0}`, unless you just did",
                             self.target
                         );
                     }

@@ -145,16 +145,23 @@ impl PeerService {
     /// This may be a voter that lost its data, so the election would ignore entries it once
     /// acknowledged. New nodes do not vote before they catch up. Only a cluster's first election
     /// legitimately has voters with empty logs.
-    fn deny_if_log_empty(&self, request: &VoteRequest<Config>) -> Option<VoteResponse<Config>> {
+    ///
+    /// A rebuilding node knows where its lost log ended, and denies only shorter logs.
+    fn deny_if_log_lost(&self, request: &VoteRequest<Config>) -> Option<VoteResponse<Config>> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
+        if let Some(floor) = self.peers.vote_floor() {
+            let is_behind = request.last_log_id < Some(floor);
+            return is_behind.then(|| VoteResponse::new(metrics.vote, None, false));
+        }
+
         let first_election = request.last_log_id.is_none_or(|last| last.index == 0);
         if metrics.last_log_index.is_some() || first_election {
             return None;
         }
         tracing::error!(
             candidate = request.vote.leader_id.voted_for,
-            "this node's log is empty, so it denies its vote in a cluster that has one: if it was a voter, remove it, clear its directory, and add it again under a new id"
+            "this node's log is empty, so it denies its vote in a cluster that has one: if it was a voter, run `meridian cluster rebuild` for it"
         );
         Some(VoteResponse::new(metrics.vote, None, false))
     }
@@ -247,7 +254,7 @@ impl peer_server::Peer for PeerService {
         let message = request.into_inner();
         self.check_route(&identity, message.route.as_ref())?;
         let request = wire::decode_vote_request(&message).map_err(malformed)?;
-        if let Some(denied) = self.deny_if_log_empty(&request) {
+        if let Some(denied) = self.deny_if_log_lost(&request) {
             return Ok(self.vote_reply(&denied, None));
         }
         let (applied, before) = (self.reader.last_applied(), self.current_vote());
@@ -271,7 +278,7 @@ impl peer_server::Peer for PeerService {
         let message = request.into_inner();
         let from = self.check_route(&identity, message.route.as_ref())?;
         let request = wire::decode_vote_request(&message).map_err(malformed)?;
-        if let Some(denied) = self.deny_if_log_empty(&request) {
+        if let Some(denied) = self.deny_if_log_lost(&request) {
             return Ok(self.vote_reply(&denied, None));
         }
         let candidate_log = request.last_log_id;
@@ -410,6 +417,7 @@ impl peer_server::Peer for PeerService {
             forwards_many: true,
             clock_ms: self.clock.now(),
             state_hashes: self.peers.state_hashes(self.peers.node_id()),
+            rebuilding: self.peers.is_rebuilding(self.peers.node_id()),
             diverged: self.peers.is_diverged(self.peers.node_id()),
         }))
     }

@@ -316,6 +316,8 @@ impl Timing {
             election_timeout_min: self.election_min_ms,
             election_timeout_max: self.election_max_ms,
             enable_pre_vote: Some(true),
+            // The network lets only the reversion of a rebuilding node through.
+            allow_log_reversion: Some(true),
             // A leader without a quorum pauses, so that a one-way partition cannot block elections
             // forever.
             quorum_loss_probe_interval: Some(self.probe_ms()),

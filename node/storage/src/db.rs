@@ -180,6 +180,11 @@ impl Db {
         &self.files
     }
 
+    /// Returns the data directory, which contains the database directory.
+    pub fn data_dir(&self) -> &Path {
+        &self.data_dir
+    }
+
     /// The database directory.
     pub fn dir(&self) -> &Path {
         &self.dir

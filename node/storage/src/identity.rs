@@ -18,9 +18,13 @@ use crate::snapshot::{TEMP_EXTENSION, TempFile};
 use crate::{keys, record, watermark};
 
 /// The file's name in the data directory.
-const NAME: &str = "IDENTITY";
+pub(crate) const NAME: &str = "IDENTITY";
 /// Name of the marker file that exists until a restore or recovery completes.
 pub const RESTORE_MARKER: &str = "RESTORING";
+/// The folder that takes the old data of a rebuild until the new database holds the vote.
+pub(crate) const PENDING: &str = "rebuilding";
+/// The folder that keeps the old data of each rebuild for analysis.
+pub(crate) const REPLACED: &str = "replaced";
 
 /// The state of a data directory.
 #[derive(Debug, Clone, PartialEq)]
@@ -141,6 +145,8 @@ fn reject_unknown_files(data_dir: &Path) -> Result<(), StorageError> {
         "snapshots",
         "archive",
         "acme",
+        PENDING,
+        REPLACED,
         "reporting",
         NAME,
         &unfinished,

@@ -29,6 +29,10 @@ pub enum MetaKey {
     Vote,
     /// The index at which the state was found to differ from the majority's.
     Diverged,
+    /// The end of the leader's log when it ordered a rebuild.
+    RebuildOrder,
+    /// The position that a rebuilding node must reach before its own log counts in elections.
+    VoteFloor,
     /// The last index known to be committed.
     Committed,
     /// The last entry that Raft purged because a snapshot covers it.
@@ -48,6 +52,8 @@ impl MetaKey {
             Self::Identity => "identity",
             Self::Vote => "vote",
             Self::Diverged => "diverged",
+            Self::RebuildOrder => "rebuild-order",
+            Self::VoteFloor => "vote-floor",
             Self::Committed => "committed",
             Self::Purged => "purged",
             Self::Trimmed => "trimmed",

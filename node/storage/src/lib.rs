@@ -25,6 +25,7 @@ mod identity;
 pub mod keys;
 #[cfg(any(test, feature = "simulated-disk"))]
 mod memory;
+pub mod rebuild;
 pub mod record;
 #[cfg(feature = "rocks")]
 mod rocks;

@@ -28,6 +28,7 @@ mod logging;
 mod observe;
 mod oidc;
 mod pages;
+mod rebuild;
 mod replay;
 mod reports;
 mod scenarios;

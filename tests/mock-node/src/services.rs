@@ -180,6 +180,13 @@ impl AdminService for MockServices {
         not_mocked()
     }
 
+    async fn rebuild_node(
+        &self,
+        _: Request<RebuildNodeRequest>,
+    ) -> MockResult<RebuildNodeResponse> {
+        not_mocked()
+    }
+
     async fn promote(&self, _: Request<PromoteRequest>) -> MockResult<MembershipResponse> {
         not_mocked()
     }

@@ -20,7 +20,7 @@ use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::time::{ToMillis as _, to_nonzero_duration};
 use meridian_tls::address::parse_address;
 
-use self::nodes::{DrainArgs, InviteArgs};
+use self::nodes::{DrainArgs, InviteArgs, RebuildArgs};
 use self::restore::RecoverArgs;
 use self::set_time::SetTimeArgs;
 use self::upgrade::UpgradeArgs;
@@ -60,6 +60,14 @@ pub enum ClusterCommand {
     /// other nodes once they are idle. The drain continues if you interrupt this command. It lasts
     /// until --undo, even across restarts.
     Drain(DrainArgs),
+    /// Rebuild a node that has diverged, lost entries or cannot catch up
+    ///
+    /// The node must be running. It exits, and copies the data from the leader at its next start.
+    /// It keeps its id and its certificate. Its old data stays in the folder `replaced` of its data
+    /// directory, so the disk needs room for a second copy.
+    ///
+    /// Rejected if the other voters would not form a majority.
+    Rebuild(RebuildArgs),
     /// Show the leader, transfer leadership, or pin it to a region
     ///
     /// Without options, shows the leader, the origin of writes, and the estimated write latency
@@ -214,6 +222,7 @@ pub async fn run(context: &Context, command: ClusterCommand) -> Result<(), CliEr
         ClusterCommand::Init { members } => init_cluster(context, members).await,
         ClusterCommand::Invite(command) => nodes::invite_node(context, command).await,
         ClusterCommand::Drain(command) => nodes::drain_nodes(context, command).await,
+        ClusterCommand::Rebuild(command) => nodes::rebuild_node(context, command).await,
         ClusterCommand::Leader(command) => run_leader(context, command).await,
         ClusterCommand::Snapshot => trigger_snapshot(context).await,
         ClusterCommand::Recover(command) => {

@@ -1,4 +1,4 @@
-//! `meridian cluster invite` and `meridian cluster drain`.
+//! `meridian cluster invite`, `drain` and `rebuild`.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,8 @@ use meridian_proto::time::{ToMillis as _, to_nonzero_duration, to_timestamp};
 use serde::Serialize;
 
 use crate::args::ActorArgs;
-use crate::commands::{Context, new_request_id};
+use crate::commands::{Context, confirm, new_request_id};
+use crate::completers;
 use crate::error::CliError;
 use crate::json;
 use crate::output::pluralize;
@@ -60,6 +61,17 @@ pub struct DrainArgs {
     dry_run: bool,
     #[command(flatten)]
     actor: ActorArgs,
+}
+
+/// Arguments of `meridian cluster rebuild`.
+#[derive(Debug, Args)]
+pub struct RebuildArgs {
+    /// Node id
+    #[arg(add = completers::node_ids())]
+    node_id: u64,
+    /// Skip the confirmation prompt
+    #[arg(long)]
+    yes: bool,
 }
 
 #[derive(Serialize)]
@@ -123,6 +135,26 @@ pub(super) async fn create_join_token(
     let call = context.call(request, AdminServiceClient::invite_node);
     call.await?;
     Ok(token)
+}
+
+/// Orders a node to rebuild its replica from its peers.
+///
+/// # Errors
+/// Fails if the cluster is unreachable or rejects the request.
+pub async fn rebuild_node(context: &Context, command: RebuildArgs) -> Result<(), CliError> {
+    let node_id = command.node_id;
+    let question = format!("Set the data of node {node_id} aside, and copy it from its peers?");
+    confirm::confirm(&question, command.yes)?;
+
+    let request = api::RebuildNodeRequest { node_id };
+    let call = context.call(request, AdminServiceClient::rebuild_node);
+    call.await?;
+
+    context.output.print_note(&format!(
+        "Node {node_id} exits now, and is rebuilt at its next start. systemd, Compose and \
+         Kubernetes restart it. `meridian cluster status` shows when it is ready."
+    ));
+    Ok(())
 }
 
 /// Drains nodes, or ends a drain.

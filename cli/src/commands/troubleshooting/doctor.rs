@@ -523,7 +523,7 @@ async fn check_state_hashes(
                     severity: Severity::Critical,
                     subject: "state".to_owned(),
                     problem: format!("replicas differ at log index {index}: {}", details.collect::<Vec<_>>().join(", ")),
-                    fix: "take a backup from the majority that agrees, replace the node that differs, and report it".to_owned(),
+                    fix: "take a backup from the majority that agrees, run `meridian cluster rebuild` for the node that differs, and report it".to_owned(),
                 });
             }
         }

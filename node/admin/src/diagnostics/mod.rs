@@ -233,8 +233,8 @@ fn check_replay(facts: &NodeFacts, found: &mut Vec<Finding>) {
                  corrupt on disk or in memory"
             ),
             &format!(
-                "take a backup from another node, replace this node (`meridian cluster invite \
-                 NUMBER --replaces {id}`), and report the bug"
+                "take a backup from another node, run `meridian cluster rebuild {id}`, and report \
+                 the bug"
             ),
         ),
         None => node(

@@ -163,6 +163,7 @@ const SERVICES: &[(&str, Methods)] = &[
             ("InviteNode", OPERATORS_ONLY),
             ("Join", INVITED_NODES),
             ("DrainNodes", OPERATORS_ONLY),
+            ("RebuildNode", OPERATORS_ONLY),
             ("AddLearner", OPERATORS_ONLY),
             ("Promote", OPERATORS_ONLY),
             ("RemoveMember", OPERATORS_ONLY),

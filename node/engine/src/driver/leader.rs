@@ -100,6 +100,11 @@ impl Driver {
                 let mut blockers = membership::promotion_blockers(self.state(), group, &status);
                 response.pending_reason = blockers.remove(&id).unwrap_or_default();
             }
+            LeaderRequest::Rebuild(id) => Box::pin(self.order_rebuild(group, id)).await?,
+            LeaderRequest::SetDataAside(leader_log) => {
+                let scheduled = group.schedule_rebuild(leader_log).await;
+                scheduled.map_err(|e| AttemptError::Internal(e.to_string()))?;
+            }
             LeaderRequest::Remove(id) => group.remove_member(id).await?,
             LeaderRequest::TransferLeader(id) => {
                 group.transfer_leader(id).await?;
@@ -164,7 +169,7 @@ impl Driver {
 }
 
 /// Returns the group's status if this node leads, or else a leader hint.
-fn require_leadership(group: &RaftGroup) -> Result<RaftStatus, AttemptError> {
+pub(super) fn require_leadership(group: &RaftGroup) -> Result<RaftStatus, AttemptError> {
     let status = group.status();
     if status.role != RaftRole::Leader {
         return Err(AttemptError::NotLeader(status.leader));

@@ -12,6 +12,7 @@ mod leader;
 mod lifecycle;
 mod read;
 mod readiness;
+mod rebuild;
 mod retry_schedule;
 mod round_robin;
 mod storage;

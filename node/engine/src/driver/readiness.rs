@@ -21,7 +21,7 @@ impl Driver {
             return Some("this node is shutting down".to_owned());
         }
         if self.lifecycle.is_diverged() {
-            let fix = "see docs/operate/runbooks/replicas-diverged.md";
+            let fix = format!("run `meridian cluster rebuild {}`", self.node);
             return Some(format!("its state differs from the majority's: {fix}"));
         }
         let Ok(group) = self.group() else {
@@ -30,6 +30,9 @@ impl Driver {
         let status = group.status();
         if let Some(failure) = &status.failure {
             return Some(format!("Raft has stopped: {failure}"));
+        }
+        if group.is_rebuilding() {
+            return Some("it is being rebuilt from its peers".to_owned());
         }
         if status.members.is_empty() {
             let fix = "create one with `meridian cluster init`, or add this node with `meridian cluster \

@@ -11,10 +11,11 @@ use meridian_storage::keys::MetaKey;
 use meridian_storage::{Db, Storage, StorageError};
 use openraft::Raft;
 use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::barrier::LogOpener;
-use super::{RaftGroup, members, snapshot};
+use super::{RaftGroup, members, rebuild, snapshot};
 use crate::campaign::{self, LeaderContact};
 use crate::error::StartError;
 use crate::forwarder::Forwarder;
@@ -38,7 +39,7 @@ pub struct GroupConfig {
     pub storage: Arc<dyn Storage>,
     /// The cluster name, in printable ASCII. Nodes of other clusters are rejected.
     pub cluster_id: String,
-    /// This node's ID. Never reused for another node, or for a voter that lost its data.
+    /// This node's ID. Never reused for another node.
     pub node_id: NodeId,
     /// The group's number.
     pub group: u32,
@@ -86,6 +87,15 @@ impl GroupConfig {
             in_flight_max: 10_000,
         }
     }
+
+    /// Returns the owner of the data directory.
+    pub(super) fn identity(&self) -> log_pb::Identity {
+        log_pb::Identity {
+            cluster_id: self.cluster_id.clone(),
+            node_id: self.node_id,
+            group: self.group,
+        }
+    }
 }
 
 impl RaftGroup {
@@ -99,7 +109,7 @@ impl RaftGroup {
         config: GroupConfig,
         machine: impl StateMachine,
     ) -> Result<Self, StartError> {
-        let raft_config = config
+        let mut raft_config = config
             .timing
             .raft_config(
                 &config.cluster_id,
@@ -128,10 +138,12 @@ impl RaftGroup {
         // Set the cluster UUID before serving, so that no request from another cluster is ever
         // accepted.
         peers.set_members(reader.members());
-        let diverged: Option<log_pb::LogId> = db.get_meta(config.group, MetaKey::Diverged)?;
-        if diverged.is_some() {
+        if rebuild::read_log_id(&db, config.group, MetaKey::Diverged)?.is_some() {
             peers.set_diverged();
         }
+        let floor = rebuild::read_log_id(&db, config.group, MetaKey::VoteFloor)?;
+        peers.set_vote_floor(floor);
+        raft_config.enable_elect = floor.is_none();
 
         let started = Raft::new(
             config.node_id,
@@ -172,6 +184,7 @@ impl RaftGroup {
             status: status.clone(),
             timing: config.timing.clone(),
         };
+        let rebuilt = rebuild::finish_rebuild(raft.clone(), peers.clone(), reader.clone());
 
         Ok(Self {
             proposer: Proposer::start(raft.clone()),
@@ -181,6 +194,8 @@ impl RaftGroup {
             _campaign_task: Arc::new(AbortOnDropHandle::new(tokio::spawn(campaigns))),
             _snapshot_task: Arc::new(AbortOnDropHandle::new(spawn_task(snapshots))),
             _opener_task: Arc::new(AbortOnDropHandle::new(spawn_task(opener.run()))),
+            _rebuild_task: Arc::new(AbortOnDropHandle::new(spawn_task(rebuilt))),
+            rebuild_due: CancellationToken::new(),
             leader_contact,
             timing: config.timing,
             forwarder: Forwarder::new(peers.clone()),
@@ -202,12 +217,9 @@ fn open_stores(
     config: &GroupConfig,
     machine: impl StateMachine,
 ) -> Result<(Arc<Db>, LogStore, StateMachineStore), StartError> {
+    rebuild::begin_rebuild(config)?;
     let db = Db::open(&*config.storage, &config.data_dir)?;
-    db.claim(&log_pb::Identity {
-        cluster_id: config.cluster_id.clone(),
-        node_id: config.node_id,
-        group: config.group,
-    })?;
+    db.claim(&config.identity())?;
 
     let snapshots = config.data_dir.join("snapshots");
     let machine = StateMachineStore::open(db.clone(), config.group, snapshots, Box::new(machine))?;

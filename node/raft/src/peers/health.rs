@@ -4,13 +4,14 @@ use meridian_proto::peer::v1::StateHash;
 
 use super::Peers;
 use crate::fault::ReplicaFault;
-use crate::types::NodeId;
+use crate::types::{LogId, NodeId};
 
 /// The condition of this node's replica, which its ping replies report.
 #[derive(Default)]
 pub(super) struct OwnHealth {
     state_hashes: Vec<StateHash>,
     is_diverged: bool,
+    vote_floor: Option<LogId>,
 }
 
 impl Peers {
@@ -46,8 +47,31 @@ impl Peers {
         pings.get(&id).is_some_and(|ping| ping.diverged)
     }
 
+    /// Sets the position that this node must reach to end its rebuild, or ends the rebuild.
+    pub(crate) fn set_vote_floor(&self, floor: Option<LogId>) {
+        self.0.health.lock().vote_floor = floor;
+    }
+
+    /// Returns the position that this node must reach, if it is being rebuilt.
+    pub(crate) fn vote_floor(&self) -> Option<LogId> {
+        self.0.health.lock().vote_floor
+    }
+
+    /// Returns true if `id` last reported that it is being rebuilt. It may be this node.
+    pub(crate) fn is_rebuilding(&self, id: NodeId) -> bool {
+        if id == self.0.from {
+            return self.vote_floor().is_some();
+        }
+
+        let pings = self.0.last_pings.lock();
+        pings.get(&id).is_some_and(|ping| ping.rebuilding)
+    }
+
     /// Returns the known fault of the replica of `id`, which may be this node.
     pub(crate) fn find_fault(&self, id: NodeId) -> Option<ReplicaFault> {
+        if self.is_rebuilding(id) {
+            return Some(ReplicaFault::Rebuilding);
+        }
         self.is_diverged(id).then_some(ReplicaFault::Diverged)
     }
 }

@@ -73,7 +73,7 @@ async fn wiped_voter_neither_stops_the_leader_nor_votes() {
     let answer = peer.pre_vote(request, option).await.unwrap();
     assert!(!answer.vote_granted, "nor would it vote");
 
-    // Apply the fix that the error message suggests.
+    // A node with a new id can replace it.
     cluster.group(leader).remove_member(emptied).await.unwrap();
     cluster.kill(emptied).await;
     cluster.start(4).await;
@@ -82,6 +82,52 @@ async fn wiped_voter_neither_stops_the_leader_nor_votes() {
     let (index, _) = cluster.propose(&add_command("a", 1)).await;
     cluster.assert_converged(index).await;
     drop(group);
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
+async fn rebuilding_voter_keeps_its_term_and_denies_shorter_logs() {
+    let mut cluster = RaftTestCluster::new(3).await;
+    let (index, _) = cluster.propose(&add_command("a", 1)).await;
+    cluster.assert_converged(index).await;
+    let leader = cluster.wait_leader().await;
+    let rebuilt = (1..=3).find(|id| *id != leader).unwrap();
+    let asker = (1..=3).find(|id| *id != leader && *id != rebuilt).unwrap();
+    let term = cluster.group(leader).status().term;
+
+    // The leader's log is longer than the node's own, as after a rollback.
+    let floor = LogId::new(term.into(), index + 5);
+    let order = crate::convert::encode_log_id(&floor);
+    let scheduled = cluster.group(rebuilt).schedule_rebuild(order).await;
+    scheduled.unwrap();
+    for id in [rebuilt, asker, leader] {
+        cluster.kill(id).await;
+    }
+    // The floor outlasts a second start.
+    cluster.start(rebuilt).await;
+    cluster.kill(rebuilt).await;
+    cluster.start(rebuilt).await;
+
+    assert!(cluster.group(rebuilt).is_rebuilding());
+    let has_term = |status: &crate::RaftStatus| status.term >= term && status.last_log == 0;
+    cluster.wait_status(rebuilt, "the term", has_term).await;
+    let kept = cluster.config(rebuilt).data_dir.join("replaced/1/db");
+    assert!(kept.is_dir());
+
+    let connector = Arc::new(DirectConnector);
+    let peers = Peers::new("test", 1, asker, connector, Timing::derive(5, 50).unwrap()).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let (_, store) = super::store::open_store(dir.path());
+    let mut peer = PeerNetwork(peers, store.reader())
+        .new_client(rebuilt, &cluster.node(rebuilt))
+        .await;
+    let option = RPCOption::new(Duration::from_secs(2));
+    for (last, is_granted) in [(LogId::new(term.into(), index + 4), false), (floor, true)] {
+        let mut request = VoteRequest::new(Vote::new(term + 100, asker), Some(last));
+        request.leadership_transfer = true;
+        let answer = peer.vote(request, option.clone()).await.unwrap();
+        assert_eq!(answer.vote_granted, is_granted, "{last}");
+    }
     cluster.shutdown().await;
 }
 

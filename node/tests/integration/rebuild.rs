@@ -1,0 +1,66 @@
+//! Tests the rebuild of a follower whose directory was put back, as a machine's snapshot does.
+
+use std::path::Path;
+use std::process::Command;
+
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::livechat::v1::*;
+
+use crate::cluster::desktop::start_chat;
+use crate::cluster::world::{always_open, apply_config, support_agent};
+use crate::cluster::{Process, start_cluster, wait_ready, wait_until};
+
+/// Restarts a follower on a copy of its directory that lacks entries which it has acknowledged.
+async fn roll_back(node: &mut Process, dir: &Path) {
+    let data = dir.join(node.id.to_string());
+    let copy = dir.join("copy");
+    node.kill();
+    let copied = Command::new("cp").arg("-a").arg(&data).arg(&copy).status();
+    assert!(copied.unwrap().success());
+
+    node.restart();
+    wait_ready(node).await;
+    start_chat(node, "first").await;
+
+    node.kill();
+    std::fs::remove_dir_all(&data).unwrap();
+    std::fs::rename(&copy, &data).unwrap();
+    node.restart();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn slow_a_follower_that_lost_entries_is_rebuilt_by_one_command() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut nodes = start_cluster(dir.path()).await;
+    let anna = support_agent("anna", "r1", "en", 1);
+    apply_config(&nodes, always_open(Queue::default(), vec![anna])).await;
+    for node in &nodes {
+        wait_ready(node).await;
+    }
+    let leader_id = nodes[0].status().await.unwrap().leader_id;
+    nodes.rotate_left(leader_id as usize - 1);
+    let [leader, faulty, other] = &mut nodes[..] else {
+        panic!("three nodes")
+    };
+    let mut admin = AdminServiceClient::new(leader.channel.clone());
+
+    roll_back(faulty, dir.path()).await;
+    wait_until("the leader notices the loss", async || {
+        leader.log().contains("has lost log entries")
+    })
+    .await;
+
+    let request = RebuildNodeRequest { node_id: faulty.id };
+    admin.rebuild_node(request).await.unwrap();
+    assert!(!faulty.exit().await.success(), "a supervisor restarts it");
+    faulty.restart();
+    wait_ready(faulty).await;
+    let kept = dir.path().join(format!("{}/replaced/1/db", faulty.id));
+    assert!(kept.is_dir());
+
+    // The rebuilt node is part of the majority again, and so cannot be spared.
+    other.kill();
+    start_chat(faulty, "second").await;
+    let refused = admin.rebuild_node(request).await.unwrap_err();
+    assert!(refused.message().contains("majority"), "{refused}");
+}
