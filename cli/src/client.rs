@@ -478,7 +478,7 @@ fn retry_policy(status: &Status) -> RetryPolicy {
         FailureCause::Overloaded(_) | FailureCause::Unavailable | FailureCause::Lagging => {
             RetryPolicy::Later
         }
-        FailureCause::Stopping => RetryPolicy::Elsewhere,
+        FailureCause::Stopping | FailureCause::DiskLow => RetryPolicy::Elsewhere,
         FailureCause::Limited | FailureCause::Broken | FailureCause::Rejected => RetryPolicy::Never,
     }
 }

@@ -18,6 +18,8 @@ pub enum FailureCause {
     Lagging,
     /// The caller has reached a limit that passes. The node is healthy.
     Limited,
+    /// The node's disk is nearly full. Another node may have room.
+    DiskLow,
     /// The call broke or timed out. It may have taken effect.
     Broken,
     /// The request or the cluster's state must change first.
@@ -39,6 +41,7 @@ impl FailureCause {
             Code::Unavailable if may_pass => Self::Unavailable,
             Code::Unavailable => Self::Stopping,
             Code::FailedPrecondition if retry.is_some() => Self::Lagging,
+            Code::ResourceExhausted if is_about_disk(status) => Self::DiskLow,
             Code::ResourceExhausted if may_pass && reason == "LIMIT_EXCEEDED" => Self::Limited,
             Code::ResourceExhausted | Code::Internal if may_pass => Self::Broken,
             Code::Unknown | Code::Cancelled | Code::DeadlineExceeded => Self::Broken,
@@ -52,8 +55,39 @@ impl FailureCause {
     }
 }
 
+fn is_about_disk(status: &Status) -> bool {
+    let failure = status.get_details_quota_failure();
+    failure.is_some_and(|failure| failure.violations.iter().any(|v| v.subject == "disk"))
+}
+
 /// Returns a node's reason for an error, such as `CHAT_CLOSED`. It is empty for transport errors.
 pub fn error_reason(status: &Status) -> String {
     let info = status.get_details_error_info();
     info.map(|info| info.reason).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use tonic_types::ErrorDetails;
+
+    use super::*;
+
+    fn classify_limit(subject: &str) -> FailureCause {
+        let mut details = ErrorDetails::with_quota_failure_violation(subject, "full");
+        details.set_error_info(
+            "LIMIT_EXCEEDED",
+            "meridian",
+            std::collections::HashMap::new(),
+        );
+        details.set_retry_info(Some(Duration::from_secs(60)));
+
+        let status = Status::with_error_details(Code::ResourceExhausted, "full", details);
+        FailureCause::from_status(&status)
+    }
+
+    #[test]
+    fn only_a_full_disk_is_a_limit_of_one_node() {
+        assert_eq!(classify_limit("disk"), FailureCause::DiskLow);
+        assert_eq!(classify_limit("storage"), FailureCause::Limited);
+    }
 }

@@ -9,7 +9,7 @@ use meridian_engine::convert::view;
 use meridian_engine::driver::{Driver, WriteError};
 use meridian_engine::replica;
 use meridian_proto::livechat::v1::*;
-use meridian_raft::{MemberError, RaftGroup, RaftMember, RaftNode, RaftStatus};
+use meridian_raft::{MemberError, RaftGroup, RaftMember, RaftNode, RaftStatus, ReplicaFault};
 use meridian_routing::ids::NodeId;
 use meridian_tls::address::parse_address;
 use tokio::time::{Instant, timeout_at};
@@ -171,6 +171,39 @@ pub(super) fn members_to_api(driver: &Driver, status: &RaftStatus) -> Vec<Member
         drain: state.meta().drains.get(id).map(view::drain_to_api),
     };
     status.members.iter().map(member).collect()
+}
+
+/// Describes the faults of replicas that this node knows of, each with its fix.
+pub(super) fn list_replica_faults(status: &RaftStatus) -> Vec<Finding> {
+    let members = status.members.iter();
+    members
+        .filter_map(|(id, member)| Some(describe_fault(*id, member.fault?)))
+        .collect()
+}
+
+fn describe_fault(id: NodeId, fault: ReplicaFault) -> Finding {
+    let rebuild = format!("run `meridian cluster rebuild {id}`");
+    let (severity, fix) = match fault {
+        ReplicaFault::Diverged | ReplicaFault::LostEntries => (Severity::Critical, rebuild),
+        ReplicaFault::Lagging => (
+            Severity::Warning,
+            format!("check that it runs; if it never catches up, {rebuild}"),
+        ),
+        ReplicaFault::Rebuilding => (Severity::Warning, "wait until it has caught up".to_owned()),
+    };
+    let effect = if fault.counts_for_majority() {
+        "it serves no clients"
+    } else {
+        "it does not count for the majority"
+    };
+
+    Finding {
+        severity: severity.into(),
+        kind: "node".to_owned(),
+        id: id.to_string(),
+        problem: format!("{fault}, so {effect}"),
+        fix,
+    }
 }
 
 /// Rejects an address that another reachable member uses.

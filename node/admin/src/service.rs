@@ -467,6 +467,7 @@ impl AdminService for AdminHandler {
                 .map(view::cluster_origin_to_api)
                 .collect(),
             not_ready: self.driver.not_ready_reason().unwrap_or_default(),
+            replica_faults: members::list_replica_faults(&status),
             join_tokens: invited,
             writes_in_flight: self.driver.write_queue().in_flight() as u32,
             writes_waiting: self.driver.write_queue().waiting() as u32,

@@ -119,8 +119,7 @@ async fn report_health(driver: Arc<Driver>, health: HealthReporter, names: Vec<&
     let mut drained = driver.drain_deadline();
 
     loop {
-        let is_drained = drained.borrow_and_update().is_some();
-        let is_serving = *ready.borrow_and_update() && !is_drained;
+        let is_serving = driver.can_serve();
         for &name in &names {
             // Operators create and inspect a cluster through nodes that are not ready yet.
             let status = if is_serving || name == admin_service_server::SERVICE_NAME {

@@ -158,7 +158,10 @@ export async function retry(action, onRetry) {
       return await action();
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
-      if (error.reason === "LIMIT_EXCEEDED") throw error;
+      if (error.reason === "LIMIT_EXCEEDED") {
+        if (await nodes?.leaveFullNode()) continue;
+        throw error;
+      }
       // An agent is also fenced while the desk resumes its session.
       if (!error.transient && error.reason !== "SESSION_FENCED") throw error;
       onRetry?.(error);

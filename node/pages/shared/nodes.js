@@ -75,7 +75,7 @@ function ask(host, path, options) {
 
 /**
  * @param {string} host
- * @returns {Promise<{ isReady: boolean, hasSession: boolean, nodes: string }>}
+ * @returns {Promise<{ isReady: boolean, isFull: boolean, hasSession: boolean, nodes: string }>}
  */
 async function probe(host, signal = AbortSignal.timeout(OPTIONAL_MS)) {
   return (await ask(host, "node", { signal })).json();
@@ -180,13 +180,32 @@ function moveTo(node) {
   recovery.fire();
 }
 
+/** Returns true if a host works and can store a new visitor's chat. @param {string} host */
+async function hasRoom(host) {
+  const node = await probe(host).catch(ignore);
+  return !!node?.isReady && !node.isFull;
+}
+
+/** Leaves a node whose disk is nearly full. Returns true if another has room. */
+export async function leaveFullNode() {
+  if (!(await probe(origin).catch(ignore))?.isFull) return false;
+
+  const tries = NODES.map(async (node) => ((await hasRoom(node)) ? node : Promise.reject()));
+  const found = await Promise.any(tries).catch(() => "");
+  if (!found) return false;
+
+  await handOver(found);
+  moveTo(found);
+  return true;
+}
+
 /** Returns the round trip to a host; `Infinity` = it does not work. @param {string} host */
 async function measureRoundTrip(host) {
   const times = [];
   // The first probe may include a handshake.
   while (times.length < 2) {
     const startedAt = performance.now();
-    if (!(await probe(host).catch(ignore))?.isReady) return Infinity;
+    if (!(await hasRoom(host))) return Infinity;
     times.push(performance.now() - startedAt);
   }
   return Math.min(...times);

@@ -7,6 +7,7 @@ use openraft::errors::{
     ClientWriteError, Fatal, ForwardReason, ForwardToLeader, LinearizableReadError, RaftError,
 };
 
+use crate::fault::ReplicaFault;
 use crate::rules::RulesError;
 use crate::types::{Config, NodeId, RaftNode};
 
@@ -195,6 +196,17 @@ pub enum MemberError {
         left: usize,
         /// Size of a majority.
         needed: usize,
+    },
+    /// The remaining majority would need a voter that stores no new entries.
+    #[error(
+        "node {id} does not count for the majority, because {fault}, and too few other voters \
+         would remain: `meridian doctor` names the fix"
+    )]
+    Uncounted {
+        /// The voter.
+        id: NodeId,
+        /// Its fault.
+        fault: ReplicaFault,
     },
     /// An initial voter of a new cluster does not respond.
     #[error(

@@ -27,6 +27,10 @@ impl PeerProgress {
         let before = self.matched.filter(|(of, _)| *of == term);
         let furthest = before.map_or(position, |(_, before)| before.max(position));
         self.matched = Some((term, furthest));
+        // A late conflict looks like a loss, until the peer confirms all that it had acknowledged.
+        if position == furthest {
+            self.reverted = None;
+        }
     }
 }
 
@@ -102,6 +106,19 @@ mod tests {
             trips.add_sample(ms(5));
         }
         assert_eq!(trips.p90(), Some(ms(5)));
+    }
+
+    #[test]
+    fn only_the_furthest_position_disproves_a_loss() {
+        let at = |index| LogId::new(3.into(), index);
+        let mut log = PeerProgress::default();
+        log.record_match(3, at(9));
+        log.reverted = Some(3);
+
+        log.record_match(3, at(8));
+        assert_eq!(log.reverted, Some(3));
+        log.record_match(3, at(9));
+        assert_eq!(log.reverted, None);
     }
 
     #[test]

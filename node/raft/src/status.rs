@@ -24,6 +24,11 @@ pub(crate) type MetricsReceiver = WatchReceiverOf<Config, RaftMetrics<Config>>;
 /// command would cost more than the command.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
 
+/// Maximum lag in entries of a voter or of a learner to promote. With more, commits stall while it
+/// catches up. Entries in flight count as lag, so this must exceed one round trip's worth. For
+/// example, 10,000 entries per second over 220 ms are 2,200.
+pub const LAG_MAX: u64 = 5_000;
+
 /// A node's current role in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RaftRole {
@@ -98,6 +103,7 @@ impl RaftStatus {
         // Borrowed and not copied: this is done for nearly every command.
         let metrics = metrics.borrow_watched();
         let index = |id: Option<super::types::LogId>| id.map_or(0, |id| id.index);
+        let last_log = metrics.last_log_index.unwrap_or(0);
         let membership = metrics.membership_config.membership();
         let voters: BTreeSet<NodeId> = membership.voter_ids().collect();
         let matched = |id: NodeId| {
@@ -122,7 +128,7 @@ impl RaftStatus {
             },
             term: metrics.current_term,
             leader: metrics.current_leader,
-            last_log: metrics.last_log_index.unwrap_or(0),
+            last_log,
             committed: index(metrics.local_committed),
             applied: index(metrics.last_applied),
             snapshot: index(metrics.snapshot),
@@ -131,10 +137,12 @@ impl RaftStatus {
                 .nodes()
                 .map(|(&id, node)| {
                     let round_trip = peers.round_trip(id);
+                    let lag = matched(id).map_or(0, |at: u64| last_log.saturating_sub(at));
+                    let lags = voters.contains(&id) && lag > LAG_MAX;
                     let member = RaftMember {
                         node: node.clone(),
                         voter: voters.contains(&id),
-                        fault: peers.find_fault(id),
+                        fault: peers.find_fault(id, metrics.current_term, lags),
                         matched: matched(id),
                         last_ack: last_ack(id),
                         round_trip,

@@ -50,6 +50,17 @@ async fn slow_a_follower_that_lost_entries_is_rebuilt_by_one_command() {
     })
     .await;
 
+    let faults = leader.status().await.unwrap().replica_faults;
+    let fix = format!("run `meridian cluster rebuild {}`", faulty.id);
+    assert!(faults.iter().any(|fault| fault.fix == fix), "{faults:?}");
+    let drain = DrainNodesRequest {
+        request_id: "drain".to_owned(),
+        target: Some(drain_nodes_request::Target::NodeId(other.id)),
+        ..Default::default()
+    };
+    let refused = admin.drain_nodes(drain).await.unwrap_err();
+    assert!(refused.message().contains("does not count"), "{refused}");
+
     let request = RebuildNodeRequest { node_id: faulty.id };
     admin.rebuild_node(request).await.unwrap();
     assert!(!faulty.exit().await.success(), "a supervisor restarts it");

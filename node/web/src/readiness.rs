@@ -18,8 +18,7 @@ pub async fn serve_readiness(
         return next.run(request).await;
     }
 
-    let is_ready = driver.lifecycle().is_ready() && driver.drain_deadline().borrow().is_none();
-    let (status, text) = if is_ready {
+    let (status, text) = if driver.can_serve() {
         (StatusCode::OK, "ready\n")
     } else {
         (StatusCode::SERVICE_UNAVAILABLE, "not ready\n")

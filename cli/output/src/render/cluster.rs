@@ -1,5 +1,7 @@
 //! Combines the status of all endpoints, and checks the cluster's health.
 
+use std::collections::BTreeSet;
+
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
 use serde::Serialize;
@@ -8,9 +10,8 @@ use super::NodeStatus;
 use crate::output::{Output, printable};
 use crate::time::{format_millis, rfc3339};
 
-/// Maximum lag of a healthy voter, in entries. More than are in flight between regions, fewer than
-/// between snapshots.
-const LAG_MAX: u64 = 1_000;
+/// Maximum lag of a healthy voter, in entries. Beyond it, the leader does not count the voter.
+pub const LAG_MAX: u64 = 5_000;
 
 /// The cluster as its nodes see it.
 #[derive(Clone, Debug, Serialize)]
@@ -49,6 +50,7 @@ impl ClusterReport {
         }
         problems.extend(find_disagreements(&responses, &status));
         problems.extend(find_lagging_voters(&responses, &status));
+        problems.extend(find_replica_faults(&responses));
 
         let nodes = answers
             .into_iter()
@@ -195,6 +197,14 @@ fn find_disagreements(
     found
 }
 
+/// Reports each fault of a replica once, however many nodes know of it.
+fn find_replica_faults(responses: &[(&str, &api::ClusterStatusResponse)]) -> BTreeSet<String> {
+    let faults = responses.iter().flat_map(|(_, s)| &s.replica_faults);
+    faults
+        .map(|fault| format!("node {}: {}; {}", fault.id, fault.problem, fault.fix))
+        .collect()
+}
+
 /// Reports voters that lag or whose position is unknown.
 fn find_lagging_voters(
     responses: &[(&str, &api::ClusterStatusResponse)],
@@ -330,6 +340,21 @@ mod tests {
     }
 
     #[test]
+    fn reports_a_faulty_replica_once() {
+        let fault = api::Finding {
+            id: "3".to_owned(),
+            problem: "it differs".to_owned(),
+            fix: "rebuild it".to_owned(),
+            ..Default::default()
+        };
+        let reported = problems_after(|answers| {
+            response_mut(answers, 0).replica_faults = vec![fault.clone()];
+            response_mut(answers, 1).replica_faults = vec![fault.clone()];
+        });
+        assert_eq!(reported, ["node 3: it differs; rebuild it"]);
+    }
+
+    #[test]
     fn reports_leader_and_cluster_mismatches() {
         let reported = problems_after(|answers| response_mut(answers, 2).leader_id = 2);
         assert!(reported[0].contains("follows node"), "{reported:?}");
@@ -370,9 +395,9 @@ mod tests {
         let reported = problems_after(|answers| {
             for i in [0, 1] {
                 let ahead = response_mut(answers, i);
-                (ahead.applied_index, ahead.committed_index) = (5_000, 5_000);
+                (ahead.applied_index, ahead.committed_index) = (6_000, 6_000);
             }
         });
-        assert_eq!(reported, ["voter 3 lags: it is at index 9 of 5000"]);
+        assert_eq!(reported, ["voter 3 lags: it is at index 9 of 6000"]);
     }
 }

@@ -17,8 +17,10 @@ use crate::commands::Context;
 use crate::commands::cluster::{failure_reason, fetch_status};
 use crate::error::CliError;
 use crate::output::{DisplayClock, TableCell, Tabular, pluralize};
+use crate::render::LAG_MAX;
 use crate::time::{format_millis, format_rough, now_ms};
 
+mod readiness;
 mod secrets;
 #[cfg(test)]
 mod tests;
@@ -26,8 +28,6 @@ mod tests;
 /// Clock skew above which doctor warns, in ms. Skew does not affect ordering, but makes logs hard
 /// to compare.
 const CLOCK_SKEW_MAX_MS: u64 = 500;
-/// Lag in log entries above which doctor warns. A round trip cannot explain more.
-const LAG_MAX: u64 = 5_000;
 /// Attempts to observe all nodes at the same log index, to compare their state hashes.
 const HASH_ATTEMPTS: usize = 10;
 /// Minimum timeout for a node's diagnostics, which load an earlier state and replay commands for
@@ -150,6 +150,7 @@ pub(super) async fn diagnose_cluster(context: &Context) -> Result<DoctorReport, 
     nodes.sort_by(|a, b| a.endpoint.cmp(&b.endpoint));
     check_agreement(&nodes, &mut found);
     check_membership(&nodes, &mut found);
+    readiness::check_readiness(&nodes, &mut found);
     check_clocks(&nodes, &mut found);
     secrets::check_secrets(&nodes, &mut found);
     add_node_findings(&nodes, &mut found);
@@ -450,7 +451,9 @@ fn check_clocks(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
 
 /// Adds each node's own findings. Replicas with equal state report equal findings.
 fn add_node_findings(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
-    for finding in nodes.iter().flat_map(|n| &n.diagnostics.findings) {
+    let faults = nodes.iter().flat_map(|n| &n.status.replica_faults);
+    let own = nodes.iter().flat_map(|n| &n.diagnostics.findings);
+    for finding in faults.chain(own) {
         found.push(DoctorFinding {
             severity: match finding.severity() {
                 api::Severity::Critical => Severity::Critical,

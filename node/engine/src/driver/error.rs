@@ -163,6 +163,7 @@ impl From<MemberError> for AttemptError {
             MemberError::Lagging { .. }
             | MemberError::Unresponsive { .. }
             | MemberError::WouldLoseQuorum { .. }
+            | MemberError::Uncounted { .. }
             | MemberError::Stalled { .. } => Self::NotYet(error.to_string()),
             refused => Self::Rejected(refused.to_string()),
         }

@@ -1,15 +1,23 @@
 //! Explains why this node accepts no agents.
 
+use meridian_raft::ReplicaFault;
 use meridian_routing::ids::Millis;
 use tokio::sync::watch;
 
 use super::Driver;
 
 impl Driver {
+    /// Returns true if this node serves clients. Every check of readiness uses this definition.
+    pub fn can_serve(&self) -> bool {
+        self.lifecycle.is_ready() && self.drain_deadline().borrow().is_none()
+    }
+
     /// Returns the reason why this node accepts no agents, or `None` if it is ready.
     pub fn not_ready_reason(&self) -> Option<String> {
-        if self.lifecycle.is_ready() {
-            self.drain_deadline().borrow().as_ref()?;
+        if self.can_serve() {
+            return None;
+        }
+        if self.lifecycle.is_ready() && self.drain_deadline().borrow().is_some() {
             let (id, state) = (self.node, self.state());
             let by = state.meta().drains.get(&id).map(|drain| drain.by.as_str());
             return Some(format!(
@@ -22,7 +30,7 @@ impl Driver {
         }
         if self.lifecycle.is_diverged() {
             let fix = format!("run `meridian cluster rebuild {}`", self.node);
-            return Some(format!("its state differs from the majority's: {fix}"));
+            return Some(format!("{}: {fix}", ReplicaFault::Diverged));
         }
         let Ok(group) = self.group() else {
             return Some("this node is starting".to_owned());
@@ -32,7 +40,7 @@ impl Driver {
             return Some(format!("Raft has stopped: {failure}"));
         }
         if group.is_rebuilding() {
-            return Some("it is being rebuilt from its peers".to_owned());
+            return Some(ReplicaFault::Rebuilding.to_string());
         }
         if status.members.is_empty() {
             let fix = "create one with `meridian cluster init`, or add this node with `meridian cluster \

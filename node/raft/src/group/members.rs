@@ -14,13 +14,8 @@ use crate::error::MemberError;
 use crate::group::RaftGroup;
 use crate::peers::PingError;
 use crate::state_machine::StateMachineStore;
-use crate::status::{RaftMember, RaftRole, RaftStatus};
+use crate::status::{LAG_MAX, RaftMember, RaftRole, RaftStatus};
 use crate::types::{Config, NodeId, RaftNode};
-
-/// Maximum lag, in entries, for promoting a learner. With more, commits could stall while it
-/// catches up. Entries in flight count as lag, so this must exceed one round trip's worth. For
-/// example, 10,000 entries per second over 220 ms are 2,200.
-pub const LAG_MAX: u64 = 5_000;
 
 /// Interval between pings to the initial voters of a new cluster.
 const INITIAL_PING_INTERVAL: Duration = Duration::from_millis(100);
@@ -139,7 +134,8 @@ impl RaftGroup {
             && after.remove(&old)
         {
             let excluded = BTreeSet::new();
-            self.check_majority(&status, &after, &excluded).await?;
+            self.check_working_majority(&status, &after, &excluded)
+                .await?;
         }
         if after == before {
             return Ok(());
@@ -186,13 +182,14 @@ impl RaftGroup {
         self.check_distance(id, member)
     }
 
-    /// Checks that a majority of voters responds without `nodes`.
+    /// Checks that a majority of voters responds and stores entries without `nodes`.
     ///
     /// # Errors
-    /// [`MemberError::TooFewVoters`] or [`MemberError::WouldLoseQuorum`].
+    /// [`MemberError::TooFewVoters`], [`MemberError::Uncounted`] or
+    /// [`MemberError::WouldLoseQuorum`].
     pub async fn check_quorum_without(&self, nodes: &BTreeSet<NodeId>) -> Result<(), MemberError> {
         let status = self.require_leader()?;
-        self.check_majority(&status, &voter_ids(&status), nodes)
+        self.check_working_majority(&status, &voter_ids(&status), nodes)
             .await
     }
 
@@ -204,6 +201,29 @@ impl RaftGroup {
         self.check_majority(&status, &voters, &excluded)
             .await
             .is_ok()
+    }
+
+    /// Checks that a majority of `voters` responds and stores new entries without `excluded`.
+    async fn check_working_majority(
+        &self,
+        status: &RaftStatus,
+        voters: &BTreeSet<NodeId>,
+        excluded: &BTreeSet<NodeId>,
+    ) -> Result<(), MemberError> {
+        let mut absent = excluded.clone();
+        for &id in voters.difference(excluded) {
+            let fault = status.members.get(&id).and_then(|member| member.fault);
+            let Some(fault) = fault.filter(|fault| !fault.counts_for_majority()) else {
+                continue;
+            };
+
+            absent.insert(id);
+            if voters.difference(&absent).count() <= voters.len() / 2 {
+                return Err(MemberError::Uncounted { id, fault });
+            }
+        }
+
+        self.check_majority(status, voters, &absent).await
     }
 
     /// Checks that a majority of `voters` responds without `excluded`. Pings them, because a
@@ -262,7 +282,8 @@ impl RaftGroup {
                 return Err(MemberError::LastVoter { id });
             }
             let excluded = BTreeSet::new();
-            self.check_majority(&status, &left, &excluded).await?;
+            self.check_working_majority(&status, &left, &excluded)
+                .await?;
             ChangeMembers::RemoveVoters(ids)
         } else {
             ChangeMembers::RemoveNodes(ids)
@@ -360,10 +381,10 @@ impl RaftGroup {
         if !member.voter {
             return Err(unsuitable("a learner: promote it first"));
         }
+        check_lag(status, id)?;
         if member.fault.is_some() {
             return Err(unsuitable("unfit to lead: `meridian doctor` says why"));
         }
-        check_lag(status, id)?;
         self.check_distance(id, member)?;
         let max = self.timing.silence_max();
         if !responded_within(member, max) {

@@ -67,11 +67,18 @@ impl Peers {
         pings.get(&id).is_some_and(|ping| ping.rebuilding)
     }
 
-    /// Returns the known fault of the replica of `id`, which may be this node.
-    pub(crate) fn find_fault(&self, id: NodeId) -> Option<ReplicaFault> {
+    /// Returns the fault of the replica of `id` that is known in `term`. It may be this node.
+    pub(crate) fn find_fault(&self, id: NodeId, term: u64, lags: bool) -> Option<ReplicaFault> {
+        let reverted = self.0.progress.lock().get(&id).and_then(|log| log.reverted);
+
         if self.is_rebuilding(id) {
-            return Some(ReplicaFault::Rebuilding);
+            Some(ReplicaFault::Rebuilding)
+        } else if reverted == Some(term) {
+            Some(ReplicaFault::LostEntries)
+        } else if lags {
+            Some(ReplicaFault::Lagging)
+        } else {
+            self.is_diverged(id).then_some(ReplicaFault::Diverged)
         }
-        self.is_diverged(id).then_some(ReplicaFault::Diverged)
     }
 }

@@ -34,6 +34,7 @@ fn run_checks(nodes: &[NodeDiagnosis]) -> Vec<DoctorFinding> {
     let mut found = Vec::new();
     check_agreement(nodes, &mut found);
     check_membership(nodes, &mut found);
+    readiness::check_readiness(nodes, &mut found);
     check_clocks(nodes, &mut found);
     secrets::check_secrets(nodes, &mut found);
     add_node_findings(nodes, &mut found);
@@ -247,4 +248,21 @@ fn round_trip_advice_is_given_once_with_the_highest_value() {
     assert_eq!(found.len(), 1);
     assert_eq!(found[0].subject, "node 1, node 2, node 3");
     assert!(found[0].fix.contains("221"), "{found:?}");
+}
+
+#[test]
+fn reports_a_node_that_is_not_ready_or_its_fault() {
+    assert_single_finding(Severity::Warning, "node 3", "not ready", |nodes| {
+        nodes[2].status.not_ready = "it lags".to_owned();
+    });
+    assert_single_finding(Severity::Critical, "node 3", "lost", |nodes| {
+        nodes[2].status.not_ready = "it lags".to_owned();
+        nodes[0].status.replica_faults = vec![api::Finding {
+            severity: api::Severity::Critical.into(),
+            kind: "node".to_owned(),
+            id: "3".to_owned(),
+            problem: "it has lost log entries".to_owned(),
+            fix: "run `meridian cluster rebuild 3`".to_owned(),
+        }];
+    });
 }
