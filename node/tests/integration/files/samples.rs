@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use meridian_local_cluster::{Signal, free_ports};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_proto::livechat::v1::{InitializeClusterRequest, Member};
+use meridian_proto::livechat::v1::{
+    ApplyRequest, GetConfigurationRequest, InitializeClusterRequest, Member,
+};
 
 use super::disaster::{assert_prints, list_files};
 use super::*;
@@ -154,7 +156,27 @@ async fn check_data_directory(sample: &Path) {
 
     let f = FilesFixture::sign_on(dir.path(), spawn_server(dir.path(), &[])).await;
     f.check_sample_chats().await;
+    check_defaults(&f.nodes[0]).await;
     assert_prints(&run_offline(&check), true, "can use the data");
+}
+
+/// Checks that stored objects have the defaults of settings that are newer than they are.
+async fn check_defaults(node: &Process) {
+    let mut admin = AdminServiceClient::new(node.channel.clone());
+    let stored = admin.get_configuration(GetConfigurationRequest::default());
+    let request = ApplyRequest {
+        request_id: "defaults".into(),
+        put: stored.await.unwrap().into_inner().configuration,
+        dry_run: true,
+        ..Default::default()
+    };
+
+    let changes = admin.apply(request).await.unwrap().into_inner().changes;
+    assert_eq!(
+        changes,
+        [],
+        "declare a new setting with a default `optional`"
+    );
 }
 
 async fn check_backup(sample: &Path) {
