@@ -228,14 +228,15 @@ impl Node {
     }
 
     async fn shutdown(self) {
-        let flushed = tokio::time::timeout(LAST_FLUSH_TIMEOUT, self.inviter.flush_counts()).await;
-        if !matches!(flushed, Ok(Ok(()))) {
+        // At a barrier nothing can be written, and all nodes restart together.
+        let is_open = self.group.gate().next.is_none();
+        let flush = tokio::time::timeout(LAST_FLUSH_TIMEOUT, self.inviter.flush_counts());
+        if is_open && !matches!(flush.await, Ok(Ok(()))) {
             tracing::warn!("shutdown dropped the newest counts of invitations");
         }
 
         self.driver.lifecycle().set_not_ready();
-        // At a barrier, all nodes restart together.
-        if self.group.status().role == RaftRole::Leader && self.group.gate().next.is_none() {
+        if is_open && self.group.status().role == RaftRole::Leader {
             let drains = self.driver.state().meta().drains.clone();
             let stays = |id: NodeId| !drains.contains_key(&id);
             if let Err(e) = self.group.transfer_to_best_candidate(stays).await {

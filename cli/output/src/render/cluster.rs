@@ -51,6 +51,8 @@ impl ClusterReport {
         problems.extend(find_disagreements(&responses, &status));
         problems.extend(find_lagging_voters(&responses, &status));
         problems.extend(find_replica_faults(&responses));
+        problems
+            .extend(describe_barrier(&status).map(|(problem, fix)| format!("{problem}; {fix}")));
 
         let nodes = answers
             .into_iter()
@@ -90,6 +92,9 @@ impl ClusterReport {
         if !status.members.is_empty() {
             text += &format!("\n{}\n", output.format_table(&status.members));
         }
+        if !status.rules.is_empty() {
+            text += &format!("\nrules in force: {}\n", printable(&status.rules));
+        }
         for join_token in &status.join_tokens {
             text += &format!("\n{}\n", describe_join_token(join_token));
         }
@@ -99,6 +104,22 @@ impl ClusterReport {
         }
         text
     }
+}
+
+/// Returns the problem and the fix if an upgrade has closed the log.
+pub fn describe_barrier(status: &api::ClusterStatusResponse) -> Option<(String, String)> {
+    if status.next_rules.is_empty() {
+        return None;
+    }
+
+    let next = printable(&status.next_rules);
+    let problem = format!("writes are paused until a majority of the voters runs rules {next}");
+    let mut fix = "restart all nodes on that build".to_owned();
+    if status.rules != status.next_rules {
+        let previous = printable(&status.rules);
+        fix += &format!(", or cancel with `meridian cluster upgrade --rules {previous}`");
+    }
+    Some((problem, fix))
 }
 
 /// Describes a pending join token of a node in one line.

@@ -150,6 +150,7 @@ pub(super) async fn diagnose_cluster(context: &Context) -> Result<DoctorReport, 
     nodes.sort_by(|a, b| a.endpoint.cmp(&b.endpoint));
     check_agreement(&nodes, &mut found);
     check_membership(&nodes, &mut found);
+    readiness::check_barrier(&nodes, &mut found);
     readiness::check_readiness(&nodes, &mut found);
     check_clocks(&nodes, &mut found);
     secrets::check_secrets(&nodes, &mut found);

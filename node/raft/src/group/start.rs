@@ -8,7 +8,7 @@ use meridian_runtime::blocking::spawn_blocking;
 use meridian_runtime::clock::{Clock, WallClock};
 use meridian_runtime::spawn_task;
 use meridian_storage::keys::MetaKey;
-use meridian_storage::{Db, Storage, StorageError};
+use meridian_storage::{Db, Storage};
 use openraft::Raft;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;

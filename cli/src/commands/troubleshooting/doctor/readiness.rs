@@ -1,6 +1,7 @@
 //! Checks that every member serves clients, as `cluster status` and `/readyz` do.
 
 use super::{DoctorFinding, NodeDiagnosis, Severity};
+use crate::render::describe_barrier;
 
 /// Reports members that are not ready, unless another finding gives the reason.
 pub(super) fn check_readiness(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
@@ -20,5 +21,20 @@ pub(super) fn check_readiness(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFin
                     .to_owned(),
             });
         }
+    }
+}
+
+/// Reports an upgrade that has paused writes.
+pub(super) fn check_barrier(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
+    let statuses = nodes.iter().map(|node| &node.status);
+    let newest = statuses.max_by_key(|status| status.applied_index);
+
+    if let Some((problem, fix)) = newest.and_then(describe_barrier) {
+        found.push(DoctorFinding {
+            severity: Severity::Critical,
+            subject: "cluster".to_owned(),
+            problem,
+            fix,
+        });
     }
 }
