@@ -87,6 +87,8 @@ pub struct Driver {
     leadership: LeadershipTracker,
     sessions: Arc<Sessions>,
     challenges: OnceLock<Arc<ChallengeBoard>>,
+    /// Lets each order for a rebuild see the previous one when it checks the majority.
+    rebuild_lock: tokio::sync::Mutex<()>,
 }
 
 impl Driver {
@@ -123,6 +125,7 @@ impl Driver {
             leadership,
             sessions: Arc::default(),
             challenges: OnceLock::new(),
+            rebuild_lock: tokio::sync::Mutex::default(),
         })
     }
 

@@ -24,6 +24,7 @@ impl Driver {
         group: &RaftGroup,
         id: NodeId,
     ) -> Result<(), AttemptError> {
+        let _ordering = self.rebuild_lock.lock().await;
         let Some(member) = require_leadership(group)?.members.remove(&id) else {
             return Err(AttemptError::Rejected(format!("node {id} is not a member")));
         };

@@ -227,7 +227,7 @@ impl RaftGroup {
     }
 
     /// Checks that a majority of `voters` responds without `excluded`. Pings them, because a
-    /// recently heard voter may have failed since.
+    /// recently heard voter may have failed since, or may be about to drop its data.
     async fn check_majority(
         &self,
         status: &RaftStatus,
@@ -247,8 +247,11 @@ impl RaftGroup {
             let Some(member) = status.members.get(&id) else {
                 return false;
             };
+            if id == status.node_id {
+                return !self.is_rebuilding();
+            }
             let ping = timeout(time_limit, self.peers.query_state(id, &member.node));
-            id == status.node_id || matches!(ping.await, Ok(Ok(_)))
+            matches!(ping.await, Ok(Ok(reply)) if !reply.rebuilding)
         };
         let pings: FuturesUnordered<_> = others.into_iter().map(answers).collect();
         let reachable = pings.filter(|there| std::future::ready(*there));

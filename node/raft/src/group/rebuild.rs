@@ -34,11 +34,15 @@ impl RaftGroup {
         db.wait_synced().await?;
 
         rebuild::schedule_rebuild(db)?;
+        // From now on, no check of the majority may count this node.
+        let floor = Some(convert::decode_log_id(&leader_log));
+        self.peers
+            .set_vote_floor(floor.max(self.peers.vote_floor()));
         self.rebuild_due.cancel();
         Ok(())
     }
 
-    /// Returns true if this node has set its data aside, and has not caught up yet.
+    /// Returns true from the order to rebuild this node until it has caught up.
     pub fn is_rebuilding(&self) -> bool {
         self.peers.vote_floor().is_some()
     }

@@ -100,6 +100,10 @@ async fn rebuilding_voter_keeps_its_term_and_denies_shorter_logs() {
     let order = crate::convert::encode_log_id(&floor);
     let scheduled = cluster.group(rebuilt).schedule_rebuild(order).await;
     scheduled.unwrap();
+    // The node still runs, but a second rebuild must not count on it.
+    let second = [asker].into();
+    let spared = cluster.group(leader).check_quorum_without(&second).await;
+    assert!(spared.is_err());
     for id in [rebuilt, asker, leader] {
         cluster.kill(id).await;
     }
