@@ -5,16 +5,20 @@ use std::path::{Path, PathBuf};
 use sha2::{Digest as _, Sha256};
 
 /// The sources that decide the result of a command: the core, its conversions and its formats.
-const RULES_SOURCES: [&str; 9] = [
+const RULES_SOURCES: [&str; 13] = [
     "../routing/src",
     "../duration/src",
+    "../base/src/address.rs",
     "src/convert",
     "src/convert.rs",
     "src/replica.rs",
     "../../proto/schema/src",
+    "../../proto/src/time.rs",
     "../../proto/proto/meridian/log",
     "../../proto/proto/livechat/v1/config.proto",
     "../../proto/proto/livechat/v1/events.proto",
+    "../../proto/proto/livechat/v1/options.proto",
+    "../../proto/proto/livechat/v1/types.proto",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -32,10 +32,11 @@ pub struct RulesGate {
 pub enum RulesError {
     /// The node was switched without a barrier, or before it had applied the barrier.
     #[error(
-        "this data directory is open under rules {needed}, and this build has rules {own}; nothing \
-         was changed. Start the previous build again. If the cluster is upgraded already, that \
-         build catches up and exits, and this one can start. Otherwise switch all nodes together, \
-         with `meridian deploy --package` or `meridian cluster upgrade --rules {own}`. See {RUNBOOK}"
+        "this data directory needs rules {needed}, and this build has rules {own}; nothing was \
+         changed. Start the build for which `meridian-node rules` prints {needed}. If the cluster \
+         has moved on, that build catches up, exits, and names the next one. Only if all nodes are \
+         to run this build, use `meridian deploy --package` or `meridian cluster upgrade --rules \
+         {own}`. See {RUNBOOK}"
     )]
     NoBarrier {
         /// The rules of the directory.
