@@ -291,7 +291,7 @@ fn verify_directory(
             .map_err(RestoreError::from)?;
     }
 
-    let content = describe_backup(salvaged.file.header()) + &salvaged.discarded;
+    let content = describe_backup(salvaged.file.header()) + &salvaged.warnings;
     Ok(format!("{} is intact: {content}", data.display()))
 }
 
@@ -316,7 +316,7 @@ fn recover_cluster(
     backup.restore(&*env.storage, &first.data_dir, &node, &audit, &inputs)?;
 
     let steps = first.describe_next_steps(backup.header(), &node);
-    Ok(steps + &salvaged.discarded + &describe_keys(&keys))
+    Ok(steps + &salvaged.warnings + &describe_keys(&keys))
 }
 
 async fn restore_cluster(

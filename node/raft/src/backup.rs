@@ -411,6 +411,15 @@ impl OfflineStore {
         Ok(())
     }
 
+    /// Returns true if the node found that its state differs from the majority's.
+    ///
+    /// # Errors
+    /// [`StorageError`].
+    pub fn is_diverged(&self) -> Result<bool, StorageError> {
+        let mark: Option<pb::LogId> = self.db.get_meta(GROUP, MetaKey::Diverged)?;
+        Ok(mark.is_some())
+    }
+
     /// Returns the owner of the directory.
     pub fn identity(&self) -> &pb::Identity {
         &self.identity

@@ -279,8 +279,8 @@ impl VerifiedBackup {
 pub struct SalvagedBackup {
     /// The backup's temporary file.
     pub file: SnapshotFile,
-    /// The summary's line about the discarded log entries; empty = none.
-    pub discarded: String,
+    /// The summary's lines about discarded entries and a diverged state; empty = none.
+    pub warnings: String,
 }
 
 /// Writes a backup from the data directory of a stopped node, without changing the directory.
@@ -297,10 +297,14 @@ pub fn salvage(
     before_index: Option<u64>,
 ) -> Result<SalvagedBackup, RestoreError> {
     let mut remains = OfflineStore::open(storage, data)?;
-    let discarded = match before_index {
+    let mut warnings = match before_index {
         Some(index) => discard_entries(&mut remains, index)?,
         None => String::new(),
     };
+    if remains.is_diverged()? {
+        warnings += "\nWarning: this node's state differs from the majority's. Recover from \
+                     another node or restore a backup, if you can.";
+    }
 
     let entities = remains.read_state()?;
     let entities = entities.iter().map(|(_, value)| entity::decode(value));
@@ -343,7 +347,7 @@ pub fn salvage(
         state_hash: 0,
     };
     let file = remains.write_backup(whole, secrets::KEEP_SECRETS, backup, TempFile::new(into))?;
-    Ok(SalvagedBackup { file, discarded })
+    Ok(SalvagedBackup { file, warnings })
 }
 
 /// Applies a logged command, and returns its history records.

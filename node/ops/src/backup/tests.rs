@@ -212,9 +212,9 @@ async fn salvage_stops_before_a_command_that_cannot_be_applied() {
     let salvaged = salvage_before(Some(3)).expect("salvaged");
     let discarded = "log entries 3 to 4, with these commands: 1 configure, 1 unreadable.";
     assert!(
-        salvaged.discarded.ends_with(discarded),
+        salvaged.warnings.ends_with(discarded),
         "{}",
-        salvaged.discarded
+        salvaged.warnings
     );
     let header = salvaged.file.header();
     assert_eq!(last_applied_index(header), 2);
