@@ -162,10 +162,12 @@ test_regions_upgrade() {
     assert_rejected "keeps the previous one" ssh root@10.0.0.2 "apt-get install -y /tmp/$new"
     meridian wait cluster --for healthy --timeout 2m
     assert_package "$old" 2
-    touch pausing
   fi
 
+  touch pausing
   run_upgrade "Several servers by hand"
+  # With equal rules, no chat may be refused during the next two rounds of restarts.
+  has_other_rules || rm pausing
   assert_package "$new" 1 2 3
   run_upgrade "Roll back"
   assert_package "$old" 1 2 3

@@ -53,6 +53,8 @@ else
 fi
 # Repackage the first build with an older version number.
 dpkg-deb --raw-extract "$dir"/new/first/*.deb "$dir/older"
+# Identical binaries would need no restart.
+printf '\0' >>"$dir/older/usr/bin/meridian-node"
 sed -i 's/^Version: .*/&~older/' "$dir/older/DEBIAN/control"
 dpkg-deb --root-owner-group -Zzstd --build "$dir/older" "$dir/old"
 

@@ -68,6 +68,10 @@ impl StagedServer {
         })
     }
 
+    fn has_other_rules(&self) -> bool {
+        self.installed_rules != self.package_rules
+    }
+
     async fn switch(&mut self, output: &Output, arguments: &[&str]) -> Result<(), DeployError> {
         let host = &self.ssh.host;
         output.print_note(&format!("{host}: restarting on the package's build"));
@@ -109,6 +113,9 @@ pub async fn upgrade_servers(
     let is_live = upgrade.servers.iter().any(|server| server.is_running);
     if is_live {
         upgrade.switch_nodes().await?;
+    } else if upgrade.servers.iter().any(StagedServer::has_other_rules) {
+        // Only the installed build may be able to start on the data.
+        return Err(DeployError::NoMajority.into());
     } else {
         upgrade.check_data().await?;
     }
@@ -164,7 +171,7 @@ impl Upgrade<'_> {
 
         let is_alone = status.members.len() == 1;
         for server in self.servers.iter_mut().filter(|s| !s.is_switched) {
-            let is_behind = !is_alone && server.installed_rules != rules;
+            let is_behind = !is_alone && server.has_other_rules();
             let arguments: &[&str] = if is_behind { &["catch-up"] } else { &[] };
             if (is_behind || !server.is_running)
                 && let Err(error) = server.switch(self.output, arguments).await

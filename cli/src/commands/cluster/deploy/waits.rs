@@ -2,12 +2,16 @@
 
 use std::time::{Duration, Instant};
 
+use meridian_proto::livechat::v1::ClusterStatusResponse;
+
 use super::error::DeployError;
 use super::record::{DeploymentRecord, ServerRecord, format_endpoints};
 use super::ssh::{RemoteScript, SshTarget};
 use crate::client::ClusterClient;
 use crate::commands::Context;
-use crate::commands::cluster::{collect_status, failure_reason, fetch_status, wait};
+use crate::commands::cluster::{
+    collect_status, failure_reason, fetch_all_statuses, fetch_status, wait,
+};
 use crate::credentials::CredentialArgs;
 use crate::error::CliError;
 use crate::output::Output;
@@ -46,7 +50,7 @@ pub async fn wait_for_health(mut context: Context) -> Result<(), CliError> {
     waited.map_err(|why| to_timeout("a healthy cluster", &why).into())
 }
 
-/// Waits until the log is open under `rules`, and the context's nodes are ready.
+/// Waits until the log is open under `rules`, and the context's sound nodes are ready.
 ///
 /// # Errors
 /// Returns [`DeployError::TimedOut`].
@@ -106,7 +110,25 @@ async fn check_rules(context: &Context, rules: &str) -> Result<(), CliError> {
         let why = "messages are paused; to go back, give --package the previous package";
         return Err(CliError::Failed(why.to_owned()));
     }
-    check_ready(context).await
+
+    for (endpoint, answer) in fetch_all_statuses(&context.cluster).await {
+        let status = answer?.value;
+        if !status.not_ready.is_empty() && should_serve(&status) {
+            let why = format!("{endpoint} is not ready: {}", status.not_ready);
+            return Err(CliError::Failed(why));
+        }
+    }
+    Ok(())
+}
+
+/// Returns false for a drained or faulty node, which no restart makes ready.
+fn should_serve(status: &ClusterStatusResponse) -> bool {
+    let id = status.node_id;
+    let own = status.members.iter().find(|member| member.node_id == id);
+    let mut faults = status.replica_faults.iter();
+    let has_fault = faults.any(|fault| fault.id == id.to_string());
+
+    !has_fault && own.is_none_or(|member| member.drain.is_none())
 }
 
 async fn check_health(context: &Context) -> Result<(), CliError> {
