@@ -11,8 +11,9 @@ rm -rf "$next/sources"
 mkdir -p "$next/sources"
 git ls-files -z --cached --others --exclude-standard | tar --create --null --ignore-failed-read --files-from - |
   tar --extract --touch --directory "$next/sources"
-# `make setup` names the prebuilt RocksDB there.
-[ ! -d .cargo ] || cp -r .cargo "$next/sources"
+# `make setup` names the prebuilt RocksDB there. A copy inside the checkout inherits that file, and a
+# second one would double its flags.
+[ ! -d .cargo ] || [[ $next == "$ROOT"/* ]] || cp -r .cargo "$next/sources"
 patch --strip 1 --no-backup-if-mismatch --directory "$next/sources" <tests/upgrade/next.patch
 
 # Start with the first build's dependencies. The copied sources are newer, so cargo compiles them.

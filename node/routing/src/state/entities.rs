@@ -27,7 +27,7 @@ use crate::model::*;
 use crate::state::requests::CachedRequest;
 
 /// Cluster-wide metadata: time, log position and totals.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Meta {
     /// The cluster's time: that of the last command.
     pub now: Millis,
@@ -61,29 +61,6 @@ pub struct Meta {
     pub last_event: u64,
     /// The switches of the outbox.
     pub outbox: OutboxControl,
-}
-
-impl Default for Meta {
-    fn default() -> Self {
-        Self {
-            now: 0,
-            correction: 0,
-            index: 0,
-            request_next: 0,
-            epoch_floor: 0,
-            version: 0,
-            pin: None,
-            audit: AuditChain::default(),
-            example_until: 0,
-            drains: Drains::default(),
-            node_urls: NodeUrls::default(),
-            join_tokens: JoinTokens::default(),
-            totals: Totals::default(),
-            archive: ArchivePlan::default(),
-            last_event: 0,
-            outbox: OutboxControl::default(),
-        }
-    }
 }
 
 /// Cumulative chat counts. `received` is the sum of the open chats and the four outcomes.
