@@ -5,6 +5,7 @@ use std::time::Duration;
 use meridian_proto::livechat::v1::UpgradeRequest;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 use super::SimNemesis;
@@ -57,13 +58,16 @@ impl SimNemesis {
         loop {
             self.switch_exited_nodes().await?;
             self.replace_exited().await?;
-            if self.is_upgraded() && self.requests_end <= Instant::now() {
+            let one = rng.random_range(0..self.nodes.len());
+            let is_quiet = self.is_upgraded() && self.requests_end <= Instant::now();
+            // An unconfirmed barrier may wait in a log. A confirmed request overrules it.
+            if is_quiet && self.request_barrier(one).await? && self.is_upgraded() {
                 return Ok(());
             }
             anyhow::ensure!(Instant::now() < deadline, "the upgrade does not finish");
 
             if !self.is_upgraded() {
-                self.request_barrier(rng.random_range(0..self.nodes.len()));
+                self.request_barrier(one);
             }
             sleep(CHECK_INTERVAL).await;
             self.install_wanted_build(0.3, &mut rng).await?;
@@ -88,8 +92,8 @@ impl SimNemesis {
         self.nodes.iter().all(is_done)
     }
 
-    /// Asks a node for a barrier, without waiting for the answer.
-    fn request_barrier(&mut self, one: usize) {
+    /// Asks a node for a barrier, in a task that returns true if the node confirms it.
+    fn request_barrier(&mut self, one: usize) -> JoinHandle<bool> {
         let wanted = self.environment.builds.wanted();
         let id = self.nodes[one].id;
         self.log_event(format!("node {id} is asked for a barrier to {wanted:?}"));
@@ -100,10 +104,7 @@ impl SimNemesis {
             rules: wanted.rules().to_string(),
             dry_run: false,
         };
-        tokio::spawn(async move {
-            // The operator looks at the nodes instead.
-            let _ = admin.upgrade(request).await;
-        });
+        tokio::spawn(async move { admin.upgrade(request).await.is_ok() })
     }
 
     /// Restarts some nodes on the wanted build, whether or not they have reached a barrier.
