@@ -387,8 +387,6 @@ impl RaftGroup {
             return failure.to_owned();
         }
         let failure = ended.ok().and_then(|status| status.failure.clone());
-        // Raft wraps the state machine's error in terms that do not help an operator.
-        let failure = self.reader.failure().map(str::to_owned).or(failure);
         failure.unwrap_or_else(|| "shut down".to_owned())
     }
 

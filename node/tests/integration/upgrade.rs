@@ -1,6 +1,5 @@
 //! Tests switching real nodes to a build with other rules, in the right order and in wrong ones.
 
-use meridian_local_cluster::Signal;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::{UpgradeRequest, UpgradeResponse};
 
@@ -9,11 +8,6 @@ use crate::cluster::world::apply_anna_config;
 use crate::cluster::{PROGRAM, Process, start_cluster, wait_ready};
 
 const NEXT_BUILD: &str = "--imitate-next-rules";
-
-async fn stop_cleanly(node: &mut Process) {
-    node.signal(Signal::TERM);
-    assert!(node.exit().await.success(), "{}", node.log_tail());
-}
 
 fn start_build(node: &mut Process, is_next: bool) {
     node.arguments.retain(|argument| argument != NEXT_BUILD);
@@ -55,7 +49,7 @@ async fn slow_nodes_switch_together_and_one_that_was_down_follows() {
     let next = format!("{:016x}", rules ^ 1);
 
     // One node alone cannot switch.
-    stop_cleanly(&mut nodes[2]).await;
+    nodes[2].stop_cleanly().await;
     start_build(&mut nodes[2], true);
     expect_refusal(&mut nodes[2], &format!("cluster upgrade --rules {next}")).await;
 
@@ -63,7 +57,7 @@ async fn slow_nodes_switch_together_and_one_that_was_down_follows() {
     assert_eq!(barrier.next_rules, next);
     assert_eq!(barrier.missing_nodes, [3]);
     for node in &mut nodes[..2] {
-        stop_cleanly(node).await;
+        node.stop_cleanly().await;
         start_build(node, true);
     }
     wait_ready(&nodes[0]).await;

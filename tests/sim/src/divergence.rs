@@ -1,4 +1,4 @@
-//! Checks invariant 21: a node that disagrees with the majority serves nobody.
+//! Checks invariant 21: a node whose state differs from the majority's stops serving clients.
 //!
 //! Random runs cannot check it, because their checker aborts at the first difference of states.
 

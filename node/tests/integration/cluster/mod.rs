@@ -61,6 +61,12 @@ impl Process {
         }
     }
 
+    /// Sends SIGTERM, and asserts that the process exits without an error.
+    pub async fn stop_cleanly(&mut self) {
+        self.signal(Signal::TERM);
+        assert!(self.exit().await.success(), "{}", self.log_tail());
+    }
+
     /// Panics with the log tail if the process has exited.
     pub fn assert_alive(&mut self) {
         if let Some(status) = self.child.exit_status() {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use meridian_local_cluster::{Signal, free_ports};
+use meridian_local_cluster::free_ports;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::{
     ApplyRequest, GetConfigurationRequest, InitializeClusterRequest, Member,
@@ -22,11 +22,6 @@ const FILE: &str = "the sample's file";
 fn spawn_server(dir: &Path, flags: &[&str]) -> Process {
     let ports = free_ports(2).unwrap();
     spawn_node(dir, 1, ports[0], ports[1], flags)
-}
-
-async fn stop_cleanly(node: &mut Process) {
-    node.signal(Signal::TERM);
-    assert!(node.exit().await.success(), "{}", node.log_tail());
 }
 
 /// Returns the content of each file under `dir`, by its relative path.
@@ -113,7 +108,7 @@ async fn write_sample(sample: &Path) {
         !find_word(&dir.join("1/archive"), "a message of packed").is_empty()
     })
     .await;
-    stop_cleanly(&mut f.nodes[0]).await;
+    f.nodes[0].stop_cleanly().await;
 
     // Without the short interval, the other chats stay unpacked.
     let mut f = FilesFixture::sign_on(dir, spawn_server(dir, &[&store])).await;
@@ -131,7 +126,7 @@ async fn write_sample(sample: &Path) {
     std::fs::create_dir_all(sample.join("backups")).unwrap();
     download_backup(&f.nodes[0], None, &sample.join("backups/backup")).await;
     std::fs::write(sample.join("file-query"), file_query).unwrap();
-    stop_cleanly(&mut f.nodes[0]).await;
+    f.nodes[0].stop_cleanly().await;
 
     // The node and RocksDB write these files anew.
     let derived = ["reporting/", "db/LOG", "db/LOCK", "db/OPTIONS"];

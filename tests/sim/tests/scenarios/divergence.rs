@@ -9,11 +9,11 @@ async fn assert_promise_holds(load: DivergenceLoad) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_diverged_leader_of_an_idle_cluster_serves_nobody() {
+async fn a_diverged_leader_of_an_idle_cluster_stops_serving() {
     assert_promise_holds(DivergenceLoad::Idle).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_diverged_leader_of_a_busy_cluster_serves_nobody() {
+async fn a_diverged_leader_of_a_busy_cluster_stops_serving() {
     assert_promise_holds(DivergenceLoad::Busy).await;
 }
