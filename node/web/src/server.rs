@@ -7,7 +7,6 @@ use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::Response;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use meridian_admission::access::divergence::reject_if_diverged;
 use meridian_admission::access::oidc::code_flow::CodeFlow;
 use meridian_admission::access::visitor_calls::limit_visitor_calls;
 use meridian_admission::access::{AccessControl, check_access};
@@ -76,7 +75,6 @@ pub fn serve_clients(
         .map_response(|response: Response| response.map(Body::new))
         .layer(from_fn(metrics::measure_call))
         .map_response(add_stale_header(driver.clone()))
-        .layer(from_fn_with_state(driver.clone(), reject_if_diverged))
         .layer(from_fn_with_state(port.access, check_access))
         .layer(from_fn_with_state(visitor_calls, limit_visitor_calls))
         .map_request(limit_lists)

@@ -7,7 +7,6 @@
 
 mod audit;
 pub mod chats;
-pub mod divergence;
 pub mod methods;
 pub mod oidc;
 mod revocation;
@@ -41,9 +40,9 @@ use meridian_tls::Identity;
 use tonic::Status;
 use tonic::codegen::http::{HeaderValue, header};
 
-use self::methods::{AccessRule, AccessRules, is_public};
+use self::methods::{AccessRule, AccessRules, is_about_nodes, is_public};
 use self::oidc::{OidcError, OidcProvider};
-use self::revocation::StreamToken;
+use self::revocation::StreamGuard;
 use self::visitor_calls::VisitorCallLimits;
 use self::widget::{VisitorAccess, WidgetVisit};
 use crate::registry::Registry;
@@ -287,6 +286,11 @@ impl AccessControl {
     /// Authorizes a call and returns its principal, or `None` if it needs no authentication.
     fn authorize(&self, request: &Request) -> Result<Option<Principal>, Status> {
         let path = request.uri().path();
+        // Diagnostics and cluster administration go on, so that an operator can rebuild the node.
+        if self.driver.lifecycle().is_diverged() && !is_about_nodes(path) {
+            return Err(WriteError::Diverged.into());
+        }
+
         let Some(rule) = self.rules.find_rule(path) else {
             return Err(Status::unimplemented("there is no such method"));
         };
@@ -496,17 +500,19 @@ pub async fn check_access(
     mut request: Request,
     next: Next,
 ) -> Response {
-    match access.authorize(&request) {
-        Ok(Some(principal)) => drop(request.extensions_mut().insert(Arc::new(principal))),
-        Ok(None) => return next.run(request).await,
+    let principal = match access.authorize(&request) {
+        Ok(principal) => principal,
         Err(status) => return status.into_http(),
+    };
+    if let Some(principal) = principal {
+        request.extensions_mut().insert(Arc::new(principal));
     }
 
-    let Some(token) = StreamToken::from_request(&access.driver, &request) else {
+    let Some(guard) = StreamGuard::from_request(&access.driver, &request) else {
         return next.run(request).await;
     };
 
     // Guard both directions: an agent could stop reading, and still send actions.
-    let request = request.map(|body| token.clone().guard_body(body));
-    next.run(request).await.map(|body| token.guard_body(body))
+    let request = request.map(|body| guard.clone().guard_body(body));
+    next.run(request).await.map(|body| guard.guard_body(body))
 }

@@ -1,6 +1,7 @@
 //! Ends open streams when their key is deleted, or their token or session is revoked.
 //!
-//! A widget's stream also ends when the website's token or the link expires.
+//! A widget's stream also ends when the website's token or the link expires. All clients' streams
+//! end when the node's state differs from the majority's.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -15,21 +16,23 @@ use futures::future::BoxFuture;
 use http_body::Frame;
 use meridian_base::credentials::tokens;
 use meridian_base::status::unauthenticated;
-use meridian_engine::driver::Driver;
+use meridian_engine::driver::{Driver, WriteError};
 use meridian_routing::ids::Millis;
 use meridian_routing::model::access::Secret;
 use tokio::time::sleep;
 use tonic::Status;
 
-use super::methods::is_stream;
+use super::methods::{is_about_nodes, is_stream};
 use super::widget::WidgetVisit;
 use super::{Principal, parse_bearer};
 
-/// The token with which a stream was opened.
+/// Ends a stream that may no longer stay open.
 #[derive(Clone)]
-pub(super) struct StreamToken {
+pub(super) struct StreamGuard {
     driver: Arc<Driver>,
-    proof: StreamProof,
+    /// `None` if the cluster cannot revoke the caller's credentials.
+    proof: Option<StreamProof>,
+    ends_on_divergence: bool,
 }
 
 #[derive(Clone)]
@@ -45,92 +48,106 @@ enum StreamProof {
     },
 }
 
-impl StreamToken {
-    /// Returns `None` unless the request opens a stream with a token that the cluster can revoke.
+impl StreamGuard {
+    /// Returns `None` unless the request opens a stream.
     pub(super) fn from_request(driver: &Arc<Driver>, request: &Request) -> Option<Self> {
-        if !is_stream(request.uri().path()) {
-            return None;
-        }
+        let path = request.uri().path();
+        is_stream(path).then(|| Self {
+            driver: driver.clone(),
+            proof: StreamProof::from_request(driver, request),
+            ends_on_divergence: !is_about_nodes(path),
+        })
+    }
 
+    /// Wraps a gRPC body, so that it ends with a status after a revocation or a divergence.
+    pub(super) fn guard_body(self, body: Body) -> Body {
+        Body::new(RevocableBody(Some((body, self.wait_end().boxed()))))
+    }
+
+    async fn wait_end(self) -> Status {
+        tokio::select! {
+            biased;
+            () = self.driver.lifecycle().wait_diverged(), if self.ends_on_divergence => {
+                WriteError::Diverged.into()
+            }
+            () = self.wait_revoked() => {
+                unauthenticated("the token was revoked or has expired: get a new one")
+            }
+        }
+    }
+
+    async fn wait_revoked(&self) {
+        let Some(proof) = &self.proof else {
+            return std::future::pending().await;
+        };
+
+        let mut changes = self.driver.subscriptions().subscribe_credentials();
+        while proof.is_valid(&self.driver) {
+            // The driver owns the sender.
+            tokio::select! {
+                _ = changes.changed() => {}
+                () = proof.wait_expired(&self.driver) => return,
+            }
+        }
+    }
+}
+
+impl StreamProof {
+    /// Returns `None` unless the caller has proved itself with a token that the cluster can revoke.
+    fn from_request(driver: &Driver, request: &Request) -> Option<Self> {
+        let principal = request.extensions().get::<Arc<Principal>>()?;
         let secret = driver.state().keyring().token_secret();
         let header = request.headers().get(header::AUTHORIZATION);
-        let proof = match header.and_then(parse_bearer) {
-            Some(token) if tokens::is_chat_token(token) => StreamProof::Visitor {
+
+        Some(match header.and_then(parse_bearer) {
+            Some(token) if tokens::is_chat_token(token) => Self::Visitor {
                 secret,
                 expiry: None,
             },
-            Some(token) if tokens::is_cluster_token(token) => StreamProof::Bearer {
+            Some(token) if tokens::is_cluster_token(token) => Self::Bearer {
                 token: token.to_owned(),
                 opened: driver.now(),
             },
-            Some(_) => StreamProof::Person {
-                name: request.extensions().get::<Arc<Principal>>()?.name.clone(),
+            Some(_) => Self::Person {
+                name: principal.name.clone(),
                 index: driver.state().meta().index,
             },
-            None => StreamProof::Visitor {
+            None => Self::Visitor {
                 secret,
                 expiry: request
                     .extensions()
                     .get::<Arc<WidgetVisit>>()?
                     .find_expiry(),
             },
-        };
-        Some(Self {
-            driver: driver.clone(),
-            proof,
         })
     }
 
-    /// Wraps a gRPC body, so that it ends with UNAUTHENTICATED after a revocation.
-    pub(super) fn guard_body(self, body: Body) -> Body {
-        let revoked = self
-            .wait_revoked()
-            .map(|()| unauthenticated("the token was revoked or has expired: get a new one"));
-        end_body_with(body, revoked.boxed())
-    }
-
-    async fn wait_revoked(self) {
-        let mut changes = self.driver.subscriptions().subscribe_credentials();
-        while self.is_valid() {
-            // The driver owns the sender.
-            tokio::select! {
-                _ = changes.changed() => {}
-                () = self.wait_expired() => return,
-            }
-        }
-    }
-
-    fn is_valid(&self) -> bool {
-        let state = self.driver.state();
-        match &self.proof {
-            StreamProof::Bearer { token, opened } => {
+    fn is_valid(&self, driver: &Driver) -> bool {
+        let state = driver.state();
+        match self {
+            Self::Bearer { token, opened } => {
                 tokens::verify_token(token, &state, *opened).is_some()
             }
-            StreamProof::Person { name, index } => {
+            Self::Person { name, index } => {
                 let revoked = state.keyring().revoked_sessions().get(name);
                 revoked.is_none_or(|revoked| revoked.before_index <= *index)
             }
-            StreamProof::Visitor { secret, .. } => *secret == state.keyring().token_secret(),
+            Self::Visitor { secret, .. } => *secret == state.keyring().token_secret(),
         }
     }
 
-    async fn wait_expired(&self) {
-        let StreamProof::Visitor {
+    async fn wait_expired(&self, driver: &Driver) {
+        let Self::Visitor {
             expiry: Some(expiry),
             ..
-        } = self.proof
+        } = self
         else {
             return std::future::pending().await;
         };
 
-        let left = u64::try_from(expiry - self.driver.now()).unwrap_or(0);
+        let left = u64::try_from(expiry - driver.now()).unwrap_or(0);
         sleep(Duration::from_millis(left)).await;
     }
-}
-
-/// Wraps a gRPC body, so that it ends with the status of `end` once that is ready.
-pub(super) fn end_body_with(body: Body, end: BoxFuture<'static, Status>) -> Body {
-    Body::new(RevocableBody(Some((body, end))))
 }
 
 /// A body and the wait for its revocation. `None` after the revocation.
