@@ -2,31 +2,32 @@
 //! snapshots.
 
 mod archive;
+mod reader;
 mod rules;
+mod snapshot;
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use futures::{FutureExt, Stream, StreamExt};
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_proto::log::v1 as pb;
-use meridian_runtime::blocking::{block_in_place, spawn_background, spawn_blocking};
+use meridian_runtime::blocking::{block_in_place, spawn_blocking};
 use meridian_runtime::inline_runner::InlineRunner;
 use meridian_storage::archive::{ArchiveDir, HistoryBuffer};
 use meridian_storage::keys::{self, MetaKey};
-use meridian_storage::snapshot::{SnapshotFile, TempFile};
+use meridian_storage::snapshot::SnapshotFile;
 use meridian_storage::{Batch, Db, StorageError, record};
-use openraft::storage::{EntryResponder, RaftStateMachine, Snapshot};
+use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 
 pub use self::archive::ArchiveEditor;
+pub use self::reader::StateReader;
+use self::snapshot::meta_of;
 use crate::applied_index::AppliedIndex;
-use crate::backup::{self, BackupView, ReplayedState, StateFilter};
 use crate::convert::{self, MalformedMessage};
 use crate::log_cache::command_bytes;
 use crate::log_store::LogStore;
@@ -36,8 +37,7 @@ use crate::rules::RulesGate;
 use crate::snapshot_pacer::SnapshotPacer;
 use crate::snapshots::{self, SnapshotBuilder, SnapshotDir};
 use crate::types::{
-    Config, Entry, LogId, NodeId, RaftNode, Reply, RulesId, SnapshotMeta, StoredMembership,
-    StoredSnapshot,
+    Config, Entry, LogId, Reply, RulesId, SnapshotMeta, StoredMembership, StoredSnapshot,
 };
 
 /// Limits on the lag of the state on disk, in entries and in bytes of commands and history. A key
@@ -116,143 +116,6 @@ struct StoreInner {
 pub struct StateMachineStore {
     shared: Arc<StoreInner>,
     runner: InlineRunner,
-}
-
-/// A view into the state for reading; holds neither Raft nor the database open for writing.
-#[derive(Clone)]
-pub struct StateReader(Arc<StoreInner>);
-
-impl StateReader {
-    /// Returns the applied index and the state hash at it. Blocks while entries are being applied.
-    pub fn state_hash(&self) -> (u64, u64) {
-        let mut live = self.0.live.lock();
-        let index = live.last_applied.map_or(0, |id| id.index);
-        (index, live.machine.state_hash())
-    }
-
-    /// Subscribes to the errors of failed snapshots.
-    pub fn snapshot_failure(&self) -> watch::Receiver<String> {
-        self.0.snapshot_failure.subscribe()
-    }
-
-    /// Returns the last applied log ID.
-    pub fn last_applied(&self) -> Option<LogId> {
-        *self.0.last_applied.lock()
-    }
-
-    /// Syncs the log and returns the position applied before the call, which is committed and
-    /// durable. Returns `None` if nothing is applied or the fsync fails.
-    pub async fn sync_applied(&self) -> Option<LogId> {
-        let last_applied = self.last_applied()?;
-        self.0.db.wait_synced().await.ok()?;
-        Some(last_applied)
-    }
-
-    /// Subscribes to the applied index, which starts at 0.
-    pub fn watch_applied(&self) -> watch::Receiver<u64> {
-        self.0.applied.subscribe()
-    }
-
-    /// Waits until `index` is applied.
-    pub async fn wait_applied(&self, index: u64) {
-        self.0.applied.wait_for(index).await;
-    }
-
-    /// Returns the age of the newest snapshot, if any.
-    pub fn snapshot_age(&self) -> Option<Duration> {
-        let path = self.0.current.lock().as_ref()?.path().to_owned();
-        let written = std::fs::metadata(path).and_then(|file| file.modified());
-        // The age is zero if the clock was set back.
-        Some(written.ok()?.elapsed().unwrap_or_default())
-    }
-
-    /// The database that the state is in.
-    pub fn db(&self) -> &Db {
-        &self.0.db
-    }
-
-    /// Returns the write failure, if any. openraft receives the same error and stops.
-    pub fn failure(&self) -> Option<&str> {
-        self.0.failure.get().map(String::as_str)
-    }
-
-    /// Reads one history record. May block on the disk.
-    ///
-    /// # Errors
-    /// [`StorageError`] if it is corrupt or unreadable.
-    pub fn read_history(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
-        // Check the buffer first: a record leaves it only after it is written to the database.
-        if let Some(value) = self.0.history.lock().view().read_change(key) {
-            return Ok(value);
-        }
-        let StoreInner { db, group, .. } = &*self.0;
-        // One view: an install between two reads would make the old generation vanish under us.
-        let view = db.view();
-        let generation = snapshots::read_applied(db, &*view, *group)?.generation;
-        let db_key = keys::data(*group, generation, key);
-        db.get_in(&*view, keys::HISTORY, &db_key, key)
-    }
-
-    /// Returns a history record if it is still in the write buffer.
-    pub fn read_buffered_history(&self, key: &[u8]) -> Option<Vec<u8>> {
-        self.0.history.lock().view().read_change(key)?
-    }
-
-    /// Returns the replay log, or `None` if replay was never enabled.
-    pub fn replay_log(&self) -> Option<&ReplayLog> {
-        self.0.replay_log.get()
-    }
-
-    /// Writes a backup of the current or a replayed state. Blocks until done. Returns `None` while
-    /// a snapshot install makes disk and memory differ.
-    ///
-    /// # Errors
-    /// [`StorageError`]. No partial file remains.
-    pub fn write_backup(
-        &self,
-        replayed: Option<&ReplayedState>,
-        secrets: StateFilter,
-        backup: pb::Backup,
-    ) -> Result<Option<SnapshotFile>, StorageError> {
-        let StoreInner { db, group, .. } = &*self.0;
-        let _files = self.0.file_users.read_recursive();
-        let (view, last_applied, hash) = {
-            let mut live = self.0.live.lock();
-            self.0.flush_state(&mut live)?;
-            (db.view(), live.last_applied, live.machine.state_hash())
-        };
-        let applied = snapshots::read_applied(db, &*view, *group)?;
-        if convert::decode_log_id_opt(applied.last_applied.as_ref()) != last_applied {
-            return Ok(None);
-        }
-        let membership = applied.membership;
-        let source = BackupView {
-            archive: &self.0.archive,
-            db,
-            view: &*view,
-            group: *group,
-            last_applied,
-            membership,
-            hash,
-        };
-        backup::write_backup(&source, replayed, secrets, backup, self.0.dir.temp_file()).map(Some)
-    }
-
-    pub(crate) fn pacer(&self) -> &Arc<SnapshotPacer> {
-        &self.0.pacer
-    }
-
-    /// Returns the applied membership.
-    pub fn members(&self) -> BTreeMap<NodeId, RaftNode> {
-        let live = self.0.live.lock();
-        let nodes = live.membership.membership().nodes();
-        nodes.map(|(id, node)| (*id, node.clone())).collect()
-    }
-
-    /// Returns a unique temporary file for an incoming snapshot.
-    pub fn incoming_snapshot(&self) -> TempFile {
-        self.0.dir.temp_file()
-    }
 }
 
 impl StateMachineStore {
@@ -351,30 +214,6 @@ impl StateMachineStore {
     #[cfg(test)]
     pub(crate) fn flush_state(&self) -> Result<(), StorageError> {
         self.shared.flush_state(&mut self.shared.live.lock())
-    }
-
-    /// Starts writing a snapshot of the current state.
-    async fn start_snapshot(&self, needed: bool) -> SnapshotBuilder {
-        let shared = self.shared.clone();
-        let dir = shared.dir.path().to_owned();
-        let (taken, view_taken) = oneshot::channel();
-        // Wait only until the thread has taken its view. It then writes the file while further
-        // entries are applied.
-        let file = spawn_background(move |priority| {
-            let written = shared.write_snapshot(|| {
-                let _ = taken.send(());
-                // All nodes reach a snapshot together, and a busy hour brings it sooner.
-                if !needed {
-                    priority.lower();
-                }
-            });
-            written.inspect_err(|error| {
-                shared.snapshot_failure.send_replace(error.to_string());
-            })
-        });
-        // An error here means that the thread failed, which the builder will report.
-        let _ = view_taken.await;
-        SnapshotBuilder::new(file, needed, dir)
     }
 
     /// Applies a batch of entries, then sends their responses.
@@ -481,20 +320,6 @@ impl StoreInner {
         Ok(())
     }
 
-    /// Writes a snapshot of the current state. Calls `taken` once later writes cannot affect it.
-    fn write_snapshot(&self, taken: impl FnOnce()) -> Result<StoredSnapshot, StorageError> {
-        let _files = self.file_users.read_recursive();
-        let view = {
-            let mut live = self.live.lock();
-            self.flush_state(&mut live)?;
-            self.db.view()
-        };
-        taken();
-        let file = snapshots::write_snapshot(&self.db, &*view, &self.dir)?;
-        self.publish_snapshot(&file);
-        self.wrap_snapshot(file)
-    }
-
     /// Loads `generation`, the state at `last_applied`, into the state machine.
     fn restore_generation(
         &self,
@@ -587,39 +412,6 @@ impl StoreInner {
         let index = live.last_applied.map_or(0, |id| id.index);
         self.applied.advance_to(index);
     }
-
-    fn wrap_snapshot(&self, file: SnapshotFile) -> Result<StoredSnapshot, StorageError> {
-        Ok(Snapshot {
-            meta: meta_of(&file)?,
-            snapshot: file,
-        })
-    }
-
-    /// Makes `file` the current snapshot, unless a newer one exists.
-    fn publish_snapshot(&self, file: &SnapshotFile) {
-        if let Some(replay_log) = self.replay_log.get() {
-            replay_log.retain_snapshot(file, &self.dir);
-        }
-        let mut current = self.current.lock();
-        let index = |file: &SnapshotFile| file.header().last_applied.map_or(0, |id| id.index);
-        if current.as_ref().is_some_and(|c| index(c) > index(file)) {
-            return;
-        }
-        *current = Some(file.clone());
-        self.pacer.set_snapshot_bytes(file.length());
-        if let Err(error) = self.dir.delete_older(index(file)) {
-            tracing::warn!(%error, "an old snapshot stays until the next one");
-        }
-    }
-}
-
-fn meta_of(file: &SnapshotFile) -> Result<SnapshotMeta, StorageError> {
-    convert::decode_snapshot_meta(file.header().clone()).map_err(|MalformedMessage(what)| {
-        StorageError::CorruptSnapshot {
-            path: file.path().to_owned(),
-            what,
-        }
-    })
 }
 
 /// Runs storage work on a blocking thread.
