@@ -1,5 +1,7 @@
 //! Incoming email, the verification of addresses, and the limits on email that visitors cause.
 
+mod bounce;
+mod files;
 mod limits;
 mod receive;
 mod support;

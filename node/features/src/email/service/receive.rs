@@ -2,39 +2,30 @@
 
 use std::sync::Arc;
 
-use axum::body::Body;
 use meridian_base::address::normalize_address;
 use meridian_base::identity::{format_actor, join_contact_id};
-use meridian_base::status::{
-    StatusReason, conflict, invalid, is_disk_low, overloaded, status_with_reason,
-};
-use meridian_base::text::truncate_text;
+use meridian_base::status::{StatusReason, conflict, invalid, overloaded, status_with_reason};
 use meridian_engine::contacts::list_chats;
 use meridian_engine::convert::command::RequestKey;
-use meridian_engine::grants::UploadScope;
 use meridian_proto::livechat::v1::{EmailResult, ReceiveEmailResponse};
 use meridian_routing::command::{Command, NewChat};
 use meridian_routing::ids::ChatId;
-use meridian_routing::limits::{BATCH_MESSAGES_MAX, MESSAGE_BYTES_MAX};
+use meridian_routing::limits::BATCH_MESSAGES_MAX;
 use meridian_routing::model::contact::REPLY_NAMESPACE;
 use meridian_routing::model::conversation::*;
 use meridian_routing::model::effect::{Answer, Reject};
 use meridian_routing::state::{Chat, State};
 use meridian_runtime::blocking::block_in_place;
 use tonic::{Code, Status};
-use tonic_types::StatusExt as _;
 
 use super::{EmailCaller, EmailHandler};
-use crate::email::choose_words;
-use crate::email::incoming::{IncomingEmail, IncomingFile, split_into_messages};
+use crate::email::incoming::{IncomingEmail, split_into_messages};
 use crate::email::reply_address::ReplyClaim;
 
 /// Number of a contact's closed chats that are searched for a repeated email.
 const SEARCHED_CHATS_MAX: usize = 5;
 /// Number of a chat's newest entries that are searched for a repeated email.
 const SEARCHED_ENTRIES_MAX: u32 = 200;
-/// Number of refused files that are listed by name.
-const REFUSED_NAMES_MAX: usize = 20;
 
 impl EmailHandler {
     /// Stores an email once, unless a program wrote it.
@@ -115,25 +106,8 @@ impl EmailHandler {
         })
     }
 
-    /// Marks the mailed answer as failed if the email reports that it could not be delivered.
-    async fn record_bounce(
-        &self,
-        caller: &EmailCaller,
-        email: &IncomingEmail,
-    ) -> Result<(), Status> {
-        let found = self
-            .find_addressed_chat(caller, email.bounced_reply_to.as_slice())
-            .await?;
-        if let Some((chat, _)) = found {
-            let chat = chat.id.clone();
-            self.write(caller, RequestKey::default(), Command::BounceEmail { chat })
-                .await?;
-        }
-        Ok(())
-    }
-
     /// Returns the chat of the first recipient that is a current reply address.
-    async fn find_addressed_chat(
+    pub(super) async fn find_addressed_chat(
         &self,
         caller: &EmailCaller,
         recipients: &[String],
@@ -230,84 +204,6 @@ impl EmailHandler {
         }
     }
 
-    /// Stores the files, and adds a message for each. One last message names the refused ones.
-    pub(super) async fn add_files(
-        &self,
-        caller: &EmailCaller,
-        addressed: &Chat,
-        chat: &ChatId,
-        mut messages: Vec<MessageContent>,
-        files: Vec<IncomingFile>,
-    ) -> Result<Vec<MessageContent>, Status> {
-        let mut refused = Vec::new();
-        for file in files {
-            let name = file.name.clone();
-            let has_room = messages.len() + 1 < BATCH_MESSAGES_MAX;
-            let stored = if has_room {
-                self.store_file(caller, chat, file).await?
-            } else {
-                None
-            };
-            match stored {
-                Some(file) => messages.push(MessageContent {
-                    attachment: Some(file),
-                    ..MessageContent::default()
-                }),
-                None => refused.push(name),
-            }
-        }
-
-        if !refused.is_empty() {
-            messages.push(self.describe_refused(addressed, &refused));
-        }
-        Ok(messages)
-    }
-
-    /// Returns `None` if the rules for attachments refuse the file. Fails if a retry may store it.
-    async fn store_file(
-        &self,
-        caller: &EmailCaller,
-        chat: &ChatId,
-        file: IncomingFile,
-    ) -> Result<Option<Attachment>, Status> {
-        let Some(store) = &self.attachments else {
-            return Ok(None);
-        };
-        let scope = UploadScope {
-            chat,
-            person: &Person::Visitor,
-            list: EntryList::Public,
-        };
-
-        let length = file.content.len() as u64;
-        let body = Body::from(file.content).into_data_stream();
-        match store
-            .store_upload(scope, caller.origin.payer, file.name, length, body)
-            .await
-        {
-            Ok(stored) => Ok(Some(stored)),
-            // The mail server retries, so a full disk loses no file.
-            Err(status) if is_disk_low(&status) => Err(status),
-            Err(status) if status.code() == Code::ResourceExhausted => Ok(None),
-            Err(status) if status.get_details_retry_info().is_some() => Err(status),
-            Err(_) => Ok(None),
-        }
-    }
-
-    fn describe_refused(&self, chat: &Chat, names: &[String]) -> MessageContent {
-        let words = choose_words(&self.driver.state(), chat);
-        let lines = names.iter().take(REFUSED_NAMES_MAX).map(|name| {
-            let name = truncate_text(name, 100);
-            format!("[{}]", words.format("file_refused", &[("name", &name)]))
-        });
-
-        let mut text = lines.collect::<Vec<_>>().join("\n");
-        if names.len() > REFUSED_NAMES_MAX {
-            text += &format!("\n[+{}]", names.len() - REFUSED_NAMES_MAX);
-        }
-        truncate_text(&text, MESSAGE_BYTES_MAX).as_str().into()
-    }
-
     pub(super) async fn append_messages(
         &self,
         caller: &EmailCaller,
@@ -335,7 +231,7 @@ impl EmailHandler {
         }
     }
 
-    async fn write(
+    pub(super) async fn write(
         &self,
         caller: &EmailCaller,
         key: RequestKey,

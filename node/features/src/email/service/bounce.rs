@@ -1,0 +1,27 @@
+//! Marks an answer as failed when a mail server reports that it was not delivered.
+
+use meridian_engine::convert::command::RequestKey;
+use meridian_routing::command::Command;
+use tonic::Status;
+
+use super::{EmailCaller, EmailHandler};
+use crate::email::incoming::IncomingEmail;
+
+impl EmailHandler {
+    /// Marks the mailed answer as failed if the email reports that it could not be delivered.
+    pub(super) async fn record_bounce(
+        &self,
+        caller: &EmailCaller,
+        email: &IncomingEmail,
+    ) -> Result<(), Status> {
+        let found = self
+            .find_addressed_chat(caller, email.bounced_reply_to.as_slice())
+            .await?;
+        if let Some((chat, _)) = found {
+            let chat = chat.id.clone();
+            self.write(caller, RequestKey::default(), Command::BounceEmail { chat })
+                .await?;
+        }
+        Ok(())
+    }
+}
