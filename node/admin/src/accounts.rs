@@ -110,7 +110,8 @@ impl AccountHandler {
 }
 
 fn parse_role(name: &str) -> Result<Option<AccountRole>, Status> {
-    let role = AccountRole::ALL.into_iter().find(|r| r.as_str() == name);
+    let roles = [AccountRole::Agent, AccountRole::Supervisor];
+    let role = roles.into_iter().find(|r| r.as_str() == name);
     if role.is_none() && !name.is_empty() {
         return Err(invalid("role", "is unknown; give agent or supervisor"));
     }

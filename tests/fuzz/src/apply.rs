@@ -376,7 +376,12 @@ impl ApplyFuzzer {
                 agent,
                 epoch,
                 chat,
-                purpose: source.choose(&Purpose::ALL),
+                purpose: source.choose(&[
+                    Purpose::Handover,
+                    Purpose::Consult,
+                    Purpose::Join,
+                    Purpose::ShiftHandover,
+                ]),
                 to: gen_destination(source),
                 patience_ms: source.choose(&TIMES),
                 note: gen_text(source),

@@ -188,7 +188,7 @@ fn gen_bot_command(
                 id: source.choose(&["", "person", "solved"]).to_owned(),
                 text: gen_text(source),
             }),
-            then: source.choose(&AfterTurn::ALL),
+            then: source.choose(&[AfterTurn::Wait, AfterTurn::HandOver, AfterTurn::Close]),
             note: gen_text(source),
             skills: Vec::new(),
             queue: source.once_in(4).then(|| source.choose(&QUEUES).into()),

@@ -10,7 +10,7 @@ use super::CodecError;
 use super::model::CodecResult;
 
 fn read_role(stored: Option<u32>) -> CodecResult<Option<AccountRole>> {
-    let role = stored.map(|number| AccountRole::ALL.get(number as usize).copied());
+    let role = stored.map(|number| AccountRole::from_repr(number as usize));
     let role = role.map(|known| known.ok_or(CodecError::Missing("account.role")));
     role.transpose()
 }

@@ -72,9 +72,7 @@ pub(super) fn write_turn_answer(answer: &TurnAnswer) -> log::AnswerTurn {
 }
 
 pub(super) fn read_turn_answer(stored: log::AnswerTurn) -> CodecResult<Box<TurnAnswer>> {
-    let then = AfterTurn::ALL
-        .into_iter()
-        .find(|then| *then as u32 == stored.then);
+    let then = AfterTurn::from_repr(stored.then as usize);
 
     Ok(Box::new(TurnAnswer {
         chat: stored.chat.into(),

@@ -101,7 +101,7 @@ pub(super) fn read_item(item: log::ChannelItem) -> CodecResult<ChannelItem> {
 }
 
 fn read_notice(number: u32) -> CodecResult<Option<ChannelNotice>> {
-    let notice = ChannelNotice::ALL.into_iter().find(|n| *n as u32 == number);
+    let notice = ChannelNotice::from_repr(number as usize);
     require_known(notice, number, "channel.notice")
 }
 
@@ -142,8 +142,7 @@ pub(super) fn write_receipt(receipt: &ChannelReceipt) -> log::RecordChannelRecei
 }
 
 pub(super) fn read_receipt(receipt: log::RecordChannelReceipt) -> CodecResult<ChannelReceipt> {
-    let mut known = ChannelProgress::ALL.into_iter();
-    let progress = known.find(|progress| *progress as u32 == receipt.progress);
+    let progress = ChannelProgress::from_repr(receipt.progress as usize);
 
     Ok(ChannelReceipt {
         chat: receipt.chat.into(),

@@ -8,7 +8,6 @@ use meridian_routing::model::service_level::{MinuteStats, QueueStats};
 use meridian_routing::model::*;
 use meridian_routing::state::Chat;
 
-use super::CodecError;
 use super::contact::{read_details, read_profile, write_details, write_profile};
 use super::conversation::{read_conversation, read_visit, write_conversation, write_visit};
 use super::model::{
@@ -56,12 +55,7 @@ pub(super) fn write_phase(p: &Phase) -> log::Phase {
             reference: reference.clone(),
             due: *due,
         }),
-        Phase::Closed(how) => Out::Closed(match how {
-            ChatOutcome::Answered => 1,
-            ChatOutcome::Abandoned => 2,
-            ChatOutcome::Unanswered => 3,
-            ChatOutcome::Dismissed => 4,
-        }),
+        Phase::Closed(how) => Out::Closed(*how as i32),
     };
     log::Phase { phase: Some(out) }
 }
@@ -96,20 +90,14 @@ pub(super) fn read_phase(p: Option<log::Phase>) -> CodecResult<Phase> {
             due,
             why: DeferralReason::MaxWait,
         },
-        In::Deferred(d) => {
-            let why = DeferralReason::ALL
-                .into_iter()
-                .find(|why| *why as u32 == d.reason);
-            Phase::Deferred {
-                due: d.due,
-                why: require_field(why, "phase.reason")?,
-            }
+        In::Deferred(d) => Phase::Deferred {
+            due: d.due,
+            why: require_field(DeferralReason::from_repr(d.reason as usize), "phase.reason")?,
+        },
+        In::Closed(number) => {
+            let outcome = ChatOutcome::from_repr(number as usize);
+            Phase::Closed(require_field(outcome, "phase.closed")?)
         }
-        In::Closed(1) => Phase::Closed(ChatOutcome::Answered),
-        In::Closed(2) => Phase::Closed(ChatOutcome::Abandoned),
-        In::Closed(3) => Phase::Closed(ChatOutcome::Unanswered),
-        In::Closed(4) => Phase::Closed(ChatOutcome::Dismissed),
-        In::Closed(_) => return Err(CodecError::Missing("phase.closed")),
     })
 }
 
@@ -311,24 +299,16 @@ pub(super) fn read_target_region(t: log::TargetRegion) -> RegionHold {
 }
 
 fn read_party(number: u32) -> CodecResult<Option<Party>> {
-    let party = Party::ALL.into_iter().find(|p| *p as u32 == number);
-    require_known(party, number, "chat.ended_by")
+    require_known(Party::from_repr(number as usize), number, "chat.ended_by")
 }
 
 pub(super) fn read_purpose(number: u32) -> CodecResult<Purpose> {
-    let purpose = Purpose::ALL.into_iter().find(|p| *p as u32 == number);
-    require_field(purpose, "purpose")
+    require_field(Purpose::from_repr(number as usize), "purpose")
 }
 
 /// Reads a watch mode. Zero means not watching.
 pub(super) fn read_watch(number: u32) -> CodecResult<Option<SupervisionMode>> {
-    Ok(match number {
-        0 => None,
-        1 => Some(SupervisionMode::Monitor),
-        2 => Some(SupervisionMode::Whisper),
-        3 => Some(SupervisionMode::Barge),
-        _ => return Err(CodecError::Missing("watch")),
-    })
+    require_known(SupervisionMode::from_repr(number as usize), number, "watch")
 }
 
 pub(super) fn write_stats(queue: &QueueId, s: &QueueStats) -> log::QueueStats {

@@ -254,7 +254,7 @@ fn write_command(command: &Command) -> Wire {
         } => Wire::SetPresence(log::SetPresence {
             agent: agent.to_string(),
             epoch: *epoch,
-            presence: model::write_presence(*presence),
+            presence: *presence as i32,
             overtime: *overtime,
         }),
         Command::AcceptOffer {

@@ -63,7 +63,7 @@ fn write_entry(e: &ConversationEntry) -> log::ConversationEntry {
 }
 
 fn read_entry(e: log::ConversationEntry) -> CodecResult<ConversationEntry> {
-    let kind = EntryKind::ALL.into_iter().find(|k| *k as u32 == e.kind);
+    let kind = EntryKind::from_repr(e.kind as usize);
     Ok(ConversationEntry {
         number: e.number,
         at: e.at,
@@ -119,9 +119,7 @@ pub(crate) fn write_attachment(a: &Attachment) -> log::Attachment {
 }
 
 pub(crate) fn read_attachment(a: log::Attachment) -> Result<Attachment, CodecError> {
-    let verdict = ScanVerdict::ALL
-        .into_iter()
-        .find(|v| *v as u32 == a.verdict);
+    let verdict = ScanVerdict::from_repr(a.verdict as usize);
     Ok(Attachment {
         id: a.id,
         name: a.name,

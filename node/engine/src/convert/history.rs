@@ -132,8 +132,7 @@ pub fn decode_version(bytes: &[u8]) -> Result<(ConfigVersion, u32), CodecError> 
 /// The bytes are not a change supported by this version.
 pub fn decode_change(bytes: &[u8]) -> Result<UndoEntry, CodecError> {
     let decoded: log::VersionChange = decode_stored(bytes, "change")?;
-    let all = [EditKind::Added, EditKind::Replaced, EditKind::Removed];
-    let how = all.into_iter().find(|how| *how as u32 == decoded.kind);
+    let how = EditKind::from_repr(decoded.kind as usize);
     Ok(UndoEntry {
         kind: require_field(how, "change.kind")?,
         undo: read_change(require_field(decoded.undo, "change.undo")?)?,

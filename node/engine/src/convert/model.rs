@@ -55,26 +55,8 @@ pub(super) fn decode_stored<M: prost::Message + Default>(
     Ok(message)
 }
 
-pub(super) fn write_presence(presence: Presence) -> i32 {
-    match presence {
-        Presence::Offline => 1,
-        Presence::Available => 2,
-        Presence::Break => 3,
-        Presence::Draining => 4,
-        Presence::NotResponding => 5,
-        Presence::Disconnected => 6,
-    }
-}
 pub(super) fn read_presence(presence: i32) -> CodecResult<Presence> {
-    Ok(match presence {
-        1 => Presence::Offline,
-        2 => Presence::Available,
-        3 => Presence::Break,
-        4 => Presence::Draining,
-        5 => Presence::NotResponding,
-        6 => Presence::Disconnected,
-        _ => return Err(CodecError::Missing("presence")),
-    })
+    require_field(Presence::from_repr(presence as usize), "presence")
 }
 
 pub(super) fn write_skills(skills: &[SkillLevel]) -> Vec<log::SkillLevel> {
@@ -213,8 +195,8 @@ pub(super) fn write_agent_state(a: &AgentState) -> log::AgentState {
     log::AgentState {
         config: Some(a.config.to_proto()),
         reported: a.reported.map(write_status),
-        presence: write_presence(a.presence),
-        presence_before: write_presence(a.presence_before),
+        presence: a.presence as i32,
+        presence_before: a.presence_before as i32,
         epoch: a.epoch,
         node: a.node,
         grace_ms: a.grace_ms,

@@ -63,7 +63,7 @@ pub(super) fn read_delivery(stored: log::Delivery) -> Result<Entity, CodecError>
     let destination = match require_field(stored.destination, "delivery.destination")? {
         log::delivery::Destination::Channel(item) => Destination::Channel(read_item(item)?),
         log::delivery::Destination::Email(email) => {
-            let kind = EmailKind::ALL.get(email.kind as usize).copied();
+            let kind = EmailKind::from_repr(email.kind as usize);
             Destination::Email(Email {
                 kind: require_field(kind, "delivery.email.kind")?,
                 address: email.address,
@@ -97,7 +97,7 @@ pub(super) fn write_report(report: &AttemptReport) -> log::report_attempts::Repo
 pub(super) fn read_report(
     report: log::report_attempts::Report,
 ) -> Result<AttemptReport, CodecError> {
-    let result = AttemptResult::ALL.get(report.result as usize).copied();
+    let result = AttemptResult::from_repr(report.result as usize);
     Ok(AttemptReport {
         id: read_delivery_id(require_field(report.id, "report.id")?),
         claim: report.claim,

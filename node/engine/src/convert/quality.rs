@@ -129,7 +129,10 @@ fn read_review(review: log::Review) -> CodecResult<Review> {
     let mut grades = Vec::new();
     for graded in review.grades {
         let question = require_field(graded.question, "review.grades.question")?;
-        let grade = require_field(Grade::from_number(graded.grade), "review.grades.grade")?;
+        let grade = require_field(
+            Grade::from_repr(graded.grade as usize),
+            "review.grades.grade",
+        )?;
         grades.push((read_stored(&question, "review.grades.question")?, grade));
     }
     let comments = review.comments.into_iter().map(|comment| MessageComment {

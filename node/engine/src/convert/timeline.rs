@@ -6,7 +6,7 @@ use meridian_routing::model::eligibility::{HoldScope, Ineligibility};
 use meridian_routing::model::reason::{Affinity, Candidate, CandidateVerdict, DecisionReason};
 use meridian_routing::model::timeline::{EventKind, TimelineEvent};
 
-use super::model::{CodecResult, read_presence, require_field, write_presence};
+use super::model::{CodecResult, read_presence, require_field, require_known};
 
 pub(super) fn write_event(e: &TimelineEvent) -> log::Event {
     log::Event {
@@ -20,7 +20,7 @@ pub(super) fn write_event(e: &TimelineEvent) -> log::Event {
     }
 }
 pub(super) fn read_event(e: log::Event) -> CodecResult<TimelineEvent> {
-    let what = EventKind::ALL.into_iter().find(|w| *w as u32 == e.kind);
+    let what = EventKind::from_repr(e.kind as usize);
     // Skip candidates stored in the old text format.
     let candidates = e.candidates.into_iter().filter(|c| c.outcome != 0);
     let candidates = candidates.map(read_candidate);
@@ -47,31 +47,16 @@ fn write_candidate(c: &Candidate) -> log::Candidate {
     }
 }
 fn read_candidate(c: log::Candidate) -> CodecResult<Candidate> {
-    let standings = [
-        CandidateVerdict::Chosen,
-        CandidateVerdict::Eligible,
-        CandidateVerdict::Refused,
-    ];
-    let standing = standings.into_iter().find(|s| *s as u32 == c.outcome);
-    let theirs = match c.affinity {
-        0 => None,
-        n => Some(require_field(
-            read_affinity(n.into()),
-            "candidate.affinity",
-        )?),
-    };
+    let verdict = CandidateVerdict::from_repr(c.outcome as usize);
+    let affinity = Affinity::from_repr(c.affinity as usize);
+    let affinity = require_known(affinity, c.affinity, "candidate.affinity")?;
     let reason = read_reason(c.reason, &c.values, c.name);
     Ok(Candidate {
         agent: AgentId::from(c.agent),
-        verdict: require_field(standing, "candidate.outcome")?,
+        verdict: require_field(verdict, "candidate.outcome")?,
         reason: require_field(reason, "candidate.reason")?,
-        affinity: theirs,
+        affinity,
     })
-}
-
-fn read_affinity(number: u64) -> Option<Affinity> {
-    let all = [Affinity::Preferred, Affinity::Last];
-    all.into_iter().find(|b| *b as u64 == number)
 }
 
 /// Returns the stored number, numeric arguments and name of a reason. Numbers must never be reused.
@@ -80,7 +65,7 @@ fn write_reason(reason: &DecisionReason) -> (u32, Vec<u64>, &str) {
     let with = |number, figure| (number, vec![figure], "");
     match reason {
         DecisionReason::Ineligible(misfit) => with(1, *misfit as u64),
-        DecisionReason::Presence(p) => with(2, write_presence(*p) as u64),
+        DecisionReason::Presence(p) => with(2, *p as u64),
         DecisionReason::RegionClosed => plain(3),
         DecisionReason::ShiftEnding => plain(4),
         DecisionReason::OffShift => plain(5),
@@ -125,11 +110,7 @@ fn read_reason(number: u32, figures: &[u64], name: String) -> Option<DecisionRea
     let first = figure(0);
     let short = || u32::try_from(first?).ok();
     Some(match number {
-        1 => DecisionReason::Ineligible(
-            Ineligibility::ALL
-                .into_iter()
-                .find(|m| Some(*m as u64) == first)?,
-        ),
+        1 => DecisionReason::Ineligible(Ineligibility::from_repr(first? as usize)?),
         2 => DecisionReason::Presence(read_presence(i32::try_from(first?).ok()?).ok()?),
         3 => DecisionReason::RegionClosed,
         4 => DecisionReason::ShiftEnding,
@@ -154,7 +135,7 @@ fn read_reason(number: u32, figures: &[u64], name: String) -> Option<DecisionRea
         110 => DecisionReason::OneSource,
         12 => DecisionReason::Declined(i64::try_from(first?).ok()?),
         13 => DecisionReason::Named(name),
-        14 => DecisionReason::Affinity(read_affinity(first?)?),
+        14 => DecisionReason::Affinity(Affinity::from_repr(first? as usize)?),
         15 => DecisionReason::Step,
         16 => DecisionReason::Bot(first? == 1),
         17 => DecisionReason::Hop(u8::try_from(first?).ok()?),

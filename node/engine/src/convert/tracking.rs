@@ -6,7 +6,7 @@ use meridian_routing::model::event::{AgentStatus, EventAgent, WaitCause};
 use meridian_routing::model::tracking::{ChatTracking, OpenHandling, OpenWait};
 
 use super::event::agent_to_api;
-use super::model::{CodecResult, read_presence, require_field, write_presence};
+use super::model::{CodecResult, read_presence, require_field};
 
 pub(super) fn write_tracking(tracking: &ChatTracking) -> Option<log::ChatTracking> {
     (*tracking != ChatTracking::default()).then(|| log::ChatTracking {
@@ -53,9 +53,7 @@ fn write_wait(wait: &OpenWait) -> log::OpenWait {
 }
 
 fn read_wait(stored: log::OpenWait) -> CodecResult<OpenWait> {
-    let cause = WaitCause::ALL
-        .into_iter()
-        .find(|cause| *cause as i32 == stored.cause);
+    let cause = WaitCause::from_repr(stored.cause as usize);
 
     Ok(OpenWait {
         start_number: stored.start_number,
@@ -124,7 +122,7 @@ fn read_handling(stored: log::OpenHandling) -> OpenHandling {
 
 pub(super) fn write_status(status: AgentStatus) -> log::AgentStatus {
     log::AgentStatus {
-        presence: write_presence(status.presence),
+        presence: status.presence as i32,
         on_shift: status.on_shift,
         capacity: status.capacity,
     }

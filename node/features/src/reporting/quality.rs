@@ -396,7 +396,7 @@ fn read_grades(
 
     let mut grades = Vec::new();
     for (i, question) in questions.into_iter().enumerate() {
-        let grade = Grade::from_number(request.grades[i]);
+        let grade = Grade::from_repr(request.grades[i] as usize);
         let problem = "is missing; give yes, partly, no or not applicable";
         let grade = grade.ok_or_else(|| invalid(&format!("grades[{i}]"), problem))?;
         grades.push((question, grade));

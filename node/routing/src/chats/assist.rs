@@ -30,14 +30,6 @@ pub(crate) struct AssistParams<'a> {
 }
 
 impl Purpose {
-    /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 4] = [
-        Self::Handover,
-        Self::Consult,
-        Self::Join,
-        Self::ShiftHandover,
-    ];
-
     /// Returns the phrase that follows "asked" in a timeline.
     fn description(self) -> &'static str {
         match self {

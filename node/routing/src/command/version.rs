@@ -29,7 +29,7 @@ pub struct UndoEntry {
 }
 
 /// The kind of change to an object.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::FromRepr)]
 pub enum EditKind {
     /// The object was added.
     Added = 1,

@@ -23,7 +23,7 @@ const LINK_LEFT_MS_MIN: Millis = 3_600_000;
 const DELIVERY_PREFIX: &str = "sign-in:";
 
 /// The roles that a link can grant.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::FromRepr)]
 pub enum AccountRole {
     /// Answers chats.
     Agent = 0,
@@ -32,9 +32,6 @@ pub enum AccountRole {
 }
 
 impl AccountRole {
-    /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 2] = [Self::Agent, Self::Supervisor];
-
     /// Returns the name that nodes give the role.
     pub fn as_str(self) -> &'static str {
         match self {

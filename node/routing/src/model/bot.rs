@@ -108,7 +108,7 @@ fn find_labels(language: &str) -> (&'static str, &'static str, &'static str) {
 }
 
 /// The step that follows a bot's answer. The numbers are those of the public API.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, strum::FromRepr)]
 pub enum AfterTurn {
     /// The bot keeps the chat.
     #[default]
@@ -117,11 +117,6 @@ pub enum AfterTurn {
     HandOver = 2,
     /// The conversation ends, unless the visitor has written again. It does not count as solved.
     Close = 3,
-}
-
-impl AfterTurn {
-    /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 3] = [Self::Wait, Self::HandOver, Self::Close];
 }
 
 /// A bot's answer to a turn.

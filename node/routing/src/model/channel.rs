@@ -58,7 +58,7 @@ impl ChannelMarks {
 }
 
 /// A fixed text for a visitor who has no page to show the chat's state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::FromRepr)]
 pub enum ChannelNotice {
     /// The queue is closed.
     OutOfHours = 1,
@@ -66,11 +66,6 @@ pub enum ChannelNotice {
     Busy = 2,
     /// A bot has passed the chat to people.
     HandOver = 3,
-}
-
-impl ChannelNotice {
-    /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 3] = [Self::OutOfHours, Self::Busy, Self::HandOver];
 }
 
 /// One thing to send to a messenger.
@@ -111,7 +106,7 @@ impl ChannelLink {
 }
 
 /// The progress of a message after its provider has accepted it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::FromRepr)]
 pub enum ChannelProgress {
     /// It has left the provider.
     Sent = 1,
@@ -121,11 +116,6 @@ pub enum ChannelProgress {
     Read = 3,
     /// It will not arrive.
     Failed = 4,
-}
-
-impl ChannelProgress {
-    /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 4] = [Self::Sent, Self::Delivered, Self::Read, Self::Failed];
 }
 
 /// A provider's report about a sent message.

@@ -65,7 +65,7 @@ impl ConversationEntry {
 }
 
 /// The kind of an entry. The numbers are those of the public API.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, strum::FromRepr)]
 pub enum EntryKind {
     /// A message or a note.
     #[default]
@@ -92,24 +92,6 @@ pub enum EntryKind {
     Ended = 7,
     /// The chat closed. No public entry follows.
     Closed = 8,
-}
-
-impl EntryKind {
-    /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 12] = [
-        Self::Message,
-        Self::Removal,
-        Self::Translation,
-        Self::Joined,
-        Self::Left,
-        Self::HandedOver,
-        Self::ShiftEnded,
-        Self::BotFailed,
-        Self::IdleWarning,
-        Self::Pending,
-        Self::Ended,
-        Self::Closed,
-    ];
 }
 
 /// A person or bot in a conversation.
@@ -204,7 +186,7 @@ pub struct Attachment {
 }
 
 /// The scanner's verdict on an attachment. The numbers are those of the public API.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, strum::FromRepr)]
 pub enum ScanVerdict {
     /// No scanner is configured.
     #[default]
@@ -213,11 +195,6 @@ pub enum ScanVerdict {
     Clean = 1,
     /// The scanner rejected the file.
     Blocked = 2,
-}
-
-impl ScanVerdict {
-    /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 3] = [Self::Unscanned, Self::Clean, Self::Blocked];
 }
 
 /// An entry to store. The row of a removed message replaces the earlier one.

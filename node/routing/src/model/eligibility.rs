@@ -156,7 +156,7 @@ pub(crate) struct Eligibility {
 }
 
 /// The reason an agent group is not eligible for a chat group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::FromRepr)]
 pub enum Ineligibility {
     /// The chat is held for other agents.
     Held = 1,
@@ -174,20 +174,6 @@ pub enum Ineligibility {
     Skill = 7,
     /// The chat takes more units than the agent has in all.
     Capacity = 8,
-}
-
-impl Ineligibility {
-    /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 8] = [
-        Self::Held,
-        Self::Bot,
-        Self::Queue,
-        Self::Rank,
-        Self::Region,
-        Self::Language,
-        Self::Skill,
-        Self::Capacity,
-    ];
 }
 
 impl AgentGroup {

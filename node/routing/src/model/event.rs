@@ -97,7 +97,7 @@ pub struct ChatStarted {
 }
 
 /// The reason a chat waits. The numbers are those of the public API.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::FromRepr)]
 pub enum WaitCause {
     /// The chat arrived.
     Arrival = 1,
@@ -109,17 +109,6 @@ pub enum WaitCause {
     Requeue = 4,
     /// The chat returned from pending or escalated.
     Return = 5,
-}
-
-impl WaitCause {
-    /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 5] = [
-        Self::Arrival,
-        Self::BotHandover,
-        Self::Transfer,
-        Self::Requeue,
-        Self::Return,
-    ];
 }
 
 /// The result of a wait. The numbers are those of the public API.

@@ -120,38 +120,38 @@ impl From<&str> for QueueAssignment {
     }
 }
 
-/// An agent's status, chosen by the agent or set by session events.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+/// An agent's status, chosen by the agent or set by session events. The numbers are stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::FromRepr)]
 pub enum Presence {
     /// No session.
-    Offline,
+    Offline = 1,
     /// Connected, takes chats while on shift.
-    Available,
+    Available = 2,
     /// Connected, on a break; open chats stay.
-    Break,
+    Break = 3,
     /// Connected, finishes open chats, takes no new ones.
-    Draining,
+    Draining = 4,
     /// Connected, but missed offers in a row; back with `SetPresence(Available)`.
-    NotResponding,
+    NotResponding = 5,
     /// The session is lost and its grace runs.
-    Disconnected,
+    Disconnected = 6,
 }
 
-/// The reason a chat was closed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+/// The reason a chat was closed. The numbers are stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::FromRepr)]
 pub enum ChatOutcome {
     /// An agent answered and ended it.
-    Answered,
+    Answered = 1,
     /// The visitor left before an agent answered.
-    Abandoned,
+    Abandoned = 2,
     /// The chat waited for `limits::CHAT_AGE_MS_MAX` without finding an agent.
-    Unanswered,
+    Unanswered = 3,
     /// The staff closed it without an answer.
-    Dismissed,
+    Dismissed = 4,
 }
 
 /// A side of a conversation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::FromRepr)]
 pub enum Party {
     /// The visitor.
     Visitor = 1,
@@ -159,13 +159,8 @@ pub enum Party {
     Staff = 2,
 }
 
-impl Party {
-    /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 2] = [Self::Visitor, Self::Staff];
-}
-
 /// The purpose of an assist, a request for a second agent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::FromRepr)]
 pub enum Purpose {
     /// Takes the chat over. The current owner keeps it until then.
     Handover = 1,
@@ -178,7 +173,7 @@ pub enum Purpose {
 }
 
 /// A supervisor's mode of participation in a chat.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::FromRepr)]
 pub enum SupervisionMode {
     /// Reads the chat, invisibly to the visitor.
     Monitor = 1,
@@ -234,7 +229,7 @@ pub struct RegionHold {
 }
 
 /// The reason a chat is deferred.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::FromRepr)]
 pub enum DeferralReason {
     /// Its queue was closed: it comes back as soon as that opens.
     Closed = 1,
@@ -245,9 +240,6 @@ pub enum DeferralReason {
 }
 
 impl DeferralReason {
-    /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 3] = [Self::Closed, Self::MaxWait, Self::CallBack];
-
     /// Returns a human-readable description.
     pub(crate) fn description(self) -> &'static str {
         match self {

@@ -130,7 +130,7 @@ pub struct Email {
 }
 
 /// The purpose of an email.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::FromRepr)]
 pub enum EmailKind {
     /// The staff's messages that the visitor has not read at the time of delivery.
     Unread = 0,
@@ -140,16 +140,6 @@ pub enum EmailKind {
     Verification = 2,
     /// A staff member's sign-in link. The delivery's id names their account, not a chat.
     SignIn = 3,
-}
-
-impl EmailKind {
-    /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 4] = [
-        Self::Unread,
-        Self::Transcript,
-        Self::Verification,
-        Self::SignIn,
-    ];
 }
 
 /// A delivery in the outbox. Its range does not change after the first claim.
@@ -208,7 +198,7 @@ impl Delivery {
 }
 
 /// The result of one attempt.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::FromRepr)]
 pub enum AttemptResult {
     /// The destination accepted the delivery.
     Sent = 0,
@@ -218,11 +208,6 @@ pub enum AttemptResult {
     Failed = 2,
     /// The attempt failed, and a later one may succeed.
     Retry = 3,
-}
-
-impl AttemptResult {
-    /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 4] = [Self::Sent, Self::Skipped, Self::Failed, Self::Retry];
 }
 
 /// Reports the end of one attempt.

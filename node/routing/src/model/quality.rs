@@ -81,7 +81,7 @@ impl QualityRecord {
 }
 
 /// The result of one question. The numbers are stored, and equal those of the API.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::FromRepr)]
 pub enum Grade {
     /// Earns the question's weight.
     Yes = 1,
@@ -91,14 +91,6 @@ pub enum Grade {
     No = 3,
     /// The question does not count.
     NotApplicable = 4,
-}
-
-impl Grade {
-    /// Returns the grade with a number.
-    pub fn from_number(number: i32) -> Option<Self> {
-        let all = [Self::Yes, Self::Partly, Self::No, Self::NotApplicable];
-        all.into_iter().find(|grade| *grade as i32 == number)
-    }
 }
 
 /// A reviewer's comment on a public entry.

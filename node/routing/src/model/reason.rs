@@ -25,7 +25,7 @@ pub struct Candidate {
 }
 
 /// The result of evaluating an agent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::FromRepr)]
 pub enum CandidateVerdict {
     /// The agent was chosen.
     Chosen = 1,
@@ -36,7 +36,7 @@ pub enum CandidateVerdict {
 }
 
 /// The reason a chat is offered to one agent first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::FromRepr)]
 pub enum Affinity {
     /// The agent was named as preferred when the chat started.
     Preferred = 1,

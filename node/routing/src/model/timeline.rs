@@ -23,7 +23,7 @@ pub struct TimelineEvent {
 }
 
 /// The kind of a timeline event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::FromRepr)]
 pub enum EventKind {
     /// The chat was created.
     Arrived = 1,
@@ -89,42 +89,4 @@ pub enum EventKind {
     Overdue = 28,
     /// The visitor wrote during wrap-up, or the agent took a pending chat back.
     Resumed = 29,
-}
-
-impl EventKind {
-    /// All variants, for decoding a stored discriminant.
-    pub const ALL: [Self; 32] = [
-        Self::Arrived,
-        Self::Offered,
-        Self::Accepted,
-        Self::Declined,
-        Self::OfferTimedOut,
-        Self::OfferWithdrawn,
-        Self::Deferred,
-        Self::Returned,
-        Self::AgentLost,
-        Self::Transferred,
-        Self::Ended,
-        Self::WrappedUp,
-        Self::Abandoned,
-        Self::Expired,
-        Self::Rated,
-        Self::Overflowed,
-        Self::Asked,
-        Self::Joined,
-        Self::AssistLeft,
-        Self::Unassisted,
-        Self::HandedOver,
-        Self::Supervised,
-        Self::Moved,
-        Self::ShiftOver,
-        Self::LanguageChanged,
-        Self::VisitorGone,
-        Self::VisitorReturned,
-        Self::Pending,
-        Self::CallBackRequested,
-        Self::Escalated,
-        Self::Overdue,
-        Self::Resumed,
-    ];
 }

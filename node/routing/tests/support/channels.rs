@@ -73,7 +73,7 @@ impl Play {
 
     /// Parses `receipt CHAT sent|delivered|read|failed number=N [reason=R] [channel=ID]`.
     pub(super) fn parse_receipt(&self, args: &Args<'_>) -> Command {
-        let mut known = ChannelProgress::ALL.into_iter();
+        let mut known = (1..).map_while(ChannelProgress::from_repr);
         let progress = known.find(|p| format!("{p:?}").eq_ignore_ascii_case(args.word(2)));
         let own = self.state.workspace().channels[0].id.as_str();
 

@@ -79,7 +79,7 @@ impl Play {
 }
 
 fn parse_result(word: &str) -> AttemptResult {
-    let mut results = AttemptResult::ALL.into_iter();
+    let mut results = (0..).map_while(AttemptResult::from_repr);
     let named = results.find(|result| format!("{result:?}").eq_ignore_ascii_case(word));
     named.expect("sent, skipped, failed or retry")
 }
