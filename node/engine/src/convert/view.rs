@@ -607,36 +607,7 @@ fn event_kind_to_api(kind: EventKind) -> api::ChatEventKind {
 
 /// Returns a rule's name in the API.
 pub fn rule_name(rule: DecisionRule) -> &'static str {
-    match rule {
-        DecisionRule::Presence => "presence",
-        DecisionRule::Shift => "shift",
-        DecisionRule::Capacity => "capacity",
-        DecisionRule::Queue => "queue",
-        DecisionRule::Language => "language",
-        DecisionRule::Skill => "skill",
-        DecisionRule::Region => "region",
-        DecisionRule::Declined => "declined",
-        DecisionRule::Sticky => "sticky",
-        DecisionRule::LanguageRank => "language_rank",
-        DecisionRule::Sun => "sun",
-        DecisionRule::Occupancy => "occupancy",
-        DecisionRule::Idle => "idle",
-        DecisionRule::Id => "id",
-        DecisionRule::Named => "named",
-        DecisionRule::Hop => "hop",
-        DecisionRule::Rank => "rank",
-        DecisionRule::PreferredRegion => "preferred_region",
-        DecisionRule::PreferredSkill => "preferred_skill",
-        DecisionRule::SkillLevel => "skill_level",
-        DecisionRule::Turn => "turn",
-        DecisionRule::Share => "share",
-        DecisionRule::QueueCap => "queue_cap",
-        DecisionRule::Held => "held",
-        DecisionRule::Overflow => "overflow",
-        DecisionRule::PreferredAgent => "preferred_agent",
-        DecisionRule::Step => "step",
-        DecisionRule::Bot => "bot",
-    }
+    rule.into()
 }
 
 #[cfg(test)]

@@ -274,14 +274,7 @@ fn register_agents(meter: &Meter, driver: &Arc<Driver>) {
     register_gauge(meter, driver, about, |d, emit| {
         let mut counts = BTreeMap::<(String, &str), u64>::new();
         for agent in d.state().agents().values() {
-            let presence = match agent.presence {
-                Presence::Offline => "offline",
-                Presence::Available => "available",
-                Presence::Break => "break",
-                Presence::Draining => "draining",
-                Presence::NotResponding => "not_responding",
-                Presence::Disconnected => "disconnected",
-            };
+            let presence: &'static str = agent.presence.into();
             let region = agent.config.region.to_string();
             *counts.entry((region, presence)).or_default() += 1;
         }

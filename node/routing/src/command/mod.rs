@@ -61,7 +61,8 @@ impl StampedCommand {
 }
 
 /// A change to the replicated state.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub enum Command {
     /// Applies a set of configuration changes atomically.
     Configure(Vec<ConfigChange>),
@@ -287,6 +288,7 @@ pub enum Command {
         outcome: String,
     },
     /// Starts or ends an emergency close of a queue or region.
+    #[strum(serialize = "set_emergency_close")]
     EmergencyClose {
         /// The queue or region.
         target: CloseTarget,
@@ -460,6 +462,7 @@ pub enum Command {
         id: String,
     },
     /// Sets the signing key for visitor tokens.
+    #[strum(serialize = "set_token_secret")]
     SignTokens {
         /// The secret.
         secret: Secret,
@@ -489,6 +492,7 @@ pub enum Command {
     },
     /// Audits an action that has no command of its own, such as a backup; see
     /// [`crate::model::audit`].
+    #[strum(serialize = "record_audit")]
     Record {
         /// Description of the action, 1..=`limits::AUDIT_BYTES_MAX` bytes.
         what: String,
@@ -532,80 +536,7 @@ pub enum Command {
 impl Command {
     /// Returns the command's name for logs and metrics.
     pub fn name(&self) -> &'static str {
-        match self {
-            Self::Configure(_) => "configure",
-            Self::StartChat(_) => "start_chat",
-            Self::ReceiveMessage(_) => "receive_message",
-            Self::RecordChannelReceipt(_) => "record_channel_receipt",
-            Self::LeaveChat { .. } => "leave_chat",
-            Self::RecordFeedback(_) => "record_feedback",
-            Self::ChooseLanguage { .. } => "choose_language",
-            Self::OpenSession { .. } => "open_session",
-            Self::LoseSession { .. } => "lose_session",
-            Self::CloseSession { .. } => "close_session",
-            Self::NodeLost { .. } => "node_lost",
-            Self::SetPresence { .. } => "set_presence",
-            Self::AcceptOffer { .. } => "accept_offer",
-            Self::DeclineOffer { .. } => "decline_offer",
-            Self::EndChat { .. } => "end_chat",
-            Self::FinishWrapUp { .. } => "finish_wrap_up",
-            Self::TransferChat { .. } => "transfer_chat",
-            Self::RequestAssist { .. } => "request_assist",
-            Self::VisitorSeen { .. } => "visitor_seen",
-            Self::VisitorGone { .. } => "visitor_gone",
-            Self::RequestCallBack { .. } => "request_call_back",
-            Self::SetPending { .. } => "set_pending",
-            Self::ResumeChat { .. } => "resume_chat",
-            Self::SetTags { .. } => "set_tags",
-            Self::CloseChat { .. } => "close_chat",
-            Self::Escalate { .. } => "escalate",
-            Self::ResolveEscalation { .. } => "resolve_escalation",
-            Self::EmergencyClose { .. } => "set_emergency_close",
-            Self::Supervise { .. } => "supervise",
-            Self::MoveChat { .. } => "move_chat",
-            Self::SendMessages(_) => "send_messages",
-            Self::RemoveMessage { .. } => "remove_message",
-            Self::EmailTranscript { .. } => "email_transcript",
-            Self::SendVerificationCode { .. } => "send_verification_code",
-            Self::VerifyEmail { .. } => "verify_email",
-            Self::AnswerTurn(_) => "answer_turn",
-            Self::FailTurn { .. } => "fail_turn",
-            Self::RequestPerson { .. } => "request_person",
-            Self::RestoreBot { .. } => "restore_bot",
-            Self::BounceEmail { .. } => "bounce_email",
-            Self::ClaimDeliveries(_) => "claim_deliveries",
-            Self::ReportAttempts(_) => "report_attempts",
-            Self::ClaimHook { .. } => "claim_hook",
-            Self::ReportHookRound(_) => "report_hook_round",
-            Self::ReplayHook { .. } => "replay_hook",
-            Self::PauseDeliveries { .. } => "pause_deliveries",
-            Self::SetEmailNode { .. } => "set_email_node",
-            Self::RecordTranslations(_) => "record_translations",
-            Self::MarkRead(_) => "mark_read",
-            Self::ArchiveChats { .. } => "archive_chats",
-            Self::EraseChats { .. } => "erase_chats",
-            Self::UpdateContact { .. } => "update_contact",
-            Self::BlockVisitor(_) => "block_visitor",
-            Self::UnblockVisitor { .. } => "unblock_visitor",
-            Self::AdoptChat(_) => "adopt_chat",
-            Self::RevokeBrowser { .. } => "revoke_browser",
-            Self::RewriteClosedChat { .. } => "rewrite_closed_chat",
-            Self::Tick => "tick",
-            Self::PinLeader { .. } => "pin_leader",
-            Self::PutApiKey(_) => "put_api_key",
-            Self::RemoveApiKey { .. } => "remove_api_key",
-            Self::SignTokens { .. } => "set_token_secret",
-            Self::RevokeSessions { .. } => "revoke_sessions",
-            Self::ChangeAccount { .. } => "change_account",
-            Self::MarkExample { .. } => "mark_example",
-            Self::CountInvitations(_) => "count_invitations",
-            Self::Record { .. } => "record_audit",
-            Self::DrainNodes { .. } => "drain_nodes",
-            Self::SetNodeUrl { .. } => "set_node_url",
-            Self::InviteNode { .. } => "invite_node",
-            Self::DeleteJoinToken { .. } => "delete_join_token",
-            Self::SetTime { .. } => "set_time",
-        }
+        self.into()
     }
 }
 

@@ -121,8 +121,9 @@ pub enum DecisionReason {
     Id,
 }
 
-/// A rule that excludes or ranks an agent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// A rule that excludes or ranks an agent. The API shows the variant's name in snake case.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub enum DecisionRule {
     /// Not available.
     Presence = 1,
