@@ -81,27 +81,20 @@ pub(crate) struct Tier {
 }
 
 /// The agents that a chat is restricted to.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, strum::Display)]
 pub enum HoldScope {
     /// The agent it belongs to.
+    #[strum(to_string = "agent '{0}'")]
     Agent(AgentId),
     /// The team of the agent it belongs to.
+    #[strum(to_string = "team '{0}'")]
     Team(String),
     /// The region it should go to.
+    #[strum(to_string = "region '{0}'")]
     Region(RegionId),
     /// No restriction.
+    #[strum(to_string = "anyone")]
     Anyone,
-}
-
-impl std::fmt::Display for HoldScope {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Agent(agent) => write!(f, "agent '{agent}'"),
-            Self::Team(team) => write!(f, "team '{team}'"),
-            Self::Region(region) => write!(f, "region '{region}'"),
-            Self::Anyone => f.write_str("anyone"),
-        }
-    }
 }
 
 /// A queue whose agents may take the chats of a chat group.
@@ -156,23 +149,31 @@ pub(crate) struct Eligibility {
 }
 
 /// The reason an agent group is not eligible for a chat group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::FromRepr)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::FromRepr, strum::Display)]
 pub enum Ineligibility {
     /// The chat is held for other agents.
+    #[strum(to_string = "the chat is held for other agents")]
     Held = 1,
     /// The agent is a bot, and the chat excludes bots.
+    #[strum(to_string = "is a bot, and the chat needs a person")]
     Bot = 2,
     /// The agent serves no reachable queue.
+    #[strum(to_string = "serves no reachable queue yet")]
     Queue = 3,
     /// The agent's rank is not allowed at this step.
+    #[strum(to_string = "has a rank not allowed yet")]
     Rank = 4,
     /// The agent's region is not allowed at this step.
+    #[strum(to_string = "is in a region not allowed yet")]
     Region = 5,
     /// Speaks none of the languages well enough at this step.
+    #[strum(to_string = "speaks no wanted language well enough yet")]
     Language = 6,
     /// Lacks a skill at this step.
+    #[strum(to_string = "lacks a wanted skill")]
     Skill = 7,
     /// The chat takes more units than the agent has in all.
+    #[strum(to_string = "the chat exceeds their total capacity")]
     Capacity = 8,
 }
 

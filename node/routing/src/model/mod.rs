@@ -337,21 +337,14 @@ pub(crate) fn shift_time(at: Millis, by: Millis) -> Millis {
 }
 
 /// The target of an emergency close.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, strum::Display)]
 pub enum CloseTarget {
     /// New and waiting chats of the queue overflow or are deferred.
+    #[strum(to_string = "queue '{0}'")]
     Queue(QueueId),
     /// Agents of the region get no offers but keep their chats.
+    #[strum(to_string = "region '{0}'")]
     Region(RegionId),
-}
-
-impl std::fmt::Display for CloseTarget {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Queue(id) => write!(f, "queue '{id}'"),
-            Self::Region(id) => write!(f, "region '{id}'"),
-        }
-    }
 }
 
 /// Closes a queue or region regardless of its opening hours, until a given time or until reopened.

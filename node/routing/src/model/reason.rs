@@ -36,11 +36,13 @@ pub enum CandidateVerdict {
 }
 
 /// The reason a chat is offered to one agent first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::FromRepr)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::FromRepr, strum::Display)]
 pub enum Affinity {
     /// The agent was named as preferred when the chat started.
+    #[strum(to_string = "the chat belongs to them")]
     Preferred = 1,
     /// They spoke with the visitor last.
+    #[strum(to_string = "spoke with the visitor last")]
     Last = 2,
 }
 
@@ -374,30 +376,6 @@ impl fmt::Display for Candidate {
                 pick("all else equal, first by id", "all else equal, later by id")
             }
         }
-    }
-}
-
-impl fmt::Display for Affinity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Preferred => "the chat belongs to them",
-            Self::Last => "spoke with the visitor last",
-        })
-    }
-}
-
-impl fmt::Display for Ineligibility {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Held => "the chat is held for other agents",
-            Self::Bot => "is a bot, and the chat needs a person",
-            Self::Queue => "serves no reachable queue yet",
-            Self::Rank => "has a rank not allowed yet",
-            Self::Region => "is in a region not allowed yet",
-            Self::Language => "speaks no wanted language well enough yet",
-            Self::Skill => "lacks a wanted skill",
-            Self::Capacity => "the chat exceeds their total capacity",
-        })
     }
 }
 
