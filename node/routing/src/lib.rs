@@ -26,6 +26,10 @@
 //! the whole state. Their arguments name all that they read or change, such as `dirty`, the list of
 //! entities to persist.
 
+// Lets unit tests include files that other crates' tests include too.
+#[cfg(test)]
+extern crate self as meridian_routing;
+
 pub mod admin;
 mod agents;
 pub mod apply;

@@ -14,6 +14,7 @@ use meridian_routing::state::{EntityKey, State};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use support::Play;
+use support::command_checks::check_unchanged_by_rejection;
 
 const CONFIG: &str = "\
 schedule day spans=0h-8h,24h-32h,48h-56h offer_cutoff=20m handover=10m requeue_on_timeout
@@ -423,7 +424,7 @@ proptest! {
                 assert_invariant(seen.check_next(&one.state), &line);
                 assert_invariant(check_fencing(&before, &line, &told), &line);
                 if told.iter().any(|l| l.starts_with("  refused")) && before.meta().now == one.state.meta().now {
-                    assert_invariant(invariants::check_unchanged_by_rejection(&before, &one.state), &line);
+                    assert_invariant(check_unchanged_by_rejection(&before, &one.state), &line);
                 }
                 prop_assert_eq!(dump_entities(&one.state), dump_entities(&two.state), "replicas differ after {}", line);
             }

@@ -10,7 +10,7 @@ use meridian_engine::convert::{command as commands, entity, history};
 use meridian_routing::apply::Outcome;
 use meridian_routing::command::{Command, StampedCommand};
 use meridian_routing::ids::*;
-use meridian_routing::invariants::{self, EntryChecker, TransitionChecker};
+use meridian_routing::invariants::{self, TransitionChecker};
 use meridian_routing::limits::TIME_MAX;
 use meridian_routing::model::access::{ApiKey, Secret};
 use meridian_routing::model::block::{BlockTarget, NewBlock};
@@ -18,6 +18,7 @@ use meridian_routing::model::nodes::JoinToken;
 use meridian_routing::model::*;
 use meridian_routing::state::{Chat, EntityKey, State};
 
+use crate::command_checks::{EntryChecker, check_command_fencing, check_unchanged_by_rejection};
 use crate::generators::*;
 use crate::source::FuzzInput;
 
@@ -220,16 +221,13 @@ impl ApplyFuzzer {
         let now = self.state.meta().now;
         match (&outcome.result, &before) {
             (Ok(_), None) if request.is_empty() => {
-                must(invariants::check_command_fencing(&stamped, &self.state))
+                must(check_command_fencing(&stamped, &self.state))
             }
             (Ok(_), None) => {}
             (Err(reject), Some(before)) => {
                 assert!(!reject.to_string().is_empty());
                 if before.next_deadline().is_none_or(|due| due > now) {
-                    must(invariants::check_unchanged_by_rejection(
-                        before,
-                        &self.state,
-                    ));
+                    must(check_unchanged_by_rejection(before, &self.state));
                 }
             }
             _ => panic!("only one replica rejects {stamped:?}"),

@@ -14,6 +14,8 @@ mod apply;
 mod archive;
 mod calendar;
 mod clients;
+#[path = "../../../node/routing/tests/support/command_checks.rs"]
+mod command_checks;
 mod configuration;
 mod conversation;
 mod disk;

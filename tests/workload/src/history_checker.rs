@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_base::env::{ApplyEvent, ApplyObserver};
 use meridian_routing::command::Command;
-use meridian_routing::invariants::{self, EntryChecker, TransitionChecker};
+use meridian_routing::invariants::{self, TransitionChecker};
 use meridian_routing::state::EntityKey;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
@@ -19,6 +19,7 @@ use tonic::{Code, Status};
 
 use crate::acknowledged::Acknowledgements;
 use crate::chat_model::ChatOp;
+use crate::command_checks::{EntryChecker, check_command_fencing};
 use crate::linearizability::LinearizabilityChecker;
 use crate::trace::Trace;
 
@@ -372,7 +373,7 @@ impl CheckerState {
             .check_rows(&command.command, &outcome.entries, event.state);
 
         if is_first? {
-            invariants::check_command_fencing(command, event.state)?;
+            check_command_fencing(command, event.state)?;
         }
         entries
     }

@@ -1,6 +1,6 @@
 //! Invariant 15: a bot never strands a visitor.
 //!
-//! [`super::EntryChecker`] checks that a turn has at most one answer.
+//! The tests' `EntryChecker` checks that a turn has at most one answer.
 
 use crate::ids::ChatId;
 use crate::model::bot::BotTurn;

@@ -1,9 +1,7 @@
 //! Invariant 6: a fenced session changes nothing.
 //!
-//! Commands must name the current session and offer. Epochs and assignment numbers never decrease.
-//! Offline agents hold no chats.
+//! Epochs and assignment numbers never decrease. Offline agents hold no chats.
 
-use crate::command::{Command, StampedCommand};
 use crate::ids::{AgentId, ChatId, Epoch, NodeId};
 use crate::model::Presence;
 use crate::state::{AgentState, Chat, State};
@@ -63,56 +61,4 @@ pub(super) fn check_epoch(
         return Err(format!("6: agent '{id}' reused a session epoch"));
     }
     Ok(())
-}
-
-/// Checks a newly executed command against the resulting state.
-///
-/// # Errors
-/// The number and description of the violated invariant.
-pub fn check_command_fencing(stamped: &StampedCommand, state: &State) -> Result<(), String> {
-    if let Some((agent, epoch)) = session_of(&stamped.command)
-        && let Some(known) = state.agents.get(agent)
-        && known.epoch != epoch
-    {
-        return Err(format!(
-            "6: session {epoch} of agent '{agent}' acted, whose newest is {}",
-            known.epoch
-        ));
-    }
-    if let Command::AcceptOffer {
-        chat, assignment, ..
-    } = &stamped.command
-        && let Some(known) = state.chats.get(chat)
-        && known.assignment != *assignment
-    {
-        return Err(format!(
-            "6: offer {assignment} of chat '{chat}' was accepted, whose newest is {}",
-            known.assignment
-        ));
-    }
-    Ok(())
-}
-
-/// Returns the session that sent a command.
-fn session_of(command: &Command) -> Option<(&AgentId, Epoch)> {
-    match command {
-        Command::LoseSession { agent, epoch }
-        | Command::CloseSession { agent, epoch }
-        | Command::SetPresence { agent, epoch, .. }
-        | Command::AcceptOffer { agent, epoch, .. }
-        | Command::DeclineOffer { agent, epoch, .. }
-        | Command::EndChat { agent, epoch, .. }
-        | Command::SetPending { agent, epoch, .. }
-        | Command::ResumeChat { agent, epoch, .. }
-        | Command::SetTags { agent, epoch, .. }
-        | Command::FinishWrapUp { agent, epoch, .. }
-        | Command::TransferChat { agent, epoch, .. }
-        | Command::RequestAssist { agent, epoch, .. }
-        | Command::ResolveEscalation {
-            agent: Some((agent, epoch)),
-            ..
-        }
-        | Command::Escalate { agent, epoch, .. } => Some((agent, *epoch)),
-        _ => None,
-    }
 }

@@ -192,7 +192,7 @@ impl TransitionChecker {
     /// 1: a chat's owner previously held it, was offered it, assisted with it, or resumed it.
     ///
     /// Auto-accepting queues and called bots are exempt. So are offers made by deadlines that the
-    /// accepting command fires; [`super::check_command_fencing`] checks their assignment number.
+    /// accepting command fires; the tests' `check_command_fencing` checks their assignment number.
     fn check_owners(&self, state: &State) -> Result<(), String> {
         for (id, chat) in &state.chats {
             let Phase::Active { agent } = &chat.phase else {

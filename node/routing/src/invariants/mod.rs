@@ -1,7 +1,7 @@
 //! Invariants that hold after every command, numbered as in ARCHITECTURE.md.
 //!
 //! Tests and the simulation check them after each step, and a running node on demand. The checks
-//! scan the whole state.
+//! scan the whole state. `tests/support/command_checks.rs` has those that only tests run.
 
 mod answers;
 mod arrival;
@@ -9,7 +9,6 @@ mod blocks;
 mod bots;
 mod counters;
 mod deadlines;
-mod entries;
 mod fencing;
 mod history;
 mod language;
@@ -20,16 +19,12 @@ mod offer_order;
 mod order;
 mod owner;
 mod questions;
-mod rejection;
 #[cfg(test)]
 mod tests;
 
 use crate::state::State;
 
-pub use entries::EntryChecker;
-pub use fencing::check_command_fencing;
 pub use history::TransitionChecker;
-pub use rejection::check_unchanged_by_rejection;
 
 /// Checks all invariants of a single state.
 ///

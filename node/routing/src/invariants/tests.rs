@@ -3,10 +3,14 @@
 
 mod answers;
 mod bots;
+#[allow(dead_code)] // The golden scripts run its entry checker.
+#[path = "../../tests/support/command_checks.rs"]
+mod command_checks;
 
 use std::sync::Arc;
 
-use super::{TransitionChecker, check, check_command_fencing, check_unchanged_by_rejection};
+use self::command_checks::{check_command_fencing, check_unchanged_by_rejection};
+use super::{TransitionChecker, check};
 use crate::command::{Command, ConfigChange, NewChat, StampedCommand};
 use crate::ids::*;
 use crate::model::language::AwaitedLanguage;

@@ -2,6 +2,7 @@
 
 mod bots;
 mod channels;
+pub mod command_checks;
 mod contacts;
 mod events;
 mod hooks;
@@ -15,10 +16,10 @@ mod waiting;
 
 use std::collections::BTreeMap;
 
+use command_checks::EntryChecker;
 use meridian_routing::apply::Outcome;
 use meridian_routing::command::*;
 use meridian_routing::ids::*;
-use meridian_routing::invariants::EntryChecker;
 use meridian_routing::model::access::Digest;
 use meridian_routing::model::conversation::{ConversationEntry, EntryList};
 use meridian_routing::model::effect::*;

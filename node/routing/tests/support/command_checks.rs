@@ -1,11 +1,13 @@
-//! Invariants 11 to 15, checked on the entries that commands append.
+//! Checks each command with its outcome: the entries, the fencing and the effect of a rejection.
+//!
+//! The core's tests, the fuzzer and the history checker share this file. Nodes do not run it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::command::Command;
-use crate::ids::ChatId;
-use crate::model::conversation::{EntryKind, EntryList, EntryRow, Person};
-use crate::state::State;
+use meridian_routing::command::{Command, StampedCommand};
+use meridian_routing::ids::{AgentId, ChatId, Epoch};
+use meridian_routing::model::conversation::{EntryKind, EntryList, EntryRow, Person};
+use meridian_routing::state::{EntityKey, State};
 
 /// Checks conversations as a reader of their entries would. Pass it every command from the first.
 #[derive(Clone, Debug, Default)]
@@ -50,7 +52,7 @@ impl EntryChecker {
                 continue;
             }
             let seen = self.chats.entry(row.chat.clone()).or_default();
-            let is_open = state.chats.get(&row.chat).is_some_and(|c| !c.is_closed());
+            let is_open = state.chats().get(&row.chat).is_some_and(|c| !c.is_closed());
             if seen.closed && (is_open || row.list == EntryList::Public) {
                 // A new chat reuses the id.
                 *seen = SeenEntries::default();
@@ -61,7 +63,7 @@ impl EntryChecker {
             if row.entry.kind == EntryKind::Closed {
                 seen.closed = true;
                 self.chats
-                    .retain(|id, seen| !seen.closed || state.chats.contains_key(id));
+                    .retain(|id, seen| !seen.closed || state.chats().contains_key(id));
             }
         }
         Ok(())
@@ -113,7 +115,7 @@ impl SeenEntries {
                     return Err("14: the author does not take part");
                 }
                 if let Person::Agent(id) = person
-                    && state.agents.get(id).map(|a| a.epoch) != Some(batch.by.epoch)
+                    && state.agents().get(id).map(|a| a.epoch) != Some(batch.by.epoch)
                 {
                     return Err("14: a fenced session wrote");
                 }
@@ -121,5 +123,77 @@ impl SeenEntries {
             _ => {}
         }
         Ok(())
+    }
+}
+
+/// Checks invariant 6: a newly executed command names the current session and offer.
+///
+/// # Errors
+/// The number and description of the violated invariant.
+pub fn check_command_fencing(stamped: &StampedCommand, state: &State) -> Result<(), String> {
+    if let Some((agent, epoch)) = session_of(&stamped.command)
+        && let Some(known) = state.agents().get(agent)
+        && known.epoch != epoch
+    {
+        return Err(format!(
+            "6: session {epoch} of agent '{agent}' acted, whose newest is {}",
+            known.epoch
+        ));
+    }
+    if let Command::AcceptOffer {
+        chat, assignment, ..
+    } = &stamped.command
+        && let Some(known) = state.chats().get(chat)
+        && known.assignment != *assignment
+    {
+        return Err(format!(
+            "6: offer {assignment} of chat '{chat}' was accepted, whose newest is {}",
+            known.assignment
+        ));
+    }
+    Ok(())
+}
+
+/// Returns the session that sent a command.
+fn session_of(command: &Command) -> Option<(&AgentId, Epoch)> {
+    match command {
+        Command::LoseSession { agent, epoch }
+        | Command::CloseSession { agent, epoch }
+        | Command::SetPresence { agent, epoch, .. }
+        | Command::AcceptOffer { agent, epoch, .. }
+        | Command::DeclineOffer { agent, epoch, .. }
+        | Command::EndChat { agent, epoch, .. }
+        | Command::SetPending { agent, epoch, .. }
+        | Command::ResumeChat { agent, epoch, .. }
+        | Command::SetTags { agent, epoch, .. }
+        | Command::FinishWrapUp { agent, epoch, .. }
+        | Command::TransferChat { agent, epoch, .. }
+        | Command::RequestAssist { agent, epoch, .. }
+        | Command::ResolveEscalation {
+            agent: Some((agent, epoch)),
+            ..
+        }
+        | Command::Escalate { agent, epoch, .. } => Some((agent, *epoch)),
+        _ => None,
+    }
+}
+
+/// Checks that a rejected command changed only the time, log position and request cache. No
+/// deadline may fire between the two states.
+///
+/// # Errors
+/// Names the first entity that differs.
+pub fn check_unchanged_by_rejection(before: &State, after: &State) -> Result<(), String> {
+    for key in before.keys().into_iter().chain(after.keys()) {
+        if !matches!(key, EntityKey::Meta | EntityKey::Request(_))
+            && before.entity(&key) != after.entity(&key)
+        {
+            return Err(format!("a rejected command changed {key:?}"));
+        }
+    }
+    if before.meta().totals == after.meta().totals {
+        Ok(())
+    } else {
+        Err("a rejected command was counted".to_owned())
     }
 }
