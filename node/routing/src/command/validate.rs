@@ -9,8 +9,8 @@ use crate::model::hooks::{HOOK_ERROR_BYTES_MAX, HOOK_POLICY};
 use crate::model::outbox::DELIVERY_BATCH_MAX;
 use crate::model::retention::ERASED_CHATS_MAX;
 use crate::model::validate::{
-    check_count, check_id, check_length, check_range, check_resolved, check_skills, check_tags,
-    check_unique, invalid,
+    check_bounds, check_count, check_id, check_length, check_range, check_resolved, check_skills,
+    check_tags, invalid,
 };
 use crate::model::*;
 
@@ -71,13 +71,7 @@ impl Command {
             } => {
                 id("agent_id", agent.as_str())?;
                 check_range("node", *node, 1, u64::MAX)?;
-                let (least, most) = GRACE_MS;
-                check_range(
-                    "grace_period",
-                    (*grace_ms).into(),
-                    least.into(),
-                    most.into(),
-                )
+                check_bounds("grace_period", *grace_ms, GRACE_MS)
             }
             Self::LoseSession { agent, .. }
             | Self::CloseSession { agent, .. }
@@ -129,9 +123,7 @@ impl Command {
                 }
                 to.validate("to")?;
                 if *patience_ms != 0 {
-                    let (least, most) = PATIENCE_MS;
-                    let given = (*patience_ms).into();
-                    check_range("max_wait", given, least.into(), most.into())?;
+                    check_bounds("max_wait", *patience_ms, PATIENCE_MS)?;
                 }
                 check_length("note", note, 0, TEXT_BYTES_MAX)
             }
@@ -161,9 +153,7 @@ impl Command {
                 chat_id(chat)?;
                 check_id("channel", &escalation.channel)?;
                 check_length("reference", &escalation.reference, 1, CONTACT_BYTES_MAX)?;
-                let (least, most) = ESCALATION_MS;
-                let due = escalation.due_ms.into();
-                check_range("due_in", due, least.into(), most.into())?;
+                check_bounds("due_in", escalation.due_ms, ESCALATION_MS)?;
                 check_length("note", &escalation.note, 0, TEXT_BYTES_MAX)
             }
             Self::ResolveEscalation { chat, outcome, .. } => {
@@ -274,9 +264,7 @@ impl Command {
             Self::DrainNodes { nodes, within_ms } => {
                 check_count("nodes", nodes.len(), 1, NODES_MAX)?;
                 nodes.iter().try_for_each(|node| node_id(*node))?;
-                let (least, most) = DRAIN_MS;
-                let within = within_ms.unwrap_or(least).into();
-                check_range("timeout", within, least.into(), most.into())
+                within_ms.map_or(Ok(()), |within| check_bounds("timeout", within, DRAIN_MS))
             }
             Self::SetNodeUrl { node, url } => {
                 node_id(*node)?;
@@ -308,20 +296,14 @@ impl NewChat {
     pub(crate) fn validate(&self) -> Result<(), Reject> {
         check_length("chat_id", self.chat.as_str(), 1, ID_BYTES_MAX)?;
         check_length("queue_id", self.queue.as_str(), 1, ID_BYTES_MAX)?;
-        let count = self.languages.len() as u64;
-        check_range("languages", count, 1, CHAT_LANGUAGES_MAX as u64)?;
+        check_count("languages", self.languages.len(), 1, CHAT_LANGUAGES_MAX)?;
         for (i, language) in self.languages.iter().enumerate() {
             let field = format!("languages[{i}]");
             check_length(&field, language.language.as_str(), 2, LANGUAGE_BYTES_MAX)?;
-            check_range(
-                &format!("{field}.weight"),
-                language.weight.into(),
-                1,
-                LANGUAGE_WEIGHT_MAX.into(),
-            )?;
+            let field = format!("{field}.weight");
+            check_bounds(&field, language.weight, (1, LANGUAGE_WEIGHT_MAX))?;
         }
-        let count = self.resolved.len() as u64;
-        check_range("resolved", count, 0, CHAT_LANGUAGES_MAX as u64)?;
+        check_count("resolved", self.resolved.len(), 0, CHAT_LANGUAGES_MAX)?;
         for (i, resolved) in self.resolved.iter().enumerate() {
             check_resolved(resolved, &format!("resolved[{i}]"))?;
         }
@@ -334,14 +316,7 @@ impl NewChat {
         if let Some(agent) = &self.last_agent {
             check_length("last_agent_id", agent.as_str(), 1, ID_BYTES_MAX)?;
         }
-        let count = self.skills.len() as u64;
-        check_range("skills", count, 0, CHAT_SKILLS_MAX as u64)?;
-        for (i, skill) in self.skills.iter().enumerate() {
-            check_id(&format!("skills[{i}].skill"), skill.skill.as_str())?;
-            let field = format!("skills[{i}].level");
-            check_range(&field, skill.level.into(), 1, SKILL_LEVEL_MAX.into())?;
-        }
-        check_unique("skills", ".skill", self.skills.iter().map(|s| &s.skill))?;
+        check_skills("skills", &self.skills, CHAT_SKILLS_MAX)?;
         check_range("priority", self.priority.into(), 0, PRIORITY_MAX.into())?;
         check_range("weight", self.weight.into(), 0, WEIGHT_MAX.into())?;
         for (field, word) in [("channel", &self.channel), ("kind", &self.kind)] {
@@ -353,13 +328,7 @@ impl NewChat {
             check_length("preferred_agent_id", owner.as_str(), 1, ID_BYTES_MAX)?;
         }
         if self.lease_ms != 0 {
-            let (least, most) = LEASE_MS;
-            check_range(
-                "reconnect_timeout",
-                self.lease_ms.into(),
-                least.into(),
-                most.into(),
-            )?;
+            check_bounds("reconnect_timeout", self.lease_ms, LEASE_MS)?;
         }
         self.visit.validate()?;
         check_length("topic", &self.topic, 0, TEXT_BYTES_MAX)

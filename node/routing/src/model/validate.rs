@@ -48,6 +48,11 @@ pub(crate) fn check_range(field: &str, value: u64, min: u64, max: u64) -> CheckR
     Err(invalid(field, problem, format!("give {min} to {max}")))
 }
 
+/// Rejects a number outside a limit's minimum and maximum.
+pub(crate) fn check_bounds(field: &str, value: u32, (min, max): (u32, u32)) -> CheckResult {
+    check_range(field, value.into(), min.into(), max.into())
+}
+
 /// Rejects a list with too few or too many items.
 pub(crate) fn check_count(field: &str, count: usize, min: usize, max: usize) -> CheckResult {
     check_range(field, count as u64, min as u64, max as u64)
@@ -117,31 +122,17 @@ pub(crate) fn check_resolved(resolved: &ResolvedLanguage, at: &str) -> CheckResu
         0,
         LANGUAGE_BYTES_MAX,
     )?;
-    let most = NEAR_MAX as u64;
-    check_range(&format!("{at}.near"), resolved.near.len() as u64, 1, most)?;
-    check_range(
-        &format!("{at}.regions"),
-        resolved.regions.len() as u64,
-        0,
-        most,
-    )?;
+    check_count(&format!("{at}.near"), resolved.near.len(), 1, NEAR_MAX)?;
+    let field = format!("{at}.regions");
+    check_count(&field, resolved.regions.len(), 0, NEAR_MAX)?;
     for (i, (key, distance)) in resolved.near.iter().enumerate() {
-        check_length(&format!("{at}.near[{i}]"), key, 2, LANGUAGE_BYTES_MAX)?;
-        check_range(
-            &format!("{at}.near[{i}]"),
-            (*distance).into(),
-            0,
-            LANGUAGE_DISTANCE_MAX.into(),
-        )?;
+        let field = format!("{at}.near[{i}]");
+        check_length(&field, key, 2, LANGUAGE_BYTES_MAX)?;
+        check_bounds(&field, *distance, (0, LANGUAGE_DISTANCE_MAX))?;
     }
     let distance = resolved.regions.iter().map(|(_, apart)| *apart);
     for distance in distance.chain([resolved.elsewhere]) {
-        check_range(
-            &format!("{at}.regions"),
-            distance.into(),
-            0,
-            LANGUAGE_DISTANCE_MAX.into(),
-        )?;
+        check_bounds(&field, distance, (0, LANGUAGE_DISTANCE_MAX))?;
     }
     Ok(())
 }
