@@ -8,19 +8,11 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 /// The sessions that have a stream on this node.
+#[derive(Default)]
 pub struct Sessions {
     /// The epochs of each agent's streams. `None` stands for a session that is being opened.
     live: Mutex<BTreeMap<AgentId, Vec<Option<Epoch>>>>,
     count: watch::Sender<usize>,
-}
-
-impl Default for Sessions {
-    fn default() -> Self {
-        Self {
-            live: Mutex::default(),
-            count: watch::Sender::new(0),
-        }
-    }
 }
 
 /// Keeps a session registered until dropped.

@@ -122,11 +122,22 @@ impl From<&str> for QueueAssignment {
 
 /// An agent's status, chosen by the agent or set by session events. The numbers are stored.
 #[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::FromRepr, strum::IntoStaticStr,
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    strum::FromRepr,
+    strum::IntoStaticStr,
 )]
 #[strum(serialize_all = "snake_case")]
 pub enum Presence {
     /// No session.
+    #[default]
     Offline = 1,
     /// Connected, takes chats while on shift.
     Available = 2,

@@ -83,7 +83,7 @@ pub struct Totals {
 }
 
 /// An agent's configuration and session state.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AgentState {
     /// As configured.
     pub config: Agent,
@@ -138,27 +138,8 @@ impl AgentState {
     pub(crate) fn new(config: Agent, epoch: Epoch) -> Self {
         Self {
             config,
-            presence: Presence::Offline,
-            presence_before: Presence::Offline,
             epoch,
-            epoch_first: 0,
-            node: 0,
-            grace_ms: 0,
-            grace_until: 0,
-            missed: 0,
-            missed_at: 0,
-            overtime: false,
-            idle_since: 0,
-            excess: 0,
-            turn: 0,
-            pass: 0,
-            tally: AgentCounters::default(),
-            working_since: 0,
-            stopped_at: 0,
-            break_due: false,
-            called: false,
-            failed_turns: 0,
-            reported: None,
+            ..Self::default()
         }
     }
 }
