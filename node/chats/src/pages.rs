@@ -80,7 +80,7 @@ fn list_colleagues(state: &State, request: &GetDeskRequest, now: i64) -> Vec<Col
         .map(|(id, agent)| Colleague {
             agent_id: id.to_string(),
             name: agent.config.name.clone(),
-            presence: view::presence_to_api(agent.presence).into(),
+            presence: agent.presence as i32,
             load: state.load(id),
             capacity: agent.config.capacity_at(now),
             languages: agent

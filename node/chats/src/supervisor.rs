@@ -336,9 +336,7 @@ impl SupervisorService for SupervisorHandler {
             .range(paginator.remaining_range::<AgentId>())
             .map(|(_, a)| a)
             .filter(|a| ask.region_id.is_empty() || a.config.region.as_str() == ask.region_id)
-            .filter(|a| {
-                ask.presence == 0 || i32::from(view::presence_to_api(a.presence)) == ask.presence
-            });
+            .filter(|a| ask.presence == 0 || a.presence as i32 == ask.presence);
         let (agents, next_page_token) = paginator.take_page(items, |a| a.config.id.as_str());
         Ok(Response::new(ListAgentsResponse {
             agents: agents

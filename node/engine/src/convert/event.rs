@@ -10,7 +10,6 @@ use prost::Message as _;
 use super::CodecError;
 use super::invitation::counts_to_api;
 use super::model::decode_stored;
-use super::view::presence_to_api;
 
 /// Key prefix of event rows.
 pub const EVENT_PREFIX: u8 = b'n';
@@ -208,7 +207,7 @@ fn close_to_api(close: &ChatClosed) -> api::ChatClosed {
 fn state_to_api(state: &AgentChanged) -> api::AgentChanged {
     api::AgentChanged {
         agent: Some(agent_to_api(&state.agent)),
-        presence: presence_to_api(state.status.presence).into(),
+        presence: state.status.presence as i32,
         on_shift: state.status.on_shift,
         capacity: state.status.capacity,
         languages: state.languages.iter().map(ToString::to_string).collect(),

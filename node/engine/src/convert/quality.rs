@@ -14,29 +14,19 @@ use super::config::{ConfigValue as _, read_stored};
 use super::model::{CodecResult, require_field};
 
 /// Converts a question of a survey for the API. The storage format has the same numbers.
-pub fn survey_to_api(kind: Option<SurveyKind>) -> api::SurveyKind {
-    match kind {
-        None => api::SurveyKind::Unspecified,
-        Some(SurveyKind::Csat) => api::SurveyKind::Csat,
-        Some(SurveyKind::Nps) => api::SurveyKind::Nps,
-        Some(SurveyKind::Ces) => api::SurveyKind::Ces,
-    }
+pub fn survey_to_api(kind: Option<SurveyKind>) -> i32 {
+    kind.map_or(0, |kind| kind as i32)
 }
 
 /// Returns the question of a survey with a number, or `None` for 0 and for unknown numbers.
 pub fn read_survey(number: i32) -> Option<SurveyKind> {
-    match api::SurveyKind::try_from(number).ok()? {
-        api::SurveyKind::Unspecified => None,
-        api::SurveyKind::Csat => Some(SurveyKind::Csat),
-        api::SurveyKind::Nps => Some(SurveyKind::Nps),
-        api::SurveyKind::Ces => Some(SurveyKind::Ces),
-    }
+    SurveyKind::from_repr(number as usize)
 }
 
 /// Converts the visitor's answer to a chat's survey, if there is one.
 pub fn answer_to_api(chat: &Chat) -> Option<api::SurveyAnswer> {
     Some(api::SurveyAnswer {
-        kind: survey_to_api(chat.quality.survey).into(),
+        kind: survey_to_api(chat.quality.survey),
         score: chat.quality.score?,
         comment: chat.comment.clone(),
         answered_at: to_timestamp(chat.quality.answered_at),
@@ -81,7 +71,7 @@ pub fn review_to_api(state: &State, chat: &Chat, review: &Review) -> api::Review
 
 pub(super) fn write_quality(quality: &QualityRecord) -> Option<log::QualityRecord> {
     (*quality != QualityRecord::default()).then(|| log::QualityRecord {
-        survey: survey_to_api(quality.survey).into(),
+        survey: survey_to_api(quality.survey),
         score: quality.score,
         answered_at: quality.answered_at,
         followed_up_by: quality.followed_up_by.clone(),
@@ -158,7 +148,7 @@ pub(super) fn write_feedback(new: &ChatFeedback) -> log::RecordFeedback {
             score,
             comment,
         } => WireFeedback::Answer(record_feedback::Answer {
-            kind: survey_to_api(Some(*kind)).into(),
+            kind: survey_to_api(Some(*kind)),
             score: *score,
             comment: comment.clone(),
         }),

@@ -1,6 +1,8 @@
 //! Runs every golden script while round-tripping each command, reply and entity through the storage
 //! format.
 
+use std::fmt::Debug;
+
 use meridian_routing::apply::Outcome;
 use meridian_routing::command::{Command, StampedCommand};
 use meridian_routing::state::State;
@@ -491,4 +493,47 @@ fn resolves_and_validates_breaks_and_closures() {
         beside.starts_with("schedules[0].spans: cannot be combined with"),
         "{beside}"
     );
+}
+
+/// The variants of the core that have another name in the API.
+const RENAMED: [(&str, &str); 10] = [
+    ("OfferTimedOut", "Missed"),
+    ("Returned", "Requeued"),
+    ("AgentLost", "AgentDisconnected"),
+    ("Asked", "AssistRequested"),
+    ("Joined", "AssistJoined"),
+    ("Unassisted", "AssistFailed"),
+    ("Moved", "Reassigned"),
+    ("ShiftOver", "ShiftEnded"),
+    ("VisitorGone", "VisitorDisconnected"),
+    ("Replaced", "Changed"),
+];
+
+fn assert_same_numbers<Api: TryFrom<i32> + Debug, Core: Debug>(
+    from_repr: fn(usize) -> Option<Core>,
+) {
+    for number in 1..=1_000 {
+        let core = from_repr(number).map(|variant| format!("{variant:?}"));
+        let renamed = RENAMED.iter().find(|pair| core.as_deref() == Some(pair.0));
+        let expected = renamed.map(|pair| pair.1.to_owned()).or(core);
+
+        let found = Api::try_from(number as i32).ok();
+        assert_eq!(found.map(|variant| format!("{variant:?}")), expected);
+    }
+}
+
+#[test]
+fn cast_enums_have_the_numbers_of_the_api() {
+    use meridian_proto::livechat::v1 as api;
+    use meridian_routing::command::version::EditKind;
+    use meridian_routing::model::event::SurveyKind;
+    use meridian_routing::model::timeline::EventKind;
+    use meridian_routing::model::{Presence, Purpose, SupervisionMode};
+
+    assert_same_numbers::<api::ChangeKind, _>(EditKind::from_repr);
+    assert_same_numbers::<api::ChatEventKind, _>(EventKind::from_repr);
+    assert_same_numbers::<api::Presence, _>(Presence::from_repr);
+    assert_same_numbers::<api::Purpose, _>(Purpose::from_repr);
+    assert_same_numbers::<api::SupervisionMode, _>(SupervisionMode::from_repr);
+    assert_same_numbers::<api::SurveyKind, _>(SurveyKind::from_repr);
 }

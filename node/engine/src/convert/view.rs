@@ -3,7 +3,7 @@
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
 use meridian_proto::time::{to_duration, to_nonzero_duration, to_timestamp};
-use meridian_routing::command::version::{ConfigVersion, EditKind, UndoEntry};
+use meridian_routing::command::version::{ConfigVersion, UndoEntry};
 use meridian_routing::explain::estimated_wait::WaitRange;
 use meridian_routing::ids::{AgentId, Millis, NodeId};
 use meridian_routing::limits::TIME_MAX;
@@ -14,25 +14,13 @@ use meridian_routing::model::effect::UnmetPreference;
 use meridian_routing::model::language::LanguageOption;
 use meridian_routing::model::nodes::{JoinToken, NodeDrain};
 use meridian_routing::model::reason::{Candidate, DecisionRule};
-use meridian_routing::model::timeline::{EventKind, TimelineEvent};
+use meridian_routing::model::timeline::TimelineEvent;
 use meridian_routing::model::*;
 use meridian_routing::state::{AgentState, Chat, State};
 
 use super::contact::details_to_api;
 use super::entry_view::format_picture_url;
 use super::working_days::find_shift_change;
-
-/// Converts a presence to the API enum.
-pub fn presence_to_api(presence: Presence) -> api::Presence {
-    match presence {
-        Presence::Offline => api::Presence::Offline,
-        Presence::Available => api::Presence::Available,
-        Presence::Break => api::Presence::Break,
-        Presence::Draining => api::Presence::Draining,
-        Presence::NotResponding => api::Presence::NotResponding,
-        Presence::Disconnected => api::Presence::Disconnected,
-    }
-}
 
 /// Converts a phase to the API enum.
 pub fn phase_to_api(phase: &Phase) -> api::ChatPhase {
@@ -76,9 +64,10 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
     };
     let position = state.position(c).unwrap_or(0);
     let expected = state.estimated_wait(c).filter(|_| position > 0);
-    let (assist_of, purpose) = c.assist.as_ref().map_or_else(Default::default, |(of, p)| {
-        (of.to_string(), self::purpose_to_api(*p) as i32)
-    });
+    let (assist_of, purpose) = c
+        .assist
+        .as_ref()
+        .map_or_else(Default::default, |(of, p)| (of.to_string(), *p as i32));
     api::Chat {
         chat_id: c.id.to_string(),
         queue_id: c.queue.to_string(),
@@ -221,7 +210,7 @@ pub fn visitor_chat_to_api(state: &State, c: &Chat) -> api::VisitorChat {
             _ => String::new(),
         },
         rating: c.rating,
-        survey: super::quality::survey_to_api(c.asked_survey()).into(),
+        survey: super::quality::survey_to_api(c.asked_survey()),
         survey_answered: c.quality.score.is_some(),
     }
 }
@@ -264,25 +253,12 @@ pub fn ignored_to_api(ignored: UnmetPreference) -> api::IgnoredPreference {
     }
 }
 
-/// Converts an assist purpose to the API enum.
-fn purpose_to_api(purpose: Purpose) -> api::Purpose {
-    match purpose {
-        Purpose::Handover => api::Purpose::Handover,
-        Purpose::Consult => api::Purpose::Consult,
-        Purpose::Join => api::Purpose::Join,
-        Purpose::ShiftHandover => api::Purpose::ShiftHandover,
-    }
-}
-
 fn assist_to_api(assist: &Chat) -> api::Assist {
     let assistant = match &assist.phase {
         Phase::Active { agent } => agent.to_string(),
         _ => String::new(),
     };
-    let what_for = assist
-        .assist
-        .as_ref()
-        .map(|(_, p)| purpose_to_api(*p) as i32);
+    let what_for = assist.assist.as_ref().map(|(_, p)| *p as i32);
     api::Assist {
         assist_chat_id: assist.id.to_string(),
         agent_id: assistant,
@@ -291,14 +267,9 @@ fn assist_to_api(assist: &Chat) -> api::Assist {
 }
 
 fn supervision_to_api(w: &Supervision) -> api::Supervision {
-    let mode = match w.mode {
-        SupervisionMode::Monitor => api::SupervisionMode::Monitor,
-        SupervisionMode::Whisper => api::SupervisionMode::Whisper,
-        SupervisionMode::Barge => api::SupervisionMode::Barge,
-    };
     api::Supervision {
         actor: w.who.clone(),
-        mode: mode.into(),
+        mode: w.mode as i32,
     }
 }
 
@@ -348,7 +319,7 @@ pub fn agent_state_to_api(state: &State, a: &AgentState) -> api::AgentState {
         agent_id: a.config.id.to_string(),
         name: a.config.name.clone(),
         region_id: a.config.region.to_string(),
-        presence: presence_to_api(a.presence).into(),
+        presence: a.presence as i32,
         on_shift: state.on_shift(a),
         load: state.load(&a.config.id),
         capacity: a.config.capacity_at(state.meta().now),
@@ -531,15 +502,10 @@ fn object_change(change: &UndoEntry) -> api::ObjectChange {
         LearnLanguage(r) => ("language", r.language.to_string()),
         IfVersion(version) => ("version", version.to_string()),
     };
-    let how = match change.kind {
-        EditKind::Added => api::ChangeKind::Added,
-        EditKind::Replaced => api::ChangeKind::Changed,
-        EditKind::Removed => api::ChangeKind::Removed,
-    };
     api::ObjectChange {
         kind: kind.to_owned(),
         id,
-        change: how.into(),
+        change: change.kind as i32,
         fields: Vec::new(),
     }
 }
@@ -550,7 +516,7 @@ pub fn event_to_api(e: &TimelineEvent) -> api::ChatEvent {
         log_index: e.index,
         occurred_at: to_timestamp(e.at),
         version: e.version,
-        kind: event_kind_to_api(e.kind).into(),
+        kind: e.kind as i32,
         agent_id: e.agent.as_ref().map(|a| a.to_string()).unwrap_or_default(),
         detail: e.detail.clone(),
         candidates: e.candidates.iter().map(candidate_to_api).collect(),
@@ -565,43 +531,6 @@ pub fn candidate_to_api(c: &Candidate) -> api::Candidate {
         eligible: c.eligible(),
         reason: c.to_string(),
         rule: rule_name(c.rule()).to_owned(),
-    }
-}
-
-fn event_kind_to_api(kind: EventKind) -> api::ChatEventKind {
-    match kind {
-        EventKind::Arrived => api::ChatEventKind::Arrived,
-        EventKind::Offered => api::ChatEventKind::Offered,
-        EventKind::Accepted => api::ChatEventKind::Accepted,
-        EventKind::Declined => api::ChatEventKind::Declined,
-        EventKind::OfferTimedOut => api::ChatEventKind::Missed,
-        EventKind::OfferWithdrawn => api::ChatEventKind::OfferWithdrawn,
-        EventKind::Deferred => api::ChatEventKind::Deferred,
-        EventKind::Returned => api::ChatEventKind::Requeued,
-        EventKind::AgentLost => api::ChatEventKind::AgentDisconnected,
-        EventKind::Transferred => api::ChatEventKind::Transferred,
-        EventKind::Ended => api::ChatEventKind::Ended,
-        EventKind::WrappedUp => api::ChatEventKind::WrappedUp,
-        EventKind::Abandoned => api::ChatEventKind::Abandoned,
-        EventKind::Expired => api::ChatEventKind::Expired,
-        EventKind::Rated => api::ChatEventKind::Rated,
-        EventKind::Overflowed => api::ChatEventKind::Overflowed,
-        EventKind::Asked => api::ChatEventKind::AssistRequested,
-        EventKind::Joined => api::ChatEventKind::AssistJoined,
-        EventKind::AssistLeft => api::ChatEventKind::AssistLeft,
-        EventKind::Unassisted => api::ChatEventKind::AssistFailed,
-        EventKind::HandedOver => api::ChatEventKind::HandedOver,
-        EventKind::Supervised => api::ChatEventKind::Supervised,
-        EventKind::Moved => api::ChatEventKind::Reassigned,
-        EventKind::ShiftOver => api::ChatEventKind::ShiftEnded,
-        EventKind::LanguageChanged => api::ChatEventKind::LanguageChanged,
-        EventKind::VisitorGone => api::ChatEventKind::VisitorDisconnected,
-        EventKind::VisitorReturned => api::ChatEventKind::VisitorReturned,
-        EventKind::Pending => api::ChatEventKind::Pending,
-        EventKind::CallBackRequested => api::ChatEventKind::CallBackRequested,
-        EventKind::Escalated => api::ChatEventKind::Escalated,
-        EventKind::Overdue => api::ChatEventKind::Overdue,
-        EventKind::Resumed => api::ChatEventKind::Resumed,
     }
 }
 

@@ -28,7 +28,7 @@ pub struct UndoEntry {
     pub undo: ConfigChange,
 }
 
-/// The kind of change to an object.
+/// The kind of change to an object. The numbers are stored, and equal those of the API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::FromRepr)]
 pub enum EditKind {
     /// The object was added.

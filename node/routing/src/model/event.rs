@@ -272,7 +272,7 @@ pub struct AgentChanged {
 }
 
 /// The question of a survey. The numbers are those of the public API.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::FromRepr)]
 pub enum SurveyKind {
     /// Customer satisfaction, 1 to 5.
     Csat = 1,

@@ -120,7 +120,9 @@ impl From<&str> for QueueAssignment {
     }
 }
 
-/// An agent's status, chosen by the agent or set by session events. The numbers are stored.
+/// An agent's status, chosen by the agent or set by session events.
+///
+/// The numbers are stored, and equal those of the API.
 #[derive(
     Clone,
     Copy,
@@ -173,7 +175,7 @@ pub enum Party {
     Staff = 2,
 }
 
-/// The purpose of an assist, a request for a second agent.
+/// The purpose of an assist, a request for a second agent. The numbers are those of the API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::FromRepr)]
 pub enum Purpose {
     /// Takes the chat over. The current owner keeps it until then.
@@ -186,7 +188,7 @@ pub enum Purpose {
     ShiftHandover = 4,
 }
 
-/// A supervisor's mode of participation in a chat.
+/// A supervisor's mode of participation in a chat. The numbers are those of the API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::FromRepr)]
 pub enum SupervisionMode {
     /// Reads the chat, invisibly to the visitor.

@@ -22,7 +22,7 @@ pub struct TimelineEvent {
     pub candidates: Vec<Candidate>,
 }
 
-/// The kind of a timeline event.
+/// The kind of a timeline event. The numbers are stored, and equal those of the API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::FromRepr)]
 pub enum EventKind {
     /// The chat was created.
