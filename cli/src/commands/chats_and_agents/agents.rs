@@ -79,34 +79,20 @@ struct ShowAgentArgs {
 /// An agent's presence, as a command-line value.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 #[value(rename_all = "snake_case")]
+#[repr(i32)]
 pub enum PresenceArg {
     /// Not signed on
-    Offline,
+    Offline = api::Presence::Offline as i32,
     /// Takes chats while on shift
-    Available,
+    Available = api::Presence::Available as i32,
     /// On a break; open chats stay
-    Break,
+    Break = api::Presence::Break as i32,
     /// Finishes open chats, takes no new ones
-    Draining,
+    Draining = api::Presence::Draining as i32,
     /// Missed several offers in a row
-    NotResponding,
+    NotResponding = api::Presence::NotResponding as i32,
     /// Disconnected, but still within the grace period
-    Disconnected,
-}
-
-impl PresenceArg {
-    /// Returns the API's enum value.
-    pub fn to_proto(self) -> i32 {
-        let presence = match self {
-            PresenceArg::Offline => api::Presence::Offline,
-            PresenceArg::Available => api::Presence::Available,
-            PresenceArg::Break => api::Presence::Break,
-            PresenceArg::Draining => api::Presence::Draining,
-            PresenceArg::NotResponding => api::Presence::NotResponding,
-            PresenceArg::Disconnected => api::Presence::Disconnected,
-        };
-        presence as i32
-    }
+    Disconnected = api::Presence::Disconnected as i32,
 }
 
 /// Runs the command.
@@ -129,7 +115,7 @@ pub async fn run(context: &Context, command: AgentsCommand) -> Result<(), CliErr
         None => command.list,
     };
     let region_id = list.region.unwrap_or_default();
-    let presence = list.presence.map_or(0, PresenceArg::to_proto);
+    let presence = list.presence.map_or(0, |presence| presence as i32);
     if list.watch.watch {
         let keep = |agent: &api::AgentState| presence == 0 || agent.presence == presence;
         return watch::stream_table(

@@ -31,15 +31,16 @@ pub struct CallBackArgs {
 
 /// A supervision mode.
 #[derive(Clone, Copy, Debug, ValueEnum)]
+#[repr(i32)]
 pub enum SuperviseMode {
     /// Read the chat, hidden from the visitor
-    Monitor,
+    Monitor = api::SupervisionMode::Monitor as i32,
     /// Read the chat and advise its agents, hidden from the visitor
-    Whisper,
+    Whisper = api::SupervisionMode::Whisper as i32,
     /// Join the chat visibly
-    Barge,
+    Barge = api::SupervisionMode::Barge as i32,
     /// Stop supervising
-    Off,
+    Off = api::SupervisionMode::Unspecified as i32,
 }
 
 /// Arguments of `meridian chats supervise`.
@@ -201,17 +202,11 @@ pub(super) async fn request_call_back(
 
 /// Starts, changes or stops the supervision of a chat.
 pub(super) async fn supervise_chat(context: &Context, args: SuperviseArgs) -> Result<(), CliError> {
-    let mode = match args.mode {
-        SuperviseMode::Monitor => api::SupervisionMode::Monitor,
-        SuperviseMode::Whisper => api::SupervisionMode::Whisper,
-        SuperviseMode::Barge => api::SupervisionMode::Barge,
-        SuperviseMode::Off => api::SupervisionMode::Unspecified,
-    };
     let request = api::SuperviseChatRequest {
         request_id: new_request_id(),
         supervisor_id: args.actor.name,
         chat_id: args.chat_id,
-        mode: mode.into(),
+        mode: args.mode as i32,
     };
     let call = context.call(request, SupervisorServiceClient::supervise_chat);
     chats::print_chat(context, call.await?.chat)

@@ -183,31 +183,16 @@ pub struct StartChatArgs {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 #[value(rename_all = "snake_case")]
+#[repr(i32)]
 enum PhaseArg {
-    Waiting,
-    Offered,
-    Active,
-    WrapUp,
-    Deferred,
-    Pending,
-    Escalated,
-    Closed,
-}
-
-impl PhaseArg {
-    fn to_proto(self) -> i32 {
-        let phase = match self {
-            PhaseArg::Waiting => api::ChatPhase::Waiting,
-            PhaseArg::Offered => api::ChatPhase::Offered,
-            PhaseArg::Active => api::ChatPhase::Active,
-            PhaseArg::WrapUp => api::ChatPhase::WrapUp,
-            PhaseArg::Escalated => api::ChatPhase::Escalated,
-            PhaseArg::Deferred => api::ChatPhase::Deferred,
-            PhaseArg::Pending => api::ChatPhase::Pending,
-            PhaseArg::Closed => api::ChatPhase::Closed,
-        };
-        phase as i32
-    }
+    Waiting = api::ChatPhase::Waiting as i32,
+    Offered = api::ChatPhase::Offered as i32,
+    Active = api::ChatPhase::Active as i32,
+    WrapUp = api::ChatPhase::WrapUp as i32,
+    Deferred = api::ChatPhase::Deferred as i32,
+    Pending = api::ChatPhase::Pending as i32,
+    Escalated = api::ChatPhase::Escalated as i32,
+    Closed = api::ChatPhase::Closed as i32,
 }
 
 pub(super) fn parse_skill(text: &str) -> Result<api::SkillLevel, String> {
@@ -264,7 +249,7 @@ async fn fetch_chats(context: &Context, list: &ListChatsArgs) -> Result<Vec<api:
             consistency: list.read.consistency(),
             page_size: pagination::PAGE_SIZE,
             page_token,
-            phase: list.phase.map_or(0, PhaseArg::to_proto),
+            phase: list.phase.map_or(0, |phase| phase as i32),
             backlog: list.backlog.then_some(true),
             queue_id: list.queue.clone().unwrap_or_default(),
             agent_id: list.agent.clone().unwrap_or_default(),

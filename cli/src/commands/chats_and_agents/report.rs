@@ -98,30 +98,16 @@ struct ReportFilterArgs {
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
+#[repr(i32)]
 enum ReportGroupArg {
-    Queue,
-    Channel,
-    Language,
-    Region,
-    Team,
-    Agent,
-    Hour,
-    Day,
-}
-
-impl ReportGroupArg {
-    fn to_api(self) -> api::ReportDimension {
-        match self {
-            Self::Queue => api::ReportDimension::Queue,
-            Self::Channel => api::ReportDimension::Channel,
-            Self::Language => api::ReportDimension::Language,
-            Self::Region => api::ReportDimension::Region,
-            Self::Team => api::ReportDimension::Team,
-            Self::Agent => api::ReportDimension::Agent,
-            Self::Hour => api::ReportDimension::Hour,
-            Self::Day => api::ReportDimension::Day,
-        }
-    }
+    Queue = api::ReportDimension::Queue as i32,
+    Channel = api::ReportDimension::Channel as i32,
+    Language = api::ReportDimension::Language as i32,
+    Region = api::ReportDimension::Region as i32,
+    Team = api::ReportDimension::Team as i32,
+    Agent = api::ReportDimension::Agent as i32,
+    Hour = api::ReportDimension::Hour as i32,
+    Day = api::ReportDimension::Day as i32,
 }
 
 impl ReportRangeArgs {
@@ -189,7 +175,7 @@ pub async fn run(context: &Context, command: ReportCommand) -> Result<(), CliErr
             let request = api::GetReportRequest {
                 range: Some(command.range.into_api()),
                 filter: Some(command.filter.into_api()),
-                group_by: command.by.iter().map(|by| by.to_api().into()).collect(),
+                group_by: command.by.iter().map(|by| *by as i32).collect(),
                 compare: command.compare,
             };
             print_report(context, request).await

@@ -217,7 +217,7 @@ async fn check_condition(
                     "agent {agent_id} is {}",
                     presence_word(agent.presence)
                 ));
-                Ok(agent.presence == state.to_proto())
+                Ok(agent.presence == *state as i32)
             };
             watch::for_each_message(
                 context,

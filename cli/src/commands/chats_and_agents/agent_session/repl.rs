@@ -119,10 +119,11 @@ enum ReplCommand {
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
+#[repr(i32)]
 enum PurposeArg {
-    Handover,
-    Consult,
-    Join,
+    Handover = api::Purpose::Handover as i32,
+    Consult = api::Purpose::Consult as i32,
+    Join = api::Purpose::Join as i32,
 }
 
 /// The chats that a command can refer to.
@@ -242,20 +243,13 @@ fn build_action(command: ReplCommand, chats: &ReplChats) -> Result<Option<Action
             to,
             note,
             patience,
-        } => {
-            let purpose = match purpose {
-                PurposeArg::Handover => api::Purpose::Handover,
-                PurposeArg::Consult => api::Purpose::Consult,
-                PurposeArg::Join => api::Purpose::Join,
-            };
-            Action::RequestAssist(api::RequestAssist {
-                chat_id: active(chat)?,
-                purpose: purpose.into(),
-                to: Some(to.into_proto()),
-                max_wait: to_nonzero_duration(ms(patience)),
-                note,
-            })
-        }
+        } => Action::RequestAssist(api::RequestAssist {
+            chat_id: active(chat)?,
+            purpose: purpose as i32,
+            to: Some(to.into_proto()),
+            max_wait: to_nonzero_duration(ms(patience)),
+            note,
+        }),
         ReplCommand::Escalate {
             chat,
             by,
