@@ -6,11 +6,11 @@
 use std::borrow::Cow;
 
 use mail_parser::decoders::base64::base64_decode;
-use mail_parser::decoders::charsets::map::charset_decoder;
 use mail_parser::decoders::quoted_printable::quoted_printable_decode;
 use mail_parser::{ContentType, Message, MessageParser, MimeHeaders as _};
 
 use super::IncomingError;
+use super::charset::{decode_charset, recode_headers};
 
 /// Maximum size of all headers of an email and its parts.
 const HEADER_BYTES_MAX: usize = 128 << 10;
@@ -18,11 +18,13 @@ const HEADER_BYTES_MAX: usize = 128 << 10;
 const PARTS_MAX: usize = 200;
 /// Maximum nesting of parts. A signed email with pictures and files has four levels.
 const DEPTH_MAX: usize = 10;
+/// Longer parts are not checked for being blank, because that decodes them.
+const BLANK_BYTES_MAX: usize = 1 << 10;
 
 /// An email or one of its parts.
 pub(super) struct MimePart<'a> {
     /// `None` if the part has no headers.
-    pub(super) headers: Option<Message<'a>>,
+    pub(super) headers: Option<Message<'static>>,
     body: &'a [u8],
 }
 
@@ -60,12 +62,7 @@ impl<'a> MimePart<'a> {
     }
 
     pub(super) fn decode_text(&self) -> String {
-        let bytes = self.decode_bytes();
-        let charset = self.parameter("charset");
-        match charset.and_then(|name| charset_decoder(name.as_bytes())) {
-            Some(decode) => decode(&bytes),
-            None => String::from_utf8_lossy(&bytes).into_owned(),
-        }
+        decode_charset(&self.decode_bytes(), self.parameter("charset"))
     }
 
     /// Returns the size of the encoded content.
@@ -73,12 +70,24 @@ impl<'a> MimePart<'a> {
         self.body.len()
     }
 
-    /// Returns true if a mail program shows the part as the email's text.
-    fn is_inline_text(&self) -> bool {
+    /// Returns true unless the sender has marked the part as an attachment.
+    pub(super) fn is_inline(&self) -> bool {
         let disposition = self.headers.as_ref().and_then(|h| h.content_disposition());
-        matches!(self.media_type(), ("text", "plain" | "html"))
-            && !disposition.is_some_and(|disposition| disposition.is_attachment())
+        !disposition.is_some_and(|disposition| disposition.is_attachment())
+    }
+
+    /// Returns true if the part is the email's text. Parts with a wrong boundary count as text.
+    fn is_inline_text(&self) -> bool {
+        matches!(
+            self.media_type(),
+            ("text", "plain" | "html") | ("multipart", _)
+        ) && self.is_inline()
             && self.parameter("name").is_none()
+    }
+
+    fn is_blank(&self) -> bool {
+        let is_space = |c: char| c.is_whitespace() || c == '\u{feff}';
+        self.size() <= BLANK_BYTES_MAX && self.decode_text().chars().all(is_space)
     }
 }
 
@@ -106,7 +115,9 @@ impl MimeReader {
             return Err(IncomingError::TooComplex);
         }
 
-        let headers = MessageParser::default().parse_headers(head);
+        let head = recode_headers(head);
+        let headers = MessageParser::default().parse_headers(&head);
+        let headers = headers.map(Message::into_owned);
         Ok(MimePart { headers, body })
     }
 
@@ -124,10 +135,10 @@ impl MimeReader {
             _ => Vec::new(),
         };
         if children.is_empty() {
-            if part.is_inline_text() {
-                content.texts.push(part);
-            } else {
+            if !part.is_inline_text() {
                 content.files.push(part);
+            } else if !part.is_blank() {
+                content.texts.push(part);
             }
             return Ok(content);
         }

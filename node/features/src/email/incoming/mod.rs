@@ -1,13 +1,16 @@
 //! Parses an email that a mail server has received: its recipients, text, quote and files.
 
+mod charset;
 mod html;
 mod mime;
 mod quotes;
+mod reports;
 #[cfg(test)]
 mod tests;
 
 use data_encoding::HEXLOWER;
 use mail_parser::Message;
+use meridian_base::address::parse_recipient;
 use meridian_base::credentials::widget_tokens::LINK_TOKEN_PREFIX;
 use meridian_routing::limits::{EMAIL_HEADER_BYTES_MAX, FILE_NAME_BYTES_MAX, MESSAGE_BYTES_MAX};
 use meridian_routing::model::conversation::MessageContent;
@@ -23,6 +26,8 @@ const RECIPIENTS_MAX: usize = 100;
 const BODY_BYTES_MAX: usize = 8 << 20;
 /// Maximum size of the text after conversion. A chat takes far less from one email.
 const TEXT_BYTES_MAX: usize = 1 << 20;
+/// Maximum size of a text with its attached emails. Further emails stay files.
+const OPENED_BYTES_MAX: usize = 4 * MESSAGE_BYTES_MAX;
 
 /// The reason an email is not read. Its sender sees it in the bounce.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -45,6 +50,8 @@ pub struct IncomingFile {
     pub name: String,
     /// The decoded content.
     pub content: Vec<u8>,
+    /// True for a picture within the text, such as a signature's logo.
+    pub is_inline: bool,
 }
 
 /// A received email.
@@ -64,6 +71,10 @@ pub struct IncomingEmail {
     pub(crate) recipients: Vec<String>,
     /// True if a program wrote it: an absence notice, a delivery report or a newsletter.
     pub(crate) is_automatic: bool,
+    /// True for a report of a failure, a delay, a delivery or a reading.
+    pub(crate) is_report: bool,
+    /// The sender of a forwarded or attached email, in lower case; empty = none. It proves nothing.
+    pub(crate) forwarded_from: String,
     /// For a report of a failed delivery: the `Reply-To` of the email that failed.
     pub(crate) bounced_reply_to: Option<String>,
     /// The new text.
@@ -95,26 +106,59 @@ impl IncomingEmail {
         let content = reader.read_content(root, 0)?;
         let body = read_body(&content.texts)?;
         let files: Vec<_> = content.files.iter().filter_map(read_file).collect();
+        let is_report = reports::is_report(&message);
+        let bounced =
+            is_report.then(|| reports::find_bounced_reply_to(&message, &body, &content.files));
 
-        let (mut text, mut quoted_text) = quotes::split_quote(&body);
-        if text.is_empty() && files.is_empty() {
-            // The answer may be inside the quote.
-            std::mem::swap(&mut text, &mut quoted_text);
-        }
-
-        Ok(Self {
+        let mut email = Self {
             id: identify_email(&message, &from, &body, &files),
             is_automatic: is_automatic(&message, &from),
-            bounced_reply_to: find_bounced_reply_to(&content.files),
+            is_report,
+            forwarded_from: String::new(),
+            bounced_reply_to: bounced.flatten(),
             from,
             from_name: join_words(from_name.unwrap_or_default()),
             subject: join_words(message.subject().unwrap_or_default()),
             message_id: message_id.unwrap_or_default().to_owned(),
             recipients,
-            text,
-            quoted_text,
-            files,
-        })
+            text: String::new(),
+            quoted_text: String::new(),
+            files: Vec::new(),
+        };
+        email.add_content(&body, files, &mut reader);
+        Ok(email)
+    }
+
+    /// Divides the body into text and quote. Forwarded and attached emails count as text.
+    fn add_content(&mut self, body: &str, files: Vec<IncomingFile>, reader: &mut MimeReader) {
+        let mut sender = None;
+        if quotes::is_forward(&self.subject, body) {
+            body.trim().clone_into(&mut self.text);
+            sender = quotes::find_sender(body);
+        } else {
+            (self.text, self.quoted_text) = quotes::split_quote(body);
+        }
+
+        for file in files {
+            match open_email(&file, reader) {
+                Some((text, inner)) if self.text.len() + text.len() <= OPENED_BYTES_MAX => {
+                    sender = sender.or_else(|| quotes::find_sender(&text));
+                    self.text = format!("{}\n\n{text}", self.text).trim().to_owned();
+                    self.files.extend(inner);
+                }
+                _ => self.files.push(file),
+            }
+        }
+        let sender = sender.filter(|address| parse_recipient(address).is_some());
+        self.forwarded_from = sender.unwrap_or_default();
+
+        if self.text.is_empty() && self.files.is_empty() {
+            // The message may be inside the quote, or in the subject.
+            std::mem::swap(&mut self.text, &mut self.quoted_text);
+            if self.text.is_empty() {
+                self.text.clone_from(&self.subject);
+            }
+        }
     }
 
     /// Removes the link and the signature of the reply address that the email quotes. Its readers
@@ -135,8 +179,10 @@ impl IncomingEmail {
 
     /// Makes the subject the first paragraph of the text.
     pub(crate) fn prepend_subject(&mut self) {
-        let text = format!("{}\n\n{}", self.subject, self.text);
-        text.trim().clone_into(&mut self.text);
+        if self.text != self.subject {
+            let text = format!("{}\n\n{}", self.subject, self.text);
+            text.trim().clone_into(&mut self.text);
+        }
     }
 }
 
@@ -169,19 +215,26 @@ fn hide_links(text: &str) -> String {
     hidden
 }
 
-/// Reads a delivery report of RFC 3464. A report of a delay or a success names no failure.
-fn find_bounced_reply_to(parts: &[MimePart<'_>]) -> Option<String> {
-    let mut parts = parts.iter();
-    let status = parts.find(|part| part.media_type().1 == "delivery-status")?;
-    let status = String::from_utf8_lossy(&status.decode_bytes()).to_lowercase();
-    if !status.contains("action: failed") {
+/// Returns the text and the files of an attached email. The emails within it stay files.
+fn open_email(file: &IncomingFile, reader: &mut MimeReader) -> Option<(String, Vec<IncomingFile>)> {
+    if !file.name.to_lowercase().ends_with(".eml") {
         return None;
     }
 
-    let original = parts.find(|part| matches!(part.media_type().1, "rfc822" | "rfc822-headers"))?;
-    let original = original.decode_bytes();
-    let headers = MimeReader::default().read_part(&original).ok()?.headers?;
-    Some(headers.reply_to()?.first()?.address()?.to_lowercase())
+    let root = reader.read_part(skip_mbox_line(&file.content)).ok()?;
+    let message = root.headers.as_ref()?;
+    let from = message.from()?.first()?;
+    let name = from.name().unwrap_or_default();
+    let heading = [
+        format!("From: {name} <{}>", from.address()?),
+        format!("Date: {}", message.header_raw("Date").unwrap_or_default()),
+        format!("Subject: {}", message.subject().unwrap_or_default()),
+    ];
+    let heading = heading.map(|line| join_words(&line)).join("\n");
+
+    let content = reader.read_content(root, 0).ok()?;
+    let text = format!("{heading}\n\n{}", read_body(&content.texts).ok()?);
+    Some((text, content.files.iter().filter_map(read_file).collect()))
 }
 
 /// Skips the line `From SENDER DATE`, which local delivery agents put before an email.
@@ -196,16 +249,20 @@ fn skip_mbox_line(raw: &[u8]) -> &[u8] {
 fn list_recipients(message: &Message<'_>) -> Vec<String> {
     let headers = message.headers_raw();
     let headers = headers.filter(|(name, _)| RECIPIENT_HEADERS.contains(&&*name.to_lowercase()));
-    let words = headers.flat_map(|(_, value)| value.split(is_address_delimiter));
-    let addresses = words.filter(|word| word.contains('@'));
+    let addresses = headers.flat_map(|(_, value)| split_addresses(value));
     addresses
         .take(RECIPIENTS_MAX)
         .map(str::to_lowercase)
         .collect()
 }
 
+fn split_addresses(text: &str) -> impl Iterator<Item = &str> {
+    text.split(is_address_delimiter)
+        .filter(|word| word.contains('@'))
+}
+
 fn is_address_delimiter(c: char) -> bool {
-    c.is_whitespace() || "<>,;:\"()".contains(c)
+    c.is_whitespace() || "<>,;:：\"()[]".contains(c)
 }
 
 /// Hashes what stays the same in each delivery. Some programs reuse or omit the `Message-ID`.
@@ -301,18 +358,22 @@ fn read_file(part: &MimePart<'_>) -> Option<IncomingFile> {
         // The signature of a signed email is not for the reader.
         "pkcs7-signature" | "x-pkcs7-signature" | "pgp-signature" => return None,
         "plain" => "txt",
-        "rfc822" => "eml",
+        "rfc822" | "global" => "eml",
         other => other,
     };
 
-    let name = part.file_name().map(str::to_owned);
-    let name = name.unwrap_or_else(|| format!("attachment.{extension}"));
+    // An attached email is named after its subject.
+    let mut name = join_words(part.file_name().unwrap_or("attachment")).replace(['/', '\\'], "_");
+    if !name.contains('.') || (extension == "eml" && !name.ends_with(".eml")) {
+        name.extend([".", extension]);
+    }
 
     // A long name keeps its end, which has the extension.
     let start = name.ceil_char_boundary(name.len().saturating_sub(FILE_NAME_BYTES_MAX));
     Some(IncomingFile {
         name: name[start..].to_owned(),
         content: part.decode_bytes().into_owned(),
+        is_inline: part.media_type().0 == "image" && part.is_inline(),
     })
 }
 

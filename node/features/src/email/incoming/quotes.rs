@@ -5,6 +5,8 @@
 
 use std::ops::Range;
 
+use super::split_addresses;
+
 /// The labels of the first line in Outlook's heading, in lower case.
 const FROM_LABELS: [&str; 15] = [
     "from",
@@ -23,6 +25,11 @@ const FROM_LABELS: [&str; 15] = [
     "من",
     "מאת",
 ];
+/// The prefixes of a forward's subject, in lower case.
+const FORWARD_PREFIXES: &str = "fwd fw wg tr rv enc i vs vb vl pd doorst 转发 轉寄 転送 전달";
+/// Parts of the line that announces a forward, in lower case.
+const FORWARD_WORDS: &str = "forwarded weitergeleitet transféré réexpédié reenviad encaminhad \
+    inoltrat doorgestuurd videresend vidarebefordra przekazan пересыла переадрес 转发 転送";
 /// Mail programs wrap the line with date and author over at most this many lines.
 const ATTRIBUTION_LINES_MAX: usize = 3;
 const COLONS: [char; 2] = [':', '：'];
@@ -42,6 +49,33 @@ pub(super) fn split_quote(text: &str) -> (String, String) {
     let after = join_lines(&lines[quote.end..]);
     let own = join_lines(&[&before, "", &after]);
     (own, join_lines(&lines[quote]))
+}
+
+/// Returns true if the subject, or a line above the first quoted email, announces a forward.
+pub(super) fn is_forward(subject: &str, text: &str) -> bool {
+    let prefix = find_label(subject).unwrap_or_default();
+    let is_own = |line: &&str| !(names_sender(line) || (ends_with_colon(line) && has_date(line)));
+    let own = text.lines().take_while(is_own);
+    let mut headings = own
+        .filter(|line| line.contains("---") || ends_with_colon(line))
+        .map(str::to_lowercase);
+
+    FORWARD_PREFIXES.split(' ').any(|known| known == prefix)
+        || headings.any(|line| FORWARD_WORDS.split(' ').any(|word| line.contains(word)))
+}
+
+/// Returns the first address in a line such as `From: Nora <nora@example.com>`, in lower case.
+pub(super) fn find_sender(text: &str) -> Option<String> {
+    let lines = text.lines().filter(|line| names_sender(line));
+    lines
+        .flat_map(split_addresses)
+        .next()
+        .map(str::to_lowercase)
+}
+
+fn names_sender(line: &str) -> bool {
+    let label = find_label(line.trim_start_matches(['>', ' ']));
+    label.is_some_and(|label| FROM_LABELS.contains(&label.as_str()))
 }
 
 fn join_lines(lines: &[&str]) -> String {
@@ -65,8 +99,7 @@ fn starts_unmarked_quote(lines: &[&str]) -> bool {
     }
 
     // Date, recipient and subject follow the sender. A typed "From: Oslo" has no such lines.
-    let is_sender = find_label(first).is_some_and(|label| FROM_LABELS.contains(&label.as_str()));
-    if !is_sender {
+    if !names_sender(first) {
         return false;
     }
     let fields: Vec<_> = next

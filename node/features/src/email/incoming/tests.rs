@@ -1,5 +1,7 @@
 //! Tests with replies in the formats of common mail programs.
 
+mod collections;
+
 use super::quotes::split_quote;
 use super::*;
 
@@ -188,6 +190,192 @@ fn only_a_failed_delivery_is_a_bounce() {
             assert_eq!(email.bounced_reply_to.as_deref(), expected, "{kind}");
         }
     }
+}
+
+const COPY: &str = "From: help@acme.example\nReply-To: Acme\n <reply+b@acme.example>\n\
+    Subject: Your parcel has not yet been delivered\n\nHello";
+
+fn parse_notice(headers: &str, notice: &str, copy: &str) -> IncomingEmail {
+    let raw = format!("To: help@acme.example\n{headers}\n\n{notice}\n\n{copy}\n");
+    IncomingEmail::parse(raw.as_bytes()).unwrap()
+}
+
+#[test]
+fn a_plain_bounce_fails_the_email_in_its_copy() {
+    let marked = format!("> {}", COPY.replace('\n', "\n> "));
+    for (headers, copy) in [
+        (
+            "From: mx@example.com\nX-Failed-Recipients: kim@example.com",
+            COPY,
+        ),
+        (
+            "From: MAILER-DAEMON@example.com\nSubject: failure notice",
+            COPY,
+        ),
+        (
+            "From: postmaster@example.com\nSubject: Undeliverable: Hi",
+            marked.as_str(),
+        ),
+        ("Return-Path: <>\nSubject: Returned mail", COPY),
+    ] {
+        let email = parse_notice(headers, "No such user.", copy);
+        assert!(email.is_report, "{headers}");
+        assert_eq!(email.bounced_reply_to.unwrap(), "reply+b@acme.example");
+
+        let without_proof = parse_notice(headers, "No such user.", "Subject: Hi");
+        assert_eq!(without_proof.bounced_reply_to, None);
+    }
+}
+
+#[test]
+fn warnings_receipts_and_people_fail_no_email() {
+    for notice in [
+        "Your message has not yet been delivered.",
+        "THIS IS A WARNING MESSAGE ONLY.",
+        "Your message was successfully delivered.",
+        "Final-Recipient: rfc822; kim@example.com\nAction: relayed",
+        "Final-Recipient: rfc822; kim@example.com\nDisposition: manual-action; displayed",
+    ] {
+        let email = parse_notice("From: mailer-daemon@example.com", notice, COPY);
+        assert!(
+            email.is_report && email.bounced_reply_to.is_none(),
+            "{notice}"
+        );
+    }
+
+    for headers in [
+        "From: kim@example.com\nSubject: Delivery failed",
+        "From: postmaster@example.com\nSubject: Our invoice",
+    ] {
+        let email = parse_notice(headers, "See below.", COPY);
+        assert!(
+            !email.is_report && email.bounced_reply_to.is_none(),
+            "{headers}"
+        );
+    }
+}
+
+#[test]
+fn a_forward_stays_visible_and_names_its_sender() {
+    let fields = "Date: 25 Dec 2026 14:03\nSubject: Broken\nTo: kim@example.com";
+    for (subject, heading) in [
+        (
+            "Fwd: Broken",
+            "---------- Forwarded message ---------\nFrom: Nora <Nora@x.example>",
+        ),
+        (
+            "WG: Broken",
+            "________________\nVon: Nora [mailto:nora@x.example]",
+        ),
+        (
+            "For you",
+            "> Begin forwarded message:\n>\n> From: Nora <nora@x.example>",
+        ),
+        (
+            "Pour toi",
+            "-------- Message transféré --------\nSujet : Cassé\nDe : nora@x.example",
+        ),
+        ("转发：Broken", "发件人：nora@x.example"),
+    ] {
+        let body = format!("Can you take this?\n\n{heading}\n{fields}\n\nIt arrived broken.");
+        let email = parse(&format!("Subject: {subject}"), &body);
+        assert_eq!((&*email.text, &*email.quoted_text), (&*body, ""));
+        assert_eq!(email.forwarded_from, "nora@x.example");
+
+        let quoted = body.replace('\n', "\n> ");
+        let reply = format!("Yes.\n\nOn 12/25/26 14:03, Acme wrote:\n> {quoted}");
+        let reply = parse(&format!("Subject: Re: {subject}"), &reply);
+        assert_eq!((&*reply.text, &*reply.forwarded_from), ("Yes.", ""));
+    }
+}
+
+#[test]
+fn an_attached_email_is_readable_with_its_files() {
+    let inner = "From: Nora <Nora@x.example>\nSubject: Broken\n\
+        Content-Type: multipart/mixed; boundary=c\n\n--c\n\nIt arrived broken.\n\
+        --c\nContent-Type: application/pdf; name=\"bill 1/2\"\n\nPDF\n--c--";
+    let encoded = data_encoding::BASE64.encode(inner.as_bytes());
+
+    for (headers, content) in [
+        ("message/rfc822", inner),
+        ("message/rfc822; name=\"Order no. 7\"", inner),
+        ("message/global", inner),
+        (
+            "application/octet-stream; name=a.EML\nContent-Transfer-Encoding: base64",
+            encoded.as_str(),
+        ),
+    ] {
+        let body = format!("--b\n\nYours?\n--b\nContent-Type: {headers}\n\n{content}\n--b--");
+        let email = parse("Content-Type: multipart/mixed; boundary=b", &body);
+
+        assert!(
+            email.text.starts_with("Yours?\n\nFrom: Nora <"),
+            "{email:?}"
+        );
+        assert!(
+            email
+                .text
+                .ends_with("Subject: Broken\n\nIt arrived broken.")
+        );
+        assert_eq!(email.forwarded_from, "nora@x.example");
+        assert_eq!(email.files.len(), 1);
+        assert_eq!(email.files[0].name, "bill 1_2.pdf");
+    }
+}
+
+#[test]
+fn a_blank_text_yields_to_the_html_or_the_subject() {
+    for blank in ["", " \n\n", "\u{a0}", "\u{feff}"] {
+        let body = format!("--b\n\n{blank}\n--b\nContent-Type: text/html\n\n<p>Hello</p>\n--b--");
+        let email = parse("Content-Type: multipart/alternative; boundary=b", &body);
+        assert_eq!(email.text, "Hello");
+
+        let mut email = parse("Subject: Call me", blank);
+        assert_eq!(email.text, "Call me");
+        email.prepend_subject();
+        assert_eq!(email.text, "Call me");
+    }
+}
+
+#[test]
+fn reads_text_whose_charset_is_missing_or_wrong() {
+    let german = "Grüße aus Köln";
+    let latin = &b"Gr\xfc\xdfe aus K\xf6ln"[..];
+    let russian = b"\xc3\xe4\xe5 \xec\xee\xe9 \xe7\xe0\xea\xe0\xe7, \xf1\xea\xe0\xe6\xe8\xf2\xe5";
+
+    for (charset, bytes, expected) in [
+        ("unknown-8bit", latin, german),
+        ("utf-8", latin, german),
+        ("iso-8859-1", german.as_bytes(), german),
+        ("us-ascii", &russian[..], "Где мой заказ, скажите"),
+    ] {
+        let word = format!("=?{charset}?B?{}?=", data_encoding::BASE64.encode(bytes));
+        let kind = format!("Content-Type: text/plain; charset={charset}\n");
+
+        for (header, kind) in [(bytes, ""), (word.as_bytes(), kind.as_str())] {
+            let raw: [&[u8]; 8] = [
+                b"To: help@acme.example\nFrom: \"",
+                header,
+                b"\" <kim@example.com>\nSubject: ",
+                header,
+                b"\n",
+                kind.as_bytes(),
+                b"\n",
+                bytes,
+            ];
+            let email = IncomingEmail::parse(&raw.concat()).unwrap();
+            assert_eq!(
+                [&*email.text, &*email.subject, &*email.from_name],
+                [expected; 3]
+            );
+        }
+    }
+
+    // These bytes are also valid UTF-8.
+    assert_eq!(
+        charset::decode_charset(b"\xd0\xbb\xd0\xbb", Some("gb2312")),
+        "谢谢"
+    );
 }
 
 fn reject(headers: &str, body: &str) -> IncomingError {

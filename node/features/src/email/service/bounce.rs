@@ -9,19 +9,22 @@ use crate::email::incoming::IncomingEmail;
 
 impl EmailHandler {
     /// Marks the mailed answer as failed if the email reports that it could not be delivered.
+    /// Returns true if the report names a chat.
     pub(super) async fn record_bounce(
         &self,
         caller: &EmailCaller,
         email: &IncomingEmail,
-    ) -> Result<(), Status> {
+    ) -> Result<bool, Status> {
         let found = self
             .find_addressed_chat(caller, email.bounced_reply_to.as_slice())
             .await?;
-        if let Some((chat, _)) = found {
-            let chat = chat.id.clone();
-            self.write(caller, RequestKey::default(), Command::BounceEmail { chat })
-                .await?;
-        }
-        Ok(())
+        let Some((chat, _)) = found else {
+            return Ok(false);
+        };
+
+        let chat = chat.id.clone();
+        self.write(caller, RequestKey::default(), Command::BounceEmail { chat })
+            .await?;
+        Ok(true)
     }
 }

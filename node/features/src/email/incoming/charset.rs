@@ -1,0 +1,67 @@
+//! Converts the texts and headers of an email to UTF-8, also if their charset is missing or wrong.
+
+use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
+use data_encoding::BASE64;
+use mail_parser::decoders::base64::base64_decode;
+use mail_parser::decoders::charsets::map::charset_decoder;
+use mail_parser::decoders::quoted_printable::quoted_printable_decode;
+
+/// Number of bytes that decide a guess, after the leading ASCII. Guessing is slow.
+const SAMPLE_BYTES_MAX: usize = 16 << 10;
+
+/// Decodes a text by its declared charset. Guesses the charset if the bytes contradict that.
+pub(super) fn decode_charset(bytes: &[u8], declared: Option<&str>) -> String {
+    let utf8 = String::from_utf8_lossy(bytes);
+    let is_utf8 = !bytes.is_ascii() && is_readable(&utf8);
+
+    // Programs declare ASCII by default, whatever they send.
+    let declared = declared.filter(|name| !name.to_ascii_lowercase().ends_with("ascii"));
+    if let Some(decode) = declared.and_then(|name| charset_decoder(name.as_bytes())) {
+        let text = decode(bytes);
+        // A charset with one byte per letter reads UTF-8 without an error.
+        let is_misread = is_utf8 && text.chars().count() == bytes.len();
+        if is_readable(&text) && !is_misread {
+            return text;
+        }
+    }
+    if is_utf8 {
+        return utf8.into_owned();
+    }
+
+    let end = bytes.iter().take_while(|byte| byte.is_ascii()).count() + SAMPLE_BYTES_MAX;
+    let mut detector = EncodingDetector::new(Iso2022JpDetection::Allow);
+    detector.feed(&bytes[..end.min(bytes.len())], end >= bytes.len());
+    let charset = detector.guess(None, Utf8Detection::Allow);
+    charset.decode(bytes).0.into_owned()
+}
+
+/// Returns true if few of the letters beyond ASCII are broken.
+fn is_readable(text: &str) -> bool {
+    let broken = text.matches(char::REPLACEMENT_CHARACTER).count();
+    3 * broken <= text.chars().filter(|c| !c.is_ascii()).count()
+}
+
+/// Converts headers and their encoded words to UTF-8.
+pub(super) fn recode_headers(raw: &[u8]) -> String {
+    let text = decode_charset(raw, None);
+    let words = text.split_inclusive([' ', '\n']);
+    words
+        .map(|word| recode_word(word).unwrap_or_else(|| word.to_owned()))
+        .collect()
+}
+
+/// Converts an encoded word of RFC 2047. Returns `None` for other words.
+fn recode_word(word: &str) -> Option<String> {
+    let (before, rest) = word.split_once("=?")?;
+    let (charset, rest) = rest.split_once('?')?;
+    let (encoding, rest) = rest.split_once('?')?;
+    let (data, after) = rest.split_once("?=")?;
+    let bytes = match encoding {
+        "b" | "B" => base64_decode(data.as_bytes())?,
+        "q" | "Q" => quoted_printable_decode(data.replace('_', " ").as_bytes())?,
+        _ => return None,
+    };
+
+    let data = BASE64.encode(decode_charset(&bytes, Some(charset)).as_bytes());
+    Some(format!("{before}=?utf-8?b?{data}?={after}"))
+}
