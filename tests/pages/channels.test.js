@@ -247,7 +247,7 @@ describe("messengers", () => {
         ...Array(3).fill("photo.jpg"),
         "Card **** **** **** 1111",
         "voice.ogg Listen",
-        "[file] huge.pdf",
+        "[file] huge.pdf (Telegram: Bad Request: file is too big)",
         "[unsupported]",
         "Corrected",
       ],

@@ -1,7 +1,7 @@
 //! Recognises media types by the first bytes of a file.
 
 /// The signatures of media types, each with its offset. A type may have several.
-const SIGNATURES: [(&str, usize, &[u8]); 21] = [
+const SIGNATURES: [(&str, usize, &[u8]); 23] = [
     ("image/png", 0, b"\x89PNG\r\n\x1a\n"),
     ("image/jpeg", 0, b"\xff\xd8\xff"),
     ("image/gif", 0, b"GIF8"),
@@ -17,6 +17,8 @@ const SIGNATURES: [(&str, usize, &[u8]); 21] = [
     ("video/quicktime", 4, b"ftyp"),
     ("video/webm", 0, b"\x1a\x45\xdf\xa3"),
     ("audio/mp4", 4, b"ftyp"),
+    ("audio/aac", 0, b"\xff\xf1"),
+    ("audio/aac", 0, b"\xff\xf9"),
     ("audio/mpeg", 0, b"ID3"),
     ("audio/mpeg", 0, b"\xff\xfb"),
     ("audio/mpeg", 0, b"\xff\xf3"),

@@ -66,7 +66,7 @@ export class Draft {
 
   chooseFiles() {
     chooser.value = "";
-    chooser.accept = this.getFileOptions().attachmentExtensions?.join() ?? "";
+    chooser.accept = this.getFileOptions().attachmentExtensions?.concat("image/jpeg").join() ?? "";
     chooser.onchange = () => this.attach(chooser.files ?? []);
     chooser.click();
   }
@@ -105,12 +105,13 @@ export class Draft {
   }
 
   /** Returns the reason for which the node would refuse a file, or "". @param {File} file */
-  #findRefusal({ name, size }) {
+  #findRefusal({ name, size, type }) {
     const { attachmentBytesMax = 0, attachmentExtensions: endings } = this.getFileOptions();
     if (!attachmentBytesMax || size > attachmentBytesMax) return "FILE_TOO_LARGE";
 
     const isAllowed = !endings || endings.some((ending) => name.toLowerCase().endsWith(ending));
-    return isAllowed ? "" : "FILE_TYPE_NOT_ALLOWED";
+    // The node judges a photo by its content.
+    return isAllowed || isPicture(type) ? "" : "FILE_TYPE_NOT_ALLOWED";
   }
 }
 

@@ -25,7 +25,7 @@ pub struct AttachmentSettings {
     #[arg(long, env = "MERIDIAN_ATTACHMENTS_PER_CHAT", default_value_t = 20)]
     pub attachments_per_chat: usize,
     /// Allowed file name extensions. Repeatable.
-    #[arg(long, env = "MERIDIAN_ATTACHMENT_TYPES", value_name = "EXTENSION", value_delimiter = ',', value_parser = parse_extension, default_value = "png,jpg,jpeg,gif,webp,avif,heic,heif,pdf,txt,log,csv,docx,xlsx,mp4,mov,webm,m4a,mp3,ogg,opus")]
+    #[arg(long, env = "MERIDIAN_ATTACHMENT_TYPES", value_name = "EXTENSION", value_delimiter = ',', value_parser = parse_extension, default_value = "png,jpg,jpeg,gif,webp,avif,heic,heif,pdf,txt,log,csv,docx,xlsx,eml,mp4,mov,webm,3gp,m4a,aac,amr,mp3,ogg,oga,opus,wav")]
     pub attachment_types: Vec<String>,
     /// Scan each upload with this command, such as 'clamdscan --stream -'. It gets the file on
     /// standard input. Exit status 0 accepts it, 1 blocks it, and any other fails the upload.

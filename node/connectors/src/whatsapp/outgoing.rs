@@ -95,7 +95,9 @@ fn describe_file(file: &OutboundFile, id: &str) -> MessagePart {
     let kind = match file.media_type.as_str() {
         "image/jpeg" | "image/png" if size <= IMAGE_BYTES_MAX => "image",
         "video/mp4" if size <= AUDIO_VIDEO_BYTES_MAX => "video",
-        "audio/mpeg" | "audio/mp4" | "audio/ogg" if size <= AUDIO_VIDEO_BYTES_MAX => "audio",
+        "audio/aac" | "audio/mpeg" | "audio/mp4" | "audio/ogg" if size <= AUDIO_VIDEO_BYTES_MAX => {
+            "audio"
+        }
         _ => return ("document", json!({"id": id, "filename": file.name})),
     };
     (kind, json!({"id": id}))

@@ -6,7 +6,7 @@ use meridian_routing::limits::FILE_NAME_BYTES_MAX;
 use tonic::Status;
 
 /// The extensions that get a media type. Pages preview files by it, so SVG and HTML have none.
-const MEDIA_TYPES: [(&str, &str); 16] = [
+const MEDIA_TYPES: [(&str, &str); 18] = [
     (".png", "image/png"),
     (".jpg", "image/jpeg"),
     (".jpeg", "image/jpeg"),
@@ -19,11 +19,15 @@ const MEDIA_TYPES: [(&str, &str); 16] = [
     (".mov", "video/quicktime"),
     (".webm", "video/webm"),
     (".m4a", "audio/mp4"),
+    (".aac", "audio/aac"),
     (".mp3", "audio/mpeg"),
     (".ogg", "audio/ogg"),
+    (".oga", "audio/ogg"),
     (".opus", "audio/ogg"),
     (".pdf", "application/pdf"),
 ];
+
+const OPAQUE_TYPE: &str = "application/octet-stream";
 
 /// Checks that a file name is harmless and ends with one of the lower-case `extensions`.
 ///
@@ -58,7 +62,19 @@ pub fn detect_media_type(name: &str, content: &[u8]) -> &'static str {
         name.ends_with(extension) && has_signature(media_type, content)
     });
 
-    known.map_or("application/octet-stream", |(_, media_type)| media_type)
+    known.map_or(OPAQUE_TYPE, |(_, media_type)| media_type)
+}
+
+/// Appends the extension of a photo's format if its name has another one.
+pub(super) fn complete_photo_name(name: &mut String, content: &[u8]) {
+    let format = MEDIA_TYPES.into_iter().find(|(_, media_type)| {
+        media_type.starts_with("image/") && has_signature(media_type, content)
+    });
+    if let Some((extension, _)) = format
+        && detect_media_type(name, content) == OPAQUE_TYPE
+    {
+        name.push_str(extension);
+    }
 }
 
 /// Returns a `Content-Disposition` that makes browsers save the file (RFC 6266).
@@ -93,6 +109,23 @@ mod tests {
             &long,
         ] {
             assert!(!check(name), "{name:?}");
+        }
+    }
+
+    #[test]
+    fn a_photo_is_named_after_its_content() {
+        let cases: [(&str, &[u8], &str); 6] = [
+            ("a.jfif", b"\xff\xd8\xff\xe0", "a.jfif.jpg"),
+            ("scan", b"\x89PNG\r\n\x1a\n", "scan.png"),
+            ("a.jpg", b"\0\0\0\x10ftypheic", "a.jpg.heic"),
+            ("a.html", b"GIF89a<script>", "a.html.gif"),
+            ("a.JPEG", b"\xff\xd8\xff\xe0", "a.JPEG"),
+            ("a.exe", b"MZ", "a.exe"),
+        ];
+        for (name, content, expected) in cases {
+            let mut name = name.to_owned();
+            complete_photo_name(&mut name, content);
+            assert_eq!(name, expected);
         }
     }
 

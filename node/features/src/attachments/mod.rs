@@ -14,13 +14,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::BodyDataStream;
+use axum::body::{Body, BodyDataStream};
 use futures::StreamExt as _;
 use meridian_admission::registry::Registry;
 use meridian_base::metrics::{Operation, count_result};
 use meridian_base::settings::files::AttachmentSettings;
 use meridian_base::status::{
-    StatusReason, file_too_large, invalid, reject_status, status_with_reason,
+    StatusReason, file_too_large, invalid, is_disk_low, reject_status, status_with_reason,
 };
 use meridian_blob_store::{BackupPart, BackupStoreError, BlobStore, BlobStream};
 use meridian_engine::context::NodeContext;
@@ -29,7 +29,7 @@ use meridian_engine::grants::UploadScope;
 use meridian_engine::history::HistoryReader;
 use meridian_engine::storage_budget::{Payer, StorageCharge, StorageClaim, StorageKind};
 use meridian_routing::ids::ChatId;
-use meridian_routing::model::conversation::{Attachment, Person, ScanVerdict};
+use meridian_routing::model::conversation::{Attachment, EntryList, Person, ScanVerdict};
 use meridian_routing::model::effect::Reject;
 use meridian_runtime::blocking::block_in_place;
 use sha2::{Digest as _, Sha256};
@@ -37,9 +37,10 @@ use tokio::fs::File;
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _, AsyncWriteExt as _};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
-use tonic::Status;
+use tonic::{Code, Status};
+use tonic_types::StatusExt as _;
 
-use self::file_type::{check_file_name, detect_media_type};
+use self::file_type::{check_file_name, complete_photo_name, detect_media_type};
 
 pub use self::sweep::SharingProblem;
 pub use self::sweep::list_sent_ids;
@@ -76,6 +77,18 @@ pub(crate) fn install(
     Ok(Some(store))
 }
 
+/// The reason that a file from an email or a messenger is not stored. The conversation shows it.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum FileRefusal {
+    #[error("no attachment store is set up")]
+    NoStore,
+    #[error("too many files")]
+    TooMany,
+    /// The words of the store or of a messenger's provider.
+    #[error("{0}")]
+    Rejected(String),
+}
+
 /// The attachment store with its limits and its scanner.
 pub struct AttachmentStore {
     driver: Arc<Driver>,
@@ -93,17 +106,46 @@ impl AttachmentStore {
         &self.settings
     }
 
+    /// Stores a visitor's file from an email or a messenger. Fails if a retry may store it.
+    pub(crate) async fn store_received(
+        &self,
+        chat: &ChatId,
+        payer: Payer,
+        name: String,
+        content: Vec<u8>,
+    ) -> Result<Result<Attachment, FileRefusal>, Status> {
+        let scope = UploadScope {
+            chat,
+            person: &Person::Visitor,
+            list: EntryList::Public,
+        };
+        let length = content.len() as u64;
+        let body = Body::from(content).into_data_stream();
+        let status = match self.store_upload(scope, payer, name, length, body).await {
+            Ok(file) => return Ok(Ok(file)),
+            Err(status) => status,
+        };
+
+        // The sender retries, so a full disk loses no file.
+        let is_limit = status.code() == Code::ResourceExhausted;
+        if is_disk_low(&status) || (!is_limit && status.get_details_retry_info().is_some()) {
+            return Err(status);
+        }
+        let reason = status.message().trim_start_matches("name: ");
+        let reason = reason.trim_start_matches("file: ").to_owned();
+        Ok(Err(FileRefusal::Rejected(reason)))
+    }
+
     /// Receives, scans and stores a file of `length` bytes. A blocked file is described but not
     /// stored.
     pub(crate) async fn store_upload(
         &self,
         scope: UploadScope<'_>,
         payer: Payer,
-        name: String,
+        mut name: String,
         length: u64,
         body: BodyDataStream,
     ) -> Result<Attachment, Status> {
-        check_file_name(&name, &self.settings.attachment_types)?;
         let max = self.settings.attachment_bytes_max;
         if length > u64::from(max) {
             return Err(file_too_large(length, max));
@@ -115,14 +157,16 @@ impl AttachmentStore {
         let mut charge = self.admit_upload(scope, payer, length)?;
         let mut file = self.spool_body(length, body).await?;
         let _permit = self.storing.acquire().await;
-        let id = self.allocate_id(scope).await?;
         let mut content = Vec::with_capacity(length as usize);
         file.rewind().await.map_err(store_failure)?;
         file.read_to_end(&mut content)
             .await
             .map_err(store_failure)?;
+        complete_photo_name(&mut name, &content);
+        check_file_name(&name, &self.settings.attachment_types)?;
+
         let attachment = Attachment {
-            id,
+            id: self.allocate_id(scope).await?,
             size: length as u32,
             media_type: detect_media_type(&name, &content).to_owned(),
             sha256: block_in_place(|| Sha256::digest(&content).into()),

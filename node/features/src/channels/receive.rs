@@ -5,18 +5,16 @@
 
 use std::time::Duration;
 
-use axum::body::Body;
 use data_encoding::HEXLOWER;
 use meridian_base::identity::join_contact_id;
 use meridian_base::metrics::{Operation, count_result};
-use meridian_base::status::{StatusReason, is_disk_low, overloaded, status_with_reason};
+use meridian_base::status::{StatusReason, overloaded, status_with_reason};
 use meridian_base::text::truncate_text;
 use meridian_connectors::channel::*;
 use meridian_engine::contacts::{find_newest_chat, write_idempotent};
 use meridian_engine::convert::api::parse_visitor_languages;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{WriteError, WriteOrigin};
-use meridian_engine::grants::UploadScope;
 use meridian_engine::rewrite::rewrite_closed_chat;
 use meridian_engine::storage_budget::{Payer, StorageRefusal};
 use meridian_routing::command::{Command, NewChat, ReceivedMessage};
@@ -26,16 +24,15 @@ use meridian_routing::model::MessengerChannel;
 use meridian_routing::model::bot::CHOICE_PERSON;
 use meridian_routing::model::channel::*;
 use meridian_routing::model::contact::PHONE_BYTES_MAX;
-use meridian_routing::model::conversation::{Attachment, EntryList, MessageContent, Person};
+use meridian_routing::model::conversation::{Attachment, EntryList, MessageContent};
 use meridian_routing::model::effect::{Answer, Reject};
 use sha2::{Digest as _, Sha256};
-use tonic::{Code, Status};
-use tonic_types::StatusExt as _;
+use tonic::Status;
 
 use super::send::{parse_button_id, parse_reference};
 use super::words::{ChannelWords, choose_channel_words};
 use super::{CALL_TIMEOUT, ChannelGateway, limit_time};
-use crate::attachments::file_type::check_file_name;
+use crate::attachments::FileRefusal;
 
 /// Maximum duration of a download.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(30);
@@ -282,10 +279,12 @@ impl ChannelGateway {
                     .await?;
             }
             InboundContent::File { id, name } => {
-                content.attachment = self.store_file(webhook, id, name, received).await?;
-                if content.attachment.is_none() {
-                    placeholder = "file";
-                    content.text = format!("{name} {}", content.text);
+                match self.store_file(webhook, id, name, received).await? {
+                    Ok(file) => content.attachment = Some(file),
+                    Err(reason) => {
+                        placeholder = "file";
+                        content.text = format!("{name} ({reason}) {}", content.text);
+                    }
                 }
             }
         }
@@ -342,27 +341,24 @@ impl ChannelGateway {
         Ok(())
     }
 
-    /// Downloads and stores a file. Returns `None` if the rules for attachments refuse it.
+    /// Downloads and stores a file. Fails if a retry may store it.
     async fn store_file(
         &self,
         webhook: Webhook<'_>,
         id: &str,
         name: &str,
         received: &mut ReceivedMessage,
-    ) -> Result<Option<Attachment>, ReceiveError> {
+    ) -> Result<Result<Attachment, FileRefusal>, ReceiveError> {
         let Some(store) = &self.attachments else {
-            return Ok(None);
+            return Ok(Err(FileRefusal::NoStore));
         };
-        if check_file_name(name, &store.settings().attachment_types).is_err() {
-            return Ok(None);
-        }
 
         let _permit = self.downloads.acquire().await;
         let bytes_max = store.settings().attachment_bytes_max as usize;
         let download = webhook.adapter.download_file(id, bytes_max);
         let content = match limit_time(DOWNLOAD_TIMEOUT, download).await {
             Ok(content) => content,
-            Err(ChannelError::Rejected(_)) => return Ok(None),
+            Err(ChannelError::Rejected(reason)) => return Ok(Err(FileRefusal::Rejected(reason))),
             Err(error) => {
                 tracing::warn!(%error, "a messenger's file was not downloaded");
                 let problem = "the file cannot be downloaded now; retry later";
@@ -373,25 +369,13 @@ impl ChannelGateway {
         let chat = self
             .write_received(webhook, RequestKey::default(), received.clone())
             .await?;
-        let scope = UploadScope {
-            chat: &chat,
-            person: &Person::Visitor,
-            list: EntryList::Public,
-        };
-        let length = content.len() as u64;
-        let body = Body::from(content).into_data_stream();
-        let stored = store.store_upload(scope, Payer::Contact, name.to_owned(), length, body);
-
-        match stored.await {
-            Ok(file) => {
-                received.new.chat = chat;
-                Ok(Some(file))
-            }
-            Err(status) if is_disk_low(&status) => Err(status.into()),
-            Err(status) if status.code() == Code::ResourceExhausted => Ok(None),
-            Err(status) if status.get_details_retry_info().is_some() => Err(status.into()),
-            Err(_) => Ok(None),
+        let stored = store
+            .store_received(&chat, Payer::Contact, name.to_owned(), content)
+            .await?;
+        if stored.is_ok() {
+            received.new.chat = chat;
         }
+        Ok(stored)
     }
 
     /// Writes a message, and returns its chat.

@@ -111,7 +111,9 @@ async fn a_reply_joins_its_chat_once_with_its_quote_and_files() {
         "{quoted}"
     );
     assert!(quoted.ends_with("************1111"), "{quoted}");
-    assert_eq!(entries[2]["text"], "[File not accepted: setup.exe]");
+    let refusal = text_of(&entries[2]["text"]);
+    let reason = "[File not accepted: setup.exe (this type of file is not allowed;";
+    assert!(refusal.starts_with(reason), "{refusal}");
     let file = format!("chat_id={}&number={}", m.chat, entries[1]["number"]);
     assert_eq!(m.f.download_file(&file).await.body, "BILL");
 
@@ -142,6 +144,62 @@ async fn a_reply_joins_its_chat_once_with_its_quote_and_files() {
     );
     expect_json(m.f.set_address(&m.chat, "other@example.com").await);
     assert_fails(m.reply("Stale").await, 404, "belongs to no chat");
+}
+
+/// Returns a part of an email whose boundary is `b`.
+fn format_part(media_type: &str, disposition: &str, name: &str, content: &str) -> String {
+    format!(
+        "--b\nContent-Type: {media_type}\n\
+         Content-Disposition: {disposition}; filename={name}\n\n{content}\n"
+    )
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn icons_are_stored_once_and_leave_room_for_attachments() {
+    let dir = tempfile::tempdir().unwrap();
+    let m = MailedChat::start(dir.path()).await;
+    let post = async |text: &str, icons: std::ops::Range<u32>, files: &[(&str, &str)]| {
+        let mut body = format!("--b\n\n{text}\n");
+        for icon in icons {
+            body += &format_part("image/gif", "inline", "icon.gif", &format!("GIF89a{icon}"));
+        }
+        for (name, content) in files {
+            body += &format_part("application/octet-stream", "attachment", name, content);
+        }
+        let headers = "Content-Type: multipart/mixed; boundary=b";
+        expect_json(m.post(&m.reply_address(), headers, &(body + "--b--")).await);
+    };
+
+    for number in 1..5 {
+        post(&format!("Mail {number}"), 0..5, &[]).await;
+    }
+    post("Mail 5", 0..5, &[("contract.pdf", "%PDF-1")]).await;
+    assert_eq!(m.list_mailed(&m.chat).await.len(), 5 + 5 + 1);
+
+    post("Many icons", 5..30, &[("terms.pdf", "%PDF-2")]).await;
+    let files = [
+        ("voice.aac", "A"),
+        ("voice.amr", "B"),
+        ("voice.m4a", "C"),
+        ("voice.opus", "D"),
+        ("photo.dat", "GIF89a"),
+        ("empty.txt", ""),
+    ];
+    post("Files", 0..5, &files).await;
+
+    let entries = m.list_mailed(&m.chat).await;
+    let names = entries
+        .iter()
+        .filter_map(|e| e["attachment"]["name"].as_str());
+    let names: Vec<_> = names.filter(|name| *name != "icon.gif").collect();
+    assert_eq!(
+        names.join(" "),
+        "contract.pdf terms.pdf voice.aac voice.amr voice.m4a voice.opus photo.dat.gif"
+    );
+    let texts: String = entries.iter().filter_map(|e| e["text"].as_str()).collect();
+    for reason in ["icon.gif (too many files)", "empty.txt (is empty;"] {
+        assert!(texts.contains(reason), "{texts}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

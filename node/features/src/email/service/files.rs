@@ -1,48 +1,77 @@
 //! Stores the files of a received email.
 
-use axum::body::Body;
-use meridian_base::status::is_disk_low;
 use meridian_base::text::truncate_text;
-use meridian_engine::grants::UploadScope;
 use meridian_routing::ids::ChatId;
 use meridian_routing::limits::{BATCH_MESSAGES_MAX, MESSAGE_BYTES_MAX};
-use meridian_routing::model::conversation::{Attachment, EntryList, MessageContent, Person};
+use meridian_routing::model::access::Digest;
+use meridian_routing::model::conversation::{EntryList, MessageContent};
 use meridian_routing::state::Chat;
-use tonic::{Code, Status};
-use tonic_types::StatusExt as _;
+use meridian_runtime::blocking::block_in_place;
+use sha2::{Digest as _, Sha256};
+use tonic::Status;
 
 use super::{EmailCaller, EmailHandler};
+use crate::attachments::FileRefusal;
 use crate::email::choose_words;
 use crate::email::incoming::IncomingFile;
 
 /// Number of refused files that are listed by name.
 const REFUSED_NAMES_MAX: usize = 20;
+/// Maximum size of an icon. Larger pictures within the text are photos and screenshots.
+const ICON_BYTES_MAX: usize = 64 << 10;
+/// Number of a chat's first entries that are searched for a repeated picture.
+const SEARCHED_ENTRIES_MAX: u32 = 500;
 
 impl EmailHandler {
     /// Stores the files, and adds a message for each. One last message names the refused ones.
+    ///
+    /// Icons go last, and leave half of the chat's room free. Repeated inline pictures are skipped.
     pub(super) async fn add_files(
         &self,
         caller: &EmailCaller,
         addressed: &Chat,
         chat: &ChatId,
         mut messages: Vec<MessageContent>,
-        files: Vec<IncomingFile>,
+        mut files: Vec<IncomingFile>,
     ) -> Result<Vec<MessageContent>, Status> {
+        let mut digests = Vec::new();
+        if files.iter().any(|file| file.is_inline) {
+            digests = self.list_mailed_digests(chat).await?;
+        }
+        files.sort_by_key(|file| (file.is_inline, is_icon(file)));
+
         let mut refused = Vec::new();
         for file in files {
-            let name = file.name.clone();
-            let has_room = messages.len() + 1 < BATCH_MESSAGES_MAX;
-            let stored = if has_room {
-                self.store_file(caller, chat, file).await?
-            } else {
-                None
+            let digest: Digest = block_in_place(|| Sha256::digest(&file.content).into());
+            if file.is_inline && digests.contains(&digest) && !messages.is_empty() {
+                continue;
+            }
+
+            let name = truncate_text(&file.name, 100);
+            let stored = match &self.attachments {
+                None => Err(FileRefusal::NoStore),
+                Some(store)
+                    if messages.len() + 1 >= BATCH_MESSAGES_MAX
+                        || (is_icon(&file)
+                            && digests.len() >= store.settings().attachments_per_chat / 2) =>
+                {
+                    Err(FileRefusal::TooMany)
+                }
+                Some(store) => {
+                    store
+                        .store_received(chat, caller.origin.payer, file.name, file.content)
+                        .await?
+                }
             };
             match stored {
-                Some(file) => messages.push(MessageContent {
-                    attachment: Some(file),
-                    ..MessageContent::default()
-                }),
-                None => refused.push(name),
+                Ok(stored) => {
+                    digests.push(digest);
+                    messages.push(MessageContent {
+                        attachment: Some(stored),
+                        ..MessageContent::default()
+                    });
+                }
+                Err(reason) => refused.push(format!("{name} ({reason})")),
             }
         }
 
@@ -52,42 +81,25 @@ impl EmailHandler {
         Ok(messages)
     }
 
-    /// Returns `None` if the rules for attachments refuse the file. Fails if a retry may store it.
-    async fn store_file(
-        &self,
-        caller: &EmailCaller,
-        chat: &ChatId,
-        file: IncomingFile,
-    ) -> Result<Option<Attachment>, Status> {
-        let Some(store) = &self.attachments else {
-            return Ok(None);
-        };
-        let scope = UploadScope {
-            chat,
-            person: &Person::Visitor,
-            list: EntryList::Public,
-        };
-
-        let length = file.content.len() as u64;
-        let body = Body::from(file.content).into_data_stream();
-        match store
-            .store_upload(scope, caller.origin.payer, file.name, length, body)
-            .await
-        {
-            Ok(stored) => Ok(Some(stored)),
-            // The mail server retries, so a full disk loses no file.
-            Err(status) if is_disk_low(&status) => Err(status),
-            Err(status) if status.code() == Code::ResourceExhausted => Ok(None),
-            Err(status) if status.get_details_retry_info().is_some() => Err(status),
-            Err(_) => Ok(None),
-        }
+    /// Returns the digests of the files that a chat has received by email.
+    async fn list_mailed_digests(&self, chat: &ChatId) -> Result<Vec<Digest>, Status> {
+        let entries = self
+            .history
+            .read_entries(chat, EntryList::Public, 1..=SEARCHED_ENTRIES_MAX)
+            .await?;
+        let mailed = entries.into_iter().filter(|entry| entry.by_email);
+        let digests = mailed.filter_map(|entry| Some(entry.content?.attachment?.sha256));
+        Ok(digests.collect())
     }
 
     fn describe_refused(&self, chat: &Chat, names: &[String]) -> MessageContent {
         let words = choose_words(&self.driver.state(), chat);
-        let lines = names.iter().take(REFUSED_NAMES_MAX).map(|name| {
-            let name = truncate_text(name, 100);
-            format!("[{}]", words.format("file_refused", &[("name", &name)]))
+        let listed = names.iter().take(REFUSED_NAMES_MAX);
+        let lines = listed.map(|name| {
+            format!(
+                "[{}]",
+                words.format("file_refused", &[("name", name.as_str())])
+            )
         });
 
         let mut text = lines.collect::<Vec<_>>().join("\n");
@@ -96,4 +108,8 @@ impl EmailHandler {
         }
         truncate_text(&text, MESSAGE_BYTES_MAX).as_str().into()
     }
+}
+
+fn is_icon(file: &IncomingFile) -> bool {
+    file.is_inline && file.content.len() <= ICON_BYTES_MAX
 }
