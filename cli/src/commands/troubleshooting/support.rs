@@ -197,11 +197,7 @@ async fn collect_parts(
     };
     parts.collect_part("doctor.json", findings).await;
     let configuration = async {
-        let mut configuration = config::fetch_config(context, read).await?;
-        // Notes may say why a person is absent.
-        for absence in &mut configuration.absences {
-            absence.note.clear();
-        }
+        let configuration = config::fetch_config(context, read).await?;
         Ok(ConfigYaml::from(configuration))
     };
     parts

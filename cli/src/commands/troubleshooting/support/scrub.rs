@@ -12,8 +12,14 @@ use sha2::Sha256;
 
 /// Fields with names of people, or of API keys, which are often named after people.
 const NAME_FIELDS: [&str; 5] = ["agentId", "name", "actor", "by", "supervisors"];
-/// Fields with free text.
-const FREE_TEXT_FIELDS: [&str; 3] = ["reason", "closedReason", "decline_reasons"];
+/// Fields with free text. Notes may say why a person is absent.
+const FREE_TEXT_FIELDS: [&str; 5] = [
+    "reason",
+    "closedReason",
+    "decline_reasons",
+    "note",
+    "instructions",
+];
 /// Fields with the addresses of nodes.
 const NODE_ADDRESS_FIELDS: [&str; 4] = ["endpoint", "endpoints", "peerAddress", "server_name"];
 /// Prefixes of quoted names in audit records.
@@ -120,6 +126,8 @@ impl Scrubber {
             Value::Object(mut fields) => {
                 let agent = is_agent(field, &fields);
                 fields.retain(|name, _| !FREE_TEXT_FIELDS.contains(&name.as_str()));
+                // Any part of another system's URL may be its secret.
+                fields.retain(|name, _| name != "url" && !name.ends_with("_url"));
                 let clean = fields.into_iter().map(|(name, value)| {
                     let value = match value {
                         Value::String(id) if agent && name == "id" => self.scrub_name(&id).into(),
@@ -247,6 +255,29 @@ mod tests {
         assert_eq!(
             Scrubber::new(std::iter::empty()).scrub_value(text),
             "(token) (token) --join-token=(token)"
+        );
+    }
+
+    #[test]
+    fn removes_the_urls_of_other_systems() {
+        let gathered = json!({
+            "endpoints": "http://localhost:7001",
+            "hooks": [
+                { "id": "crm", "url": "https://crm.example/in?token=s3cret" },
+                { "id": "slack", "url": "https://hooks.example/services/T0/s3cret" },
+            ],
+            "lookups": [{ "url": "http://user:s3cret@localhost/find" }],
+            "bots": [{ "url": "https://s3cret.bots.example", "instructions": "Code s3cret" }],
+            "channels": [{ "api_url": "http://localhost:7001/#s3cret" }],
+            "absences": [{ "note": "s3cret" }],
+        });
+
+        let scrub = Scrubber::new(std::iter::once(&gathered));
+        let clean = scrub.scrub_value(gathered.clone()).to_string();
+
+        assert!(
+            !clean.contains("s3cret") && clean.contains("crm"),
+            "{clean}"
         );
     }
 
