@@ -42,6 +42,15 @@ type ExportSender = mpsc::Sender<Box<Result<ExportedChat, Status>>>;
 /// Selected chats, each with its contact id.
 type ChatSelection = BTreeMap<ChatId, String>;
 
+/// The addresses by which a chat is selected.
+#[derive(Clone, Copy, PartialEq)]
+enum AddressMatch {
+    /// Only its present one. The owner of a mistyped address must not get the chat in an export.
+    Present,
+    /// Also its former ones, and those of its transcripts.
+    Any,
+}
+
 /// Serves `PrivacyService`.
 pub(super) fn install(context: &NodeContext, features: &Features, registry: &mut Registry) {
     let handler = PrivacyHandler {
@@ -67,6 +76,7 @@ impl PrivacyHandler {
         visitor: &str,
         email: &str,
         chat: &str,
+        matching: AddressMatch,
     ) -> Result<ChatSelection, Status> {
         let given = [visitor, email, chat].into_iter().filter(|f| !f.is_empty());
         if given.count() != 1 {
@@ -76,7 +86,7 @@ impl PrivacyHandler {
 
         self.driver.wait_linearizable().await?;
         if !email.is_empty() {
-            return self.select_by_address(email).await;
+            return self.select_by_address(email, matching).await;
         }
         if !visitor.is_empty() {
             let chats = self.select_by_contact(visitor).await?;
@@ -112,7 +122,11 @@ impl PrivacyHandler {
 
     /// Selects the chats with an address. Only a verified one leads to its contact's other chats,
     /// because anybody can type any address.
-    async fn select_by_address(&self, email: &str) -> Result<ChatSelection, Status> {
+    async fn select_by_address(
+        &self,
+        email: &str,
+        matching: AddressMatch,
+    ) -> Result<ChatSelection, Status> {
         let address = normalize_address(email);
         if !address.contains('@') {
             let problem = "is not valid; give one address, such as ana@example.com";
@@ -123,7 +137,8 @@ impl PrivacyHandler {
         let mut ids: BTreeSet<ChatId> = {
             let state = self.driver.state();
             let chats = state.chats().values();
-            let own = chats.filter(|c| c.assist.is_none() && has_address(&c.details.email));
+            let own =
+                chats.filter(|c| c.assist.is_none() && c.list_addresses().any(|a| has_address(a)));
             own.map(|chat| chat.id.clone()).collect()
         };
         ids.extend(self.history.list_chats_by_address(&address).await?);
@@ -131,15 +146,17 @@ impl PrivacyHandler {
         let mut selection = ChatSelection::new();
         let mut verified = BTreeSet::new();
         for id in ids {
-            let chat = self.history.find_chat(&id).await?;
-            // The index also lists chats whose address was corrected later.
-            let Some(chat) = chat.filter(|chat| has_address(&chat.details.email)) else {
+            let Some(chat) = self.history.find_chat(&id).await? else {
                 continue;
             };
-            if chat.details.email_verified && !chat.visitor.is_empty() {
+
+            let is_present = has_address(&chat.details.email);
+            if is_present && chat.details.email_verified && !chat.visitor.is_empty() {
                 verified.insert(chat.visitor.clone());
             }
-            selection.insert(id, chat.visitor.clone());
+            if is_present || matching == AddressMatch::Any {
+                selection.insert(id, chat.visitor.clone());
+            }
         }
         for contact in verified {
             selection.extend(self.select_by_contact(&contact).await?);
@@ -245,7 +262,12 @@ impl PrivacyService for PrivacyHandler {
         let request = request.into_inner();
         let actor = audit_actor(&principal, request.actor)?;
         let selection = self
-            .select_chats(&request.visitor_id, &request.email, &request.chat_id)
+            .select_chats(
+                &request.visitor_id,
+                &request.email,
+                &request.chat_id,
+                AddressMatch::Present,
+            )
             .await?;
         let chats: Vec<ChatId> = selection.into_keys().collect();
         for some in chats.chunks(AUDITED_CHATS_MAX) {
@@ -273,7 +295,12 @@ impl PrivacyService for PrivacyHandler {
         let request = request.into_inner();
         let actor = audit_actor(&principal, request.actor)?;
         let selection = self
-            .select_chats(&request.visitor_id, &request.email, &request.chat_id)
+            .select_chats(
+                &request.visitor_id,
+                &request.email,
+                &request.chat_id,
+                AddressMatch::Any,
+            )
             .await?;
         let chats: Vec<ChatId> = selection.keys().cloned().collect();
         for some in chats.chunks(ERASED_CHATS_MAX) {

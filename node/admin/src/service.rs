@@ -327,6 +327,10 @@ impl AdminService for AdminHandler {
             (false, None) => limits::TIME_MAX,
             (false, Some(until)) => until,
         };
+        self.driver.wait_linearizable().await?;
+        let name = principal.audit_name(request.actor);
+        principal.check_may_close(&self.driver.state(), &name, &what)?;
+
         let command = Command::EmergencyClose {
             target: what,
             until,
@@ -381,7 +385,7 @@ impl AdminService for AdminHandler {
             None => show(&self.driver.state())?,
             Some(version) => show(&*self.configuration_at(version).await?)?,
         };
-        crate::roster::hide_absences(&self.driver.state(), &principal, &mut configuration);
+        crate::roster::redact_configuration(&self.driver.state(), &principal, &mut configuration);
         let bytes = configuration.encoded_len();
         if bytes > UNPAGED_BYTES_MAX {
             return Err(invalid(

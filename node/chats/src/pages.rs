@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use meridian_admission::access::Principal;
-use meridian_admission::access::chats::ChatCaller;
+use meridian_admission::access::chats::{ChatCaller, authorize_staff_read};
 use meridian_admission::access::widget::WidgetVisit;
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{origin_of, principal_of};
@@ -11,7 +11,6 @@ use meridian_base::credentials::AccessRole;
 use meridian_base::identity::format_actor;
 use meridian_base::status::{conflict, not_found};
 use meridian_base::unboxing::UnboxingStream;
-use meridian_engine::contacts::find_record;
 use meridian_engine::context::NodeContext;
 use meridian_engine::convert::ConfigValue as _;
 use meridian_engine::convert::contact::contact_to_api;
@@ -328,18 +327,20 @@ impl PageService for PageHandler {
             agent_id: request.agent_id.clone(),
             ..Default::default()
         };
-        let caller = ChatCaller::identify(principal, Some(staff))?;
-        // The offer or the wrap-up may come from a node that is ahead of this one.
-        self.driver.wait_linearizable().await?;
         let id = ChatId::from(request.chat_id);
-        let named = self.driver.state().chats().get(&id).cloned();
-        let assist = named.as_ref().and_then(|chat| chat.assist.as_ref());
-        let original = assist.map_or(&id, |(original, _)| original);
-        let original = caller
-            .authorize_read(&self.driver, &self.history, original, EntryList::Public)
-            .await?;
+        let (caller, original) = authorize_staff_read(
+            &self.driver,
+            &self.history,
+            principal,
+            Some(staff),
+            id.clone(),
+        )
+        .await?;
         let visitor_id = original.visitor.clone();
-        let record = find_record(&self.driver, &self.history, original.clone()).await?;
+        let record = caller
+            .find_readable_record(&self.driver, &self.history, original.clone())
+            .await?;
+        let named = self.driver.state().chats().get(&id).cloned();
         let chat = named.unwrap_or(original);
         let earlier = self
             .history

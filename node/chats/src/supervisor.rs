@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
 use meridian_admission::access::Principal;
+use meridian_admission::access::redaction::{redact_chat, redact_event};
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{origin_of, principal_of, request_key, wait_consistent};
 use meridian_base::identity::format_actor;
@@ -134,7 +135,7 @@ impl SupervisorHandler {
         }
         let chat =
             chat_stream::load_chat(&self.driver, &self.history, &chat, view::chat_to_api).await?;
-        Ok(redact_chat_as(
+        Ok(show_chat_as(
             principal,
             supervisor,
             &self.driver.state(),
@@ -221,20 +222,17 @@ impl SupervisorHandler {
     }
 }
 
-/// Removes the copies of messages and notes unless the principal supervises the chat's queue.
-fn redact_chat(principal: &Principal, state: &State, chat: Chat) -> Chat {
-    redact_chat_as(principal, &principal.audit_name(String::new()), state, chat)
+/// Returns a chat as the principal may see it.
+fn show_chat(principal: &Principal, state: &State, chat: Chat) -> Chat {
+    show_chat_as(principal, &principal.audit_name(String::new()), state, chat)
 }
 
-/// Redacts a chat for a principal that acts under `name`.
-fn redact_chat_as(principal: &Principal, name: &str, state: &State, mut chat: Chat) -> Chat {
-    if !principal.supervises_queue(state, name, &chat.queue_id) {
-        (chat.topic, chat.note) = Default::default();
-        chat.tags.clear();
-        chat.contact_id.clear();
-        chat.contact_details = None;
+/// Redacts a chat unless the principal, acting under `name`, supervises its queue.
+fn show_chat_as(principal: &Principal, name: &str, state: &State, chat: Chat) -> Chat {
+    if principal.supervises_queue(state, name, &chat.queue_id) {
+        return chat;
     }
-    chat
+    redact_chat(chat)
 }
 
 /// Returns a chat's timeline and up to `candidates_max` of its candidates in `state`.
@@ -419,7 +417,7 @@ impl SupervisorService for SupervisorHandler {
         Ok(Response::new(ListChatsResponse {
             chats: chats
                 .into_iter()
-                .map(|c| redact_chat(&principal, &state, view::chat_to_api(&state, c)))
+                .map(|c| show_chat(&principal, &state, view::chat_to_api(&state, c)))
                 .collect(),
             next_page_token,
             log_index: state.meta().index,
@@ -438,7 +436,7 @@ impl SupervisorService for SupervisorHandler {
         let chat =
             chat_stream::load_chat(&self.driver, &self.history, &id, view::chat_to_api).await?;
         Ok(Response::new(GetChatResponse {
-            chat: Some(redact_chat(&principal, &self.driver.state(), chat)),
+            chat: Some(show_chat(&principal, &self.driver.state(), chat)),
             log_index,
         }))
     }
@@ -456,7 +454,7 @@ impl SupervisorService for SupervisorHandler {
             chat_stream::stream_chat(&self.driver, &self.history, None, id, view::chat_to_api)
                 .await?;
         let driver = self.driver.clone();
-        let redacted = stream.map_ok(move |chat| redact_chat(&principal, &driver.state(), chat));
+        let redacted = stream.map_ok(move |chat| show_chat(&principal, &driver.state(), chat));
         Ok(Response::new(redacted.boxed()))
     }
 
@@ -467,10 +465,16 @@ impl SupervisorService for SupervisorHandler {
         let (principal, ask) = (principal_of(&request), request.into_inner());
         wait_consistent(&self.driver, ask.consistency).await?;
         let id = ChatId::from(ask.chat_id);
+        let chat = self.find_chat(&id).await?;
+        // The chat's present queue decides, also about its past.
+        let name = principal.audit_name(String::new());
+        let is_supervised =
+            principal.supervises_queue(&self.driver.state(), &name, chat.queue.as_str());
         let respond = |mut response: ExplainChatResponse| {
-            response.chat = response
-                .chat
-                .map(|chat| redact_chat(&principal, &self.driver.state(), chat));
+            if !is_supervised {
+                response.chat = response.chat.map(redact_chat);
+                response.events = response.events.into_iter().map(redact_event).collect();
+            }
             Response::new(response)
         };
         let moment = match ask.as_of {
@@ -479,12 +483,10 @@ impl SupervisorService for SupervisorHandler {
             }
             Some(explain_chat_request::AsOf::AtIndex(index)) => ReplayPoint::Index(index),
             None => {
-                let chat = self.find_chat(&id).await?;
                 let explained = build_explanation(&self.driver.state(), &chat, CANDIDATES_MAX);
                 return Ok(respond(explained));
             }
         };
-        let chat = self.find_chat(&id).await?;
         let explained = inspect_state_at(
             &self.driver,
             moment,
@@ -630,7 +632,7 @@ impl SupervisorService for SupervisorHandler {
                 offered: what
                     .offered
                     .iter()
-                    .map(|c| redact_chat(&principal, &copy, view::chat_to_api(&copy, c)))
+                    .map(|c| show_chat(&principal, &copy, view::chat_to_api(&copy, c)))
                     .collect(),
                 load: what.load,
                 capacity,

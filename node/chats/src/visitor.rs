@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use meridian_admission::access::chats::{ChatCaller, foreign_chat};
-use meridian_admission::access::widget::{VisitorAccess, WidgetVisit};
+use meridian_admission::access::widget::WidgetVisit;
 use meridian_admission::access::{Principal, Scope};
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{principal_of, request_key};
@@ -45,7 +45,7 @@ use tonic::{Request, Response, Status};
 use crate::chat_stream;
 use crate::source_limits::{SourceLimits, start_error_to_status};
 use crate::thread::VisitorThread;
-use crate::thread::start::{ChatStarter, check_link_change};
+use crate::thread::start::ChatStarter;
 use crate::visitor_presence::VisitorPresence;
 
 /// A larger start is validated before it waits, so that the write queue holds little memory.
@@ -604,10 +604,10 @@ impl VisitorService for VisitorHandler {
         };
         let change = typed.parse("")?;
         if let Scope::Widget(access) = &principal.scope
-            && matches!(**access, VisitorAccess::Link(_))
+            && access.is_link()
         {
             let linked = self.history.find_chat(&chat).await?;
-            check_link_change(&change, &linked.ok_or_else(foreign_chat)?.details)?;
+            access.check_change(&change, &linked.ok_or_else(foreign_chat)?.details)?;
         }
 
         let actor = format_actor("chat", chat.as_str());
@@ -661,6 +661,7 @@ impl VisitorService for VisitorHandler {
         request: Request<IssueTokenRequest>,
     ) -> Result<Response<IssueTokenResponse>, Status> {
         let principal = principal_of(&request);
+        principal.check_may_issue_token()?;
         let chat = ChatId::from(request.into_inner().chat_id);
         self.authorize_chat(&principal, &chat).await?;
         self.load_visitor_chat(&chat).await?;

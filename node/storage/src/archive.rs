@@ -356,9 +356,13 @@ fn check_blocks(
 
 fn index_keys(digest: &[u8], offset: u64, bundles: &[pb::BundleKey]) -> Vec<Vec<u8>> {
     let mut keys = Vec::new();
-    for pb::BundleKey { id, owner, alias } in bundles {
+    for bundle in bundles {
+        let id = &bundle.id;
         keys.push([&index_prefix(BUNDLE, id), digest, &offset.to_be_bytes()].concat());
-        for owner in [owner, alias].into_iter().filter(|name| !name.is_empty()) {
+        let owners = [&bundle.owner, &bundle.alias]
+            .into_iter()
+            .chain(&bundle.other_aliases);
+        for owner in owners.filter(|name| !name.is_empty()) {
             keys.push([&index_prefix(OWNER, owner), digest, id].concat());
         }
     }

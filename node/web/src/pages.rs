@@ -43,8 +43,6 @@ use crate::sign_in::{SIGN_OUT_TIMEOUT, SignIn};
 const VISITOR_HEADER: &str = "meridian-visitor";
 /// Response header with the version of this node's pages.
 const VERSION_HEADER: &str = "meridian-pages";
-/// The method whose token would outlast a visitor's sign-out.
-const ISSUE_TOKEN: &str = "/livechat.v1.VisitorService/IssueToken";
 
 /// Serves the desk, the wallboard and the widget.
 pub struct PageServer {
@@ -216,9 +214,6 @@ impl PageServer {
         let uri = replace_path(request.uri(), path);
         *request.uri_mut() = uri.ok_or_else(|| invalid("path", "is malformed"))?;
         let visit = match page {
-            WebPage::Embed(_) if path == ISSUE_TOKEN => {
-                return Err(permission_denied("a widget cannot issue tokens"));
-            }
             WebPage::Embed(widget) => Some(self.attach_visit(widget, &mut request)?),
             _ => {
                 page.attach_token(request.headers_mut());

@@ -21,6 +21,7 @@ pub fn archive(data: &[u8]) {
     let mut bundles = source.vec_of(6, |s| RecordBundle {
         key: pb::BundleKey {
             alias: Vec::new(),
+            other_aliases: Vec::new(),
             id: s.bytes(8).to_vec(),
             owner: s.bytes(4).to_vec(),
         },

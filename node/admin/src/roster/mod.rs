@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use meridian_admission::access::Principal;
+use meridian_admission::access::redaction::redact_workspace;
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
 use meridian_base::credentials::AccessRole;
@@ -113,21 +114,29 @@ impl RosterService for RosterHandler {
     }
 }
 
-/// Removes the absences of people outside a supervisor's queues.
-pub(super) fn hide_absences(
+/// Removes the parts of the configuration that only operators may see.
+pub(super) fn redact_configuration(
     state: &State,
     principal: &Principal,
     configuration: &mut Configuration,
 ) {
-    if principal.role != AccessRole::Supervisor {
+    if principal.role == AccessRole::Operator {
         return;
     }
 
+    configuration.workspace = configuration.workspace.take().map(redact_workspace);
     let scope = RosterScope::of(state, principal);
-    configuration.absences.retain(|absence| {
+    configuration
+        .saved_replies
+        .retain(|reply| scope.shows_reply(reply));
+    configuration.absences.retain_mut(|absence| {
+        // The roster shows a note to the supervisors of that person.
+        absence.note.clear();
         let agent = state.agents().get(&absence.agent.as_str().into());
         let mut served = agent.into_iter().flat_map(|agent| &agent.config.queues);
-        scope.is_total || served.any(|served| scope.queues.contains(served.queue.as_str()))
+        principal.role == AccessRole::Auditor
+            || scope.is_total
+            || served.any(|served| scope.queues.contains(served.queue.as_str()))
     });
 }
 
@@ -144,8 +153,7 @@ fn build_roster(state: &State, principal: &Principal, now: Millis) -> GetRosterR
     all.absences.retain(|a| {
         is_editable("absence", &a.id) && a.ends_at.to_millis() > now - ABSENCE_LISTED_MS
     });
-    all.saved_replies
-        .retain(|r| r.queues.is_empty() || r.queues.iter().any(|q| scope.queues.contains(q)));
+    all.saved_replies.retain(|reply| scope.shows_reply(reply));
 
     let is_unused = |id: &str| reach.get("schedule", id).is_some_and(BTreeSet::is_empty);
     let used = all.agents.iter().map(|agent| &agent.schedule);

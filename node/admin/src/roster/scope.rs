@@ -6,7 +6,7 @@ use meridian_admission::access::Principal;
 use meridian_base::credentials::AccessRole;
 use meridian_base::status::permission_denied;
 use meridian_engine::convert::api::configuration_to_api;
-use meridian_proto::livechat::v1::{Agent, ChangeKind, Configuration, ObjectChange};
+use meridian_proto::livechat::v1::{Agent, ChangeKind, Configuration, ObjectChange, SavedReply};
 use meridian_roster::teams::list_break_schedules;
 use meridian_routing::model::account::AccountRole;
 use meridian_routing::state::State;
@@ -34,6 +34,11 @@ impl RosterScope {
         // An object without queues is shared by all, or is kept for an unknown purpose.
         self.is_total
             || reach.is_some_and(|queues| !queues.is_empty() && queues.is_subset(&self.queues))
+    }
+
+    /// Returns true if a saved reply is for all queues, or for one of the caller's.
+    pub(super) fn shows_reply(&self, reply: &SavedReply) -> bool {
+        reply.queues.is_empty() || reply.queues.iter().any(|queue| self.queues.contains(queue))
     }
 
     /// Checks every changed object, as it is `before` and `after` the change.

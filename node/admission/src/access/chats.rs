@@ -7,7 +7,7 @@ use meridian_base::identity::{join_contact_id, split_contact_id};
 use meridian_base::status::{
     invalid, not_found, permission_denied, reject_status, unauthenticated,
 };
-use meridian_engine::contacts::is_in_thread;
+use meridian_engine::contacts::{find_record, is_in_thread};
 use meridian_engine::driver::Driver;
 use meridian_engine::history::HistoryReader;
 use meridian_proto::livechat::v1::StaffMember;
@@ -15,6 +15,7 @@ use meridian_reporting::QueueScope;
 use meridian_routing::command::Command;
 use meridian_routing::ids::{AgentId, ChatId};
 use meridian_routing::limits::AUDIT_BYTES_MAX;
+use meridian_routing::model::CloseTarget;
 use meridian_routing::model::conversation::{EntryList, Participant, Person};
 use meridian_routing::model::timeline::EventKind;
 use meridian_routing::state::{Chat, State};
@@ -41,6 +42,40 @@ impl Principal {
         let listed = state.queues().get(&queue.into()).map(|q| &q.supervisors);
         self.covers_queue(queue)
             && listed.is_some_and(|names| names.is_empty() || names.iter().any(|n| n == name))
+    }
+
+    /// Rejects a widget's proof. A chat token would outlast its sign-out or its link.
+    pub fn check_may_issue_token(&self) -> Result<(), Status> {
+        if matches!(self.scope, Scope::Widget(_)) {
+            return Err(permission_denied("a widget cannot issue tokens"));
+        }
+        Ok(())
+    }
+
+    /// Checks that the principal, acting under `name`, may close or reopen a queue or a region.
+    pub fn check_may_close(
+        &self,
+        state: &State,
+        name: &str,
+        target: &CloseTarget,
+    ) -> Result<(), Status> {
+        let is_supervised = match target {
+            CloseTarget::Queue(id) => self.supervises_queue(state, name, id.as_str()),
+            CloseTarget::Region(_) => false,
+        };
+        let is_locked = state
+            .emergency_closes()
+            .any(|(closed, close)| closed == target && !close.by.starts_with(SUPERVISOR_PREFIX));
+
+        let problem = match self.role {
+            AccessRole::Operator => return Ok(()),
+            _ if !is_supervised => "you do not supervise",
+            _ if is_locked => "an operator has closed",
+            _ => return Ok(()),
+        };
+        Err(permission_denied(format!(
+            "{problem} {target}; ask an operator"
+        )))
     }
 
     /// Returns the queues whose past the principal may see.
@@ -161,6 +196,18 @@ impl ChatCaller {
                 }),
                 Person::Supervisor(_) => true,
             }
+    }
+
+    /// Returns the chat whose contact record the caller sees beside `chat`, which they may read.
+    pub async fn find_readable_record(
+        &self,
+        driver: &Driver,
+        history: &HistoryReader,
+        chat: Arc<Chat>,
+    ) -> Result<Arc<Chat>, Status> {
+        let record = find_record(driver, history, chat.clone()).await?;
+        let is_readable = self.may_read(&driver.state(), &record, EntryList::Public);
+        Ok(if is_readable { record } else { chat })
     }
 
     /// Returns true if the credential extends to a chat, whatever the caller's part in it.
@@ -418,21 +465,22 @@ fn expired_token() -> Status {
     unauthenticated("the chat of this token was deleted, or closed more than 30 days ago")
 }
 
-/// Returns a chat that a staff member may read. An assist stands for its original chat.
+/// Returns a staff member and a chat that they may read. An assist stands for its original chat.
 pub async fn authorize_staff_read(
     driver: &Driver,
     history: &HistoryReader,
     principal: Arc<Principal>,
     staff: Option<StaffMember>,
     id: ChatId,
-) -> Result<Arc<Chat>, Status> {
+) -> Result<(ChatCaller, Arc<Chat>), Status> {
     let caller = ChatCaller::identify(principal, Some(staff.unwrap_or_default()))?;
 
     driver.wait_linearizable().await?;
     let named = driver.state().chats().get(&id).cloned();
     let assist = named.and_then(|chat| chat.assist.clone());
     let id = assist.map_or(id, |(original, _)| original);
-    caller
+    let chat = caller
         .authorize_read(driver, history, &id, EntryList::Public)
-        .await
+        .await?;
+    Ok((caller, chat))
 }

@@ -9,6 +9,7 @@ mod audit;
 pub mod chats;
 pub mod methods;
 pub mod oidc;
+pub mod redaction;
 mod revocation;
 pub mod visitor_calls;
 pub mod widget;

@@ -8,10 +8,11 @@ use meridian_base::credentials::widget_tokens::{
 };
 use meridian_base::identity::{join_contact_id, widget_namespace};
 use meridian_base::metrics;
-use meridian_base::status::{invalid, not_found, unauthenticated};
+use meridian_base::status::{invalid, not_found, permission_denied, unauthenticated};
 use meridian_engine::driver::{Driver, WriteError};
 use meridian_routing::ids::Millis;
 use meridian_routing::model::Widget;
+use meridian_routing::model::contact::{ContactChange, ContactDetails};
 use meridian_routing::state::Chat;
 use sha2::{Digest as _, Sha256};
 use tonic::Status;
@@ -53,6 +54,12 @@ pub enum VisitorAccess {
 impl VisitorAccess {
     /// Returns true if the proof opens a chat.
     pub fn covers(&self, chat: &Chat) -> bool {
+        // The holder of a forwarded email reads the chat that it began. The contact's own next
+        // question must go elsewhere.
+        if chat.visit.began_by_email && !chat.is_closed() && !self.is_link() {
+            return false;
+        }
+
         match self {
             Self::Signed(contact) => *contact == chat.visitor,
             Self::Browser(token) => {
@@ -64,6 +71,33 @@ impl VisitorAccess {
                 link.chat == chat.id.as_str() && link.was_sent_to(&chat.details.email)
             }
         }
+    }
+
+    /// Returns true if the proof is an email's link.
+    pub fn is_link(&self) -> bool {
+        matches!(self, Self::Link(_))
+    }
+
+    /// Rejects new details from the holder of a link. The contact's next chat would inherit them.
+    pub fn check_change(
+        &self,
+        change: &ContactChange,
+        known: &ContactDetails,
+    ) -> Result<(), Status> {
+        let fields = [
+            ("name", &change.name, &known.name),
+            ("email address", &change.email, &known.email),
+            ("phone number", &change.phone, &known.phone),
+        ];
+
+        for (field, given, known) in fields {
+            if self.is_link() && given.as_ref().is_some_and(|given| given != known) {
+                return Err(permission_denied(format!(
+                    "a link cannot change the {field}; open the chat on the website"
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Returns a name for rate limits and logs. Erasure cannot reach logs, so it is a digest.

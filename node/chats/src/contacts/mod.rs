@@ -4,17 +4,18 @@ mod blocks;
 
 use std::sync::Arc;
 
-use meridian_admission::access::chats::authorize_staff_read;
+use meridian_admission::access::chats::{ChatCaller, authorize_staff_read};
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{origin_of, principal_of, request_key};
 use meridian_base::identity::format_actor;
 use meridian_base::status::{not_found, reject_status};
 use meridian_engine::contacts::input::{TypedDetails, merge_change};
-use meridian_engine::contacts::{THREAD_CHATS_MAX, find_record, is_in_thread, list_chats};
+use meridian_engine::contacts::{THREAD_CHATS_MAX, is_in_thread, list_chats};
 use meridian_engine::context::NodeContext;
 use meridian_engine::convert::api::parse_tag;
+use meridian_engine::convert::command::RequestKey;
 use meridian_engine::convert::contact::contact_to_api;
-use meridian_engine::driver::Driver;
+use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_engine::history::HistoryReader;
 use meridian_engine::prepare::prepare_command;
 use meridian_engine::rewrite::rewrite_closed_chat;
@@ -22,7 +23,8 @@ use meridian_proto::livechat::v1::contact_service_server::{ContactService, Conta
 use meridian_proto::livechat::v1::*;
 use meridian_routing::command::Command;
 use meridian_routing::ids::ChatId;
-use meridian_routing::model::contact::ContactChange;
+use meridian_routing::model::contact::{ContactChange, ContactDetails};
+use meridian_routing::model::conversation::EntryList;
 use meridian_routing::state::Chat;
 use tonic::{Request, Response, Status};
 
@@ -42,22 +44,66 @@ pub struct ContactHandler {
 }
 
 impl ContactHandler {
-    /// Returns the chats whose copy an edit changes: the newest, and those that a link may open.
-    async fn list_copies(&self, chat: &Arc<Chat>) -> Result<Vec<Arc<Chat>>, Status> {
-        let chats = list_chats(&self.driver, &self.history, &chat.visitor, THREAD_CHATS_MAX);
-        let mut chats = chats.await?.into_iter();
+    /// Returns the chats whose copy an edit changes: the named one, the newest, and those that a
+    /// link may open. A new address is mailed their links, so the editor must be a reader of each.
+    async fn list_copies(
+        &self,
+        caller: &ChatCaller,
+        named: &Arc<Chat>,
+    ) -> Result<Vec<Arc<Chat>>, Status> {
+        let chats = list_chats(
+            &self.driver,
+            &self.history,
+            &named.visitor,
+            THREAD_CHATS_MAX,
+        )
+        .await?;
+        let newest = chats.first().map(|chat| chat.id.clone());
 
         let now = self.driver.now();
-        let newest = chats.next().unwrap_or_else(|| chat.clone());
-        let older = chats.filter(|chat| is_in_thread(chat, now));
-        Ok([newest].into_iter().chain(older).collect())
+        let state = self.driver.state();
+        let others = chats.into_iter().filter(|chat| {
+            chat.id != named.id
+                && (newest.as_ref() == Some(&chat.id) || is_in_thread(chat, now))
+                && caller.may_read(&state, chat, EntryList::Public)
+        });
+        Ok(others.chain([named.clone()]).collect())
     }
 
-    async fn load_contact(&self, id: &ChatId) -> Result<Contact, Status> {
+    /// Changes the record of one chat, in the state or in the history.
+    async fn edit_copy(
+        &self,
+        key: &RequestKey,
+        origin: &WriteOrigin,
+        id: &ChatId,
+        command: Command,
+    ) -> Result<(), Status> {
+        let prepared = prepare_command(self.driver.replica(), command.clone());
+        let Command::UpdateContact { change, .. } = prepared.command().clone() else {
+            return Err(Status::internal("preparing changed the command type"));
+        };
+        let edit = |copy: &mut Chat| {
+            let mut details = ContactDetails::clone(&copy.details);
+            merge_change(&change, &mut details, &mut copy.profile);
+            copy.replace_details(details);
+        };
+
+        if !rewrite_closed_chat(&self.driver, &self.history, id, edit).await? {
+            let actor = format_actor("contact", id.as_str());
+            self.driver
+                .write(key.clone(), actor, origin.clone(), command)
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn load_contact(&self, caller: &ChatCaller, id: &ChatId) -> Result<Contact, Status> {
         let chat = self.history.find_chat(id).await?;
         let chat = chat.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))?;
 
-        let record = find_record(&self.driver, &self.history, chat).await?;
+        let record = caller
+            .find_readable_record(&self.driver, &self.history, chat)
+            .await?;
         Ok(contact_to_api(&record))
     }
 }
@@ -98,7 +144,7 @@ impl ContactService for ContactHandler {
     ) -> Result<Response<GetContactResponse>, Status> {
         let principal = principal_of(&request);
         let request = request.into_inner();
-        let chat = authorize_staff_read(
+        let (caller, chat) = authorize_staff_read(
             &self.driver,
             &self.history,
             principal,
@@ -108,7 +154,7 @@ impl ContactService for ContactHandler {
         .await?;
 
         Ok(Response::new(GetContactResponse {
-            contact: Some(self.load_contact(&chat.id).await?),
+            contact: Some(self.load_contact(&caller, &chat.id).await?),
         }))
     }
 
@@ -121,7 +167,7 @@ impl ContactService for ContactHandler {
         let request = request.into_inner();
         let key = request_key(&request.request_id, &request)?;
         let id = request.chat_id.as_str().into();
-        let chat = authorize_staff_read(
+        let (caller, chat) = authorize_staff_read(
             &self.driver,
             &self.history,
             principal,
@@ -130,35 +176,39 @@ impl ContactService for ContactHandler {
         )
         .await?;
 
-        let copies = self.list_copies(&chat).await?;
-        let (recent, evicted): (Vec<_>, Vec<_>) = {
-            let state = self.driver.state();
-            let ids = copies.iter().map(|copy| copy.id.clone());
-            ids.partition(|id| state.chats().contains_key(id))
+        let change = parse_change(request)?;
+        let build_command = |copy: &Chat| Command::UpdateContact {
+            chat: copy.id.clone(),
+            change: Box::new(change.clone()),
+            all_chats: false,
         };
-        let command = Command::UpdateContact {
-            chat: recent.first().unwrap_or(&chat.id).clone(),
-            change: Box::new(parse_change(request)?),
-            all_chats: true,
-        };
-        command.validate().map_err(|r| reject_status(&r))?;
-        let prepared = prepare_command(self.driver.replica(), command.clone());
-        let Command::UpdateContact { change, .. } = prepared.command().clone() else {
-            return Err(Status::internal("preparing changed the command type"));
-        };
-        check_change(&change, &copies[0])?;
-
-        if !recent.is_empty() {
-            let actor = format_actor("contact", chat.id.as_str());
-            self.driver.write(key, actor, origin, command).await?;
+        build_command(&chat)
+            .validate()
+            .map_err(|r| reject_status(&r))?;
+        let copies = self.list_copies(&caller, &chat).await?;
+        for copy in &copies {
+            check_change(&change, copy)?;
         }
-        let edit = |copy: &mut Chat| merge_change(&change, &mut copy.details, &mut copy.profile);
-        for id in evicted {
-            rewrite_closed_chat(&self.driver, &self.history, &id, edit).await?;
+
+        for copy in &copies {
+            // Erasure cannot reach the audit log, so the record omits the address.
+            if let Some(address) = change
+                .email
+                .as_ref()
+                .filter(|new| **new != copy.details.email)
+            {
+                let action = "changed the email address of";
+                let occasion = format!("{} {address}", key.id);
+                caller
+                    .audit_sharing(&self.driver, copy, action, &occasion)
+                    .await?;
+            }
+            self.edit_copy(&key, &origin, &copy.id, build_command(copy))
+                .await?;
         }
 
         Ok(Response::new(UpdateContactResponse {
-            contact: Some(self.load_contact(&chat.id).await?),
+            contact: Some(self.load_contact(&caller, &chat.id).await?),
         }))
     }
 

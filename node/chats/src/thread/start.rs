@@ -10,7 +10,7 @@ use meridian_base::credentials::widget_tokens::{BrowserToken, LinkToken};
 use meridian_base::identity::{
     UNPROVEN_VISITOR_ACTOR, browser_namespace, format_actor, is_browser, join_contact_id,
 };
-use meridian_base::status::{invalid, permission_denied};
+use meridian_base::status::invalid;
 use meridian_engine::contacts::find_newest_chat;
 use meridian_engine::contacts::input::{TypedDetails, merge_change, read_claims};
 use meridian_engine::driver::{Driver, WriteError};
@@ -19,7 +19,7 @@ use meridian_proto::livechat::v1::StartChatRequest;
 use meridian_routing::command::NewChat;
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::Phase;
-use meridian_routing::model::contact::{ContactChange, ContactDetails};
+use meridian_routing::model::contact::ContactChange;
 use meridian_routing::state::Chat;
 use tonic::Status;
 
@@ -105,6 +105,7 @@ impl ChatStarter {
         if let Some(visit) = visit {
             let previous = self.previous.as_ref();
             new.visit.widget.clone_from(&visit.widget.id);
+            new.visit.began_by_email = visit.access.as_ref().is_some_and(VisitorAccess::is_link);
             new.visit.previous_chat = previous.map(|c| c.id.to_string()).unwrap_or_default();
             // A link may continue the chat of a revoked browser, which stays without access.
             new.visit.signed_out = previous.is_some_and(|chat| chat.visit.signed_out);
@@ -154,7 +155,7 @@ impl VisitorThread<'_> {
                 starter.running = None;
             }
             VisitorAccess::Browser(token) => starter.contact.clone_from(&token.browser),
-            VisitorAccess::Link(link) => self.continue_link(link, &mut starter).await?,
+            VisitorAccess::Link(link) => self.continue_link(access, link, &mut starter).await?,
         }
         Ok(starter)
     }
@@ -162,6 +163,7 @@ impl VisitorThread<'_> {
     /// Continues the chat of a link for the same contact, unless that has another address by now.
     async fn continue_link(
         self,
+        access: &VisitorAccess,
         link: &LinkToken,
         starter: &mut ChatStarter,
     ) -> Result<(), Status> {
@@ -176,7 +178,7 @@ impl VisitorThread<'_> {
         starter.contact.clone_from(&linked.visitor);
         starter.newest = Some(newest);
         // The linked chat is the only one whose details the holder may learn by guessing.
-        check_link_change(&starter.typed, &linked.details)?;
+        access.check_change(&starter.typed, &linked.details)?;
         starter.typed = ContactChange::default();
         Ok(())
     }
@@ -224,28 +226,6 @@ impl VisitorThread<'_> {
         token.chat = Some(chat.id.to_string());
         Ok(self.sign_browser(&token)?)
     }
-}
-
-/// Rejects new details from the holder of a link. Emails get forwarded, and the contact's next chat
-/// would inherit the change.
-pub(crate) fn check_link_change(
-    change: &ContactChange,
-    known: &ContactDetails,
-) -> Result<(), Status> {
-    let fields = [
-        ("name", &change.name, &known.name),
-        ("email address", &change.email, &known.email),
-        ("phone number", &change.phone, &known.phone),
-    ];
-
-    for (field, given, known) in fields {
-        if given.as_ref().is_some_and(|given| given != known) {
-            return Err(permission_denied(format!(
-                "a link cannot change the {field}; open the chat on the website"
-            )));
-        }
-    }
-    Ok(())
 }
 
 /// Rejects a previous chat unless it is the same visitor's. The error hides whether it exists.

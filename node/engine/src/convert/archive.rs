@@ -30,10 +30,16 @@ pub fn owner_prefix(digest: &[u8]) -> Vec<u8> {
     [&[OWNER_PREFIX], digest].concat()
 }
 
-/// Returns the keys that list a closed chat under its contact and its address.
+/// Returns the keys that list a closed chat under its contact and its addresses.
 pub fn owner_keys(chat: &Chat) -> impl Iterator<Item = Vec<u8>> + use<> {
-    let log::BundleKey { id, owner, alias } = bundle_key(chat);
-    let digests = [owner, alias].into_iter().filter(|key| !key.is_empty());
+    let log::BundleKey {
+        id,
+        owner,
+        alias,
+        other_aliases,
+    } = bundle_key(chat);
+    let digests = [owner, alias].into_iter().chain(other_aliases);
+    let digests = digests.filter(|key| !key.is_empty());
     digests.map(move |digest| [&owner_prefix(&digest)[..], &id].concat())
 }
 
@@ -44,6 +50,7 @@ pub fn entries_prefix(chat: &ChatId) -> Vec<u8> {
 
 /// Returns the keys that find a packed chat.
 pub fn bundle_key(chat: &Chat) -> log::BundleKey {
+    let others = chat.conversation.other_addresses.iter();
     log::BundleKey {
         id: chat.id.as_str().into(),
         owner: match chat.visitor.as_str() {
@@ -54,6 +61,7 @@ pub fn bundle_key(chat: &Chat) -> log::BundleKey {
             "" => Vec::new(),
             address => digest_address(address),
         },
+        other_aliases: others.map(|address| digest_address(address)).collect(),
     }
 }
 

@@ -291,6 +291,7 @@ pub(super) fn write_conversation(c: &Conversation) -> log::Conversation {
         idle_due: c.idle_due,
         idle_ends: c.idle_ends,
         transcript_emails: c.transcript_emails,
+        other_addresses: c.other_addresses.clone(),
         verification: c.verification.as_deref().map(write_verification),
         checksum: c.checksum,
         channel: c.channel.as_deref().map(write_link),
@@ -329,6 +330,7 @@ pub(super) fn read_conversation(c: log::Conversation) -> CodecResult<Conversatio
         idle_due: c.idle_due,
         idle_ends: c.idle_ends,
         transcript_emails: c.transcript_emails,
+        other_addresses: c.other_addresses,
         verification: c.verification.map(read_verification),
         checksum: c.checksum,
         channel: c.channel.map(read_link).transpose()?,
@@ -359,6 +361,7 @@ pub(super) fn write_visit(visit: &VisitContext) -> log::VisitContext {
         email_message_id: visit.email_message_id.clone(),
         widget: visit.widget.clone(),
         signed_out: visit.signed_out,
+        began_by_email: visit.began_by_email,
         source: visit.source,
         crowded: visit.crowded,
     }
@@ -376,6 +379,7 @@ pub(super) fn read_visit(visit: Option<log::VisitContext>) -> Box<VisitContext> 
         email_message_id: visit.email_message_id,
         widget: visit.widget,
         signed_out: visit.signed_out,
+        began_by_email: visit.began_by_email,
         source: visit.source,
         crowded: visit.crowded,
     })

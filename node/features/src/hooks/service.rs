@@ -172,7 +172,7 @@ impl HookService for HookHandler {
         let principal = principal_of(&request);
         let request = request.into_inner();
         let id = request.chat_id.into();
-        let chat =
+        let (_, chat) =
             authorize_staff_read(&self.driver, &self.history, principal, request.staff, id).await?;
 
         Ok(Response::new(LookUpCustomerResponse {

@@ -32,6 +32,7 @@ async fn pack_records(
         writer.add_bundle(RecordBundle {
             key: pb::BundleKey {
                 alias: Vec::new(),
+                other_aliases: Vec::new(),
                 id: vec![parity],
                 owner: b"owner".to_vec(),
             },

@@ -4,9 +4,42 @@ use std::sync::Arc;
 
 use crate::ids::{ChatId, QueueId};
 use crate::model::contact::{Adoption, ContactChange, ContactDetails};
+use crate::model::conversation::Conversation;
 use crate::model::effect::{Answer, Reject};
 use crate::model::event::Fact;
 use crate::state::{Chat, State};
+
+/// Maximum former addresses and addresses of transcripts that a chat remembers.
+const OTHER_ADDRESSES_MAX: usize = 16;
+
+impl Chat {
+    /// Replaces the details, and remembers a former address.
+    pub fn replace_details(&mut self, details: ContactDetails) {
+        if self.details.email != details.email {
+            self.conversation.remember_address(&self.details.email);
+        }
+        *self.details = details;
+    }
+
+    /// Returns the chat's address, which may be empty, and all others that it has used.
+    pub fn list_addresses(&self) -> impl Iterator<Item = &String> {
+        std::iter::once(&self.details.email).chain(&self.conversation.other_addresses)
+    }
+}
+
+impl Conversation {
+    pub(crate) fn remember_address(&mut self, address: &str) {
+        let known = &mut self.other_addresses;
+        if address.is_empty() || known.iter().any(|other| other == address) {
+            return;
+        }
+
+        if known.len() >= OTHER_ADDRESSES_MAX {
+            known.remove(0);
+        }
+        known.push(address.to_owned());
+    }
+}
 
 impl State {
     /// Returns a contact's open and recently closed chats, oldest first.
@@ -48,7 +81,7 @@ impl State {
         }
 
         let old_address = self.chats[id].email_address().to_owned();
-        self.edit_record(id, |chat| *chat.details = details);
+        self.edit_record(id, |chat| chat.replace_details(details));
         self.redirect_email(id, &old_address);
     }
 

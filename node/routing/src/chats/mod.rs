@@ -150,6 +150,7 @@ impl State {
             index: self.meta.index,
         };
         chat.visit.crowded = self.is_source_crowded(new.visit.source);
+        chat.visit.began_by_email |= new.by_email;
         chat.visit.contact_chat = String::new();
         if let Some(first) = new.languages.first().filter(|_| new.language_chosen) {
             chat.language.awaited = self.plan_language_wait(&chat, &new.resolved, &first.language);

@@ -109,7 +109,10 @@ impl State {
         let numbers = 1..=conversation.public_count;
         self.outbox
             .queue_email(id, email, numbers, &self.meta, &mut self.work.dirty)?;
-        self.edit_conversation(id, |c| c.transcript_emails += 1);
+        self.edit_conversation(id, |c| {
+            c.transcript_emails += 1;
+            c.remember_address(address);
+        });
         self.store_if_closed(id);
         Ok(Answer::Done)
     }

@@ -286,6 +286,8 @@ pub struct Conversation {
     pub senders: Vec<SenderPosition>,
     /// Number of transcripts queued for email.
     pub transcript_emails: u32,
+    /// The chat's former addresses and those of its transcripts, oldest first. Erasure needs them.
+    pub other_addresses: Vec<String>,
     /// The finished emails with unread answers.
     pub mailed: MailedAnswers,
     /// The connection to the visitor's messenger; `None` in other chats.
@@ -400,6 +402,8 @@ pub struct VisitContext {
     pub widget: String,
     /// True if the browser that owns the chat has signed out, and thus lost its access.
     pub signed_out: bool,
+    /// True if an email or its link began the chat. Anybody may hold a forwarded email.
+    pub began_by_email: bool,
     /// A keyed digest of the network address that started the chat; 0 = unknown, or a gateway.
     pub source: u64,
     /// True if the source had several other chats at the start. The core sets it.

@@ -4,6 +4,7 @@ mod abuse;
 mod identity;
 mod links;
 mod records;
+mod restricted;
 
 use meridian_engine::grants::issue_chat_link;
 

@@ -249,6 +249,11 @@ async fn export_and_erasure_find_a_person_by_address() {
     site.pack_chats().await;
     assert_eq!(export_chats(&site, "alice@example.com").await, found);
 
+    assert_eq!(
+        export_chats(&site, "bob@example.com").await,
+        json!([corrected])
+    );
+
     // Nothing of these contacts is left for memory or snapshots.
     let driver = site.fixture.node.driver();
     assert!(driver.state().chats().is_empty());
@@ -268,7 +273,10 @@ async fn export_and_erasure_find_a_person_by_address() {
     let erased = site
         .operate(ERASE, json!({"email": "alice@example.com"}))
         .await;
-    assert_eq!(erased["chatIds"], found);
+    assert_eq!(
+        erased["chatIds"],
+        json!([without_address, verified, typed, corrected])
+    );
     let mut alice = site.sign_in(&alice, json!({"sub": "42"}));
     let widget = alice.call(SHOP, GET_WIDGET, json!({})).await;
     assert!(
@@ -276,9 +284,63 @@ async fn export_and_erasure_find_a_person_by_address() {
         "{widget}"
     );
     assert_eq!(list_thread(&mut stranger, SHOP).await, json!([unrelated]));
-    assert_eq!(
-        export_chats(&site, "bob@example.com").await,
-        json!([corrected])
-    );
+    site.fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn erasure_finds_former_addresses_and_those_of_transcripts() {
+    let flags = [
+        "--smtp=smtp://127.0.0.1:1",
+        "--email-from=help@example.com",
+        "--public-url=https://chat.example.com",
+    ];
+    let site = Website::start(&flags).await;
+    let fixture = &site.fixture;
+    let correct = async |chat: &Value, email: &str| {
+        let request = about(chat, json!({"email": email}));
+        site.operate(UPDATE_CONTACT, request).await;
+    };
+    let assert_erases = async |email: &str, chat: &Value| {
+        assert_eq!(export_chats(&site, email).await, json!([]), "{email}");
+        let request = json!({"email": email});
+        let erased = site.operate("PrivacyService/EraseVisitor", request).await;
+        assert_eq!(erased["chatIds"], json!([chat]), "{email}");
+    };
+
+    let driver = fixture.node.driver();
+    crate::support::wait_until("the node sends email", async || {
+        driver.state().sends_email()
+    })
+    .await;
+    let mut anna = fixture.log_in("anna").await;
+    let visitor = fixture.open_chat(json!({})).await;
+    anna.accept_offer(fixture).await;
+    let desk = fixture.chat_caller("agent", &visitor, anna.to_staff());
+    desk.call_ok(SEND, message_body(1, &["hello"])).await;
+    let mail = json!({"requestId": "mail", "address": "Copy@example.com"});
+    desk.call_ok("FileService/EmailTranscript", mail).await;
+    assert_erases("copy@example.com", &json!(visitor.chat_id())).await;
+
+    let mut chats = Vec::new();
+    for name in ["open", "removed", "closed", "packed"] {
+        let details = json!({"email": format!("{name}@example.com")});
+        let visitor = fixture.open_chat(json!({"contactDetails": details})).await;
+        if name != "open" {
+            close_chat(&visitor).await;
+        }
+        chats.push(json!(visitor.chat_id()));
+    }
+    correct(&chats[0], "second@example.com").await;
+    correct(&chats[0], "third@example.com").await;
+    assert_erases("open@example.com", &chats[0]).await;
+
+    correct(&chats[1], "").await;
+    correct(&chats[2], "other@example.com").await;
+    site.pack_chats().await;
+    correct(&chats[3], "late@example.com").await;
+    site.pack_chats().await;
+    assert_erases("removed@example.com", &chats[1]).await;
+    assert_erases("closed@example.com", &chats[2]).await;
+    assert_erases("packed@example.com", &chats[3]).await;
     site.fixture.node.stop().await;
 }
