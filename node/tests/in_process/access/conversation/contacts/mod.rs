@@ -5,6 +5,7 @@ mod identity;
 mod links;
 mod records;
 mod restricted;
+mod table;
 
 use meridian_engine::grants::issue_chat_link;
 
