@@ -144,6 +144,13 @@ groups:
           summary: "Node {{ $labels.meridian_node }} is full: it rejects every new {{ $labels.kind }}"
           runbook_url: docs/operate/runbooks/node-limit-reached.md
 
+      - alert: MeridianSpendingLimitReached
+        expr: sum by (meridian_cluster, meridian_node) (increase(meridian_paid_calls_total{result="daily_limit"}[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.meridian_node }} has reached its daily limit for language models or translators"
+          runbook_url: docs/operate/runbooks/spending-limit-reached.md
+
   - name: meridian-storage
     rules:
       - alert: MeridianFsyncSlow

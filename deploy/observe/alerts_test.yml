@@ -237,6 +237,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'meridian_paid_calls_total{meridian_cluster="c", meridian_node="1", result="daily_limit"}', values: '0x5 3x10'}
+      - {series: 'meridian_paid_calls_total{meridian_cluster="c", meridian_node="1", result="source_limit"}', values: '0+9x15'}
+    alert_rule_test:
+      - {alertname: MeridianSpendingLimitReached, eval_time: 5m}
+      - alertname: MeridianSpendingLimitReached
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "1"}
+            exp_annotations:
+              summary: "Node 1 has reached its daily limit for language models or translators"
+              runbook_url: docs/operate/runbooks/spending-limit-reached.md
+
+  - interval: 1m
+    input_series:
       - {series: 'meridian_storage_fsync_duration_seconds_bucket{meridian_cluster="c", meridian_node="1", le="0.05"}', values: '0+90x30'}
       - {series: 'meridian_storage_fsync_duration_seconds_bucket{meridian_cluster="c", meridian_node="1", le="0.1"}', values: '0+98x30'}
       - {series: 'meridian_storage_fsync_duration_seconds_bucket{meridian_cluster="c", meridian_node="1", le="0.2"}', values: '0+100x30'}

@@ -4,6 +4,7 @@ mod conversation;
 mod pages;
 mod reports;
 mod roster;
+mod spending;
 mod visitors;
 
 use std::collections::BTreeMap;

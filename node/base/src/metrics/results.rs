@@ -20,10 +20,12 @@ pub enum Operation {
     BotCall,
     /// A call of a hook.
     HookCall,
+    /// A call of a language model or a translator, before it is made.
+    PaidCall,
 }
 
 /// The operation, name, description and results of each counter.
-const COUNTERS: [(Operation, &str, &str, &[&str]); 6] = [
+const COUNTERS: [(Operation, &str, &str, &[&str]); 7] = [
     (
         Operation::ChannelReceive,
         "meridian.channel.received",
@@ -75,6 +77,12 @@ const COUNTERS: [(Operation, &str, &str, &[&str]); 6] = [
         "meridian.hook.calls",
         "Calls of hooks by this node",
         &["sent", "failed"],
+    ),
+    (
+        Operation::PaidCall,
+        "meridian.paid.calls",
+        "Calls of language models and translators that this node checked against its limits",
+        &["allowed", "chat_limit", "source_limit", "daily_limit"],
     ),
 ];
 

@@ -36,6 +36,10 @@ pub struct AccessSettings {
     /// Five times as many may wait in all lines and backlogs. A whole office may share one address.
     #[arg(long, env = "MERIDIAN_ANONYMOUS_WAITING_MAX", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub anonymous_waiting_max: u32,
+    /// Maximum units per day that this node spends at language-model bots, and again at
+    /// translators. A unit is one call with up to 20,000 bytes of prompt, or 250 to translate.
+    #[arg(long, env = "MERIDIAN_SPENDING_UNITS_PER_DAY", default_value_t = 50_000, value_parser = clap::value_parser!(u32).range(1..=1_000_000_000))]
+    pub spending_units_per_day: u32,
     /// OpenID Connect (OIDC).
     #[command(flatten)]
     pub sign_on: OidcSettings,

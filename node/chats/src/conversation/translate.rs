@@ -49,7 +49,7 @@ impl ConversationHandler {
             if let Command::SendMessages(batch) = &mut command {
                 let messages = batch.messages.iter_mut().collect();
                 caller
-                    .translate_messages(&translator, &languages, messages)
+                    .translate_messages(&translator, &languages, None, messages)
                     .await;
             }
 

@@ -8,6 +8,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 pub use self::answer::{AnswerError, BotAnswer, BotChoice, NextStep};
+pub use self::model::measure_prompt;
 use crate::http::{HttpClient, HttpError, HttpRequest};
 use crate::openai::{ChatEndpoint, OpenAiError};
 use crate::signature::{SigningKey, build_headers};

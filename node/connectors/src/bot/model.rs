@@ -42,6 +42,12 @@ pub(super) async fn ask_model(
     Ok(parse_output(&text)?)
 }
 
+/// Returns the size of the text that a language model gets for a turn.
+pub fn measure_prompt(instructions: &str, turn: &TurnRequest) -> usize {
+    let prompt = build_prompt(instructions, turn);
+    prompt.iter().map(|message| message.content.len()).sum()
+}
+
 /// Builds messages whose roles alternate, starting with the visitor, as many models require.
 fn build_prompt(instructions: &str, turn: &TurnRequest) -> Vec<ChatMessage> {
     let system = write_system_message(instructions, turn);

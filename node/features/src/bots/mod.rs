@@ -14,7 +14,7 @@ use std::sync::Arc;
 use meridian_admission::registry::Registry;
 use meridian_base::secrets::{SecretError, SecretStore};
 use meridian_connectors::bot::trial::{SAMPLE_TEXT, ask_in_time, run_trial};
-use meridian_connectors::bot::{BotAnswer, BotEndpoint, BotError, NextStep, ask_bot};
+use meridian_connectors::bot::{BotAnswer, BotEndpoint, BotError, NextStep, ask_bot, measure_prompt};
 use meridian_connectors::http::HttpClient;
 use meridian_connectors::openai::ChatEndpoint;
 use meridian_engine::context::NodeContext;
@@ -32,6 +32,7 @@ use self::question::BotQuestion;
 use crate::bots::answers::{ReplyAudience, ReplyIndex, ReplyLibrary, compose_answer};
 use crate::hooks::{CallError, CallTarget};
 use crate::leader_jobs;
+use crate::spending::{MODEL_RATES, Spender, SpendingBudget};
 
 /// Adds the services of bots to a node, and the leader's calls to them.
 pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<BotCaller> {
@@ -41,6 +42,7 @@ pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<Bot
         http: context.http.clone(),
         secrets: context.secrets.clone(),
         replies: ReplyIndex::default(),
+        budget: SpendingBudget::new(&MODEL_RATES, &context.settings),
     });
 
     service::install(context, registry);
@@ -100,6 +102,7 @@ pub struct BotCaller {
     http: Arc<dyn HttpClient>,
     secrets: SecretStore,
     replies: ReplyIndex,
+    budget: SpendingBudget,
 }
 
 impl BotCaller {
@@ -118,9 +121,7 @@ impl BotCaller {
         let answer = if bot.responder.kind == BotKind::Answers {
             Some(self.compose_own_answer(&question).await)
         } else {
-            let endpoint = self.prepare_call(bot, &mut question).await?;
-            let answer = ask_bot(&*self.http, &endpoint, &question.request).await?;
-            answer.map(convert_answer)
+            self.call_bot(bot, chat, &mut question).await?
         };
 
         Ok(answer.map(|answer| TurnAnswer {
@@ -129,6 +130,32 @@ impl BotCaller {
             turn: turn.number,
             ..answer
         }))
+    }
+
+    /// Calls a webhook or a language model. Hands the chat over instead at a spending limit.
+    async fn call_bot(
+        &self,
+        bot: &CalledBot,
+        chat: &Chat,
+        question: &mut BotQuestion,
+    ) -> Result<Option<TurnAnswer>, TurnError> {
+        let endpoint = self.prepare_call(bot, question).await?;
+
+        if let BotEndpoint::Model { instructions, .. } = &endpoint {
+            let bytes = measure_prompt(instructions, &question.request);
+            // A failed turn would count against the bot, and so take it from all visitors.
+            if let Err(limit) = self.budget.charge(Some(&Spender::from(chat)), bytes) {
+                tracing::info!(bot = %bot.agent.id, chat = %chat.id, %limit, "a bot was not asked");
+                return Ok(Some(TurnAnswer {
+                    then: AfterTurn::HandOver,
+                    note: format!("The bot was not asked: {limit}."),
+                    ..TurnAnswer::default()
+                }));
+            }
+        }
+
+        let answer = ask_bot(&*self.http, &endpoint, &question.request).await?;
+        Ok(answer.map(convert_answer))
     }
 
     /// Succeeds if a bot answers or accepts a sample turn.

@@ -15,6 +15,7 @@ use tokio::time::sleep;
 
 use super::TranslationCaller;
 use crate::leader_jobs::LeaderJobs;
+use crate::spending::Spender;
 
 /// Maximum chats whose messages are at a translator.
 const CHATS_IN_FLIGHT_MAX: usize = 64;
@@ -65,7 +66,7 @@ impl TranslationJobs {
         driver: &Driver,
         id: &ChatId,
     ) -> Result<(), TranslationJobError> {
-        let (numbers, last_removal, route) = {
+        let (numbers, last_removal, spender, route) = {
             let state = driver.state();
             let Some(chat) = state.chats().get(id) else {
                 return Ok(());
@@ -74,6 +75,7 @@ impl TranslationJobs {
             (
                 chat.conversation.next_untranslated(),
                 chat.conversation.last_removal,
+                Spender::from(&**chat),
                 route.map(|(translator, languages)| (translator.clone(), languages.clone())),
             )
         };
@@ -94,7 +96,7 @@ impl TranslationJobs {
 
             let messages = entries.iter_mut().flat_map(|e| &mut e.content).collect();
             self.caller
-                .translate_messages(&translator, &languages, messages)
+                .translate_messages(&translator, &languages, Some(&spender), messages)
                 .await;
         }
 

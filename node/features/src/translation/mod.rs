@@ -24,6 +24,7 @@ use tokio::time::timeout;
 
 use self::jobs::TranslationJobs;
 use crate::leader_jobs;
+use crate::spending::{Spender, SpendingBudget, SpendingLimit, TRANSLATOR_RATES};
 
 /// The text that `doctor` translates.
 const PROBE_TEXT: &str = "Hello";
@@ -33,6 +34,7 @@ pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<Tra
     let caller = Arc::new(TranslationCaller {
         http: context.http.clone(),
         secrets: context.secrets.clone(),
+        budget: SpendingBudget::new(&TRANSLATOR_RATES, &context.settings),
         log_throttle: LogThrottle::default(),
     });
     let jobs = TranslationJobs {
@@ -51,6 +53,8 @@ enum TranslationError {
     Secret(#[from] SecretError),
     #[error(transparent)]
     Call(#[from] TranslatorError),
+    #[error(transparent)]
+    Limit(#[from] SpendingLimit),
     #[error("the translation exceeds {TRANSLATION_BYTES_MAX} bytes")]
     TooLong,
 }
@@ -59,22 +63,24 @@ enum TranslationError {
 pub struct TranslationCaller {
     http: Arc<dyn HttpClient>,
     secrets: SecretStore,
+    budget: SpendingBudget,
     log_throttle: LogThrottle,
 }
 
 impl TranslationCaller {
     /// Gives each message with text its translation, or the mark of a failure. It takes at most the
-    /// translator's timeout.
+    /// translator's timeout. The staff's messages have no `spender`.
     pub async fn translate_messages(
         &self,
         translator: &Translator,
         languages: &LanguagePair,
+        spender: Option<&Spender>,
         messages: Vec<&mut MessageContent>,
     ) {
         let mut calls = Vec::new();
         for message in messages {
             if !message.text.is_empty() {
-                calls.push(self.translate_message(translator, languages, message));
+                calls.push(self.translate_message(translator, languages, spender, message));
             }
         }
         join_all(calls).await;
@@ -95,7 +101,7 @@ impl TranslationCaller {
         };
 
         let error = self
-            .translate_text(translator, &languages, PROBE_TEXT)
+            .translate_text(translator, &languages, None, PROBE_TEXT)
             .await
             .err()?;
         Some(format!("translator '{}': {error}", translator.id))
@@ -105,10 +111,11 @@ impl TranslationCaller {
         &self,
         translator: &Translator,
         languages: &LanguagePair,
+        spender: Option<&Spender>,
         message: &mut MessageContent,
     ) {
         let result = self
-            .translate_text(translator, languages, &message.text)
+            .translate_text(translator, languages, spender, &message.text)
             .await;
         if let Err(error) = &result
             && self.log_throttle.should_log(translator.id.clone())
@@ -132,9 +139,12 @@ impl TranslationCaller {
         &self,
         translator: &Translator,
         languages: &LanguagePair,
+        spender: Option<&Spender>,
         text: &str,
     ) -> Result<String, TranslationError> {
         let endpoint = self.open_endpoint(translator).await?;
+        self.budget.charge(spender, text.len())?;
+
         let request = TranslationRequest {
             text,
             source: languages.source.as_str(),
