@@ -35,6 +35,9 @@ pub enum WriteError {
     /// Many conversations were rejected. This one must wait for its turn before it retries.
     #[error("this node has too many writes waiting; try again in {} ms", .0.as_millis())]
     Crowded(Duration),
+    /// The visitor has repeated one kind of change too often. Nothing changed.
+    #[error("this chat was changed too often; try again in {} s", .0.as_secs() + 1)]
+    ChangedTooOften(Duration),
     /// The visitor may store nothing now. Nothing changed.
     #[error("{0}")]
     Storage(StorageRefusal),
@@ -94,7 +97,9 @@ impl From<WriteError> for Status {
             }
             WriteError::Storage(_) => return limit_exceeded("storage", &error.to_string()),
             WriteError::Busy => StatusReason::Overloaded,
-            WriteError::Crowded(delay) => return rate_limited(&error.to_string(), *delay),
+            WriteError::Crowded(delay) | WriteError::ChangedTooOften(delay) => {
+                return rate_limited(&error.to_string(), *delay);
+            }
             WriteError::NoLeader(_) => StatusReason::NoLeader,
             WriteError::Starting => StatusReason::Starting,
             WriteError::Stopping | WriteError::Drained | WriteError::Diverged => {

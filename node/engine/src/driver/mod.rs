@@ -6,6 +6,7 @@
 
 pub mod adaptive_limit;
 mod challenges;
+mod chat_changes;
 mod error;
 mod forward;
 mod leader;
@@ -29,14 +30,17 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use meridian_base::env::Environment;
+use meridian_base::rate_limit::RateLimiter;
 use meridian_base::tls::challenges::ChallengeBoard;
 use meridian_raft::{NodeId, RaftGroup, RaftRole, Timing};
+use meridian_routing::ids::ChatId;
 use meridian_routing::state::State;
 use meridian_runtime::log_throttle::LogThrottle;
 use parking_lot::RwLockReadGuard;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
+use self::chat_changes::{CHANGE_BURST, CHANGE_INTERVAL};
 use self::retry_schedule::RetrySchedule;
 use self::ticks::WriteGatherer;
 use crate::cluster_time::ClusterTime;
@@ -80,6 +84,8 @@ pub struct Driver {
     retries: RetrySchedule,
     gatherer: WriteGatherer,
     storage: StorageBudget,
+    /// The changes of visitors, by chat and command.
+    chat_changes: RateLimiter<(ChatId, &'static str)>,
     /// Bytes of each disk that visitors must leave free. Unset = the default.
     disk_reserve: OnceLock<u64>,
     log_throttle: LogThrottle,
@@ -119,6 +125,7 @@ impl Driver {
             retries: RetrySchedule::default(),
             gatherer: WriteGatherer::default(),
             storage: StorageBudget::default(),
+            chat_changes: RateLimiter::new(CHANGE_BURST, CHANGE_INTERVAL),
             disk_reserve: OnceLock::new(),
             log_throttle: LogThrottle::default(),
             time: ClusterTime::default(),

@@ -138,12 +138,7 @@ impl Driver {
             }
             _ => return Ok(StorageCharge::default()),
         };
-        let earlier = self
-            .state()
-            .requests()
-            .find(actor, &request.id)
-            .map(|r| r.digest);
-        if earlier == Some(request.digest) {
+        if self.is_retry(request, actor) {
             return Ok(StorageCharge::default());
         }
 
@@ -154,6 +149,13 @@ impl Driver {
             bytes: (command::encode(0, request, actor, "", command).len() + overhead) as u64,
         };
         self.admit_storage(origin.payer, claim)
+    }
+
+    /// Returns true if this replica has applied the same request.
+    pub(super) fn is_retry(&self, request: &RequestKey, actor: &str) -> bool {
+        let state = self.state();
+        let earlier = state.requests().find(actor, &request.id);
+        earlier.is_some_and(|earlier| earlier.digest == request.digest)
     }
 
     fn has_answer(&self, id: &ChatId) -> bool {

@@ -139,6 +139,7 @@ impl Driver {
         command: &Command,
     ) -> Result<WriteOutcome, WriteError> {
         command.validate().map_err(WriteError::Rejected)?;
+        self.admit_change(request, actor, origin, command)?;
         let mut charge = self.admit_text(request, actor, origin, command)?;
 
         let (pressure, now) = (self.writes.pressure(), self.wall_clock());
@@ -336,6 +337,7 @@ fn label_result<T>(written: &Result<T, WriteError>) -> &'static str {
             "rejected"
         }
         Err(WriteError::Busy | WriteError::Crowded(_) | WriteError::Storage(_)) => "busy",
+        Err(WriteError::ChangedTooOften(_)) => "rejected",
         Err(WriteError::Internal(_)) => "fault",
         Err(_) => "unavailable",
     }

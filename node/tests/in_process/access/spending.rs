@@ -177,3 +177,73 @@ async fn slow_one_address_sends_a_language_model_at_most_200_calls_and_4_mb() {
     assert_eq!(sizes.lock().len(), 1);
     fixture.node.stop().await;
 }
+
+/// Makes change number `round` of one kind. Its value alternates.
+async fn change_chat(chat: &StrangerChat<'_>, kind: &str, round: usize) -> Result<(), Status> {
+    let mut visitor = chat.fixture.visitor();
+    let request_id = format!("{kind}-{round}");
+    let chat_id = chat.id.clone();
+
+    match kind {
+        "language" => {
+            let request = ChooseLanguageRequest {
+                request_id,
+                chat_id,
+                language: ["de", "en"][round % 2].into(),
+            };
+            visitor.choose_language(chat.sign(request)).await.map(drop)
+        }
+        "contact" => {
+            let request = SetContactDetailsRequest {
+                request_id,
+                chat_id,
+                phone: Some(["+4930123456", "+4930654321"][round % 2].into()),
+                ..Default::default()
+            };
+            let changed = visitor.set_contact_details(chat.sign(request)).await;
+            changed.map(drop)
+        }
+        "callback" => {
+            let in_an_hour = chat.fixture.node.driver().now() + 3_600_000;
+            let request = RequestCallBackRequest {
+                request_id,
+                chat_id,
+                call_back_at: to_timestamp([in_an_hour, 0][round % 2]),
+            };
+            let changed = visitor.request_call_back(chat.sign(request)).await;
+            changed.map(drop)
+        }
+        _ => {
+            let request = RateChatRequest {
+                request_id,
+                chat_id,
+                rating: [1, 5][round % 2],
+                ..Default::default()
+            };
+            visitor.rate_chat(chat.sign(request)).await.map(drop)
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_visitor_repeats_each_change_to_a_chat_only_a_few_times() {
+    let flags = ["--allow-anonymous-visitors", "--calls-per-second=1000"];
+    let fixture = AuthFixture::new(&flags).await;
+    let chat = StrangerChat::start(&fixture, "192.0.2.1", 0).await;
+
+    for kind in ["language", "contact", "callback", "rating"] {
+        for round in 0..12 {
+            let changed = change_chat(&chat, kind, round).await;
+            let error = changed.err().map(|status| status.message().to_owned());
+            let is_limited = error.as_ref().is_some_and(|e| e.contains("too often"));
+            assert_eq!(is_limited, round >= 8, "{kind} {round}: {error:?}");
+        }
+    }
+
+    let retried = change_chat(&chat, "language", 7).await;
+    retried.expect("a retry is free");
+    let other = StrangerChat::start(&fixture, "192.0.2.1", 1).await;
+    let changed = change_chat(&other, "language", 0).await;
+    changed.expect("another chat has its own limit");
+    fixture.node.stop().await;
+}

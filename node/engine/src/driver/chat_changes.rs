@@ -1,0 +1,46 @@
+//! Limits how often a visitor repeats a change to a chat. Each can cause events, waits and offers.
+//!
+//! Messages and new chats have their own limits. A visitor's other commands change a chat only
+//! once, so leaving and asking for a person are never rejected here.
+
+use std::time::Duration;
+
+use meridian_base::metrics;
+use meridian_routing::command::Command;
+
+use super::{Driver, WriteError, WriteOrigin};
+use crate::convert::command::RequestKey;
+use crate::storage_budget::Payer;
+
+/// Number of changes of one kind that a chat's visitor may make at once.
+pub(super) const CHANGE_BURST: u32 = 8;
+/// The time after which they may make one more.
+pub(super) const CHANGE_INTERVAL: Duration = Duration::from_mins(2);
+
+impl Driver {
+    /// Counts a visitor's change to a chat. Retries are free.
+    pub(super) fn admit_change(
+        &self,
+        request: &RequestKey,
+        actor: &str,
+        origin: &WriteOrigin,
+        command: &Command,
+    ) -> Result<(), WriteError> {
+        let chat = match command {
+            Command::ChooseLanguage { chat, .. } | Command::RequestCallBack { chat, .. } => chat,
+            Command::RecordFeedback(new) => &new.chat,
+            // The website's claims are not the visitor's choice.
+            Command::UpdateContact { chat, change, .. } if change.claims_digest.is_none() => chat,
+            _ => return Ok(()),
+        };
+        if origin.payer == Payer::Exempt || self.is_retry(request, actor) {
+            return Ok(());
+        }
+
+        let taken = self.chat_changes.take_token((chat.clone(), command.name()));
+        taken.map_err(|delay| {
+            metrics::observe_rejection("call", "rate_limit");
+            WriteError::ChangedTooOften(delay)
+        })
+    }
+}
