@@ -1,7 +1,8 @@
 //! Composes the emails of the outbox.
 //!
 //! Anybody can type a stranger's address. A visitor's own words, and their name, therefore go only
-//! to the chat's verified address. Links and reply addresses go only to the chat's address.
+//! to the chat's verified address. So do a bot's messages, which can repeat both.
+//! Links and reply addresses go only to the chat's address.
 //! An answer to an email repeats its subject, because mail programs need that for a thread.
 
 use std::sync::Arc;
@@ -372,19 +373,27 @@ impl EmailDraft {
         history: &HistoryReader,
         reader: &mut TranscriptReader,
     ) -> Result<Vec<LetterMessage>, HistoryError> {
-        let shows_visitor = self.kind == EmailKind::Transcript && self.is_verified;
         let mut messages = Vec::new();
         let mut bytes = 0;
 
         while !reader.is_finished() && bytes < BODY_BYTES {
             let page = reader.read_page(history).await?.into_iter();
-            let shown = page.filter(|line| shows_visitor || !line.entry.is_by_visitor());
+            let shown = page.filter(|line| self.may_carry(&line.entry));
             for message in shown.filter_map(|line| self.present_entry(line.entry)) {
                 bytes += message.text.len() + message.date.len();
                 messages.push(message);
             }
         }
         Ok(messages)
+    }
+
+    /// Returns true if an entry belongs in this email. An unverified address gets only what the
+    /// staff's people wrote.
+    fn may_carry(&self, entry: &ConversationEntry) -> bool {
+        if entry.is_by_visitor() {
+            return self.is_verified && self.kind == EmailKind::Transcript;
+        }
+        self.is_verified || entry.author.as_ref().is_some_and(|author| !author.bot)
     }
 
     /// Returns an answer's translation above its original, or says that it has none.

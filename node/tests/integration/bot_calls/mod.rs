@@ -1,5 +1,6 @@
 //! Lets real nodes call bots: the documented Python bot, a scripted server and a language model.
 
+mod email;
 mod model;
 mod python;
 mod scripted;
@@ -26,15 +27,19 @@ use crate::cluster::{Process, retry_on_nodes, start_cluster_with, wait_until};
 
 const API_KEY: &str = "sk-T0PSECRET";
 
-/// Starts a cluster with the secrets `key` and `api-key` in `dir/secrets`.
-async fn start_bot_cluster(dir: &Path) -> Vec<Process> {
+/// Writes the secrets `key` and `api-key` into `dir/secrets`.
+fn write_bot_secrets(dir: &Path) {
     let secrets = dir.join("secrets");
-    std::fs::create_dir(&secrets).unwrap();
+    std::fs::create_dir_all(&secrets).unwrap();
     let key = format!("whsec_{}\n", BASE64.encode(&[7; 32]));
     std::fs::write(secrets.join("key"), key).unwrap();
     std::fs::write(secrets.join("api-key"), API_KEY).unwrap();
+}
 
-    let secrets = format!("--secrets={}", secrets.display());
+async fn start_bot_cluster(dir: &Path) -> Vec<Process> {
+    write_bot_secrets(dir);
+
+    let secrets = format!("--secrets={}", dir.join("secrets").display());
     start_cluster_with(dir, &[&secrets, "--allow-private-destinations=127.0.0.1"]).await
 }
 
@@ -65,6 +70,7 @@ async fn configure_bots(nodes: &[Process], bots: Vec<(BotResponder, u64)>) {
         Queue::default(),
         vec![support_agent("anna", "r1", "en", 20)],
     );
+    config.workspace.as_mut().unwrap().email_unread_after = to_duration(1);
     for (bot, seconds) in bots {
         config.queues.push(Queue {
             id: bot.agent.clone(),
@@ -81,7 +87,12 @@ async fn configure_bots(nodes: &[Process], bots: Vec<(BotResponder, u64)>) {
     }
 
     let replies = [
-        ("hours", "Opening hours", "We open at nine.", true),
+        (
+            "hours",
+            "Opening hours",
+            "We open at nine {{visitor_name}}.",
+            true,
+        ),
         (
             "door",
             "Opening hours for staff",
