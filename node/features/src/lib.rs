@@ -14,7 +14,7 @@ mod leader_jobs;
 mod outbox;
 pub mod reporting;
 pub mod secrets;
-pub mod spending;
+mod spending;
 pub mod transcript;
 pub mod translation;
 

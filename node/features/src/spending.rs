@@ -7,33 +7,11 @@ use std::time::Duration;
 
 use meridian_base::metrics::{Operation, count_result};
 use meridian_base::rate_limit::RateLimiter;
-use meridian_base::settings::NodeSettings;
 use meridian_routing::ids::ChatId;
 use meridian_routing::state::Chat;
 
 const HOUR: Duration = Duration::from_hours(1);
 const DAY: Duration = Duration::from_hours(24);
-
-/// The size of a unit at one kind of service, and the units that a visitor may spend there.
-pub(crate) struct SpendingRates {
-    unit_bytes: usize,
-    chat_units_per_hour: u32,
-    source_units_per_hour: u32,
-}
-
-/// The rates of language-model bots. Each prompt repeats the conversation.
-pub(crate) const MODEL_RATES: SpendingRates = SpendingRates {
-    unit_bytes: 20_000,
-    chat_units_per_hour: 50,
-    source_units_per_hour: 180,
-};
-
-/// The rates of translators, which get one message at a time.
-pub(crate) const TRANSLATOR_RATES: SpendingRates = SpendingRates {
-    unit_bytes: 250,
-    chat_units_per_hour: 200,
-    source_units_per_hour: 600,
-};
 
 /// The limit that forbids a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -46,61 +24,44 @@ pub(crate) enum SpendingLimit {
     Day,
 }
 
-/// The chat whose visitor causes a call.
-pub struct Spender {
-    chat: ChatId,
-    source: SpendingSource,
-}
-
-/// A gateway's visitors have no address, so each contact is a source of its own.
-#[derive(Clone, PartialEq, Eq, Hash)]
-enum SpendingSource {
-    Address(u64),
-    Contact(String),
-    Chat(ChatId),
-}
-
-impl From<&Chat> for Spender {
-    fn from(chat: &Chat) -> Self {
-        let source = match chat.visit.source {
-            0 if chat.visitor.is_empty() => SpendingSource::Chat(chat.id.clone()),
-            0 => SpendingSource::Contact(chat.visitor.clone()),
-            address => SpendingSource::Address(address),
-        };
-
-        Self {
-            chat: chat.id.clone(),
-            source,
-        }
-    }
-}
-
 /// The units that are left at one kind of service.
 pub(crate) struct SpendingBudget {
     unit_bytes: usize,
     chats: RateLimiter<ChatId>,
-    sources: RateLimiter<SpendingSource>,
+    /// The key is an address, or else a contact: a gateway's visitors have no address.
+    sources: RateLimiter<String>,
     total: RateLimiter<()>,
 }
 
 impl SpendingBudget {
-    pub(crate) fn new(rates: &SpendingRates, settings: &NodeSettings) -> Self {
+    /// Creates the budget of language-model bots. Each prompt repeats the conversation.
+    pub(crate) fn for_models(units_per_day: u32) -> Self {
         Self {
-            unit_bytes: rates.unit_bytes,
-            chats: RateLimiter::per_period(rates.chat_units_per_hour, HOUR),
-            sources: RateLimiter::per_period(rates.source_units_per_hour, HOUR),
-            total: RateLimiter::per_period(settings.access.spending_units_per_day, DAY),
+            unit_bytes: 20_000,
+            chats: RateLimiter::per_period(50, HOUR),
+            sources: RateLimiter::per_period(180, HOUR),
+            total: RateLimiter::per_period(units_per_day, DAY),
         }
     }
 
-    /// Pays for a call. The staff's calls have no spender, and count only towards the day.
-    pub(crate) fn charge(
-        &self,
-        spender: Option<&Spender>,
-        bytes: usize,
-    ) -> Result<(), SpendingLimit> {
-        let units = bytes.div_ceil(self.unit_bytes).max(1) as u32;
-        let charged = self.take_units(spender, units);
+    /// Creates the budget of translators, which get one message at a time.
+    pub(crate) fn for_translators(units_per_day: u32) -> Self {
+        Self {
+            unit_bytes: 250,
+            chats: RateLimiter::per_period(200, HOUR),
+            sources: RateLimiter::per_period(600, HOUR),
+            total: RateLimiter::per_period(units_per_day, DAY),
+        }
+    }
+
+    /// Pays for a call that a chat's visitor causes. Without a chat, only the daily limit applies.
+    pub(crate) fn charge(&self, chat: Option<&Chat>, bytes: usize) -> Result<(), SpendingLimit> {
+        let visitor = chat.map(|chat| match chat.visit.source {
+            0 if chat.visitor.is_empty() => (&chat.id, format!("chat:{}", chat.id)),
+            0 => (&chat.id, format!("contact:{}", chat.visitor)),
+            address => (&chat.id, address.to_string()),
+        });
+        let charged = self.take_units(visitor, bytes);
 
         let result = match charged {
             Ok(()) => "allowed",
@@ -113,12 +74,17 @@ impl SpendingBudget {
     }
 
     /// Starts with the narrowest limit, so that a rejected flood takes nothing from others.
-    fn take_units(&self, spender: Option<&Spender>, units: u32) -> Result<(), SpendingLimit> {
-        if let Some(Spender { chat, source }) = spender {
+    fn take_units(
+        &self,
+        visitor: Option<(&ChatId, String)>,
+        bytes: usize,
+    ) -> Result<(), SpendingLimit> {
+        let units = bytes.div_ceil(self.unit_bytes) as u32;
+        if let Some((chat, source)) = visitor {
             let taken = self.chats.take_tokens(chat.clone(), units);
             taken.map_err(|_| SpendingLimit::Chat)?;
 
-            let taken = self.sources.take_tokens(source.clone(), units);
+            let taken = self.sources.take_tokens(source, units);
             taken.map_err(|_| SpendingLimit::Source)?;
         }
 
@@ -129,30 +95,30 @@ impl SpendingBudget {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser as _;
     use tokio::time::advance;
 
     use super::*;
 
-    fn build_budget(rates: &SpendingRates) -> SpendingBudget {
-        let settings = NodeSettings::parse_from(["node", "--node-id=1", "--data-dir=data"]);
-        SpendingBudget::new(rates, &settings)
-    }
+    const UNITS_PER_DAY: u32 = 50_000;
 
-    fn build_spender(address: u64, chat: u64) -> Spender {
-        Spender {
-            chat: format!("c{address}-{chat}").into(),
-            source: SpendingSource::Address(address),
+    /// A visitor's address and chat.
+    #[derive(Clone, Copy)]
+    struct TestVisitor(u64, u64);
+
+    impl TestVisitor {
+        fn call(self, budget: &SpendingBudget, bytes: usize) -> Result<(), SpendingLimit> {
+            let chat = ChatId::from(format!("c{}-{}", self.0, self.1));
+            budget.take_units(Some((&chat, self.0.to_string())), bytes)
         }
-    }
 
-    /// Calls until a limit is reached. Returns the number of calls, and the limit.
-    fn flood(budget: &SpendingBudget, spender: &Spender, bytes: usize) -> (u32, SpendingLimit) {
-        let mut calls = 0;
-        loop {
-            match budget.charge(Some(spender), bytes) {
-                Ok(()) => calls += 1,
-                Err(limit) => return (calls, limit),
+        /// Calls until a limit is reached. Returns the number of calls, and the limit.
+        fn flood(self, budget: &SpendingBudget, bytes: usize) -> (u32, SpendingLimit) {
+            let mut calls = 0;
+            loop {
+                match self.call(budget, bytes) {
+                    Ok(()) => calls += 1,
+                    Err(limit) => return (calls, limit),
+                }
             }
         }
     }
@@ -165,23 +131,23 @@ mod tests {
             (251, 100, 300),
             (16_384, 3, 9),
         ] {
-            let budget = build_budget(&TRANSLATOR_RATES);
-            let floods = (0..10).map(|chat| flood(&budget, &build_spender(1, chat), bytes));
+            let budget = SpendingBudget::for_translators(UNITS_PER_DAY);
+            let floods = (0..10).map(|chat| TestVisitor(1, chat).flood(&budget, bytes));
             let floods = Vec::from_iter(floods);
 
             assert_eq!(floods[0], (of_chat, SpendingLimit::Chat));
             assert_eq!(floods[9], (0, SpendingLimit::Source));
             assert_eq!(floods.iter().map(|flood| flood.0).sum::<u32>(), of_address);
-            assert_eq!(budget.charge(Some(&build_spender(2, 0)), bytes), Ok(()));
+            assert_eq!(TestVisitor(2, 0).call(&budget, bytes), Ok(()));
             assert_eq!(budget.charge(None, bytes), Ok(()));
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn many_addresses_stop_at_the_daily_limit() {
-        let budget = build_budget(&MODEL_RATES);
-        let floods = (1..=2_000).map(|address| flood(&budget, &build_spender(address, 0), 1).0);
-        assert_eq!(floods.sum::<u32>(), 50_000);
+        let budget = SpendingBudget::for_models(UNITS_PER_DAY);
+        let floods = (1..=2_000).map(|address| TestVisitor(address, 0).flood(&budget, 1).0);
+        assert_eq!(floods.sum::<u32>(), UNITS_PER_DAY);
         assert_eq!(budget.charge(None, 1), Err(SpendingLimit::Day));
 
         advance(HOUR).await;
@@ -191,11 +157,11 @@ mod tests {
     /// Each hour has 500 chats of eight turns. Twenty of them come from one office.
     #[tokio::test(start_paused = true)]
     async fn a_busy_day_with_an_office_reaches_no_limit() {
-        let budget = build_budget(&MODEL_RATES);
+        let budget = SpendingBudget::for_models(UNITS_PER_DAY);
         for hour in 0..12 {
-            for visitor in 1..=500 {
-                let spender = build_spender(visitor.max(20), hour * 1_000 + visitor);
-                assert!((0..8).all(|_| budget.charge(Some(&spender), 12_000).is_ok()));
+            for number in 1..=500_u64 {
+                let visitor = TestVisitor(number.max(20), hour * 1_000 + number);
+                assert!((0..8).all(|_| visitor.call(&budget, 12_000).is_ok()));
             }
             advance(HOUR).await;
         }

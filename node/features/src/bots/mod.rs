@@ -14,7 +14,9 @@ use std::sync::Arc;
 use meridian_admission::registry::Registry;
 use meridian_base::secrets::{SecretError, SecretStore};
 use meridian_connectors::bot::trial::{SAMPLE_TEXT, ask_in_time, run_trial};
-use meridian_connectors::bot::{BotAnswer, BotEndpoint, BotError, NextStep, ask_bot, measure_prompt};
+use meridian_connectors::bot::{
+    BotAnswer, BotEndpoint, BotError, NextStep, ask_bot, measure_prompt,
+};
 use meridian_connectors::http::HttpClient;
 use meridian_connectors::openai::ChatEndpoint;
 use meridian_engine::context::NodeContext;
@@ -32,7 +34,7 @@ use self::question::BotQuestion;
 use crate::bots::answers::{ReplyAudience, ReplyIndex, ReplyLibrary, compose_answer};
 use crate::hooks::{CallError, CallTarget};
 use crate::leader_jobs;
-use crate::spending::{MODEL_RATES, Spender, SpendingBudget};
+use crate::spending::SpendingBudget;
 
 /// Adds the services of bots to a node, and the leader's calls to them.
 pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<BotCaller> {
@@ -42,7 +44,7 @@ pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<Bot
         http: context.http.clone(),
         secrets: context.secrets.clone(),
         replies: ReplyIndex::default(),
-        budget: SpendingBudget::new(&MODEL_RATES, &context.settings),
+        budget: SpendingBudget::for_models(context.settings.access.spending_units_per_day),
     });
 
     service::install(context, registry);
@@ -144,7 +146,7 @@ impl BotCaller {
         if let BotEndpoint::Model { instructions, .. } = &endpoint {
             let bytes = measure_prompt(instructions, &question.request);
             // A failed turn would count against the bot, and so take it from all visitors.
-            if let Err(limit) = self.budget.charge(Some(&Spender::from(chat)), bytes) {
+            if let Err(limit) = self.budget.charge(Some(chat), bytes) {
                 tracing::info!(bot = %bot.agent.id, chat = %chat.id, %limit, "a bot was not asked");
                 return Ok(Some(TurnAnswer {
                     then: AfterTurn::HandOver,

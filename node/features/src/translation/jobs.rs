@@ -15,7 +15,6 @@ use tokio::time::sleep;
 
 use super::TranslationCaller;
 use crate::leader_jobs::LeaderJobs;
-use crate::spending::Spender;
 
 /// Maximum chats whose messages are at a translator.
 const CHATS_IN_FLIGHT_MAX: usize = 64;
@@ -66,19 +65,18 @@ impl TranslationJobs {
         driver: &Driver,
         id: &ChatId,
     ) -> Result<(), TranslationJobError> {
-        let (numbers, last_removal, spender, route) = {
+        let (chat, route) = {
             let state = driver.state();
             let Some(chat) = state.chats().get(id) else {
                 return Ok(());
             };
             let route = state.find_translator(chat);
             (
-                chat.conversation.next_untranslated(),
-                chat.conversation.last_removal,
-                Spender::from(&**chat),
+                chat.clone(),
                 route.map(|(translator, languages)| (translator.clone(), languages.clone())),
             )
         };
+        let numbers = chat.conversation.next_untranslated();
         if numbers.is_empty() {
             return Ok(());
         }
@@ -96,14 +94,14 @@ impl TranslationJobs {
 
             let messages = entries.iter_mut().flat_map(|e| &mut e.content).collect();
             self.caller
-                .translate_messages(&translator, &languages, Some(&spender), messages)
+                .translate_messages(&translator, &languages, Some(&*chat), messages)
                 .await;
         }
 
         let batch = TranslationBatch {
             chat: id.clone(),
             last_number,
-            last_removal,
+            last_removal: chat.conversation.last_removal,
             entries,
         };
         driver

@@ -19,12 +19,13 @@ use meridian_engine::context::NodeContext;
 use meridian_routing::model::conversation::MessageContent;
 use meridian_routing::model::translation::{LanguagePair, TRANSLATION_BYTES_MAX, Translation};
 use meridian_routing::model::{TranslationProvider, Translator};
+use meridian_routing::state::Chat;
 use meridian_runtime::log_throttle::LogThrottle;
 use tokio::time::timeout;
 
 use self::jobs::TranslationJobs;
 use crate::leader_jobs;
-use crate::spending::{Spender, SpendingBudget, SpendingLimit, TRANSLATOR_RATES};
+use crate::spending::{SpendingBudget, SpendingLimit};
 
 /// The text that `doctor` translates.
 const PROBE_TEXT: &str = "Hello";
@@ -34,7 +35,7 @@ pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<Tra
     let caller = Arc::new(TranslationCaller {
         http: context.http.clone(),
         secrets: context.secrets.clone(),
-        budget: SpendingBudget::new(&TRANSLATOR_RATES, &context.settings),
+        budget: SpendingBudget::for_translators(context.settings.access.spending_units_per_day),
         log_throttle: LogThrottle::default(),
     });
     let jobs = TranslationJobs {
@@ -69,12 +70,12 @@ pub struct TranslationCaller {
 
 impl TranslationCaller {
     /// Gives each message with text its translation, or the mark of a failure. It takes at most the
-    /// translator's timeout. The staff's messages have no `spender`.
+    /// translator's timeout. `spender` is the chat of a visitor's messages; `None` for the staff's.
     pub async fn translate_messages(
         &self,
         translator: &Translator,
         languages: &LanguagePair,
-        spender: Option<&Spender>,
+        spender: Option<&Chat>,
         messages: Vec<&mut MessageContent>,
     ) {
         let mut calls = Vec::new();
@@ -111,7 +112,7 @@ impl TranslationCaller {
         &self,
         translator: &Translator,
         languages: &LanguagePair,
-        spender: Option<&Spender>,
+        spender: Option<&Chat>,
         message: &mut MessageContent,
     ) {
         let result = self
@@ -139,7 +140,7 @@ impl TranslationCaller {
         &self,
         translator: &Translator,
         languages: &LanguagePair,
-        spender: Option<&Spender>,
+        spender: Option<&Chat>,
         text: &str,
     ) -> Result<String, TranslationError> {
         let endpoint = self.open_endpoint(translator).await?;
