@@ -11,7 +11,7 @@ use meridian_routing::model::conversation::MessageContent;
 use meridian_routing::state::State;
 use sha2::{Digest as _, Sha256};
 
-use self::identifiers::{find_ibans, is_barcode, is_phone_number};
+use self::identifiers::{find_ibans, is_barcode, is_in_link_or_file_name, is_phone_number};
 
 /// Fewest digits of a card number.
 const DIGITS_MIN: usize = 13;
@@ -23,7 +23,7 @@ const DIGITS_KEPT: usize = 4;
 const ZEROS: [char; 7] = [
     '0', '\u{ff10}', '\u{660}', '\u{6f0}', '\u{966}', '\u{9e6}', '\u{e50}',
 ];
-/// Most separators between two groups of digits, as in `1234 - 5678`.
+/// Most separators between two groups of digits, as in `1234 - 5678`. White space may be longer.
 const SEPARATORS_MAX: usize = 3;
 
 /// The object that leads to a text's queue.
@@ -99,10 +99,15 @@ pub fn mask_command<S: Deref<Target = State>>(
             (TextOwner::Chat(&new.chat), new.feedback.texts_mut())
         }
         Command::BlockVisitor(new) => (TextOwner::Workspace, vec![&mut new.reason]),
-        Command::EmergencyClose { why, .. } => (TextOwner::Workspace, vec![why]),
+        Command::EmergencyClose { why, .. } | Command::DeleteJoinToken { why, .. } => {
+            (TextOwner::Workspace, vec![why])
+        }
         Command::SetTags { chat, tags, .. } => (TextOwner::Chat(chat), tags.iter_mut().collect()),
         Command::CloseChat { chat, reason: text }
         | Command::DeclineOffer {
+            chat, reason: text, ..
+        }
+        | Command::FailTurn {
             chat, reason: text, ..
         }
         | Command::TransferChat {
@@ -119,7 +124,59 @@ pub fn mask_command<S: Deref<Target = State>>(
             outcome: text,
             ..
         } => (TextOwner::Chat(chat), vec![text]),
-        _ => return None,
+        // Masked settings would differ from their file. The others carry no text that people type.
+        Command::Configure(_)
+        | Command::RecordChannelReceipt(_)
+        | Command::LeaveChat { .. }
+        | Command::ChooseLanguage { .. }
+        | Command::OpenSession { .. }
+        | Command::LoseSession { .. }
+        | Command::CloseSession { .. }
+        | Command::NodeLost { .. }
+        | Command::SetPresence { .. }
+        | Command::AcceptOffer { .. }
+        | Command::EndChat { .. }
+        | Command::FinishWrapUp { .. }
+        | Command::VisitorSeen { .. }
+        | Command::VisitorGone { .. }
+        | Command::RequestCallBack { .. }
+        | Command::SetPending { .. }
+        | Command::ResumeChat { .. }
+        | Command::Supervise { .. }
+        | Command::RemoveMessage { .. }
+        | Command::EmailTranscript { .. }
+        | Command::ClaimDeliveries(_)
+        | Command::ReportAttempts(_)
+        | Command::ClaimHook { .. }
+        | Command::ReportHookRound(_)
+        | Command::ReplayHook { .. }
+        | Command::PauseDeliveries { .. }
+        | Command::SetEmailNode { .. }
+        | Command::MarkRead(_)
+        | Command::ArchiveChats { .. }
+        | Command::EraseChats { .. }
+        | Command::SendVerificationCode { .. }
+        | Command::VerifyEmail { .. }
+        | Command::BounceEmail { .. }
+        | Command::RequestPerson { .. }
+        | Command::RestoreBot { .. }
+        | Command::UnblockVisitor { .. }
+        | Command::RevokeBrowser { .. }
+        | Command::RewriteClosedChat { .. }
+        | Command::Tick
+        | Command::PinLeader { .. }
+        | Command::PutApiKey(_)
+        | Command::RemoveApiKey { .. }
+        | Command::SignTokens { .. }
+        | Command::RevokeSessions { .. }
+        | Command::ChangeAccount { .. }
+        | Command::CountInvitations(_)
+        | Command::MarkExample { .. }
+        | Command::Record { .. }
+        | Command::DrainNodes { .. }
+        | Command::SetNodeUrl { .. }
+        | Command::InviteNode { .. }
+        | Command::SetTime { .. } => return None,
     };
     let changes: Vec<_> = texts
         .into_iter()
@@ -171,7 +228,9 @@ pub fn mask_text(text: &str) -> Option<String> {
     let groups = find_digit_groups(&original);
     // Candidates may overlap, and either may be the real number.
     for next in 0..groups.len() {
-        let count = count_card_groups(&original, &groups[next..]);
+        let previous_end = groups[..next].last().map_or(groups[next].start, |g| g.end);
+        let gap_before = &original[previous_end..groups[next].start];
+        let count = count_card_groups(&original, gap_before, &groups[next..]);
         let positions = groups[next..next + count].iter().cloned().flatten();
         positions
             .rev()
@@ -194,8 +253,9 @@ fn is_separator(gap: &[char]) -> bool {
     let is_list = matches!(gap, [',' | ';', ' ', ..]);
     // Japanese keyboards type a dash as U+30FC, which counts as a letter.
     let has_word = gap.iter().any(|c| c.is_alphanumeric() && *c != '\u{30fc}');
+    let is_short = gap.len() <= SEPARATORS_MAX || gap.iter().all(|c| c.is_whitespace());
 
-    gap.len() <= SEPARATORS_MAX && !is_list && !has_word
+    is_short && !is_list && !has_word
 }
 
 /// Returns the positions of all runs of digits that are not part of an IBAN.
@@ -216,27 +276,39 @@ fn find_digit_groups(text: &[char]) -> Vec<Range<usize>> {
 }
 
 /// Returns how many leading groups form the longest card number; 0 = none.
-fn count_card_groups(text: &[char], groups: &[Range<usize>]) -> usize {
-    let follows_plus = text[..groups[0].start].last() == Some(&'+');
+///
+/// Groups of the printed sizes may start anywhere. Any others must start a row with one kind of
+/// separator, which dates and most order numbers lack.
+fn count_card_groups(text: &[char], gap_before: &[char], groups: &[Range<usize>]) -> usize {
+    let start = groups[0].start;
+    let follows_plus = text[..start].last() == Some(&'+');
+    let mut has_printed_sizes = true;
+    let mut is_row = true;
     let mut digits = Vec::new();
     let mut found = 0;
 
     for (i, group) in groups.iter().enumerate() {
-        // Dates and lists of small numbers have shorter groups than a card. Order numbers often
-        // have groups of seven.
-        let continues = groups[..i].last().is_none_or(|previous| {
-            matches!(previous.len(), 4..=6 | 8..)
-                && group.len() <= 8
-                && is_separator(&text[previous.end..group.start])
-        });
-        if !continues || digits.len() + group.len() > DIGITS_MAX {
+        if let Some(previous) = groups[..i].last() {
+            let gap = &text[previous.end..group.start];
+            let is_fraction = matches!(gap, ['.' | ',']) && group.len() > 8;
+            has_printed_sizes &= matches!(previous.len(), 4..=6 | 8..) && group.len() <= 8;
+            is_row &= gap == &text[groups[0].end..groups[1].start];
+            is_row &= gap != gap_before && !is_fraction;
+            let has_card_shape = has_printed_sizes || is_row;
+            if !has_card_shape || !is_separator(gap) {
+                break;
+            }
+        }
+        if digits.len() + group.len() > DIGITS_MAX {
             break;
         }
         digits.extend(text[group.clone()].iter().copied().filter_map(digit_value));
 
-        let is_phone = is_phone_number(&digits, follows_plus);
-        let is_product = i == 0 && is_barcode(&digits);
-        if is_card_number(&digits) && !is_phone && !is_product {
+        if is_card_number(&digits)
+            && !is_phone_number(&digits, follows_plus)
+            && !is_barcode(&digits)
+            && !is_in_link_or_file_name(text, start..group.end)
+        {
             found = i + 1;
         }
     }

@@ -1,4 +1,4 @@
-//! Recognises identifiers whose digits can look like a card number: IBANs, barcodes, phone numbers.
+//! Recognises identifiers whose digits can look like a card number, such as IBANs and links.
 
 use std::ops::{Range, RangeInclusive};
 
@@ -19,6 +19,12 @@ const REFERENCE_LENGTHS: RangeInclusive<usize> = 5..=25;
 const PHONE_DIGITS_MAX: usize = 15;
 /// Most spaces or dashes between two groups of an IBAN.
 const GAP_MAX: usize = 3;
+/// Most characters of a link or file name that are read on each side of a number.
+const WORD_CHARS_MAX: usize = 1024;
+/// The extensions that mark a file name. Any word may follow a full stop without a space.
+const EXTENSIONS: &str = "\
+    7z aac avif bmp csv doc docx eml gif gz heic htm html jpeg jpg json log m4a mov mp3 mp4 msg \
+    ods odt ogg pdf png ppt pptx rar rtf svg tif tiff txt wav webm webp xls xlsx xml zip";
 
 /// Returns the positions of all valid IBANs and creditor references, in order.
 pub(super) fn find_ibans(text: &[char]) -> Vec<Range<usize>> {
@@ -137,4 +143,31 @@ pub(super) fn is_phone_number(digits: &[u32], follows_plus: bool) -> bool {
     let is_mobile = digits.len() == 13 && matches!(digits, [4, 3, 6, ..] | [4, 9, 1, ..]);
 
     is_mobile || follows_plus && digits.len() <= PHONE_DIGITS_MAX
+}
+
+/// Returns true if a number lies wholly within a link or a file name.
+pub(super) fn is_in_link_or_file_name(text: &[char], number: Range<usize>) -> bool {
+    let before = text[..number.start].iter().rev().take(WORD_CHARS_MAX);
+    let start = number.start - before.take_while(|c| continues_word(**c)).count();
+    let head: String = text[start..number.start].iter().collect();
+    let after = text[number.end..].iter().take(WORD_CHARS_MAX);
+    let tail: String = after.take_while(|c| continues_word(**c)).collect();
+
+    let host = head.split_once(['/', '?']).map_or("", |(host, _)| host);
+    let has_host = host.rsplit_once('.').is_some_and(|(_, domain)| {
+        domain.len() >= 2 && domain.bytes().all(|byte| byte.is_ascii_lowercase())
+    });
+    let name = tail.trim_end_matches(|c: char| !c.is_alphanumeric());
+    let extension = name.rsplit_once('.').map_or("", |(_, end)| end);
+    let is_file = EXTENSIONS
+        .split(' ')
+        .any(|e| e.eq_ignore_ascii_case(extension));
+
+    let is_one_word = text[number].iter().all(|c| continues_word(*c));
+    is_one_word && (head.contains("://") || has_host || is_file)
+}
+
+/// Thai and the scripts after it end a word, because many of them use no spaces.
+fn continues_word(c: char) -> bool {
+    !c.is_whitespace() && !matches!(c, ',' | ';' | '"' | '<' | '>' | '\u{e00}'..)
 }

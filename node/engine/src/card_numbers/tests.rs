@@ -156,6 +156,82 @@ fn masks_every_network_with_every_separator() {
     }
 }
 
+/// Divides a text into groups whose sizes repeat.
+fn group_by_sizes(mut text: &str, sizes: &[usize], separator: &str) -> String {
+    let mut groups = Vec::new();
+    while !text.is_empty() {
+        let size = sizes[groups.len() % sizes.len()];
+        let (group, rest) = text.split_at(size.min(text.len()));
+        groups.push(group);
+        text = rest;
+    }
+    groups.join(separator)
+}
+
+#[test]
+fn masks_every_grouping() {
+    let mut groupings: Vec<Vec<usize>> = (1..=15).map(|size| vec![size]).collect();
+    groupings.extend([vec![4, 12], vec![1, 15], vec![6, 2, 3], vec![3, 4, 2, 7]]);
+
+    for (_, card) in TEST_CARDS {
+        for sizes in &groupings {
+            for separator in [" ", "-", " - ", "\n", "      "] {
+                let typed = group_by_sizes(card, sizes, separator);
+                let hidden = group_by_sizes(&hide_card(card), sizes, separator);
+
+                let masked = mask_text(&format!("Order 7: {typed}, thanks"));
+                assert_eq!(masked, Some(format!("Order 7: {hidden}, thanks")));
+            }
+        }
+    }
+
+    let masked = mask_text("41 11 11 11 11 11 11 11 12/29");
+    assert_eq!(masked.as_deref(), Some("** ** ** ** ** ** 11 11 12/29"));
+}
+
+#[test]
+fn keeps_links_and_file_names() {
+    for pattern in [
+        "https://shop.example/orders/#",
+        "(see HTTP://10.0.0.1:8080/track?id=#&lang=de)",
+        "www.shop.example?order=#",
+        "shop.example/año/#/status",
+        "注文はhttps://shop.example/#です",
+        "#.pdf",
+        "I sent IMG_#_2.JPG.",
+        "C:\\Scans\\invoice-#.tar.gz",
+    ] {
+        for (_, card) in TEST_CARDS {
+            for separator in ["", "-"] {
+                let text = pattern.replace('#', &group_by_four(card, separator));
+                assert_eq!(mask_text(&text), None, "{text}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_link_or_file_name_hides_no_card_beside_it() {
+    for pattern in [
+        "https://shop.example/pay #",
+        "https://shop.example/pay,#",
+        "https://shop.example/7です。カード#",
+        "# bill.pdf",
+        "#.Thanks",
+        "Visa/#/12.29",
+        "#@mail.example",
+    ] {
+        let masked = mask_text(&pattern.replace('#', CARD));
+        assert_eq!(masked, Some(pattern.replace('#', &hide_card(CARD))));
+    }
+
+    let masked = mask_text("https://shop.example/4111 1111 1111 1111");
+    assert_eq!(
+        masked.as_deref(),
+        Some("https://shop.example/**** **** **** 1111")
+    );
+}
+
 #[test]
 fn an_iban_hides_no_card_beside_it() {
     let cards = TEST_CARDS.into_iter().cycle();
@@ -233,7 +309,10 @@ fn keeps_other_numbers() {
         "41111111111111110000",
         "+4222222222222",
         "4111 and 1111 1111 1111",
-        "41 11 11 11 11 11 11 11",
+        "23-12-2026 - 27-12-2026",
+        "30.12.2026 14:30:05",
+        "at 41.11111111111111, 13.4",
+        "sizes 10 41 11 11 11 11 11 11 11",
         "DE62 5000 0000 0612 6655 04",
         "4007326117166",
         "call 4915123456704",
@@ -289,7 +368,7 @@ fn masks_every_text_of_a_visitor() {
     };
     let file = Attachment {
         id: "f1".into(),
-        name: format!("{CARD}.png"),
+        name: format!("{CARD} front.png"),
         size: 1,
         media_type: "image/png".into(),
         sha256: Digest::default(),
@@ -400,6 +479,11 @@ fn masks_every_text_of_the_staff() {
         },
         Command::CloseChat {
             chat: "c1".into(),
+            reason: CARD.into(),
+        },
+        Command::FailTurn {
+            chat: "c1".into(),
+            turn: 1,
             reason: CARD.into(),
         },
         Command::EmergencyClose {
