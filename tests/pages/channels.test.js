@@ -43,6 +43,18 @@ describe("messengers", () => {
   const waitForSent = (sender, index) =>
     eventually(() => whatsapp.listSent(sender)[index] ?? assert.fail(`no message ${index}`));
   const killed = [];
+  const listOtherChats = async (id) =>
+    (await office.listChats()).filter(({ chatId }) => chatId !== id);
+
+  function closeChat(chatId) {
+    const request = { requestId: chatId, supervisorId: "lead", chatId, reason: "Test" };
+    return office.cluster.call("SupervisorService/CloseChat", request);
+  }
+
+  async function listReactions(chatId) {
+    const { lines } = await office.cluster.call("FileService/GetTranscript", { chatId });
+    return lines.flatMap(({ entry, reaction }) => (reaction ? `${entry.text} ${reaction}` : []));
+  }
 
   it("connects WhatsApp, and answers only its challenge", async () => {
     await office.hire("connect", []);
@@ -248,7 +260,7 @@ describe("messengers", () => {
         "Card **** **** **** 1111",
         "voice.ogg Listen",
         "[file] huge.pdf (Telegram: Bad Request: file is too big)",
-        "[unsupported]",
+        "[unsupported] 🎲",
         "Corrected",
       ],
     );
@@ -320,6 +332,69 @@ describe("messengers", () => {
     await desk.say("Anything else?");
     await desk.waitForText(/Not delivered: .*blocked by the user/);
     await inspect(desk.page, "desk-telegram");
+  });
+
+  it("shows edits, quotes and reactions at their messages", async (test) => {
+    const [agent] = await office.hire("replies", ["Eva Lund"]);
+    const desk = await office.startWork(test, agent);
+    const findMessage = (text) => desk.page.locator(".message").filter({ hasText: text });
+    const sender = "DE.5";
+    const send = (type, body, rest) =>
+      deliver(whatsapp.buildBatch([{ sender, type, [type]: body, ...rest }]));
+
+    // Only the first message has the number.
+    await send("text", { body: "12 Oak Street" }, { id: "street", from: "4915100000005" });
+    await desk.accept("12 Oak Street");
+    await desk.say("Red");
+    await desk.say("Blue");
+    // The second answer leaves after the id of the first is recorded.
+    await waitForSent(sender, 1);
+    const [red] = whatsapp.listSent(sender);
+
+    await send("text", { body: "This one" }, { context: { from: "15550783881", id: red.id } });
+    await desk.waitForText("Red", findMessage("This one"));
+    const original_message_id = `wamid.${sender}-street`;
+    const message = { type: "text", text: { body: "21 Oak Street" } };
+    await send("edit", { original_message_id, message });
+    await desk.waitForText("edited", findMessage("21 Oak Street"));
+    await send("text", { body: "And that" }, { context: { from: "15550783881", id: "unknown" } });
+    await send("reaction", { message_id: red.id, emoji: "🤔" });
+    await desk.waitForText("🤔", desk.page.getByRole("log"));
+    await inspect(desk.page, "desk-whatsapp-replies");
+
+    const [{ chatId }] = await office.listChats();
+    const quotes = (await office.listVisitorMessages(chatId)).map((entry) => entry.quotedText);
+    assert.deepEqual(quotes, [undefined, "Red", "12 Oak Street", "…"]);
+
+    await closeChat(chatId);
+    await send("reaction", { message_id: red.id, emoji: "👍" });
+    await send("reaction", { message_id: "unknown", emoji: "👍" });
+    await send("reaction", { message_id: original_message_id, emoji: "🙏" });
+    await send("reaction", { message_id: original_message_id, emoji: "" });
+    assert.deepEqual(await listReactions(chatId), ["Red 👍"]);
+    await send("revoke", { original_message_id });
+    assert.deepEqual(await listReactions(chatId), ["12 Oak Street deleted", "Red 👍"]);
+    assert.deepEqual(await listOtherChats(chatId), []);
+  });
+
+  it("marks a Telegram message with a reaction after the close", async () => {
+    const [agentId] = await office.hire("telegram-replies", ["Ola Dahl"]);
+    const agent = await ScriptedAgent.signOn(office.cluster, agentId);
+    const sender = 5;
+    await tell({ sender, text: "Which colours?" });
+    const { chatId } = await agent.accept();
+    await agent.say("Red");
+    await agent.say("Blue");
+    await waitForTelegram(sender, 1);
+    const [{ message: red }] = telegram.listSent(sender);
+
+    await tell({ sender, text: "This one", reply_to_message: red });
+    assert.equal((await office.listVisitorMessages(chatId)).at(-1).quotedText, "Red");
+
+    await closeChat(chatId);
+    await office.deliver(telegram, telegram.buildReaction(sender, red, "👍"));
+    assert.deepEqual(await listReactions(chatId), ["Red 👍"]);
+    assert.deepEqual(await listOtherChats(chatId), []);
   });
 
   it("stores every message once despite duplicates, reordering and a killed leader", async (test) => {

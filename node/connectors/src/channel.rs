@@ -4,12 +4,20 @@ use std::time::Duration;
 
 use data_encoding::HEXLOWER;
 pub use reqwest::header::HeaderMap;
+use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use crate::http::HttpError;
 
 /// The [`ChannelButton::id`] that asks for a person in place of a bot.
 pub const PERSON_BUTTON: &str = "person";
+/// The text of an [`InboundContent::Reaction`] that reports a deleted message.
+pub const DELETED_REACTION: &str = "deleted";
+
+/// The fields in which providers put text that people wrote.
+const TEXT_FIELDS: &str = "body caption description emoji question response_json text title";
+/// The fields of a message whose text is not the sender's.
+const FOREIGN_FIELDS: &str = "errors external_reply forward_origin quote referral reply_to_message";
 
 /// Speaks one provider's protocol for one account. No error contains a secret or a URL.
 ///
@@ -27,7 +35,7 @@ pub trait ChannelAdapter: Send + Sync {
     /// The headers cannot come from the provider.
     fn check_headers(&self, headers: &HeaderMap) -> Result<(), WebhookError>;
 
-    /// Verifies a webhook, and returns its updates. Skips those that concern no conversation.
+    /// Verifies a webhook, and returns its updates.
     ///
     /// # Errors
     /// [`WebhookError`].
@@ -46,11 +54,11 @@ pub trait ChannelAdapter: Send + Sync {
     /// [`ChannelError::Rejected`] if the file exceeds `bytes_max` or is gone.
     async fn download_file(&self, id: &str, bytes_max: usize) -> Result<Vec<u8>, ChannelError>;
 
-    /// Sends a message, in several parts if the provider needs that.
+    /// Sends a message, in several parts if the provider needs that. Returns their ids.
     ///
     /// # Errors
     /// [`ChannelError`].
-    async fn send_message(&self, message: &OutboundMessage) -> Result<(), ChannelError>;
+    async fn send_message(&self, message: &OutboundMessage) -> Result<Vec<String>, ChannelError>;
 
     /// Asks the provider about the account and its webhook.
     ///
@@ -97,7 +105,9 @@ pub enum ChannelError {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChannelUpdate {
     /// A visitor wrote.
-    Message(InboundMessage),
+    Message(Box<InboundMessage>),
+    /// An update that concerns no conversation, such as a group's message or a changed setting.
+    Ignored,
     /// A sent message made progress.
     Status {
         /// The message's [`OutboundMessage::reference`].
@@ -105,6 +115,12 @@ pub enum ChannelUpdate {
         /// The progress.
         status: MessageStatus,
     },
+}
+
+impl From<Option<InboundMessage>> for ChannelUpdate {
+    fn from(message: Option<InboundMessage>) -> Self {
+        message.map(Box::new).map_or(Self::Ignored, Self::Message)
+    }
 }
 
 /// The progress of a sent message.
@@ -137,6 +153,10 @@ pub struct InboundMessage {
     pub sent_at: i64,
     /// True if this is the new version of an earlier message.
     pub edited: bool,
+    /// The id of the message that this one quotes, edits or reacts to; empty = none.
+    pub target: String,
+    /// The quoted text, if the provider repeats it.
+    pub quote: String,
     /// The text, a file's caption, a button's label, or a placeholder's details.
     pub text: String,
     /// The kind of content.
@@ -158,6 +178,8 @@ pub enum InboundContent {
     },
     /// A click on the button with this [`ChannelButton::id`].
     Button(String),
+    /// An emoji for the [`InboundMessage::target`]. Without text, it withdraws the earlier one.
+    Reaction,
     /// The visitor has opened the conversation, and written nothing yet.
     Start,
     /// Content that is not stored, such as `sticker`, `location`, `contact` or `unsupported`.
@@ -221,6 +243,27 @@ pub struct ProviderAccount {
     pub pending_updates: u32,
     /// The reason that the provider cannot post them; empty = none.
     pub webhook_error: String,
+}
+
+/// Returns all text that a message of an unknown kind has, at any depth, one field in each line.
+pub(crate) fn collect_texts(value: &Value) -> String {
+    let items = value.as_array().into_iter().flatten();
+    let mut texts: Vec<String> = items.map(collect_texts).collect();
+    for (name, field) in value.as_object().into_iter().flatten() {
+        if let Some(text) = field.as_str() {
+            texts.extend(
+                TEXT_FIELDS
+                    .split(' ')
+                    .any(|f| f == name)
+                    .then(|| text.to_owned()),
+            );
+        } else if !FOREIGN_FIELDS.split(' ').any(|f| f == name) {
+            texts.push(collect_texts(field));
+        }
+    }
+
+    texts.retain(|text| !text.is_empty());
+    texts.join("\n")
 }
 
 /// Divides a text into parts of at most `units_max` UTF-16 code units. A part ends with a line or

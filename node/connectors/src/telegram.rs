@@ -104,7 +104,7 @@ impl TelegramAdapter {
         recipient: &str,
         caption: &str,
         file: &OutboundFile,
-    ) -> Result<(), ChannelError> {
+    ) -> Result<Value, ChannelError> {
         let fields = [("chat_id", recipient), ("caption", caption)];
         if matches!(file.media_type.as_str(), "image/jpeg" | "image/png") {
             match self.upload_file("sendPhoto", &fields, "photo", file).await {
@@ -122,11 +122,11 @@ impl TelegramAdapter {
         fields: &[(&str, &str)],
         file_field: &str,
         file: &OutboundFile,
-    ) -> Result<(), ChannelError> {
+    ) -> Result<Value, ChannelError> {
         let (content_type, body) = encode_form(fields, file_field, file);
         let request = HttpRequest::post(self.format_url(method), body);
         let request = request.with_header("content-type", content_type);
-        self.send_request(request).await.map(drop)
+        self.send_request(request).await
     }
 }
 
@@ -151,8 +151,7 @@ impl ChannelAdapter for TelegramAdapter {
         let id = update["update_id"]
             .as_i64()
             .ok_or(WebhookError::Malformed)?;
-        let message = updates::parse_update(id, &update);
-        Ok(message.into_iter().map(ChannelUpdate::Message).collect())
+        Ok(vec![updates::parse_update(id, &update).into()])
     }
 
     async fn acknowledge(&self, message: &InboundMessage) {
@@ -187,7 +186,8 @@ impl ChannelAdapter for TelegramAdapter {
         }
     }
 
-    async fn send_message(&self, message: &OutboundMessage) -> Result<(), ChannelError> {
+    async fn send_message(&self, message: &OutboundMessage) -> Result<Vec<String>, ChannelError> {
+        let mut sent = Vec::new();
         let mut text = message.text.as_str();
         if let Some(file) = &message.file {
             let fits = text.encode_utf16().count() <= CAPTION_UNITS_MAX;
@@ -197,7 +197,7 @@ impl ChannelAdapter for TelegramAdapter {
             } else {
                 ""
             };
-            self.send_file(&message.recipient, caption, file).await?;
+            sent.push(self.send_file(&message.recipient, caption, file).await?);
         }
 
         // No `parse_mode`: formatting would reject text that is not escaped.
@@ -207,9 +207,9 @@ impl ChannelAdapter for TelegramAdapter {
             if i + 1 == parts.len() && !message.buttons.is_empty() {
                 body["reply_markup"] = build_keyboard(&message.buttons);
             }
-            self.call_method("sendMessage", &body).await?;
+            sent.push(self.call_method("sendMessage", &body).await?);
         }
-        Ok(())
+        Ok(sent.iter().map(updates::read_message_id).collect())
     }
 
     async fn check_account(&self) -> Result<ProviderAccount, ChannelError> {
@@ -233,7 +233,7 @@ impl ChannelAdapter for TelegramAdapter {
         let body = json!({
             "url": url,
             "secret_token": HEXLOWER.encode(&self.derive_secret().finalize().into_bytes()),
-            "allowed_updates": ["message", "edited_message", "callback_query"],
+            "allowed_updates": ["message", "edited_message", "message_reaction", "callback_query"],
         });
         self.call_method("setWebhook", &body).await.map(drop)
     }

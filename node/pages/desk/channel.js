@@ -16,7 +16,7 @@ const t = await loadWords("channel");
 
 /** @type {Record<string, string>} */
 const PROVIDERS = { CHANNEL_PROVIDER_TELEGRAM: "Telegram", CHANNEL_PROVIDER_WHATSAPP: "WhatsApp" };
-const PLACEHOLDERS = /** @type {const} */ (["sticker", "location", "contact", "file", "reaction"]);
+const PLACEHOLDERS = /** @type {const} */ (["sticker", "location", "contact", "file"]);
 
 /** The desk announces the end of the reply window this long before. */
 const WINDOW_WARNING_MS = 2 * 3_600_000;

@@ -52,6 +52,12 @@ export function renderChoices({ choices }) {
   return texts && p({ class: "byline" }, t("botChoices", { choices: texts }));
 }
 
+/** Shows the reaction of a messenger's visitor below its message. @param {string} [emoji] */
+export function renderReaction(emoji) {
+  if (!emoji) return;
+  return p({ class: "byline" }, emoji === "deleted" ? t("deletedInApp") : t("reacted", { emoji }));
+}
+
 /** Says whether the last answer reached the visitor. @param {Api.AnswerDelivery} [delivery] */
 export function describeDelivery(delivery = "ANSWER_DELIVERY_UNSPECIFIED") {
   const text = translateName(delivery);
@@ -102,7 +108,8 @@ function renderLine(chat, chatId, line) {
 
   const isCurrent = chatId === chat.id;
   const side = internal ? "internal" : isFromVisitor(entry) ? "visitor" : "staff";
-  const { visitorReadNumber = 0 } = chat.conversation.activity.value;
+  const { visitorReadNumber = 0, channel } = chat.conversation.activity.value;
+  const live = isCurrent ? channel?.reactions?.find((to) => to.number === key) : undefined;
   const isAnswer = isCurrent && side === "staff";
   const isRead = isAnswer && !chat.channel && number <= visitorReadNumber;
   const progress =
@@ -115,6 +122,7 @@ function renderLine(chat, chatId, line) {
     { key, class: `message ${side} ${entry.removed ? "hollow" : ""}` },
     renderBubble(chat, chatId, line),
     renderChoices(entry),
+    renderReaction(live?.text ?? line.reaction),
     div(
       { class: "byline" },
       span(

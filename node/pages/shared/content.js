@@ -12,7 +12,7 @@ import { locale } from "./words.js";
  *   "showMore" | "showLess" | "quotedText" | "removed" | "fileBlocked" | "original" |
  *   "untranslated", unknown>>} Translate
  */
-/** @typedef {Pick<Api.ConversationEntry, "text" | "attachment" | "removed" | "translation"> & { quotedText?: string }} Content */
+/** @typedef {Pick<Api.ConversationEntry, "text" | "attachment" | "removed" | "translation" | "channelMarks"> & { quotedText?: string }} Content */
 /**
  * @typedef {object} Context
  * @property {Translate} t
@@ -183,8 +183,13 @@ function renderText({ text, translation }, { t, sentLabel }) {
 const RENDERERS = {
   file: renderFile,
   text: renderText,
-  quote: ({ quotedText: text }, { t }) =>
-    text && details({ class: "quote" }, summary({}, t("quotedText")), h(Text, { text, t })),
+  quote: ({ quotedText: text, channelMarks }, { t }) =>
+    text &&
+    details(
+      { class: "quote", open: Boolean(channelMarks) },
+      summary({}, t("quotedText")),
+      h(Text, { text, t }),
+    ),
 };
 
 /** @param {Content} content @param {Context} context */

@@ -187,6 +187,17 @@ export class TelegramStub {
     });
   }
 
+  /** Builds the webhook with which a visitor reacts to a message. */
+  buildReaction(sender, { message_id }, emoji) {
+    const message_reaction = {
+      ...describeMessage(message_id, sender),
+      user: describeUser(sender),
+      old_reaction: [],
+      new_reaction: [{ type: "emoji", emoji }],
+    };
+    return this.#wrap({ update_id: ++this.#ids, message_reaction });
+  }
+
   /** Changes a webhook as somebody without the secret could. */
   forge({ headers, body }) {
     return { headers: { ...headers, [SECRET_HEADER]: "0".repeat(64) }, body };

@@ -34,6 +34,7 @@ const COUNTERS: [(Operation, &str, &str, &[&str]); 7] = [
             "stored",
             "duplicate",
             "blocked",
+            "ignored",
             "refused",
             "postponed",
             "invalid",

@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use crate::channel::{InboundContent, InboundMessage, PERSON_BUTTON};
+use crate::channel::{InboundContent, InboundMessage, PERSON_BUTTON, collect_texts};
 
 /// Precedes the id of a callback query in [`InboundMessage::id`].
 pub(super) const CLICK_PREFIX: &str = "click:";
@@ -30,23 +30,55 @@ pub(super) fn parse_update(id: i64, update: &Value) -> Option<InboundMessage> {
     if let Some(click) = update.get("callback_query") {
         return parse_click(click);
     }
+    if let Some(reaction) = update.get("message_reaction") {
+        return parse_reaction(reaction);
+    }
 
     let edit = update.get("edited_message");
+    // A live location is edited at each move.
+    if edit.is_some_and(|edit| edit.get("location").is_some()) {
+        return None;
+    }
     let message = edit.or_else(|| update.get("message"))?;
-    let (content, text) = match edit {
-        // The file is stored already. An edit without text moves a live location.
-        Some(_) => (InboundContent::Text, find_text(message)?.to_owned()),
-        None => parse_content(message)?,
-    };
+    let (content, mut text) = parse_content(message)?;
+    // A link can hide behind words.
+    let entities = [&message["entities"], &message["caption_entities"]];
+    let entities = entities.into_iter().filter_map(Value::as_array).flatten();
+    for url in entities.filter_map(|entity| entity["url"].as_str()) {
+        text.extend(["\n", url]);
+    }
 
+    let target = edit.unwrap_or(&message["reply_to_message"]);
+    let quote = find_text(&message["quote"]).or(find_text(&message["reply_to_message"]));
     let seconds = message["edit_date"].as_i64().or(message["date"].as_i64());
     Some(InboundMessage {
-        id: id.to_string(),
+        id: edit.map_or_else(|| read_message_id(message), |_| format!("edit:{id}")),
         sent_at: seconds.unwrap_or(0).saturating_mul(1000),
         edited: edit.is_some(),
+        target: read_message_id(target),
+        quote: quote.unwrap_or_default().to_owned(),
         text,
         content,
         ..parse_sender(&message["chat"], &message["from"])?
+    })
+}
+
+/// Returns the id of a message within its chat; empty = there is no message.
+pub(super) fn read_message_id(message: &Value) -> String {
+    let id = message["message_id"].as_i64();
+    id.map(|id| id.to_string()).unwrap_or_default()
+}
+
+fn parse_reaction(reaction: &Value) -> Option<InboundMessage> {
+    // A custom emoji is a picture.
+    let emojis = reaction["new_reaction"].as_array()?.iter();
+    let emojis = emojis.map(|new| new["emoji"].as_str().unwrap_or("◌"));
+
+    Some(InboundMessage {
+        target: read_message_id(reaction),
+        text: emojis.collect(),
+        content: InboundContent::Reaction,
+        ..parse_sender(&reaction["chat"], &reaction["user"])?
     })
 }
 
@@ -101,7 +133,8 @@ fn parse_content(message: &Value) -> Option<(InboundContent, String)> {
     }
 
     Some(match text.split(' ').next() {
-        Some("/start") => (InboundContent::Start, String::new()),
+        // A link's parameter is one word. More words are a question.
+        Some("/start") if text.split(' ').count() <= 2 => (InboundContent::Start, String::new()),
         Some("/person") => (
             InboundContent::Button(PERSON_BUTTON.into()),
             text.to_owned(),
@@ -145,7 +178,7 @@ fn describe_placeholder(message: &Value) -> (&'static str, String) {
         let details = format!("{}, {} {venue}", point["latitude"], point["longitude"]);
         return ("location", details.trim_end().to_owned());
     }
-    ("unsupported", join_texts(message, &["caption"]))
+    ("unsupported", collect_texts(message))
 }
 
 fn read_text(value: &Value) -> &str {
@@ -199,6 +232,45 @@ mod tests {
                 Some((content, text.into()))
             );
         }
+    }
+
+    #[test]
+    fn loses_no_text() {
+        let link = json!([{"type": "text_link", "url": "https://shop.example/7"}]);
+        let poll = json!({"poll": {"options": [{"text": "Red"}, {"text": "Blue"}]}});
+        let reply = json!({"checklist": {"title": "Parts"}, "reply_to_message": {"text": "Hi"}});
+
+        for (message, text) in [
+            (poll, "Red\nBlue"),
+            (reply, "Parts"),
+            (json!({"paid_media": {}, "caption": "Look"}), "Look"),
+            (json!({"text": "/start it is late"}), "/start it is late"),
+            (
+                json!({"text": "Here", "entities": link}),
+                "Here\nhttps://shop.example/7",
+            ),
+        ] {
+            assert_eq!(parse("message", "private", message).unwrap().1, text);
+        }
+    }
+
+    #[test]
+    fn a_reply_names_its_target_and_prefers_the_selected_part() {
+        let mut message = json!({
+            "message_id": 8,
+            "chat": {"id": 5, "type": "private"},
+            "text": "This one",
+            "reply_to_message": {"message_id": 7, "caption": "Red or blue"},
+        });
+        let whole = parse_update(1, &json!({"message": message})).unwrap();
+        assert_eq!(
+            [whole.id, whole.target, whole.quote],
+            ["8", "7", "Red or blue"]
+        );
+
+        message["quote"] = json!({"text": "blue"});
+        let part = parse_update(2, &json!({"edited_message": message})).unwrap();
+        assert_eq!([part.id, part.target, part.quote], ["edit:2", "8", "blue"]);
     }
 
     #[test]

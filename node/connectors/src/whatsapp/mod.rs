@@ -209,17 +209,19 @@ impl ChannelAdapter for WhatsAppAdapter {
         }
     }
 
-    async fn send_message(&self, message: &OutboundMessage) -> Result<(), ChannelError> {
+    async fn send_message(&self, message: &OutboundMessage) -> Result<Vec<String>, ChannelError> {
         let media_id = match &message.file {
             Some(file) => self.upload_file(file).await?,
             None => String::new(),
         };
 
         let url = self.locate_number("/messages");
+        let mut ids = Vec::new();
         for body in outgoing::build_requests(message, &media_id) {
-            self.call_api(HttpRequest::post_json(&url, &body)).await?;
+            let sent = self.call_api(HttpRequest::post_json(&url, &body)).await?;
+            ids.extend(sent["messages"][0]["id"].as_str().map(str::to_owned));
         }
-        Ok(())
+        Ok(ids)
     }
 
     async fn check_account(&self) -> Result<ProviderAccount, ChannelError> {

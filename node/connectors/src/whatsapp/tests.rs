@@ -4,7 +4,7 @@ use std::sync::Mutex;
 
 use super::outgoing::build_requests;
 use super::*;
-use crate::channel::{ChannelButton, InboundContent};
+use crate::channel::{ChannelButton, InboundContent, InboundMessage};
 use crate::http::HttpError;
 
 const TOKEN: &str = "EAAsecret";
@@ -109,12 +109,100 @@ fn an_odd_message_does_not_fail_its_batch() {
 
     let updates = webhook::parse_updates(body.as_bytes(), "7").unwrap();
     let contents = updates.into_iter().map(|update| match update {
-        ChannelUpdate::Message(message) => message.content,
+        ChannelUpdate::Message(message) => Some(message.content),
+        ChannelUpdate::Ignored => None,
         ChannelUpdate::Status { .. } => panic!("a status"),
     });
     let unsupported = InboundContent::Placeholder("unsupported");
-    let expected = [unsupported.clone(), unsupported, InboundContent::Text];
+    let expected = [
+        None,
+        Some(unsupported.clone()),
+        Some(unsupported),
+        Some(InboundContent::Reaction),
+        None,
+        Some(InboundContent::Text),
+    ];
     assert_eq!(contents.collect::<Vec<_>>(), expected);
+}
+
+fn parse_message(mut message: Value, contact: &Value) -> InboundMessage {
+    message["id"] = "new".into();
+    let metadata = json!({"phone_number_id": "7"});
+    let value = json!({"metadata": metadata, "contacts": [contact], "messages": [message]});
+    let body = json!({"entry": [{"changes": [{"field": "messages", "value": value}]}]});
+
+    let mut updates = webhook::parse_updates(body.to_string().as_bytes(), "7").unwrap();
+    match updates.remove(0) {
+        ChannelUpdate::Message(message) => *message,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn an_edit_has_the_new_text_and_names_the_old_message() {
+    let text = "21 Oak Street";
+    for new in [
+        json!({"type": "text", "text": {"body": text}}),
+        json!({"type": "image", "image": {"id": "1", "caption": text}}),
+        json!({"type": "document", "document": {"id": "1", "caption": text}}),
+        json!({"type": "text", "text": {"body": text}, "context": {"id": "other"}}),
+    ] {
+        let edit = json!({"original_message_id": "old", "message": new});
+        let message = json!({"from": "1", "type": "edit", "edit": edit});
+        let parsed = parse_message(message, &Value::Null);
+
+        assert!(parsed.edited);
+        assert_eq!(parsed.content, InboundContent::Text);
+        assert_eq!([parsed.text, parsed.target], [text, "old"]);
+    }
+}
+
+#[test]
+fn an_unknown_kind_keeps_its_text() {
+    for (kind, body) in [
+        ("order", json!({"catalog_id": "1", "text": "Two"})),
+        ("poll", json!({"options": [{"title": "Two"}]})),
+        ("gif", json!({"id": "1", "caption": "Two"})),
+        (
+            "interactive",
+            json!({"type": "nfm_reply", "nfm_reply": {"response_json": "Two"}}),
+        ),
+    ] {
+        let mut message = json!({"from": "1", "type": kind, "errors": [{"title": "Unknown"}]});
+        message[kind] = body;
+        let parsed = parse_message(message, &Value::Null);
+
+        assert_eq!(parsed.content, InboundContent::Placeholder("unsupported"));
+        assert_eq!(parsed.text, "Two");
+    }
+}
+
+#[test]
+fn the_user_id_identifies_a_sender_with_or_without_a_number() {
+    let both = json!({"wa_id": "49151", "user_id": "DE.1"});
+    for (mut message, contact, phone) in [
+        (
+            json!({"from": "49151", "from_user_id": "DE.1"}),
+            both.clone(),
+            "+49151",
+        ),
+        (
+            json!({"from_user_id": "DE.1"}),
+            json!({"user_id": "DE.1"}),
+            "",
+        ),
+        (json!({"from": "", "from_user_id": "DE.1"}), Value::Null, ""),
+        (
+            json!({"from": "49151", "from_user_id": "DE.1"}),
+            Value::Null,
+            "+49151",
+        ),
+        (json!({"from": "49151"}), both, "+49151"),
+    ] {
+        message["type"] = "sticker".into();
+        let parsed = parse_message(message, &contact);
+        assert_eq!([parsed.sender, parsed.phone], ["DE.1", phone]);
+    }
 }
 
 #[test]

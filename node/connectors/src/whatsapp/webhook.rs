@@ -6,7 +6,7 @@
 use serde_json::Value;
 
 use super::{describe_error, read_number};
-use crate::channel::{ChannelUpdate, InboundContent, InboundMessage, MessageStatus, WebhookError};
+use crate::channel::*;
 
 /// The extensions of the media types that arrive without a file name.
 const EXTENSIONS: [(&str, &str); 11] = [
@@ -43,8 +43,8 @@ pub(super) fn parse_updates(
         }
 
         let messages = list_items(&value["messages"]);
-        let messages = messages.filter_map(|message| read_message(message, &value["contacts"]));
-        updates.extend(messages.map(ChannelUpdate::Message));
+        let messages = messages.map(|message| read_message(message, &value["contacts"]));
+        updates.extend(messages.map(ChannelUpdate::from));
         updates.extend(list_items(&value["statuses"]).filter_map(read_status));
     }
     Ok(updates)
@@ -64,21 +64,36 @@ fn read_message(message: &Value, contacts: &Value) -> Option<InboundMessage> {
         return None;
     }
 
-    // A visitor with a user name may hide their phone number.
-    let sender = read_text(&message["from"]).or(read_text(&message["from_user_id"]))?;
-    let contact = list_items(contacts).find(|c| c["wa_id"] == sender || c["user_id"] == sender);
-    let profile = contact.map_or(&Value::Null, |contact| &contact["profile"]);
+    // A visitor may hide their phone number at any time, so the user id identifies them.
+    let from = read_text(&message["from"]);
+    let given = read_text(&message["from_user_id"]).or(from)?;
+    let contact =
+        list_items(contacts).find(|c| c["user_id"] == given || c["wa_id"] == from.unwrap_or(given));
+    let contact = contact.unwrap_or(&Value::Null);
+    let profile = &contact["profile"];
     let name = read_text(&profile["name"]).or(read_text(&profile["username"]));
-    let phone = is_phone_number(sender).then(|| format!("+{sender}"));
+    let phone = from.filter(|from| is_phone_number(from));
 
+    let edit = message["edit"].get("message");
+    let (mut content, text) = read_content(edit.unwrap_or(message))?;
+    // An edit changes only the caption, and the file is stored already.
+    if edit.is_some() && matches!(content, InboundContent::File { .. }) {
+        content = InboundContent::Text;
+    }
+
+    let body = &message[message["type"].as_str().unwrap_or_default()];
+    let target = read_text(&body["original_message_id"])
+        .or(read_text(&body["message_id"]))
+        .or(read_text(&message["context"]["id"]));
     let seconds = read_number(&message["timestamp"]).and_then(|s| u32::try_from(s).ok());
-    let (content, text) = read_content(message)?;
     Some(InboundMessage {
         id: read_text(&message["id"])?.to_owned(),
-        sender: sender.to_owned(),
+        sender: read_text(&contact["user_id"]).unwrap_or(given).to_owned(),
         sender_name: name.unwrap_or_default().to_owned(),
-        phone: phone.unwrap_or_default(),
+        phone: phone.map(|phone| format!("+{phone}")).unwrap_or_default(),
         sent_at: i64::from(seconds.unwrap_or_default()) * 1000,
+        edited: edit.is_some(),
+        target: target.unwrap_or_default().to_owned(),
         text,
         content,
         ..InboundMessage::default()
@@ -101,14 +116,14 @@ fn read_content(message: &Value) -> Option<(InboundContent, String)> {
         "button" => read_text(&body["text"]).map(|text| (InboundContent::Text, text.to_owned())),
         "interactive" => read_click(body),
         "image" | "audio" | "video" | "document" => read_file(kind, body),
-        // A reaction without an emoji withdraws an earlier one.
-        "reaction" => Some(describe("reaction", read_text(&body["emoji"])?.to_owned())),
+        "reaction" => Some((InboundContent::Reaction, collect_texts(body))),
+        "revoke" => Some((InboundContent::Reaction, DELETED_REACTION.to_owned())),
         "sticker" => Some(describe("sticker", String::new())),
         "location" => Some(describe("location", format_location(body))),
         "contacts" => Some(describe("contact", format_contacts(body))),
         _ => None,
     };
-    Some(known.unwrap_or_else(|| describe("unsupported", String::new())))
+    Some(known.unwrap_or_else(|| describe("unsupported", collect_texts(message))))
 }
 
 fn describe(placeholder: &'static str, details: String) -> (InboundContent, String) {

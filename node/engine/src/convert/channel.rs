@@ -39,6 +39,11 @@ pub fn channel_activity_to_api(state: &State, chat: &Chat) -> Option<api::Channe
         number: *number,
         reason: reason.clone(),
     });
+    let reactions = link.reactions.iter();
+    let reactions = reactions.map(|(number, text)| api::ChannelReaction {
+        number: *number,
+        text: text.clone(),
+    });
     let templates = channel.iter().flat_map(|channel| &channel.templates);
     let templates = templates.map(|template| api::ChannelTemplate {
         name: template.name.clone(),
@@ -55,6 +60,7 @@ pub fn channel_activity_to_api(state: &State, chat: &Chat) -> Option<api::Channe
         failures: failures.collect(),
         reply_window_ends_at: window_end.and_then(to_timestamp),
         templates: templates.collect(),
+        reactions: reactions.collect(),
     })
 }
 
@@ -114,6 +120,8 @@ pub(super) fn write_link(link: &ChannelLink) -> log::ChannelLink {
         delivered_number: link.delivered_number,
         failures: link.failures.clone(),
         last_notice: link.last_notice.map_or(0, |notice| notice as u32),
+        numbers: link.numbers.clone(),
+        reactions: link.reactions.clone(),
     }
 }
 
@@ -128,6 +136,8 @@ pub(super) fn read_link(link: log::ChannelLink) -> CodecResult<Box<ChannelLink>>
         delivered_number: link.delivered_number,
         failures: link.failures,
         last_notice: read_notice(link.last_notice)?,
+        numbers: link.numbers,
+        reactions: link.reactions,
     }))
 }
 
@@ -138,6 +148,7 @@ pub(super) fn write_receipt(receipt: &ChannelReceipt) -> log::RecordChannelRecei
         number: receipt.number,
         progress: receipt.progress as u32,
         reason: receipt.reason.clone(),
+        keys: receipt.keys.clone(),
     }
 }
 
@@ -150,6 +161,7 @@ pub(super) fn read_receipt(receipt: log::RecordChannelReceipt) -> CodecResult<Ch
         number: receipt.number,
         progress: require_field(progress, "receipt.progress")?,
         reason: receipt.reason,
+        keys: receipt.keys,
     })
 }
 

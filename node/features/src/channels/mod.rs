@@ -1,5 +1,6 @@
 //! Connects chats to messengers. The adapters in `meridian-connectors` speak their protocols.
 
+mod receipts;
 mod receive;
 mod send;
 mod service;

@@ -6,30 +6,28 @@
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
-use meridian_base::identity::join_contact_id;
 use meridian_base::metrics::{Operation, count_result};
 use meridian_base::status::{StatusReason, overloaded, status_with_reason};
 use meridian_base::text::truncate_text;
 use meridian_connectors::channel::*;
-use meridian_engine::contacts::{find_newest_chat, write_idempotent};
+use meridian_engine::contacts::find_newest_chat;
 use meridian_engine::convert::api::parse_visitor_languages;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{WriteError, WriteOrigin};
-use meridian_engine::rewrite::rewrite_closed_chat;
 use meridian_engine::storage_budget::{Payer, StorageRefusal};
 use meridian_routing::command::{Command, NewChat, ReceivedMessage};
 use meridian_routing::ids::ChatId;
-use meridian_routing::limits::NAME_BYTES_MAX;
+use meridian_routing::limits::{MESSAGE_BYTES_MAX, NAME_BYTES_MAX};
 use meridian_routing::model::MessengerChannel;
 use meridian_routing::model::bot::CHOICE_PERSON;
 use meridian_routing::model::channel::*;
 use meridian_routing::model::contact::PHONE_BYTES_MAX;
 use meridian_routing::model::conversation::{Attachment, EntryList, MessageContent};
 use meridian_routing::model::effect::{Answer, Reject};
-use sha2::{Digest as _, Sha256};
 use tonic::Status;
 
-use super::send::{parse_button_id, parse_reference};
+use super::receipts::{digest_message, format_contact_id};
+use super::send::parse_button_id;
 use super::words::{ChannelWords, choose_channel_words};
 use super::{CALL_TIMEOUT, ChannelGateway, limit_time};
 use crate::attachments::FileRefusal;
@@ -102,8 +100,10 @@ impl ChannelGateway {
         for update in updates {
             match update {
                 ChannelUpdate::Message(message) => self.receive_message(webhook, &message).await?,
+                ChannelUpdate::Ignored => count_result(Operation::ChannelReceive, "ignored"),
                 ChannelUpdate::Status { reference, status } => {
-                    self.record_status(webhook, &reference, status).await?;
+                    self.record_status(&channel.id, origin, &reference, status)
+                        .await?;
                 }
             }
         }
@@ -115,6 +115,10 @@ impl ChannelGateway {
         webhook: Webhook<'_>,
         message: &InboundMessage,
     ) -> Result<(), Status> {
+        if message.content == InboundContent::Reaction {
+            let channel = &webhook.channel.id;
+            return self.record_reaction(channel, webhook.origin, message).await;
+        }
         if message.content == InboundContent::Start {
             // No chat starts without a question, so nothing is stored.
             if let Err(error) = self.tell_sender(webhook, message, |w| &w.greeting).await {
@@ -162,7 +166,8 @@ impl ChannelGateway {
             text: choose_text(words).clone(),
             ..OutboundMessage::default()
         };
-        limit_time(CALL_TIMEOUT, webhook.adapter.send_message(&reply)).await
+        let sent = limit_time(CALL_TIMEOUT, webhook.adapter.send_message(&reply));
+        sent.await.map(drop)
     }
 
     async fn store_message(
@@ -170,7 +175,7 @@ impl ChannelGateway {
         webhook: Webhook<'_>,
         message: &InboundMessage,
     ) -> Result<(), ReceiveError> {
-        let digest = digest_message(&webhook.channel.id, message);
+        let digest = digest_message(&webhook.channel.id, &message.sender, &message.id);
         if self
             .history
             .has_digest(&digest)
@@ -214,7 +219,6 @@ impl ChannelGateway {
         channel: &MessengerChannel,
         message: &InboundMessage,
     ) -> Result<NewChat, Status> {
-        let namespace = format!("{CHANNEL_NAMESPACE_PREFIX}{}", channel.id);
         let fallback = channel.language.as_ref().map_or("*", |tag| tag.as_str());
         let is_known = !meridian_language::visitor_languages(&message.language).is_empty();
         let language = if is_known {
@@ -227,7 +231,7 @@ impl ChannelGateway {
             chat: self.driver.new_id().into(),
             queue: channel.queue.clone(),
             languages: parse_visitor_languages(&[], language).map_err(WriteError::Rejected)?,
-            visitor: join_contact_id(&namespace, &message.sender),
+            visitor: format_contact_id(&channel.id, &message.sender),
             channel: channel.id.clone(),
             lease_ms: channel.idle_timeout_ms,
             ..NewChat::default()
@@ -272,7 +276,7 @@ impl ChannelGateway {
         let mut placeholder = "";
 
         match &message.content {
-            InboundContent::Text | InboundContent::Start => {}
+            InboundContent::Text | InboundContent::Start | InboundContent::Reaction => {}
             InboundContent::Placeholder(kind) => placeholder = *kind,
             InboundContent::Button(id) => {
                 self.read_choice(&received.new.visitor, id, &mut content)
@@ -297,6 +301,9 @@ impl ChannelGateway {
                 .trim_end()
                 .to_owned();
         }
+        let quote = self.read_quote(&webhook.channel.id, message).await?;
+        let room = MESSAGE_BYTES_MAX.saturating_sub(content.text.len());
+        content.quoted_text = truncate_text(&quote, room);
         content.channel_marks = Some(Box::new(ChannelMarks {
             sent_at: message.sent_at.clamp(0, self.driver.now()),
             placeholder: placeholder.to_owned(),
@@ -396,48 +403,4 @@ impl ChannelGateway {
             _ => Err(Status::internal("a message was stored without a chat").into()),
         }
     }
-
-    /// Records the progress of a sent message. Ignores the messages of other programs.
-    async fn record_status(
-        &self,
-        webhook: Webhook<'_>,
-        reference: &str,
-        status: MessageStatus,
-    ) -> Result<(), Status> {
-        let Some((chat, number)) = parse_reference(reference) else {
-            return Ok(());
-        };
-        let (progress, reason) = match status {
-            MessageStatus::Sent => (ChannelProgress::Sent, String::new()),
-            MessageStatus::Delivered => (ChannelProgress::Delivered, String::new()),
-            MessageStatus::Read => (ChannelProgress::Read, String::new()),
-            MessageStatus::Failed(reason) => (ChannelProgress::Failed, reason),
-        };
-        let receipt = ChannelReceipt {
-            chat,
-            channel: webhook.channel.id.clone(),
-            number,
-            progress,
-            reason: truncate_text(&reason, REASON_BYTES_MAX),
-        };
-
-        let command = Command::RecordChannelReceipt(receipt.clone());
-        match write_idempotent(&self.driver, webhook.origin, command).await {
-            Ok(()) | Err(WriteError::Rejected(Reject::Invalid { .. })) => return Ok(()),
-            Err(WriteError::Rejected(Reject::Unknown { .. })) => {}
-            Err(error) => return Err(error.into()),
-        }
-
-        let rewritten = rewrite_closed_chat(&self.driver, &self.history, &receipt.chat, |chat| {
-            if chat.channel == receipt.channel {
-                chat.conversation.apply_receipt(&receipt);
-            }
-        });
-        rewritten.await.map(drop)
-    }
-}
-
-fn digest_message(channel: &str, message: &InboundMessage) -> MessageDigest {
-    let hash = Sha256::digest([channel, &message.sender, &message.id].join("\0"));
-    std::array::from_fn(|i| hash[i])
 }

@@ -6,16 +6,17 @@ use futures::TryStreamExt as _;
 use meridian_base::delivery::DeliveryError;
 use meridian_base::metrics::{Operation, count_result};
 use meridian_connectors::channel::*;
-use meridian_engine::driver::Driver;
+use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::MessengerChannel;
 use meridian_routing::model::bot::{CHOICE_PERSON, Choice};
-use meridian_routing::model::channel::{ChannelItem, ChannelNotice};
+use meridian_routing::model::channel::*;
 use meridian_routing::model::conversation::{Attachment, EntryList, MessageContent, Person};
 use meridian_routing::model::outbox::{Delivery, DeliveryId, Destination, DestinationKind};
 use meridian_routing::state::Chat;
 
 use super::ChannelGateway;
+use super::receipts::digest_message;
 use super::words::{ChannelWords, choose_channel_words};
 use crate::outbox::DeliverySender;
 
@@ -99,10 +100,27 @@ impl ChannelGateway {
         if !self.driver.state().chats().contains_key(id) {
             return Ok(false);
         }
-        adapter
-            .send_message(&message)
-            .await
-            .map_err(classify_error)?;
+        let parts = adapter.send_message(&message).await;
+        let parts = parts.map_err(classify_error)?;
+
+        if let ChannelItem::Message(number) = item {
+            let keys = parts
+                .iter()
+                .map(|part| shorten_digest(digest_message(&channel.id, &link.recipient, part)))
+                .collect();
+            let receipt = ChannelReceipt {
+                chat: id.clone(),
+                channel: channel.id,
+                number,
+                progress: ChannelProgress::Sent,
+                reason: String::new(),
+                keys,
+            };
+            // An error would send the message again.
+            if let Err(error) = self.write_receipt(&WriteOrigin::default(), receipt).await {
+                tracing::warn!(%error, "the id of a sent message was not recorded");
+            }
+        }
         Ok(true)
     }
 

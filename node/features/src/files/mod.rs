@@ -133,7 +133,9 @@ impl FileService for FileHandler {
             )
         })?;
         let chat = self.read_fresh_chat(&caller, &request.chat_id, EntryList::Internal);
-        let mut reader = TranscriptReader::for_staff(chat.await?, cursor);
+        let chat = chat.await?;
+        let mut link = chat.conversation.channel.clone().unwrap_or_default();
+        let mut reader = TranscriptReader::for_staff(chat, cursor);
         let page = reader.read_page(&self.history).await?;
         let mut response = GetTranscriptResponse::default();
         if request.page_token.is_empty() {
@@ -145,6 +147,13 @@ impl FileService for FileHandler {
             false => response.next_page_token = reader.cursor().to_token(),
         }
         let lines = page.into_iter().map(|line| TranscriptLine {
+            reaction: match line.list {
+                EntryList::Public => link
+                    .reactions
+                    .remove(&line.entry.number)
+                    .unwrap_or_default(),
+                EntryList::Internal => String::new(),
+            },
             entry: Some(entry_to_api(line.entry, &caller.participant.person)),
             internal: line.list == EntryList::Internal,
             response_time: line.response_ms.and_then(to_duration),

@@ -15,7 +15,13 @@ import { saveText } from "../../desk/dialogs.js";
 import { locatePage } from "../../desk/pages.js";
 import { attempt, isSupervisor, me } from "../../desk/state.js";
 import { formatDate, formatLanguage, joinParts, t } from "../../desk/text.js";
-import { nameAuthor, readTranscript, renderChoices, renderInvitation } from "../../desk/thread.js";
+import {
+  nameAuthor,
+  readTranscript,
+  renderChoices,
+  renderInvitation,
+  renderReaction,
+} from "../../desk/thread.js";
 import { nameAgent, useDirectory } from "../filters.js";
 import { renderFailure, useLoad } from "../load.js";
 import { MessageComments, ReviewPanel } from "../quality/review.js";
@@ -61,6 +67,7 @@ function renderLine(chatId, visitor, line, /** @type {number} */ found) {
     { class: `message ${side} ${entry.removed ? "hollow" : ""} ${isFound ? "found" : ""}` },
     div({ class: "bubble" }, renderContent(entry, { t, fileUrl, onError, sentLabel })),
     renderChoices(entry),
+    renderReaction(line.reaction),
     div({ class: "byline" }, span({}, bdi({}, name), " · ", marks)),
     h(MessageComments, { chatId, line }),
   );

@@ -11,7 +11,6 @@ export default {
   location: "Der Gast hat einen Standort geteilt.",
   contact: "Der Gast hat einen Kontakt geteilt.",
   file: "Die Datei des Gasts konnte nicht gespeichert werden. Bitten Sie um eine kleinere oder ein anderes Format.",
-  reaction: "Der Gast hat auf eine Nachricht reagiert.",
   unsupported:
     "Der Gast hat etwas gesendet, das hier nicht angezeigt werden kann. Bitten Sie um Text oder eine Datei.",
   windowEnds: "Sie können bis {time} frei schreiben. Danach sind nur Vorlagen möglich.",

@@ -11,7 +11,6 @@ export default {
   location: "The visitor shared a location.",
   contact: "The visitor shared a contact.",
   file: "The visitor sent a file that could not be stored. Ask for a smaller one, or another format.",
-  reaction: "The visitor reacted to a message.",
   unsupported:
     "The visitor sent something that cannot be shown here. Ask for it as text or as a file.",
   windowEnds: "You can write freely until {time}. After that, only templates can be sent.",

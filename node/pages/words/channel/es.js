@@ -11,7 +11,6 @@ export default {
   location: "El visitante compartió una ubicación.",
   contact: "El visitante compartió un contacto.",
   file: "El visitante envió un archivo que no se pudo guardar. Pide uno más pequeño u otro formato.",
-  reaction: "El visitante reaccionó a un mensaje.",
   unsupported: "El visitante envió algo que no se puede mostrar aquí. Pídelo como texto o archivo.",
   windowEnds: "Puedes escribir libremente hasta: {time}. Después solo se pueden enviar plantillas.",
   windowClosed:

@@ -11,7 +11,6 @@ export default {
   location: "Den besøkende delte en posisjon.",
   contact: "Den besøkende delte en kontakt.",
   file: "Den besøkende sendte en fil som ikke kunne lagres. Be om en mindre fil eller et annet format.",
-  reaction: "Den besøkende reagerte på en melding.",
   unsupported: "Den besøkende sendte noe som ikke kan vises her. Be om det som tekst eller fil.",
   windowEnds: "Du kan skrive fritt til {time}. Deretter kan bare maler sendes.",
   windowClosed:

@@ -11,7 +11,6 @@ export default {
   location: "Gość udostępnił lokalizację.",
   contact: "Gość udostępnił kontakt.",
   file: "Nie udało się zapisać pliku od gościa. Poproś o mniejszy lub w innym formacie.",
-  reaction: "Gość zareagował na wiadomość.",
   unsupported: "Gość wysłał coś, czego nie można tu wyświetlić. Poproś o tekst lub plik.",
   windowEnds: "Możesz pisać swobodnie do {time}. Potem można wysyłać tylko szablony.",
   windowClosed:

@@ -156,6 +156,8 @@ export default {
   showEarlier: "عرض المحادثة السابقة بتاريخ {date}",
   showMore: "عرض الكل",
   showLess: "عرض أقل",
+  reacted: "تفاعل الزائر بـ {emoji}",
+  deletedInApp: "حذف الزائر هذه الرسالة في تطبيقه.",
   quotedText: "النص المقتبس",
   original: "ترجمة آلية. النص الأصلي",
   untranslated: "لم تُترجم",

@@ -160,6 +160,8 @@ export default {
   showEarlier: "Früheren Chat vom {date} zeigen",
   showMore: "Alles zeigen",
   showLess: "Weniger zeigen",
+  reacted: "Der Gast hat mit {emoji} reagiert",
+  deletedInApp: "Der Gast hat diese Nachricht in der App gelöscht.",
   quotedText: "Zitierter Text",
   original: "Maschinell übersetzt. Original",
   untranslated: "Nicht übersetzt",

@@ -157,6 +157,8 @@ export default {
   showEarlier: "Show the earlier chat of {date}",
   showMore: "Show all",
   showLess: "Show less",
+  reacted: "The visitor reacted with {emoji}",
+  deletedInApp: "The visitor deleted this message in their app.",
   quotedText: "Quoted text",
   original: "Machine translation. Original",
   untranslated: "Not translated",

@@ -157,6 +157,8 @@ export default {
   showEarlier: "Mostrar el chat anterior del {date}",
   showMore: "Mostrar todo",
   showLess: "Mostrar menos",
+  reacted: "El visitante reaccionó con {emoji}",
+  deletedInApp: "El visitante eliminó este mensaje en su aplicación.",
   quotedText: "Texto citado",
   original: "Traducción automática. Original",
   untranslated: "Sin traducir",

@@ -158,6 +158,8 @@ export default {
   showEarlier: "{date} のチャットを表示",
   showMore: "すべて表示",
   showLess: "折りたたむ",
+  reacted: "訪問者が {emoji} でリアクションしました",
+  deletedInApp: "訪問者がアプリでこのメッセージを削除しました。",
   quotedText: "引用部分",
   original: "機械翻訳。原文",
   untranslated: "未翻訳",

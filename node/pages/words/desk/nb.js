@@ -157,6 +157,8 @@ export default {
   showEarlier: "Vis tidligere chat fra {date}",
   showMore: "Vis alt",
   showLess: "Vis mindre",
+  reacted: "Den besøkende reagerte med {emoji}",
+  deletedInApp: "Den besøkende slettet denne meldingen i appen.",
   quotedText: "Sitert tekst",
   original: "Maskinoversatt. Original",
   untranslated: "Ikke oversatt",

@@ -157,6 +157,8 @@ export default {
   showEarlier: "Pokaż wcześniejszy czat z {date}",
   showMore: "Pokaż całość",
   showLess: "Pokaż mniej",
+  reacted: "Reakcja gościa: {emoji}",
+  deletedInApp: "Gość usunął tę wiadomość w aplikacji.",
   quotedText: "Cytowany tekst",
   original: "Tłumaczenie maszynowe. Oryginał",
   untranslated: "Nie przetłumaczono",

@@ -43,14 +43,14 @@ impl State {
         }
 
         if content.is_some() {
-            self.remember_digest(received.digest);
+            // Nodes look for retries in the history.
+            self.work.received = Some((received.digest, self.meta.now));
+
+            let number = self.chats[&id].conversation.last_visitor_number;
+            let key = shorten_digest(received.digest);
+            self.edit_link(&id, |link| link.remember_message(&[key], number));
         }
         Ok(self.chat_answer(&id))
-    }
-
-    /// Writes the digest of a received message to the history, where nodes look for retries.
-    pub(crate) fn remember_digest(&mut self, digest: MessageDigest) {
-        self.work.received = Some((digest, self.meta.now));
     }
 
     /// Links a chat that is being started to its messenger, and appends its first message.
@@ -205,7 +205,7 @@ impl State {
             };
 
             match result {
-                AttemptResult::Failed => link.record_failure(number, reason),
+                AttemptResult::Failed => insert_remark(&mut link.failures, number, reason),
                 _ => link.sent_number = link.sent_number.max(number),
             }
         });

@@ -14,11 +14,18 @@ pub const CHANNEL_NAMESPACE_PREFIX: &str = "channel.";
 pub const DIGEST_DAYS: i64 = 8;
 /// Longest reason for a failed delivery, in bytes.
 pub const REASON_BYTES_MAX: usize = 256;
-/// Number of failed messages that a chat remembers.
-const FAILURES_MAX: usize = 100;
+/// Number of failures that a chat remembers, and number of reactions.
+const REMARKS_MAX: usize = 100;
+/// Number of a chat's newest entries that a quote or a reaction can name.
+const NAMED_ENTRIES_MAX: u32 = 200;
 
 /// Identifies a received message across its provider's retries. It reveals no personal data.
 pub type MessageDigest = [u8; 16];
+
+/// Shortens a digest to a key of [`ChannelLink::numbers`].
+pub fn shorten_digest(digest: MessageDigest) -> u32 {
+    u128::from_be_bytes(digest) as u32
+}
 
 impl Workspace {
     /// Returns a channel by its id.
@@ -94,14 +101,25 @@ pub struct ChannelLink {
     pub failures: BTreeMap<u32, String>,
     /// The last notice since the staff wrote. It is not repeated.
     pub last_notice: Option<ChannelNotice>,
+    /// The public numbers of the newest messages, by the short digests of the provider's ids.
+    pub numbers: BTreeMap<u32, u32>,
+    /// The visitor's newest reactions, by public number.
+    pub reactions: BTreeMap<u32, String>,
 }
 
 impl ChannelLink {
-    pub(crate) fn record_failure(&mut self, number: u32, reason: &str) {
-        self.failures.insert(number, reason.to_owned());
-        if self.failures.len() > FAILURES_MAX {
-            self.failures.pop_first();
-        }
+    pub(crate) fn remember_message(&mut self, keys: &[u32], number: u32) {
+        let oldest = number.saturating_sub(NAMED_ENTRIES_MAX);
+        self.numbers.retain(|_, known| *known > oldest);
+        self.numbers.extend(keys.iter().map(|key| (*key, number)));
+    }
+}
+
+/// Records a message's failure or reaction, and forgets the oldest above the limit.
+pub(crate) fn insert_remark(remarks: &mut BTreeMap<u32, String>, number: u32, text: &str) {
+    remarks.insert(number, text.to_owned());
+    if remarks.len() > REMARKS_MAX {
+        remarks.pop_first();
     }
 }
 
@@ -116,6 +134,8 @@ pub enum ChannelProgress {
     Read = 3,
     /// It will not arrive.
     Failed = 4,
+    /// The visitor has reacted to it. This also applies to their own messages.
+    Reacted = 5,
 }
 
 /// A provider's report about a sent message.
@@ -129,8 +149,10 @@ pub struct ChannelReceipt {
     pub number: u32,
     /// The progress.
     pub progress: ChannelProgress,
-    /// The reason for a failure.
+    /// The reason for a failure, or the reaction. An empty reaction withdraws the earlier one.
     pub reason: String,
+    /// The short digests of the provider's ids of the message's parts, if they are new.
+    pub keys: Vec<u32>,
 }
 
 impl ChannelReceipt {
@@ -145,14 +167,19 @@ impl Conversation {
     /// Applies a provider's report. Progress only moves forward, so reports may come in any order.
     pub fn apply_receipt(&mut self, receipt: &ChannelReceipt) {
         let number = receipt.number;
-        let is_known = (1..=self.last_staff_number).contains(&number);
+        let is_reaction = receipt.progress == ChannelProgress::Reacted;
+        let is_known = is_reaction || (1..=self.last_staff_number).contains(&number);
         let Some(link) = self.channel.as_deref_mut().filter(|_| is_known) else {
             return;
         };
 
-        if receipt.progress == ChannelProgress::Failed {
-            return link.record_failure(number, &receipt.reason);
+        if is_reaction {
+            return insert_remark(&mut link.reactions, number, &receipt.reason);
         }
+        if receipt.progress == ChannelProgress::Failed {
+            return insert_remark(&mut link.failures, number, &receipt.reason);
+        }
+        link.remember_message(&receipt.keys, number);
         link.sent_number = link.sent_number.max(number);
         if receipt.progress != ChannelProgress::Sent {
             link.delivered_number = link.delivered_number.max(number);

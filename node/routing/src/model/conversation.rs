@@ -146,7 +146,7 @@ pub struct MessageContent {
     pub choices: Vec<Choice>,
     /// The id of the choice that the visitor picked; empty = none.
     pub choice_id: String,
-    /// The earlier email that a reply quotes. It counts towards the limit of the text.
+    /// The email or message that a reply quotes. It counts towards the limit of the text.
     pub quoted_text: String,
     /// A messenger's information about the message.
     pub channel_marks: Option<Box<ChannelMarks>>,

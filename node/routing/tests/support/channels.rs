@@ -83,6 +83,7 @@ impl Play {
             number: args.number("number", 0) as u32,
             progress: progress.expect("sent, delivered, read or failed"),
             reason: args.named.get("reason").copied().unwrap_or_default().into(),
+            keys: Vec::new(),
         })
     }
 
