@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use futures::future::try_join_all;
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{audit_actor, origin_of, principal_of};
 use meridian_base::address::normalize_address;
@@ -102,6 +103,19 @@ impl PrivacyHandler {
             None if self.history.is_erased(&id).await? => Ok(ChatSelection::new()),
             None => Err(not_found("chat_id", "chat", chat)),
         }
+    }
+
+    /// Deletes the records of the emails from an address that reached no chat.
+    async fn erase_ignored_emails(&self, email: &str) -> Result<(), Status> {
+        let address = normalize_address(email);
+        let mut records = self.driver.state().ignored_emails().clone();
+        records.retain(|_, record| !address.is_empty() && record.from == address);
+
+        let commands = records
+            .into_keys()
+            .map(|id| Command::SetIgnoredEmail { id, email: None });
+        try_join_all(commands.map(|command| self.driver.write_as_node(command))).await?;
+        Ok(())
     }
 
     async fn select_by_contact(&self, contact: &str) -> Result<ChatSelection, Status> {
@@ -311,6 +325,7 @@ impl PrivacyService for PrivacyHandler {
             };
             self.write_audited(&actor, &origin, command).await?;
         }
+        self.erase_ignored_emails(&request.email).await?;
         // The attachments must not wait for the next sweep.
         if let Some(store) = &self.attachments {
             for chat in &chats {

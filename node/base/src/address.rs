@@ -22,6 +22,12 @@ pub fn normalize_address(address: &str) -> String {
     address.trim().to_lowercase()
 }
 
+/// Returns an address without its `+tag`.
+pub fn remove_tag(address: &str) -> String {
+    let (user, domain) = address.rsplit_once('@').unwrap_or_default();
+    format!("{}@{domain}", user.split('+').next().unwrap_or_default())
+}
+
 /// Returns the key of an address in limits. Ignores case, dots and `+tags`, as large providers do.
 pub fn normalize_mailbox(address: &str) -> String {
     let (user, domain) = address.rsplit_once('@').unwrap_or_default();

@@ -269,6 +269,7 @@ impl VisitorHandler {
             lease_ms: read_duration("reconnect_timeout", request.reconnect_timeout, LEASE_MS)?
                 .unwrap_or(0),
             by_email: false,
+            excerpt: String::new(),
             source_waiting_max: self.source_limits.waiting_max,
             visit: Box::new(VisitContext {
                 time_zone: calendar::zone(&request.time_zone)
@@ -424,7 +425,7 @@ impl VisitorService for VisitorHandler {
             Some((find_shown_text(&visit.widget, &token)?, token))
         });
         let (mut new, unreadable) = self.new_chat(request)?;
-        starter.complete_chat(&mut new, visit);
+        starter.complete_chat(&self.driver.state(), &mut new, visit);
         new.visit.source = source;
         if let Some((text, _)) = invitation {
             text.clone_into(&mut new.visit.invitation);

@@ -46,7 +46,7 @@ pub fn mask_command<S: Deref<Target = State>>(
         Command::StartChat(new) => {
             let mut texts = vec![&mut new.topic, &mut new.details.name];
             texts.push(&mut new.details.phone);
-            texts.push(&mut new.visit.email_subject);
+            texts.extend([&mut new.visit.email_subject, &mut new.excerpt]);
             texts.extend(new.profile.attributes.values_mut());
             (TextOwner::Queue(&new.queue), texts)
         }
@@ -124,6 +124,9 @@ pub fn mask_command<S: Deref<Target = State>>(
             outcome: text,
             ..
         } => (TextOwner::Chat(chat), vec![text]),
+        Command::SetIgnoredEmail { email, .. } => {
+            (TextOwner::Workspace, vec![&mut email.as_mut()?.subject])
+        }
         // Masked settings would differ from their file. The others carry no text that people type.
         Command::Configure(_)
         | Command::RecordChannelReceipt(_)
@@ -258,6 +261,12 @@ fn is_separator(gap: &[char]) -> bool {
     is_short && !is_list && !has_word
 }
 
+/// Returns true if two gaps look alike. A line may wrap at any space.
+fn is_same_gap(a: &[char], b: &[char]) -> bool {
+    let is_blank = |gap: &[char]| !gap.is_empty() && gap.iter().all(|c| c.is_whitespace());
+    a == b || is_blank(a) && is_blank(b)
+}
+
 /// Returns the positions of all runs of digits that are not part of an IBAN.
 fn find_digit_groups(text: &[char]) -> Vec<Range<usize>> {
     let mut is_digit: Vec<bool> = text.iter().map(|c| digit_value(*c).is_some()).collect();
@@ -277,11 +286,17 @@ fn find_digit_groups(text: &[char]) -> Vec<Range<usize>> {
 
 /// Returns how many leading groups form the longest card number; 0 = none.
 ///
-/// Groups of the printed sizes may start anywhere. Any others must start a row with one kind of
-/// separator, which dates and most order numbers lack.
+/// Groups of the printed sizes may start anywhere. Any others must start or end a row with one
+/// kind of separator, which dates and most order numbers lack.
 fn count_card_groups(text: &[char], gap_before: &[char], groups: &[Range<usize>]) -> usize {
     let start = groups[0].start;
     let follows_plus = text[..start].last() == Some(&'+');
+    let gap_after = |i: usize| {
+        groups
+            .get(i + 1)
+            .map_or(&[][..], |next| &text[groups[i].end..next.start])
+    };
+    let first_gap = gap_after(0);
     let mut has_printed_sizes = true;
     let mut is_row = true;
     let mut digits = Vec::new();
@@ -292,8 +307,7 @@ fn count_card_groups(text: &[char], gap_before: &[char], groups: &[Range<usize>]
             let gap = &text[previous.end..group.start];
             let is_fraction = matches!(gap, ['.' | ',']) && group.len() > 8;
             has_printed_sizes &= matches!(previous.len(), 4..=6 | 8..) && group.len() <= 8;
-            is_row &= gap == &text[groups[0].end..groups[1].start];
-            is_row &= gap != gap_before && !is_fraction;
+            is_row &= is_same_gap(gap, first_gap) && !is_fraction;
             let has_card_shape = has_printed_sizes || is_row;
             if !has_card_shape || !is_separator(gap) {
                 break;
@@ -304,7 +318,10 @@ fn count_card_groups(text: &[char], gap_before: &[char], groups: &[Range<usize>]
         }
         digits.extend(text[group.clone()].iter().copied().filter_map(digit_value));
 
+        let is_inside_row =
+            is_same_gap(gap_before, first_gap) && is_same_gap(gap_after(i), first_gap);
         if is_card_number(&digits)
+            && (has_printed_sizes || !is_inside_row)
             && !is_phone_number(&digits, follows_plus)
             && !is_barcode(&digits)
             && !is_in_link_or_file_name(text, start..group.end)

@@ -14,6 +14,7 @@ pub mod command;
 mod config;
 pub mod contact;
 pub mod conversation;
+pub mod email;
 pub mod entity;
 pub mod entry_view;
 pub mod event;

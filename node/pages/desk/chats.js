@@ -77,6 +77,8 @@ export class DeskChat {
   gone = signal(false);
   draft = new Draft(t, () => fileOptions.value);
   draftIsNote = signal(false);
+  /** The addresses that get a copy of each answer. */
+  copies = signal(/** @type {string[]} */ ([]));
   /** True if the desk saved a note that the end of the wrap-up interrupted. */
   savedLastNote = signal(false);
   /** The lines of the earlier chats that are shown, by chat id. */
@@ -218,8 +220,9 @@ export class DeskChat {
     if (!content) return;
 
     const { conversation } = this;
-    for (const file of content.files.slice(0, -1)) conversation.send({}, internal, file);
-    conversation.send({ text: content.text }, internal, content.files.at(-1));
+    const copies = internal ? [] : this.copies.value;
+    for (const file of content.files.slice(0, -1)) conversation.send({ copies }, internal, file);
+    conversation.send({ text: content.text, copies }, internal, content.files.at(-1));
     await conversation.flush();
     if (!this.gone.value || !this.mayWriteNotes) return;
 

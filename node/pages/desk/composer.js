@@ -5,6 +5,7 @@ import { useLayoutEffect } from "preact/hooks";
 import { renderDraftStatus, renderMessageField } from "../shared/composer.js";
 import { tags } from "../shared/elements.js";
 import { openPicker, renderButton } from "./controls.js";
+import { renderRecipients } from "./email.js";
 import { attempt, directory, fileOptions, settings } from "./state.js";
 import { t } from "./text.js";
 import { resumeChat } from "./work.js";
@@ -126,6 +127,7 @@ export function Composer({ chat }) {
   return div(
     { class: isNote ? "composer internal" : "composer" },
     suggester.value && h(suggester.value.Suggestions, { chat }),
+    mayWrite && !isNote && chat.state.value.channel === "email" && renderRecipients(chat),
     field,
     renderDraftStatus(draft),
     mayWrite &&

@@ -58,11 +58,11 @@ function renderLanguageList(chat) {
   return datalist({ id: "languages" }, options);
 }
 
-/** @param {DeskChat} chat */
-export async function openContact(chat) {
+/** @param {DeskChat} chat @param {Api.ContactDetails} [proposed] Fills the form. */
+export async function openContact(chat, proposed) {
   const request = { chatId: chat.id, staff: chat.feed.getReader() };
   const { contact = {} } = await call("ContactService/GetContact", request);
-  const { name, email, phone } = contact.details ?? {};
+  const { name, email, phone } = { ...contact.details, ...proposed };
 
   /** @param {Record<string, string>} values */
   async function submit(values) {

@@ -9,6 +9,7 @@ import { openBlocks } from "./block.js";
 import { isPaused, namePhase, nameVisitor } from "./chats.js";
 import { now } from "./clock.js";
 import { openForm, renderButton, renderChoices, renderField } from "./controls.js";
+import { openIgnoredEmails } from "./email.js";
 import { renderPresence } from "./header.js";
 import { directory, findAgentName } from "./state.js";
 import { filters, openChat, pollTeam, setEmergencyClose, team } from "./supervision.js";
@@ -174,6 +175,7 @@ export function Team() {
       rows: live.chats.map(buildChatRow),
       tools: [
         renderButton({ label: t("blockedVisitors"), run: openBlocks }),
+        renderButton({ label: t("ignoredEmails"), run: openIgnoredEmails }),
         renderFilter(t("queue"), filters.queueId, queueIds),
       ],
       more: live.hasMore,

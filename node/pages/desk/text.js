@@ -35,6 +35,7 @@ export function formatMoment(ms, nowMs) {
 
 /** Names a language. Browsers reject some valid tags. */
 export function formatLanguage(tag = "") {
+  if (tag === "und") return t("unknownLanguage");
   try {
     return languages.of(tag) ?? tag;
   } catch {

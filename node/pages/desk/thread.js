@@ -12,6 +12,7 @@ import { isVisible } from "./alerts.js";
 import { isFromVisitor, isMe, messenger } from "./chats.js";
 import { now } from "./clock.js";
 import { CROSS, openForm, renderButton, renderIconButton } from "./controls.js";
+import { describeProof, isFromOther, nameSender, renderEnvelope } from "./email.js";
 import { attempt, checkSignIn, describeError } from "./state.js";
 import { formatDate, joinParts, t, translateName } from "./text.js";
 
@@ -98,7 +99,8 @@ function renderLine(chat, chatId, line) {
   const { entry = {}, internal } = line;
   const { kind, number = 0 } = entry;
   const key = internal ? -number : number;
-  const name = nameAuthor(chat, entry.author);
+  const isOther = isFromOther(entry, chat.details);
+  const name = isOther ? nameSender(entry) : nameAuthor(chat, entry.author);
   const time = formatTime(parseTimestamp(entry.createdAt));
   if (!kind || kind === "ENTRY_KIND_UNSPECIFIED" || kind === "ENTRY_KIND_REMOVAL") return;
   if (kind === "ENTRY_KIND_TRANSLATION") return;
@@ -117,9 +119,10 @@ function renderLine(chat, chatId, line) {
     chat.channel &&
     !entry.removed &&
     messenger.value?.renderProgress(number, chat.conversation.activity.value);
-  const marks = [time, entry.byEmail && t("byEmail"), internal && t("note"), isRead && t("read")];
+  const marks = [time, describeProof(entry), internal && t("note"), isRead && t("read")];
   return div(
-    { key, class: `message ${side} ${entry.removed ? "hollow" : ""}` },
+    { key, class: `message ${side} ${entry.removed ? "hollow" : ""} ${isOther ? "other" : ""}` },
+    renderEnvelope(entry, chat.details),
     renderBubble(chat, chatId, line),
     renderChoices(entry),
     renderReaction(live?.text ?? line.reaction),

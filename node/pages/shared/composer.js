@@ -110,8 +110,8 @@ export class Draft {
     if (!attachmentBytesMax || size > attachmentBytesMax) return "FILE_TOO_LARGE";
 
     const isAllowed = !endings || endings.some((ending) => name.toLowerCase().endsWith(ending));
-    // The node judges a photo by its content.
-    return isAllowed || isPicture(type) ? "" : "FILE_TYPE_NOT_ALLOWED";
+    // The node judges a photo by its content. Browsers know only the types of common endings.
+    return isAllowed || isPicture(type) || !type ? "" : "FILE_TYPE_NOT_ALLOWED";
   }
 }
 

@@ -210,6 +210,9 @@ impl State {
                 is_correct,
             } => self.verify_email(chat, *index, *is_correct),
             Command::BounceEmail { chat } => Ok(self.bounce_email(chat)),
+            Command::SetIgnoredEmail { id, email } => {
+                Ok(self.set_ignored_email(id, email.as_deref()))
+            }
             Command::EmailTranscript { chat, address } => self.email_transcript(chat, address),
             Command::ClaimDeliveries(ids) => self.outbox.claim(ids, &self.meta, dirty),
             Command::ReportAttempts(reports) => self.report_attempts(reports),

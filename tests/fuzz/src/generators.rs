@@ -113,6 +113,7 @@ pub fn gen_new_chat(source: &mut FuzzInput<'_>) -> NewChat {
         source_waiting_max: source.choose(&[0, 0, 2, 20]),
         lease_ms: gen_number(source, &[0, 0, 5_000, 20_000, 600_000, 600_001]),
         by_email: source.once_in(8),
+        excerpt: String::new(),
     }
 }
 

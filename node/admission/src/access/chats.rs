@@ -16,7 +16,7 @@ use meridian_routing::command::Command;
 use meridian_routing::ids::{AgentId, ChatId};
 use meridian_routing::limits::AUDIT_BYTES_MAX;
 use meridian_routing::model::CloseTarget;
-use meridian_routing::model::conversation::{EntryList, Participant, Person};
+use meridian_routing::model::conversation::{EntryList, Participant, Person, VisitorProof};
 use meridian_routing::model::timeline::EventKind;
 use meridian_routing::state::{Chat, State};
 use tonic::Status;
@@ -172,6 +172,14 @@ impl ChatCaller {
             principal,
             participant,
         })
+    }
+
+    /// Returns the proof with which the caller writes as a visitor.
+    pub fn proof(&self) -> VisitorProof {
+        match &self.principal.scope {
+            Scope::Widget(access) => access.proof(),
+            _ => VisitorProof::Other,
+        }
     }
 
     /// Returns true if the credential may learn which chats exist.

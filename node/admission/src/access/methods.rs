@@ -73,7 +73,13 @@ const SERVICES: &[(&str, Methods)] = &[
             ("EmailTranscript", PARTICIPANTS),
         ],
     ),
-    ("livechat.v1.EmailService", &[("ReceiveEmail", VISITORS)]),
+    (
+        "livechat.v1.EmailService",
+        &[
+            ("ReceiveEmail", VISITORS),
+            ("ListIgnoredEmails", SUPERVISORS),
+        ],
+    ),
     ("livechat.v1.EventService", &[("ListEvents", READERS)]),
     (
         "livechat.v1.HistoryService",

@@ -13,6 +13,7 @@ use meridian_engine::driver::{Driver, WriteError};
 use meridian_routing::ids::Millis;
 use meridian_routing::model::Widget;
 use meridian_routing::model::contact::{ContactChange, ContactDetails};
+use meridian_routing::model::conversation::VisitorProof;
 use meridian_routing::state::Chat;
 use sha2::{Digest as _, Sha256};
 use tonic::Status;
@@ -56,7 +57,7 @@ impl VisitorAccess {
     pub fn covers(&self, chat: &Chat) -> bool {
         // The holder of a forwarded email reads the chat that it began. The contact's own next
         // question must go elsewhere.
-        if chat.visit.began_by_email && !chat.is_closed() && !self.is_link() {
+        if chat.visit.proof == VisitorProof::Link && !chat.is_closed() && !self.is_link() {
             return false;
         }
 
@@ -98,6 +99,15 @@ impl VisitorAccess {
             }
         }
         Ok(())
+    }
+
+    /// Returns the kind of proof that the staff sees beside a message.
+    pub fn proof(&self) -> VisitorProof {
+        match self {
+            Self::Signed(_) => VisitorProof::SignedIn,
+            Self::Browser(_) => VisitorProof::Other,
+            Self::Link(_) => VisitorProof::Link,
+        }
     }
 
     /// Returns a name for rate limits and logs. Erasure cannot reach logs, so it is a digest.

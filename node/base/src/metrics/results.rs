@@ -16,6 +16,8 @@ pub enum Operation {
     Attachment,
     /// An attempt to deliver an email.
     Email,
+    /// An email from a mail server.
+    EmailReceive,
     /// A turn of a called bot. It is `abandoned` if it ended before the answer came.
     BotCall,
     /// A call of a hook.
@@ -25,7 +27,7 @@ pub enum Operation {
 }
 
 /// The operation, name, description and results of each counter.
-const COUNTERS: [(Operation, &str, &str, &[&str]); 7] = [
+const COUNTERS: [(Operation, &str, &str, &[&str]); 8] = [
     (
         Operation::ChannelReceive,
         "meridian.channel.received",
@@ -66,6 +68,12 @@ const COUNTERS: [(Operation, &str, &str, &[&str]); 7] = [
         &[
             "sent", "skipped", "limited", "rejected", "retried", "expired",
         ],
+    ),
+    (
+        Operation::EmailReceive,
+        "meridian.email.received",
+        "Emails that mail servers passed to this node",
+        &["stored", "duplicate", "ignored", "refused", "postponed"],
     ),
     (
         Operation::BotCall,

@@ -1,22 +1,29 @@
 //! Appends and removes messages.
 
 use meridian_admission::access::chats::ChatCaller;
+use meridian_base::address::parse_recipient;
 use meridian_base::identity::format_actor;
 use meridian_base::metrics;
 use meridian_base::status::{invalid, not_found, rate_limited, reject_status};
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_engine::grants::UploadScope;
+use meridian_features::email::EMAIL_CHANNEL;
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_proto::livechat::v1::{OutgoingMessage, RemoveMessageRequest, SendMessagesRequest};
 use meridian_routing::command::Command;
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::conversation::*;
 use meridian_routing::model::effect::{Answer, Reject};
+use meridian_routing::model::email::Envelope;
+use meridian_routing::state::Chat;
 use tonic::Status;
 
 use super::ConversationHandler;
 use super::list::{catch_up, read_newest_number};
+
+/// Number of a chat's newest entries whose addresses may get a copy.
+const COPY_ENTRIES_MAX: u32 = 200;
 
 impl ConversationHandler {
     /// Appends the messages of a request that are not stored yet.
@@ -35,6 +42,7 @@ impl ConversationHandler {
             person: &caller.participant.person,
             list: EntryList::from_internal(request.internal),
         };
+        self.check_copies(&chat, scope, &request.messages).await?;
         let batch = MessageBatch {
             chat: id.clone(),
             by: caller.participant.clone(),
@@ -45,7 +53,7 @@ impl ConversationHandler {
             messages: request
                 .messages
                 .into_iter()
-                .map(|message| build_content(&self.driver, scope, message))
+                .map(|message| build_content(&self.driver, scope, caller.proof(), message))
                 .collect::<Result<_, _>>()?,
         };
         let repeat = chat.conversation.find_repeat(&batch);
@@ -86,6 +94,41 @@ impl ConversationHandler {
             Answer::Sent(receipt) => Ok(receipt),
             _ => Err(Status::internal("messages were stored without a receipt")),
         }
+    }
+
+    /// Rejects copies, unless the staff answers an email that names their addresses.
+    async fn check_copies(
+        &self,
+        chat: &Chat,
+        scope: UploadScope<'_>,
+        messages: &[OutgoingMessage],
+    ) -> Result<(), Status> {
+        if messages.iter().all(|message| message.copies.is_empty()) {
+            return Ok(());
+        }
+        let is_answer = *scope.person != Person::Visitor && scope.list == EntryList::Public;
+        if !is_answer || chat.channel != EMAIL_CHANNEL {
+            let problem = "are only for the staff's answers in a chat by email";
+            return Err(invalid("copies", problem));
+        }
+
+        let last = chat.conversation.public_count;
+        let numbers = last.saturating_sub(COPY_ENTRIES_MAX) + 1..=last;
+        // Boxed to keep the future of a message without copies small.
+        let entries = Box::pin(self.history.read_entries(&chat.id, scope.list, numbers)).await?;
+        let envelopes = entries
+            .iter()
+            .filter_map(|e| e.content.as_ref()?.envelope.as_ref());
+        let known: Vec<_> = envelopes
+            .flat_map(|envelope| envelope.addresses())
+            .collect();
+
+        let mut copies = messages.iter().flat_map(|message| &message.copies);
+        if copies.any(|copy| !known.contains(&copy) || parse_recipient(copy).is_none()) {
+            let problem = "has an address that is in none of the chat's emails; remove it";
+            return Err(invalid("copies", problem));
+        }
+        Ok(())
     }
 
     /// Removes the content of a message. Returns the newest number of its list.
@@ -139,6 +182,7 @@ impl ConversationHandler {
 fn build_content(
     driver: &Driver,
     scope: UploadScope<'_>,
+    proof: VisitorProof,
     message: OutgoingMessage,
 ) -> Result<MessageContent, Status> {
     let attachment = match message.attachment_receipt.as_str() {
@@ -149,6 +193,10 @@ fn build_content(
             Some(file.ok_or_else(|| invalid("attachment_receipt", problem))?)
         }
     };
+    let envelope = (!message.copies.is_empty()).then(|| Envelope {
+        copies: message.copies,
+        ..Envelope::default()
+    });
     Ok(MessageContent {
         text: message.text,
         translation: None,
@@ -156,6 +204,8 @@ fn build_content(
         choice_id: message.choice_id,
         quoted_text: String::new(),
         channel_marks: None,
+        envelope: envelope.map(Box::new),
+        proof,
         attachment,
     })
 }

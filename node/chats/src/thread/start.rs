@@ -20,7 +20,7 @@ use meridian_routing::command::NewChat;
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::Phase;
 use meridian_routing::model::contact::ContactChange;
-use meridian_routing::state::Chat;
+use meridian_routing::state::{Chat, State};
 use tonic::Status;
 
 use super::{VisitorThread, copy_record};
@@ -89,8 +89,26 @@ impl ChatStarter {
     }
 
     /// Gives a new chat its contact and its place in the thread.
-    pub(crate) fn complete_chat(&self, new: &mut NewChat, visit: Option<&WidgetVisit>) {
+    pub(crate) fn complete_chat(
+        &self,
+        state: &State,
+        new: &mut NewChat,
+        visit: Option<&WidgetVisit>,
+    ) {
         let (mut details, mut profile) = copy_record(self.newest.as_ref());
+        // Another queue's staff may have set the address, which would get this chat's link.
+        let is_restricted = state
+            .queues()
+            .get(&new.queue)
+            .is_some_and(|q| !q.supervisors.is_empty());
+        let is_foreign = self
+            .newest
+            .as_ref()
+            .is_some_and(|chat| chat.queue != new.queue);
+        if is_restricted && is_foreign && !details.email_verified {
+            details.email.clear();
+        }
+
         merge_change(&self.typed, &mut details, &mut profile);
         if let Some(claims) = visit.and_then(|visit| visit.claims.as_ref()) {
             merge_change(&read_claims(claims), &mut details, &mut profile);
@@ -105,7 +123,11 @@ impl ChatStarter {
         if let Some(visit) = visit {
             let previous = self.previous.as_ref();
             new.visit.widget.clone_from(&visit.widget.id);
-            new.visit.began_by_email = visit.access.as_ref().is_some_and(VisitorAccess::is_link);
+            new.visit.proof = visit
+                .access
+                .as_ref()
+                .map(VisitorAccess::proof)
+                .unwrap_or_default();
             new.visit.previous_chat = previous.map(|c| c.id.to_string()).unwrap_or_default();
             // A link may continue the chat of a revoked browser, which stays without access.
             new.visit.signed_out = previous.is_some_and(|chat| chat.visit.signed_out);

@@ -164,7 +164,9 @@ pub(super) fn is_in_link_or_file_name(text: &[char], number: Range<usize>) -> bo
         .any(|e| e.eq_ignore_ascii_case(extension));
 
     let is_one_word = text[number].iter().all(|c| continues_word(*c));
-    is_one_word && (head.contains("://") || has_host || is_file)
+    // People write NAME/NUMBER/MONTH/YEAR, and a name may have a dot.
+    let has_expiry = matches!(tail.as_bytes(), [b'/', b'0' | b'1', b'0'..=b'9', b'/', ..]);
+    is_one_word && (head.contains("://") || has_host && !has_expiry || is_file)
 }
 
 /// Thai and the scripts after it end a word, because many of them use no spaces.

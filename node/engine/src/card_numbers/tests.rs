@@ -185,6 +185,17 @@ fn masks_every_grouping() {
         }
     }
 
+    for (typed, hidden) in [
+        ("12/29 4111 111111111111", "12/29 **** ********1111"),
+        (
+            "7731 41 11 11 11 11 11 11 11",
+            "7731 ** ** ** ** ** ** 11 11",
+        ),
+        ("41 11 11 11\n11 11 11 11", "** ** ** **\n** ** 11 11"),
+    ] {
+        assert_eq!(mask_text(typed).as_deref(), Some(hidden));
+    }
+
     let masked = mask_text("41 11 11 11 11 11 11 11 12/29");
     assert_eq!(masked.as_deref(), Some("** ** ** ** ** ** 11 11 12/29"));
 }
@@ -219,6 +230,7 @@ fn a_link_or_file_name_hides_no_card_beside_it() {
         "# bill.pdf",
         "#.Thanks",
         "Visa/#/12.29",
+        "john.smith/#/12/29/123",
         "#@mail.example",
     ] {
         let masked = mask_text(&pattern.replace('#', CARD));

@@ -278,7 +278,7 @@ pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
         returning: c.returning,
         ended_by: read_party(c.ended_by)?,
         tags: c.tags,
-        visit: read_visit(c.visit),
+        visit: read_visit(c.visit)?,
         tracking: read_tracking(c.tracking)?,
         conversation: read_conversation(c.conversation.unwrap_or_default())?,
         call_back: c.call_back,

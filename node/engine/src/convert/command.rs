@@ -181,6 +181,7 @@ fn write_new_chat(new: &NewChat) -> log::NewChat {
         priority: new.priority,
         weight: new.weight,
         topic: new.topic.clone(),
+        excerpt: new.excerpt.clone(),
         language_weights,
         language_chosen: new.language_chosen,
         vip: new.vip,
@@ -434,6 +435,9 @@ fn write_command(command: &Command) -> Wire {
         Command::BounceEmail { chat } => Wire::BounceEmail(log::BounceEmail {
             chat: chat.to_string(),
         }),
+        Command::SetIgnoredEmail { id, email } => {
+            Wire::SetIgnoredEmail(super::email::write_ignored_email(id, email.as_deref()))
+        }
         Command::EmailTranscript { chat, address } => Wire::EmailTranscript(log::EmailTranscript {
             chat: chat.to_string(),
             address: address.clone(),

@@ -11,6 +11,7 @@ use prost::Message as _;
 use super::CodecError;
 use super::access::read_exact_digest;
 use super::channel::{read_channel_marks, read_link, write_channel_marks, write_link};
+use super::email::{envelope_to_api, read_envelope};
 use super::model::{CodecResult, decode_stored, require_field};
 use super::translation::{read_translation, write_translation};
 
@@ -91,6 +92,8 @@ pub(super) fn write_content(content: &MessageContent) -> log::MessageContent {
         choice_id: content.choice_id.clone(),
         quoted_text: content.quoted_text.clone(),
         channel_marks: content.channel_marks.as_deref().map(write_channel_marks),
+        envelope: content.envelope.as_deref().map(envelope_to_api),
+        proof: content.proof as i32,
         attachment: content.attachment.as_ref().map(write_attachment),
     }
 }
@@ -103,8 +106,14 @@ pub(super) fn read_content(content: log::MessageContent) -> CodecResult<MessageC
         choice_id: content.choice_id,
         quoted_text: content.quoted_text,
         channel_marks: content.channel_marks.map(read_channel_marks),
+        envelope: content.envelope.map(read_envelope),
+        proof: read_proof(content.proof)?,
         attachment: content.attachment.map(read_attachment).transpose()?,
     })
+}
+
+fn read_proof(number: i32) -> CodecResult<VisitorProof> {
+    require_field(VisitorProof::from_repr(number as usize), "proof")
 }
 
 pub(crate) fn write_attachment(a: &Attachment) -> log::Attachment {
@@ -359,17 +368,18 @@ pub(super) fn write_visit(visit: &VisitContext) -> log::VisitContext {
         contact_chat: visit.contact_chat.clone(),
         email_subject: visit.email_subject.clone(),
         email_message_id: visit.email_message_id.clone(),
+        email_from: visit.email_from.clone(),
         widget: visit.widget.clone(),
         signed_out: visit.signed_out,
-        began_by_email: visit.began_by_email,
+        proof: visit.proof as i32,
         source: visit.source,
         crowded: visit.crowded,
     }
 }
 
-pub(super) fn read_visit(visit: Option<log::VisitContext>) -> Box<VisitContext> {
+pub(super) fn read_visit(visit: Option<log::VisitContext>) -> CodecResult<Box<VisitContext>> {
     let visit = visit.unwrap_or_default();
-    Box::new(VisitContext {
+    Ok(Box::new(VisitContext {
         time_zone: visit.time_zone,
         page_url: visit.page_url,
         invitation: visit.invitation,
@@ -377,10 +387,11 @@ pub(super) fn read_visit(visit: Option<log::VisitContext>) -> Box<VisitContext> 
         contact_chat: visit.contact_chat,
         email_subject: visit.email_subject,
         email_message_id: visit.email_message_id,
+        email_from: visit.email_from,
         widget: visit.widget,
         signed_out: visit.signed_out,
-        began_by_email: visit.began_by_email,
+        proof: read_proof(visit.proof)?,
         source: visit.source,
         crowded: visit.crowded,
-    })
+    }))
 }

@@ -13,7 +13,7 @@ use prost::Message as _;
 
 use super::config::{ConfigValue as _, read_stored};
 use super::{
-    CodecError, access, account, archive, block, chat, command, model, nodes, outbox, reply,
+    CodecError, access, account, archive, block, chat, command, email, model, nodes, outbox, reply,
 };
 
 /// Returns an entity's storage key: one letter for its kind, then its id. Numbers are big-endian,
@@ -52,6 +52,7 @@ pub fn encode_key(key: &EntityKey) -> Vec<u8> {
         EntityKey::RestoredKey(key) => (b'K', &key[..]),
         EntityKey::RevokedSessions(name) => (b'R', name.as_bytes()),
         EntityKey::Account(name) => (b'U', name.as_bytes()),
+        EntityKey::IgnoredEmail(id) => (b'I', id.as_bytes()),
         EntityKey::Request(number) => return [&b"n"[..], &number.to_be_bytes()].concat(),
     };
     [&[kind], id].concat()
@@ -111,6 +112,9 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
             Out::EmergencyClose(chat::write_emergency_close(what, c))
         }
         Entity::Block(id, stored) => Out::Block(block::write_block(id, stored)),
+        Entity::IgnoredEmail(id, stored) => {
+            Out::IgnoredEmail(email::write_ignored_email(id, Some(stored)))
+        }
         Entity::Language(r) => Out::Language(model::write_resolved_language(r)),
         Entity::HookCursor(id, cursor) => Out::HookCursor(super::hooks::write_cursor(id, cursor)),
         Entity::Delivery(id, delivery) => Out::Delivery(outbox::write_delivery(id, delivery)),
@@ -206,6 +210,10 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
             Entity::EmergencyClose(what, closure)
         }
         In::Block(stored) => block::read_block(stored),
+        In::IgnoredEmail(record) => {
+            let stored = model::require_field(record.email, "ignored_email.email")?;
+            Entity::IgnoredEmail(record.id, email::read_ignored_email(stored))
+        }
         In::Language(r) => Entity::Language(model::read_resolved_language(r)),
         In::HookCursor(cursor) => super::hooks::read_cursor(cursor),
         In::Delivery(delivery) => outbox::read_delivery(delivery)?,

@@ -7,10 +7,11 @@ use meridian_routing::model::conversation::{Attachment, Author, ConversationEntr
 use meridian_routing::state::State;
 
 use super::channel::marks_to_api;
+use super::email::envelope_to_api;
 use super::translation::translation_to_api;
 use crate::images::format_image_url;
 
-/// Converts an entry. A visitor gets no ids of the staff or of their senders.
+/// Converts an entry. A visitor gets no ids of the staff or of their senders, and no addresses.
 pub fn entry_to_api(entry: ConversationEntry, reader: &Person) -> api::ConversationEntry {
     let removed = entry.is_removed();
     let is_own = entry
@@ -22,6 +23,8 @@ pub fn entry_to_api(entry: ConversationEntry, reader: &Person) -> api::Conversat
         false => Default::default(),
     };
     let content = entry.content.unwrap_or_default();
+    let is_staff = *reader != Person::Visitor;
+    let envelope = content.envelope.as_deref().filter(|_| is_staff);
     api::ConversationEntry {
         number: entry.number,
         created_at: to_timestamp(entry.at),
@@ -33,6 +36,8 @@ pub fn entry_to_api(entry: ConversationEntry, reader: &Person) -> api::Conversat
         quoted_text: content.quoted_text,
         channel_marks: content.channel_marks.map(|marks| marks_to_api(*marks)),
         by_email: entry.by_email,
+        envelope: envelope.map(envelope_to_api),
+        proof: if is_staff { content.proof as i32 } else { 0 },
         attachment: content.attachment.map(attachment_to_api),
         removed,
         removed_number: entry.removed_number,

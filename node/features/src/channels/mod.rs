@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_admission::registry::Registry;
+use meridian_base::rate_limit::RateLimiter;
 use meridian_base::secrets::{SecretError, SecretStore};
 use meridian_connectors::channel::{ChannelAdapter, ChannelError, ProviderAccount};
 use meridian_connectors::http::{HttpClient, limit_time};
@@ -30,6 +31,8 @@ use crate::outbox;
 const CALL_TIMEOUT: Duration = Duration::from_secs(4);
 /// Number of files that are in memory at once, in each direction.
 const TRANSFERS_MAX: usize = 4;
+/// Number of reactions that one contact may send at once.
+const REACTION_BURST: u32 = 20;
 
 /// Adds the messengers' webhooks to a node, their service, and the leader's deliveries to them.
 pub(crate) fn install(
@@ -45,6 +48,7 @@ pub(crate) fn install(
         secrets: context.secrets.clone(),
         downloads: Semaphore::new(TRANSFERS_MAX),
         uploads: Semaphore::new(TRANSFERS_MAX),
+        reactions: RateLimiter::new(REACTION_BURST, Duration::from_mins(1)),
     });
 
     service::install(context, gateway.clone(), registry);
@@ -61,6 +65,8 @@ pub struct ChannelGateway {
     secrets: SecretStore,
     downloads: Semaphore,
     uploads: Semaphore,
+    /// Limits the reactions per contact, because each may rewrite a closed chat.
+    reactions: RateLimiter<String>,
 }
 
 impl ChannelGateway {

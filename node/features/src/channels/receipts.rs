@@ -59,7 +59,11 @@ impl ChannelGateway {
         origin: &WriteOrigin,
         reaction: &InboundMessage,
     ) -> Result<(), Status> {
-        let Some((chat, number)) = self.find_target(channel, reaction).await? else {
+        let contact = format_contact_id(channel, &reaction.sender);
+        let is_blocked = self.driver.state().check_not_blocked(&contact, 0).is_err();
+        let is_admitted = !is_blocked && self.reactions.take_token(contact).is_ok();
+        let target = self.find_target(channel, reaction).await?;
+        let Some((chat, number)) = target.filter(|_| is_admitted) else {
             count_result(Operation::ChannelReceive, "ignored");
             return Ok(());
         };

@@ -1,9 +1,6 @@
 //! Composes the emails of the outbox.
 //!
-//! Anybody can type a stranger's address. A visitor's own words, and their name, therefore go only
-//! to the chat's verified address. So do a bot's messages, which can repeat both.
 //! Links and reply addresses go only to the chat's address.
-//! An answer to an email repeats its subject, because mail programs need that for a thread.
 
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
@@ -18,28 +15,24 @@ use meridian_engine::contacts::THREAD_KEPT_MS;
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::{Driver, WriteError};
 use meridian_engine::grants::{disguise_email_id, issue_chat_link};
-use meridian_engine::history::{HistoryError, HistoryReader};
+use meridian_engine::history::HistoryReader;
 use meridian_routing::ids::Millis;
-use meridian_routing::model::conversation::{ConversationEntry, MessageContent, ScanVerdict};
 use meridian_routing::model::outbox::{Delivery, DeliveryId, Email, EmailKind};
 use meridian_routing::state::{Chat, State};
 
-use super::EMAIL_CHANNEL;
 use super::brand::{choose_words, find_brand};
 use super::code::derive_code;
+use super::draft::EmailDraft;
 use super::enclosures::read_enclosures;
-use super::letter::{Brand, Letter, LetterMessage};
+use super::letter::{Brand, Letter};
 use super::reply_address::sign_reply_address;
 use super::sign_in::write_sign_in_letter;
 use super::smtp::to_ascii_domain;
-use super::survey::{format_question, sign_survey_link};
+use super::survey::sign_survey_link;
 use super::words::Words;
 use crate::attachments::AttachmentStore;
-use crate::transcript::TranscriptReader;
 use crate::transcript::direction::{remove_direction_controls, replace_controls};
 
-/// An email ends with the page that reaches this much text.
-const BODY_BYTES: usize = 64 << 10;
 /// Ask for no out-of-office reply: RFC 3834, and Exchange's own header.
 const AUTOMATIC_HEADERS: [(&str, &str); 2] = [
     ("Auto-Submitted", "auto-generated"),
@@ -55,23 +48,11 @@ pub(crate) struct Mailer {
     public_url: String,
 }
 
-/// An email in preparation, with everything that it takes from the state.
-struct EmailDraft {
-    chat: Arc<Chat>,
-    kind: EmailKind,
-    words: Words,
-    brand: Brand,
-    zone: TimeZone,
-    /// True if the recipient is the chat's verified address.
-    is_verified: bool,
-    /// The code, if the recipient has an open verification.
-    code: Option<String>,
-    link: Option<String>,
-    survey_link: Option<String>,
-    reply_to: Option<Address>,
-    message_id: String,
-    /// The id that all emails of the chat refer to, so that they form one thread.
-    thread_id: String,
+/// An email that is ready to send.
+pub(crate) struct ComposedEmail {
+    pub(crate) message: Message,
+    /// True if it carries a person's answer.
+    pub(crate) is_personal: bool,
 }
 
 impl Mailer {
@@ -90,24 +71,28 @@ impl Mailer {
         })
     }
 
-    /// Composes an email. Returns `None` if its messages are read, removed or erased, or if its
-    /// code has ended.
-    pub(crate) async fn compose_email(
+    /// Composes the emails of a delivery. Returns none if its messages are read, removed or erased,
+    /// or if its code has ended.
+    pub(crate) async fn compose_emails(
         &self,
         driver: &Driver,
         id: &DeliveryId,
         delivery: &Delivery,
         email: &Email,
-    ) -> Result<Option<Message>, DeliveryError> {
+    ) -> Result<Vec<ComposedEmail>, DeliveryError> {
         let to = parse_recipient(&email.address);
         let to = to.ok_or_else(|| DeliveryError::Permanent("the address is invalid".into()))?;
         if email.kind == EmailKind::SignIn {
             let message = self.compose_sign_in(driver, id, email, to, delivery.due);
-            let message = message.transpose();
-            return message.map_err(|error| DeliveryError::Permanent(error.to_string()));
+            let message = message.transpose().map_err(report_malformed)?;
+            let composed = message.map(|message| ComposedEmail {
+                message,
+                is_personal: false,
+            });
+            return Ok(composed.into_iter().collect());
         }
         let Some(chat) = self.history.find_chat(&id.chat).await? else {
-            return Ok(None);
+            return Ok(Vec::new());
         };
 
         let now = driver.now();
@@ -117,19 +102,36 @@ impl Mailer {
             EmailKind::Verification => draft.write_code(),
             _ => draft.write_messages(&self.history, delivery).await?,
         };
-        let Some(letter) = letter else {
-            return Ok(None);
+        let letters = match letter {
+            Some(letter) if email.kind == EmailKind::Unread => letter.split_by_copies(),
+            letter => letter.into_iter().collect(),
         };
 
-        let files = match &self.attachments {
-            Some(store) if draft.answers_email() => {
-                read_enclosures(store, &id.chat, &letter).await?
-            }
-            _ => Vec::new(),
-        };
-        let message = self.build_message(&draft, &letter, files, to, delivery.due);
-        let message = message.map_err(|error| DeliveryError::Permanent(error.to_string()))?;
-        Ok(Some(message))
+        let mut emails = Vec::new();
+        for letter in letters {
+            let files = match &self.attachments {
+                Some(store) if draft.answers_email() => {
+                    read_enclosures(store, &id.chat, &letter).await?
+                }
+                _ => Vec::new(),
+            };
+            let start = self.start_message(
+                &letter,
+                &draft.words,
+                &draft.brand,
+                to.clone(),
+                delivery.due,
+            );
+            let start = start.message_id(Some(draft.number_message_id(emails.len())));
+            let message = self.build_message(start, &draft, &letter, files);
+
+            let has_person = letter.messages.iter().any(|message| message.by_person);
+            emails.push(ComposedEmail {
+                message: message.map_err(report_malformed)?,
+                is_personal: has_person && email.kind == EmailKind::Unread,
+            });
+        }
+        Ok(emails)
     }
 
     /// Composes the email with a sign-in link. Returns `None` if the link has ended.
@@ -166,7 +168,11 @@ impl Mailer {
     ) -> Option<EmailDraft> {
         let is_own = normalize_address(&chat.details.email) == normalize_address(&email.address);
         let continues = is_own && email.kind != EmailKind::Verification;
-        let link = issue_chat_link(&chat, state, now + THREAD_KEPT_MS).filter(|_| continues);
+        // The link shows the first email. A colleague or a form's user may have written that.
+        let first_author = chat.visit.email_from.as_str();
+        let may_read = first_author.is_empty() || first_author == normalize_address(&email.address);
+        let link =
+            issue_chat_link(&chat, state, now + THREAD_KEPT_MS).filter(|_| continues && may_read);
         let survey_link = sign_survey_link(state, &chat, now).filter(|_| continues);
         let mailbox = self.reply_to.as_ref().filter(|_| continues);
         let verification = chat.conversation.verification.as_deref();
@@ -236,17 +242,19 @@ impl Mailer {
 
     fn build_message(
         &self,
+        mut message: MessageBuilder,
         draft: &EmailDraft,
         letter: &Letter,
         files: Vec<SinglePart>,
-        to: Address,
-        due: Millis,
     ) -> Result<Message, lettre::error::Error> {
         let name = Some(self.format_sender_name(&draft.brand));
-        let mut message = self
-            .start_message(letter, &draft.words, &draft.brand, to, due)
-            .message_id(Some(draft.message_id.clone()));
-
+        for copy in letter
+            .copies
+            .iter()
+            .filter_map(|copy| parse_recipient(copy))
+        {
+            message = message.cc(to_ascii_domain(copy).into());
+        }
         if let Some(address) = draft.reply_to.clone() {
             message = message.reply_to(Mailbox::new(name, to_ascii_domain(address)));
         }
@@ -269,178 +277,6 @@ impl Mailer {
     }
 }
 
-impl EmailDraft {
-    /// Returns true if it carries answers in a chat that an email started.
-    fn answers_email(&self) -> bool {
-        self.kind == EmailKind::Unread && self.chat.channel == EMAIL_CHANNEL
-    }
-
-    /// Returns the subject of the visitor's email as that of a reply, or else the text `key`.
-    fn format_subject(&self, key: &str) -> String {
-        let subject = &self.chat.visit.email_subject;
-        if !self.answers_email() || subject.is_empty() {
-            return self.format_text(key);
-        }
-
-        if subject.to_lowercase().starts_with("re:") {
-            return subject.clone();
-        }
-        format!("Re: {subject}")
-    }
-
-    /// Returns a text whose only placeholder is the team.
-    fn format_text(&self, key: &str) -> String {
-        self.words.format(key, &[("team", &self.brand.team)])
-    }
-
-    fn format_greeting(&self) -> String {
-        let name = self.chat.details.name.as_str();
-        if !self.is_verified || name.is_empty() {
-            return self.format_text("hello");
-        }
-        self.words.format("hello_name", &[("name", name)])
-    }
-
-    fn write_code(&self) -> Option<Letter> {
-        let code = self.code.as_deref()?;
-        let values = [("code", code), ("team", &self.brand.team)];
-
-        Some(Letter {
-            subject: self.words.format("code_subject", &values),
-            greeting: self.format_greeting(),
-            intro: self.format_text("code_intro"),
-            code: Some(code.to_owned()),
-            notes: vec![self.format_text("code_note")],
-            footer: vec![self.format_text("footer")],
-            ..Letter::default()
-        })
-    }
-
-    /// Writes the unread answers or a transcript. Returns `None` if no answer is unread.
-    async fn write_messages(
-        &self,
-        history: &HistoryReader,
-        delivery: &Delivery,
-    ) -> Result<Option<Letter>, HistoryError> {
-        let is_transcript = self.kind == EmailKind::Transcript;
-        let (subject, intro, read) = if is_transcript {
-            ("transcript_subject", "transcript_intro", 0)
-        } else {
-            (
-                "unread_subject",
-                "unread_intro",
-                self.chat.conversation.visitor_read,
-            )
-        };
-
-        let numbers = delivery.first_number.max(read + 1)..=delivery.last_number;
-        let mut reader = TranscriptReader::for_visitor(self.chat.clone(), numbers);
-        let messages = self.read_messages(history, &mut reader).await?;
-        if messages.is_empty() && !is_transcript {
-            return Ok(None);
-        }
-
-        let mut notes = Vec::new();
-        if !reader.is_finished() {
-            notes.push(self.format_text("shortened"));
-        }
-        if is_transcript && !self.is_verified {
-            notes.push(self.format_text("answers_only"));
-        }
-
-        let question = self.chat.asked_survey();
-        let question = question.map(|kind| format_question(&self.words, kind));
-        let zone = [("zone", self.zone.iana_name().unwrap_or("UTC"))];
-        Ok(Some(Letter {
-            subject: self.format_subject(subject),
-            greeting: self.format_greeting(),
-            intro: self.format_text(intro),
-            code: None,
-            messages,
-            notes,
-            link: self.link.clone(),
-            accepts_reply: self.reply_to.is_some(),
-            survey: question.zip(self.survey_link.clone()),
-            footer: vec![
-                self.format_text("footer"),
-                self.words.format("time_zone", &zone),
-            ],
-        }))
-    }
-
-    async fn read_messages(
-        &self,
-        history: &HistoryReader,
-        reader: &mut TranscriptReader,
-    ) -> Result<Vec<LetterMessage>, HistoryError> {
-        let mut messages = Vec::new();
-        let mut bytes = 0;
-
-        while !reader.is_finished() && bytes < BODY_BYTES {
-            let page = reader.read_page(history).await?.into_iter();
-            let shown = page.filter(|line| self.may_carry(&line.entry));
-            for message in shown.filter_map(|line| self.present_entry(line.entry)) {
-                bytes += message.text.len() + message.date.len();
-                messages.push(message);
-            }
-        }
-        Ok(messages)
-    }
-
-    /// Returns true if an entry belongs in this email. An unverified address gets only what the
-    /// staff's people wrote.
-    fn may_carry(&self, entry: &ConversationEntry) -> bool {
-        if entry.is_by_visitor() {
-            return self.is_verified && self.kind == EmailKind::Transcript;
-        }
-        self.is_verified || entry.author.as_ref().is_some_and(|author| !author.bot)
-    }
-
-    /// Returns an answer's translation above its original, or says that it has none.
-    fn format_answer(&self, content: &MessageContent) -> String {
-        let original = &content.text;
-        match content.translated_text() {
-            Some(text) if text != original => {
-                format!("{text}\n\n{}\n{original}", self.format_text("translated"))
-            }
-            _ if content.is_untranslated() => {
-                format!("{original}\n\n{}", self.format_text("untranslated"))
-            }
-            _ => original.clone(),
-        }
-    }
-
-    /// Returns `None` for an entry without text or file.
-    fn present_entry(&self, entry: ConversationEntry) -> Option<LetterMessage> {
-        let by_visitor = entry.is_by_visitor();
-        let content = entry.content?;
-        let file = content.attachment.as_ref().map(|file| {
-            let is_blocked = file.verdict == ScanVerdict::Blocked;
-            let key = if is_blocked { "file_refused" } else { "file" };
-            self.words.format(key, &[("name", &file.name)])
-        });
-        if content.text.is_empty() && file.is_none() {
-            return None;
-        }
-
-        let author = entry.author?;
-        let author = match author.name {
-            _ if by_visitor => self.format_text("you"),
-            name if author.bot => self.words.format("bot_name", &[("name", &name)]),
-            name if name.is_empty() => self.brand.team.clone(),
-            name => name,
-        };
-        Some(LetterMessage {
-            author,
-            by_visitor,
-            date: self.words.format_date(entry.at, &self.zone),
-            text: if by_visitor {
-                content.text
-            } else {
-                self.format_answer(&content)
-            },
-            file,
-            attachment: content.attachment,
-        })
-    }
+fn report_malformed(error: lettre::error::Error) -> DeliveryError {
+    DeliveryError::Permanent(error.to_string())
 }

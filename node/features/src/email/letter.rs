@@ -32,12 +32,17 @@ pub(super) struct LetterMessage {
     /// The line that names the attached file.
     pub(super) file: Option<String>,
     pub(super) attachment: Option<Attachment>,
+    /// The addresses that get a copy.
+    pub(super) copies: Vec<String>,
+    /// True if a member of the staff wrote it, and not a bot.
+    pub(super) by_person: bool,
 }
 
 /// The content of an email, in the order in which it is shown.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Letter {
     pub(super) subject: String,
+    pub(super) copies: Vec<String>,
     pub(super) greeting: String,
     pub(super) intro: String,
     pub(super) code: Option<String>,
@@ -52,6 +57,23 @@ pub(super) struct Letter {
 }
 
 impl Letter {
+    /// Divides unread answers among emails, so that a copy has only the answers meant for it.
+    pub(super) fn split_by_copies(self) -> Vec<Self> {
+        let groups = self.messages.chunk_by(|a, b| a.copies == b.copies);
+        let letters = groups.map(|messages| {
+            let is_private = messages[0].copies.is_empty();
+            Self {
+                messages: messages.to_vec(),
+                copies: messages[0].copies.clone(),
+                // Both links act as the visitor.
+                link: self.link.clone().filter(|_| is_private),
+                survey: self.survey.clone().filter(|_| is_private),
+                ..self.clone()
+            }
+        });
+        letters.collect()
+    }
+
     pub(super) fn render_text(&self, words: &Words) -> String {
         let mut paragraphs = vec![self.greeting.clone(), self.intro.clone()];
         paragraphs.extend(self.code.clone());
@@ -215,6 +237,8 @@ mod tests {
                 text: "<script>\u{202e}x\nBruno: שלום".into(),
                 file: None,
                 attachment: None,
+                copies: Vec::new(),
+                by_person: true,
             }],
             ..Letter::default()
         };

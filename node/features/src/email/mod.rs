@@ -4,7 +4,9 @@ mod brand;
 pub(crate) mod code;
 mod compose;
 mod deliveries;
+mod draft;
 mod enclosures;
+mod excerpt;
 pub mod incoming;
 mod letter;
 pub(crate) mod reply_address;
@@ -30,7 +32,7 @@ use crate::attachments::AttachmentStore;
 use crate::outbox;
 
 /// The channel of the chats that an email starts.
-pub(crate) const EMAIL_CHANNEL: &str = "email";
+pub const EMAIL_CHANNEL: &str = "email";
 
 /// Adds the services and routes of email to a node, and the leader's deliveries.
 pub(crate) fn install(

@@ -10,17 +10,19 @@ use meridian_base::metrics::{Operation, count_result};
 use meridian_base::rate_limit::RateLimiter;
 use meridian_engine::driver::Driver;
 use meridian_routing::command::Command;
-use meridian_routing::ids::NodeId;
-use meridian_routing::model::outbox::{Delivery, DeliveryId, DestinationKind};
+use meridian_routing::ids::{ChatId, NodeId};
+use meridian_routing::model::outbox::{Delivery, DeliveryId, DestinationKind, Email, EmailKind};
 use tokio::time::sleep;
 
 use super::Mailer;
 use crate::outbox::DeliverySender;
 
-/// The emails that one mailbox may get at once, so that many chats cannot flood a stranger.
+/// The emails that one limit allows at once.
 const RECIPIENT_BURST: u32 = 20;
-/// The time in which a mailbox regains one email.
-const RECIPIENT_INTERVAL: Duration = Duration::from_hours(1);
+/// The time in which a mailbox regains one automatic email.
+const AUTOMATIC_INTERVAL: Duration = Duration::from_hours(1);
+/// The time in which a chat regains one email with a person's answer.
+const PERSONAL_INTERVAL: Duration = Duration::from_mins(2);
 /// Interval for comparing the replicated list of email nodes with the facts.
 const NODE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -56,18 +58,19 @@ impl DeliverySender for EmailSender {
             return Ok(false);
         };
 
-        let Some(message) = mailer.compose_email(driver, id, delivery, email).await? else {
-            return Ok(false);
-        };
+        let emails = mailer.compose_emails(driver, id, delivery, email).await?;
         // A read mark, an erasure or a new address may have come since the claim.
-        if !driver.state().outbox().deliveries().contains_key(id) {
+        if emails.is_empty() || !driver.state().outbox().deliveries().contains_key(id) {
             return Ok(false);
-        }
-        if delivery.attempts == 1 && !self.recipients.admit_email(&email.address) {
-            return Err(DeliveryError::Limited);
         }
 
-        server.send_email(&message).await?;
+        for composed in emails {
+            let personal_in = composed.is_personal.then_some(&id.chat);
+            if delivery.attempts == 1 && !self.recipients.admit_email(email, personal_in) {
+                return Err(DeliveryError::Limited);
+            }
+            server.send_email(&composed.message).await?;
+        }
         Ok(true)
     }
 
@@ -113,16 +116,34 @@ fn find_wrong_email_node(driver: &Driver, sends: bool) -> Option<(NodeId, bool)>
     removed.map(|node| (node, false))
 }
 
-struct RecipientLimit(RateLimiter<String>);
+/// Limits the emails to a mailbox, so that many chats cannot flood a stranger.
+///
+/// Strangers can use up the limit of automatic emails. Sign-in links and people's answers
+/// therefore have their own.
+struct RecipientLimit {
+    automatic: RateLimiter<(String, bool)>,
+    personal: RateLimiter<ChatId>,
+}
 
 impl RecipientLimit {
     fn new() -> Self {
-        Self(RateLimiter::new(RECIPIENT_BURST, RECIPIENT_INTERVAL))
+        Self {
+            automatic: RateLimiter::new(RECIPIENT_BURST, AUTOMATIC_INTERVAL),
+            personal: RateLimiter::new(RECIPIENT_BURST, PERSONAL_INTERVAL),
+        }
     }
 
-    /// Counts an email.
-    fn admit_email(&self, address: &str) -> bool {
-        self.0.take_token(normalize_mailbox(address)).is_ok()
+    /// Counts an email. `personal_in` is its chat, if it carries a person's answer.
+    fn admit_email(&self, email: &Email, personal_in: Option<&ChatId>) -> bool {
+        if let Some(chat) = personal_in {
+            return self.personal.take_token(chat.clone()).is_ok();
+        }
+
+        let key = (
+            normalize_mailbox(&email.address),
+            email.kind == EmailKind::SignIn,
+        );
+        self.automatic.take_token(key).is_ok()
     }
 }
 
@@ -130,12 +151,39 @@ impl RecipientLimit {
 mod tests {
     use super::*;
 
+    fn admit(limit: &RecipientLimit, kind: EmailKind, address: &str, chat: Option<&str>) -> bool {
+        let address = address.to_owned();
+        limit.admit_email(&Email { kind, address }, chat.map(ChatId::from).as_ref())
+    }
+
     #[test]
     fn spellings_of_one_mailbox_share_its_limit() {
         let limit = RecipientLimit::new();
-        assert!((0..20).all(|n| limit.admit_email(&format!("an.na+{n}@bücher.example"))));
-        assert!(!limit.admit_email("Anna@Bücher.example"));
-        assert!(!limit.admit_email("anna@xn--bcher-kva.example"));
-        assert!(limit.admit_email("bruno@bücher.example"));
+        let admit = |address: &str| admit(&limit, EmailKind::Unread, address, None);
+
+        assert!((0..20).all(|n| admit(&format!("an.na+{n}@bücher.example"))));
+        assert!(!admit("Anna@Bücher.example"));
+        assert!(!admit("anna@xn--bcher-kva.example"));
+        assert!(admit("bruno@bücher.example"));
+    }
+
+    #[test]
+    fn a_flood_of_a_mailbox_leaves_answers_and_sign_in_links_alone() {
+        const KIM: &str = "kim@example.com";
+        for (kind, chat) in [
+            (EmailKind::Unread, None),
+            (EmailKind::Transcript, None),
+            (EmailKind::Verification, None),
+            (EmailKind::Unread, Some("forged")),
+        ] {
+            let limit = RecipientLimit::new();
+            assert_eq!(
+                (0..30).filter(|_| admit(&limit, kind, KIM, chat)).count(),
+                20
+            );
+
+            assert!(admit(&limit, EmailKind::Unread, KIM, Some("real")));
+            assert!(admit(&limit, EmailKind::SignIn, KIM, None));
+        }
     }
 }

@@ -240,12 +240,19 @@ impl SmtpRelay {
             return Ok(());
         }
 
-        for to in recipients {
+        for (position, to) in recipients.into_iter().enumerate() {
             let description = format!("the server accepts mail to {to}");
             let rcpt = connection.command(Rcpt::new(to, Vec::new()));
-            runner
+            match runner
                 .run_step(SmtpStep::Recipient, description, rcpt)
-                .await?;
+                .await
+            {
+                // A wrong address among the copies must not keep the answer from the customer.
+                Err(failure) if position > 0 && failure.recipient_refused => {
+                    tracing::warn!("the mail server refused a copy of an email");
+                }
+                result => drop(result?),
+            }
         }
 
         let data = async {

@@ -56,6 +56,9 @@ fn describe_entry(line: &MergedEntry, for_staff: bool) -> String {
     let mut name = author
         .map(|author| name_author(author, for_staff))
         .unwrap_or_default();
+    if for_staff && let Some(content) = &line.entry.content {
+        name += &describe_origin(content);
+    }
     if line.list == EntryList::Internal {
         name.insert_str(0, "[note] ");
     }
@@ -91,6 +94,22 @@ fn name_author(author: &Author, for_staff: bool) -> String {
     };
     let name = escape_line(name);
     format!("{name}{}", if author.bot { " (bot)" } else { "" })
+}
+
+/// Says how a message's author is known, and who else got it.
+fn describe_origin(content: &MessageContent) -> String {
+    let envelope = content.envelope.clone().unwrap_or_default();
+    let mut origin = match content.proof {
+        VisitorProof::SignedIn => " (signed in)".to_owned(),
+        VisitorProof::Link => " (by an email's link)".to_owned(),
+        VisitorProof::Other => String::new(),
+        VisitorProof::Email => format!(" (by email from {})", escape_line(&envelope.from)),
+    };
+
+    if !envelope.copies.is_empty() {
+        origin += &format!(" (cc {})", escape_line(&envelope.copies.join(", ")));
+    }
+    origin
 }
 
 fn describe_content(content: &MessageContent) -> String {

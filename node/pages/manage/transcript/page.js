@@ -12,6 +12,7 @@ import { now } from "../../desk/clock.js";
 import { renderButton } from "../../desk/controls.js";
 import { renderEmail, renderFacts } from "../../desk/details.js";
 import { saveText } from "../../desk/dialogs.js";
+import { describeProof, isFromOther, nameSender, renderEnvelope } from "../../desk/email.js";
 import { locatePage } from "../../desk/pages.js";
 import { attempt, isSupervisor, me } from "../../desk/state.js";
 import { formatDate, formatLanguage, joinParts, t } from "../../desk/text.js";
@@ -43,11 +44,13 @@ async function readChat(chatId) {
   return { ...explanation, lines, texts: pages.map((page) => page.text ?? "") };
 }
 
-/** @param {string} chatId @param {string} visitor @param {Api.TranscriptLine} line */
-function renderLine(chatId, visitor, line, /** @type {number} */ found) {
+/** @param {Api.Chat} chat @param {Api.TranscriptLine} line @param {number} found */
+function renderLine(chat, line, found) {
+  const { chatId = "", contactDetails = {} } = chat;
   const { entry = {}, internal } = line;
   const { kind, number, author } = entry;
-  const name = nameAuthor({ name: visitor }, author);
+  const isOther = isFromOther(entry, contactDetails);
+  const name = isOther ? nameSender(entry) : nameAuthor({ name: nameVisitor(chat) }, author);
   const time = formatTime(parseTimestamp(entry.createdAt));
   if (!kind || kind === "ENTRY_KIND_UNSPECIFIED" || kind === "ENTRY_KIND_REMOVAL") return;
   if (kind === "ENTRY_KIND_TRANSLATION") return;
@@ -60,11 +63,12 @@ function renderLine(chatId, visitor, line, /** @type {number} */ found) {
   });
   const onError = (/** @type {unknown} */ error) => attempt(() => Promise.reject(error));
   const side = internal ? "internal" : isFromVisitor(entry) ? "visitor" : "staff";
-  const marks = joinParts(time, entry.byEmail && t("byEmail"), internal && t("note"));
+  const marks = joinParts(time, describeProof(entry), internal && t("note"));
   const sentLabel = side === "visitor" ? "" : t("visitorGot");
   const isFound = number === (internal ? -found : found);
   return div(
-    { class: `message ${side} ${entry.removed ? "hollow" : ""} ${isFound ? "found" : ""}` },
+    { class: `message ${side} ${entry.removed ? "hollow" : ""} ${isFound ? "found" : ""} ${isOther ? "other" : ""}` },
+    renderEnvelope(entry, contactDetails),
     div({ class: "bubble" }, renderContent(entry, { t, fileUrl, onError, sentLabel })),
     renderChoices(entry),
     renderReaction(line.reaction),
@@ -121,7 +125,7 @@ function Transcript({ chatId, found }) {
   const times = lines?.map(({ entry }) => parseTimestamp(entry?.createdAt)) ?? [];
   const thread = lines?.flatMap((line, index) => [
     renderDate(times[index], times[index - 1] ?? 0, now.peek()),
-    renderLine(chatId, visitor, line, found),
+    renderLine(chat ?? { chatId }, line, found),
   ]);
   const back = { label: sharedText("back"), run: () => history.back() };
   const save = { label: t("saveTranscript"), run: () => saveText(`chat-${chatId}.txt`, texts) };

@@ -7,7 +7,7 @@ use std::time::Duration;
 use meridian_proto::log::v1 as pb;
 use meridian_storage::keys;
 use meridian_storage::snapshot::{SnapshotFile, TempFile};
-use meridian_storage::{Db, StorageError, record};
+use meridian_storage::{Db, StorageError};
 use tokio::sync::watch;
 
 use super::StoreInner;

@@ -35,6 +35,7 @@ impl State {
         self.begin_archive_days();
         self.meta.archive.last_event = self.meta.last_event;
         self.emit_online_agents();
+        self.prune_ignored_emails();
 
         let (now, plan) = (self.meta.now, &mut self.meta.archive);
         (plan.index, plan.pack_before) = (self.meta.index, before.clamp(0, now));

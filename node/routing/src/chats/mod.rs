@@ -26,7 +26,7 @@ use crate::command::{NewChat, ReceivedMessage};
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::bot::ChatBotState;
-use crate::model::conversation::Conversation;
+use crate::model::conversation::{Conversation, VisitorProof};
 use crate::model::effect::{Answer, Reject, UnmetPreference};
 use crate::model::event::WaitCause;
 use crate::model::language::ChatLanguage;
@@ -125,7 +125,7 @@ impl State {
             supervisions: Vec::new(),
             via: QueueId::default(),
             estimate_ms: None,
-            topic: new.topic.clone(),
+            topic: [new.topic.as_str(), &new.excerpt].concat(),
             note: String::new(),
             tags: Vec::new(),
             arrived: now,
@@ -150,7 +150,9 @@ impl State {
             index: self.meta.index,
         };
         chat.visit.crowded = self.is_source_crowded(new.visit.source);
-        chat.visit.began_by_email |= new.by_email;
+        if new.by_email {
+            chat.visit.proof = VisitorProof::Email;
+        }
         chat.visit.contact_chat = String::new();
         if let Some(first) = new.languages.first().filter(|_| new.language_chosen) {
             chat.language.awaited = self.plan_language_wait(&chat, &new.resolved, &first.language);

@@ -15,6 +15,7 @@ use crate::model::bot::TurnAnswer;
 use crate::model::channel::ChannelReceipt;
 use crate::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
 use crate::model::conversation::{EntryRow, MessageBatch, Participant, ReadMark, VisitContext};
+use crate::model::email::IgnoredEmail;
 use crate::model::hooks::HookRound;
 use crate::model::invitation::{InvitationCohort, InvitationCounts};
 use crate::model::language::ResolvedLanguage;
@@ -394,6 +395,13 @@ pub enum Command {
         /// The chat.
         chat: ChatId,
     },
+    /// Stores or deletes the record of an email that reached no chat.
+    SetIgnoredEmail {
+        /// The email's digest.
+        id: String,
+        /// The record; `None` deletes it.
+        email: Option<Box<IgnoredEmail>>,
+    },
     /// Answers a bot's open turn.
     AnswerTurn(Box<TurnAnswer>),
     /// Ends a bot's open turn as failed, so that the chat goes to people before the deadline.
@@ -627,6 +635,8 @@ pub struct NewChat {
     pub preferred_agent: Option<AgentId>,
     /// First message or topic, at most `limits::TEXT_BYTES_MAX`.
     pub topic: String,
+    /// The start of an email whose messages follow. Offers show it in place of a topic.
+    pub excerpt: String,
     /// Information from the visitor's page.
     pub visit: Box<VisitContext>,
     /// The visitor is absent once their page is disconnected for this many ms; within

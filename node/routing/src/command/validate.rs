@@ -188,6 +188,10 @@ impl Command {
             Self::SendVerificationCode { chat }
             | Self::VerifyEmail { chat, .. }
             | Self::BounceEmail { chat } => chat_id(chat),
+            Self::SetIgnoredEmail { id, email } => {
+                check_length("id", id, 1, ID_BYTES_MAX)?;
+                email.iter().try_for_each(|email| email.validate())
+            }
             Self::RecordTranslations(batch) => {
                 chat_id(&batch.chat)?;
                 batch.validate()
@@ -331,6 +335,7 @@ impl NewChat {
             check_bounds("reconnect_timeout", self.lease_ms, LEASE_MS)?;
         }
         self.visit.validate()?;
+        check_length("excerpt", &self.excerpt, 0, TEXT_BYTES_MAX)?;
         check_length("topic", &self.topic, 0, TEXT_BYTES_MAX)
     }
 }

@@ -33,6 +33,7 @@ impl MessageBatch {
 impl MessageContent {
     pub(crate) fn validate(&self) -> Result<(), Reject> {
         self.channel_marks.iter().try_for_each(|m| m.validate())?;
+        self.envelope.iter().try_for_each(|e| e.validate())?;
         let needs_text = self.attachment.is_none() && self.quoted_text.is_empty();
         check_length("text", &self.text, needs_text.into(), MESSAGE_BYTES_MAX)?;
         let room = MESSAGE_BYTES_MAX - self.text.len();
@@ -78,6 +79,7 @@ impl VisitContext {
         check_length("invitation", &self.invitation, 0, INVITATION_BYTES_MAX)?;
         check_length("page_url", &self.page_url, 0, PAGE_URL_BYTES_MAX)?;
         check_length("contact_chat", &self.contact_chat, 0, CHAT_ID_BYTES_MAX)?;
+        check_length("from", &self.email_from, 0, EMAIL_HEADER_BYTES_MAX)?;
         check_length("subject", &self.email_subject, 0, EMAIL_HEADER_BYTES_MAX)?;
         check_length(
             "message_id",

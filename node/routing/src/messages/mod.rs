@@ -4,6 +4,7 @@ mod channels;
 mod email;
 mod entries;
 mod idle;
+mod ignored;
 mod outbox;
 mod permission;
 mod translation;
@@ -50,13 +51,6 @@ impl State {
         let marked = self.mark_templates(chat, batch)?;
         let batch = marked.as_ref().unwrap_or(batch);
 
-        // A reply by email starts its chat without a first message. Offers show this one.
-        if batch.by_email && chat.conversation.public_count == 0 {
-            let text = batch.messages.first().map_or("", |first| &first.text);
-            let topic = &text[..text.floor_char_boundary(TEXT_BYTES_MAX)];
-            self.edit_chat(id, |c| c.topic = topic.to_owned());
-        }
-
         let list = if mutants::is(Mutant::NotesPublic) {
             EntryList::Public
         } else {
@@ -102,14 +96,18 @@ impl State {
         Ok(Answer::Sent(self.chats[id].conversation.receipt_for(batch)))
     }
 
-    /// Appends text that the visitor gave in another command. Ignores empty text.
+    /// Appends the text with which the visitor began a chat. Ignores empty text.
     pub(crate) fn append_visitor_text(&mut self, id: &ChatId, text: &str) {
         if text.is_empty() {
             return;
         }
 
+        let content = MessageContent {
+            proof: self.chats[id].visit.proof,
+            ..text.into()
+        };
         let entry = ConversationEntry {
-            content: Some(text.into()),
+            content: Some(content),
             ..self.new_entry(EntryKind::Message, Some(&Person::Visitor))
         };
         self.append_message(id, EntryList::Public, entry);

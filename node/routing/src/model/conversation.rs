@@ -7,6 +7,7 @@ use crate::ids::*;
 use crate::model::access::Digest;
 use crate::model::bot::Choice;
 use crate::model::channel::{ChannelLink, ChannelMarks};
+use crate::model::email::Envelope;
 use crate::model::outbox::MailedAnswers;
 use crate::model::translation::Translation;
 
@@ -150,6 +151,10 @@ pub struct MessageContent {
     pub quoted_text: String,
     /// A messenger's information about the message.
     pub channel_marks: Option<Box<ChannelMarks>>,
+    /// The addresses of a message that came by email, or the copies of an answer.
+    pub envelope: Option<Box<Envelope>>,
+    /// The proof with which a visitor wrote it.
+    pub proof: VisitorProof,
 }
 
 impl MessageContent {
@@ -166,6 +171,20 @@ impl From<&str> for MessageContent {
             ..Self::default()
         }
     }
+}
+
+/// The proof with which a visitor wrote a message. The numbers are those of the public API.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, strum::FromRepr)]
+pub enum VisitorProof {
+    /// One that says nothing about the person, such as a cookie.
+    #[default]
+    Other = 0,
+    /// The website's token.
+    SignedIn = 1,
+    /// An email's link.
+    Link = 2,
+    /// An email.
+    Email = 3,
 }
 
 /// The description of an attached file. The file itself never passes through the log.
@@ -402,8 +421,8 @@ pub struct VisitContext {
     pub widget: String,
     /// True if the browser that owns the chat has signed out, and thus lost its access.
     pub signed_out: bool,
-    /// True if an email or its link began the chat. Anybody may hold a forwarded email.
-    pub began_by_email: bool,
+    /// The proof with which the visitor began the chat.
+    pub proof: VisitorProof,
     /// A keyed digest of the network address that started the chat; 0 = unknown, or a gateway.
     pub source: u64,
     /// True if the source had several other chats at the start. The core sets it.
@@ -414,4 +433,6 @@ pub struct VisitContext {
     pub email_subject: String,
     /// The `Message-ID` of the email that started the thread, without brackets; may be empty.
     pub email_message_id: String,
+    /// The `From` of the email that started the thread; may be empty.
+    pub email_from: String,
 }

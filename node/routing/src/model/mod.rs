@@ -12,6 +12,7 @@ pub mod contact;
 pub mod conversation;
 pub mod effect;
 pub mod eligibility;
+pub mod email;
 pub mod event;
 pub mod hooks;
 pub mod invitation;

@@ -12,6 +12,7 @@ use crate::model::block::VisitorBlock;
 use crate::model::bot::ChatBotState;
 use crate::model::contact::{ContactDetails, ContactProfile};
 use crate::model::conversation::{Conversation, VisitContext};
+use crate::model::email::IgnoredEmail;
 use crate::model::event::AgentStatus;
 use crate::model::hooks::HookCursor;
 use crate::model::language::{ChatLanguage, ResolvedLanguage};
@@ -338,6 +339,8 @@ pub enum EntityKey {
     RevokedSessions(String),
     /// [`Account`] by the person's name.
     Account(String),
+    /// [`IgnoredEmail`] by the email's digest.
+    IgnoredEmail(String),
 }
 
 /// One durable part of the state. Restoring from all of them gives the same state.
@@ -385,6 +388,8 @@ pub enum Entity {
     RevokedSessions(String, RevokedSessions),
     /// See [`EntityKey::Account`].
     Account(String, Account),
+    /// See [`EntityKey::IgnoredEmail`].
+    IgnoredEmail(String, IgnoredEmail),
 }
 
 impl Chat {

@@ -21,6 +21,7 @@ use crate::model::block::VisitorBlock;
 use crate::model::channel::MessageDigest;
 use crate::model::conversation::{EntryRow, StaffResponse};
 use crate::model::effect::Effect;
+use crate::model::email::IgnoredEmail;
 use crate::model::event::Event;
 use crate::model::hooks::HookCursor;
 use crate::model::language::ResolvedLanguage;
@@ -57,6 +58,7 @@ pub struct State {
     pub(crate) emergency_closes: BTreeMap<CloseTarget, EmergencyClose>,
     pub(crate) blocks: Blocks,
     pub(crate) outbox: Outbox,
+    pub(crate) ignored_emails: BTreeMap<String, IgnoredEmail>,
     pub(crate) hooks: HookCursors,
     pub(crate) keyring: Keyring,
     pub(crate) accounts: Accounts,
@@ -141,6 +143,7 @@ impl State {
                 Entity::Language(l) => drop(state.languages.insert(l.language.clone(), l)),
                 Entity::EmergencyClose(what, c) => drop(state.emergency_closes.insert(what, c)),
                 Entity::Block(chat, block) => drop(state.blocks.by_chat.insert(chat, block)),
+                Entity::IgnoredEmail(id, email) => drop(state.ignored_emails.insert(id, email)),
                 Entity::Stats(queue, stats) => state.statistics.insert(queue, stats),
                 Entity::Delivery(id, delivery) => state.outbox.insert(id, delivery),
                 Entity::HookCursor(id, cursor) => drop(state.hooks.by_id.insert(id, cursor)),
@@ -181,6 +184,9 @@ impl State {
                 Entity::EmergencyClose(what.clone(), self.emergency_closes.get(what)?.clone())
             }
             EntityKey::Block(id) => Entity::Block(id.clone(), self.blocks.by_chat.get(id)?.clone()),
+            EntityKey::IgnoredEmail(id) => {
+                Entity::IgnoredEmail(id.clone(), self.ignored_emails.get(id)?.clone())
+            }
             EntityKey::Stats(id) => {
                 Entity::Stats(id.clone(), self.statistics.by_queue().get(id)?.clone())
             }
@@ -237,6 +243,12 @@ impl State {
                 .map(EntityKey::EmergencyClose),
         );
         keys.extend(self.blocks.by_chat.keys().cloned().map(EntityKey::Block));
+        keys.extend(
+            self.ignored_emails
+                .keys()
+                .cloned()
+                .map(EntityKey::IgnoredEmail),
+        );
         let deliveries = self.outbox.deliveries().keys().cloned();
         keys.extend(deliveries.map(EntityKey::Delivery));
         keys.extend(self.hooks.by_id.keys().cloned().map(EntityKey::HookCursor));
@@ -312,6 +324,10 @@ impl State {
     /// Returns the active blocks, by the chats that caused them.
     pub fn blocks(&self) -> &BTreeMap<ChatId, VisitorBlock> {
         &self.blocks.by_chat
+    }
+    /// Returns the emails that reached no chat, by their digests.
+    pub fn ignored_emails(&self) -> &BTreeMap<String, IgnoredEmail> {
+        &self.ignored_emails
     }
     /// Returns the cached answers to recent requests.
     pub fn requests(&self) -> &RequestCache {

@@ -443,5 +443,6 @@ pub fn parse_chat(args: &Args<'_>) -> Command {
         source_waiting_max: args.number("source_max", 0) as u32,
         lease_ms: args.ms("lease", 0),
         by_email: args.named.get("via") == Some(&"email"),
+        excerpt: String::new(),
     })
 }

@@ -1,5 +1,6 @@
-//! Checks that no bot carries a visitor's text to a stranger's mailbox.
+//! Checks that no bot carries a visitor's text to a stranger's mailbox, or keeps a loop going.
 
+use meridian_proto::livechat::v1::email_service_client::EmailServiceClient;
 use meridian_proto::livechat::v1::file_service_client::FileServiceClient;
 use serde_json::json;
 
@@ -85,4 +86,111 @@ async fn no_bot_mails_a_visitors_text_to_an_unverified_address() {
         server.next_call().await.respond(200, answer.to_string());
         check_mailbox(&chat, &address, &mut smtp).await;
     }
+}
+
+/// A cluster whose answer bot has the queue of its support address.
+struct Company {
+    nodes: Vec<Process>,
+    smtp: SmtpServer,
+    _dir: tempfile::TempDir,
+}
+
+impl Company {
+    async fn start(domain: &str) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let mut smtp = SmtpServer::new(dir.path());
+        smtp.listen("starttls", "smtp").await;
+        let mut flags = smtp.node_flags("smtp");
+        flags.retain(|flag| !flag.starts_with("--email-from"));
+        flags.push(format!("--email-from=help@{domain}"));
+        flags.push(format!("--email-reply-to=help@{domain}"));
+        let flags = Vec::from_iter(flags.iter().map(String::as_str));
+        let nodes = start_cluster_with(dir.path(), &flags).await;
+
+        let bot = BotResponder {
+            agent: "own".into(),
+            kind: BotKind::Answers.into(),
+            ..Default::default()
+        };
+        configure_bots(&nodes, vec![(bot, 300)]).await;
+        Self {
+            nodes,
+            smtp,
+            _dir: dir,
+        }
+    }
+
+    /// Lets the bot answer a customer with a verified address, and returns that email.
+    async fn answer_customer(&mut self, name: &str, address: &str) -> Value {
+        let request = StartChatRequest {
+            request_id: name.into(),
+            visitor_id: name.into(),
+            queue_id: "own".into(),
+            languages: vec!["en".into()],
+            topic: "opening hours".into(),
+            contact_details: Some(ContactDetails {
+                email: address.into(),
+                email_verified: true,
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let mut client = VisitorServiceClient::new(self.nodes[0].channel.clone());
+        client.start_chat(request).await.unwrap();
+        self.smtp.next_email().await
+    }
+
+    /// Receives an email, and checks that no bot can answer it.
+    async fn receive_silently(&self, raw: String) -> EmailResult {
+        let node = &self.nodes[0];
+        let request = ReceiveEmailRequest {
+            message: raw.into(),
+        };
+        let mut client = EmailServiceClient::new(node.channel.clone());
+        let response = client.receive_email(request).await.unwrap().into_inner();
+
+        let result = response.result();
+        if result == EmailResult::Stored {
+            let id = response.chat_id;
+            assert_eq!(TestChat { node, id }.read().await.agent_id, "");
+        }
+        result
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_a_responder_or_another_cluster_ends_a_loop_after_two_emails() {
+    let (mut ours, theirs) = tokio::join!(Company::start("a.example"), Company::start("b.example"));
+
+    for (name, header, result) in [
+        (
+            "standard",
+            "Auto-Submitted: auto-replied",
+            EmailResult::Automatic,
+        ),
+        (
+            "exchange",
+            "Auto-Submitted: auto-generated",
+            EmailResult::Automatic,
+        ),
+        ("old", "Precedence: bulk", EmailResult::Automatic),
+        ("unmarked", "Subject: opening hours", EmailResult::Stored),
+    ] {
+        // The next email is this one, so the previous response has caused none.
+        let email = ours
+            .answer_customer(name, &format!("{name}@example.com"))
+            .await;
+        assert_eq!(email["to"], format!("{name}@example.com"));
+        let to = email["reply_to"].as_str().unwrap();
+        let response = format!("From: {name}@example.com\nTo: {to}\n{header}\n\nopening hours");
+        assert_eq!(ours.receive_silently(response).await, result, "{name}");
+    }
+
+    let email = ours.answer_customer("cluster", "bot@example.com").await;
+    assert_eq!(email["to"], "bot@example.com");
+    let raw = email["raw"].as_str().unwrap().to_owned();
+    // A gateway may remove the headers that mark it.
+    let unmarked = raw.replace("Auto-Submitted:", "X-Removed:");
+    assert_eq!(theirs.receive_silently(raw).await, EmailResult::Automatic);
+    assert_eq!(theirs.receive_silently(unmarked).await, EmailResult::Stored);
 }

@@ -71,6 +71,11 @@ async fn configure_bots(nodes: &[Process], bots: Vec<(BotResponder, u64)>) {
         vec![support_agent("anna", "r1", "en", 20)],
     );
     config.workspace.as_mut().unwrap().email_unread_after = to_duration(1);
+    config.workspace.as_mut().unwrap().support_addresses = vec![SupportAddress {
+        address: "bot@example.com".into(),
+        queue: bots[0].0.agent.clone(),
+        ..Default::default()
+    }];
     for (bot, seconds) in bots {
         config.queues.push(Queue {
             id: bot.agent.clone(),

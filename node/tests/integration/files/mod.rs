@@ -6,6 +6,7 @@ mod disaster;
 mod email;
 mod replies;
 mod samples;
+mod senders;
 pub mod smtp;
 mod support;
 mod survey;

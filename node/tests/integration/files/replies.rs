@@ -136,14 +136,13 @@ async fn a_reply_joins_its_chat_once_with_its_quote_and_files() {
     assert!(second["references"].is_string());
     assert_eq!(second["references"], m.email["references"]);
 
-    let forged = address.replace(&m.chat, &m.f.start_chat("v2", ADDRESS).await);
-    assert_fails(
-        m.post(&forged, "Subject: Hi", "Forged").await,
-        404,
-        "belongs to no chat",
-    );
+    // An address that proves nothing starts a chat of its own.
+    let other = m.f.start_chat("v2", ADDRESS).await;
+    let forged = address.replace(&m.chat, &other);
+    let forged = expect_json(m.post(&forged, "Subject: Hi", "Forged").await);
+    assert_ne!(forged["chatId"], other);
     expect_json(m.f.set_address(&m.chat, "other@example.com").await);
-    assert_fails(m.reply("Stale").await, 404, "belongs to no chat");
+    assert_ne!(expect_json(m.reply("Stale").await)["chatId"], m.chat);
 }
 
 /// Returns a part of an email whose boundary is `b`.

@@ -37,6 +37,7 @@ class Handler:
         fields = {"to": to, "id": message["Message-ID"], "subject": message["Subject"]}
         fields["ascii"] = envelope.content.isascii()
         fields |= {"references": message["References"], "authenticated": bool(session.authenticated)}
+        fields["raw"] = envelope.content.decode(errors="replace")
         if message["Reply-To"]:
             fields["reply_to"] = message["Reply-To"].addresses[0].addr_spec
         for name, kind in [("text", "plain"), ("html", "html")]:

@@ -10,21 +10,27 @@ const QUESTION: &str = "Subject: =?utf-8?q?Gr=C3=B6=C3=9Fe?= 4111 1111 1111 1111
 
 impl FilesFixture {
     /// Posts an email to a node. `rest` has the further headers and the body.
-    async fn post_email(&self, node: usize, from: &str, to: &str, rest: &str) -> CurlResponse {
+    pub(super) async fn post_email(
+        &self,
+        node: usize,
+        from: &str,
+        to: &str,
+        rest: &str,
+    ) -> CurlResponse {
         let raw = format!("From: Kim Lee <{from}>\nTo: {to}\n{rest}\n");
         curl(&["--data-binary", &raw, &self.url(node, "/email")]).await
     }
 
-    async fn ask_support(&self, node: usize, from: &str, rest: &str) -> Value {
+    pub(super) async fn ask_support(&self, node: usize, from: &str, rest: &str) -> Value {
         expect_json(self.post_email(node, from, SUPPORT_ADDRESS, rest).await)
     }
 
-    async fn describe_chat(&self, chat: &str) -> Value {
+    pub(super) async fn describe_chat(&self, chat: &str) -> Value {
         let request = json!({"chatId": chat});
         self.call("SupervisorService/GetChat", request).await["chat"].take()
     }
 
-    async fn list_emailed_entries(&self, chat: &str) -> Vec<Value> {
+    pub(super) async fn list_emailed_entries(&self, chat: &str) -> Vec<Value> {
         let request = json!({"chatId": chat});
         let page = self.call("FileService/GetTranscript", request).await;
         let lines = page["lines"].as_array().unwrap().iter();
@@ -78,8 +84,8 @@ async fn a_new_email_starts_one_unverified_chat_and_is_answered_in_its_thread() 
     assert_eq!(answer["references"], "<first@kim.example>");
     assert_eq!(answer["files"], json!({"sizes.txt": "SIZES"}));
 
-    // The signed address joins the chat. `From` and `References` do not.
-    let reply = "References: <first@kim.example>\nSubject: Re: Size\n\nThanks";
+    // The signed address joins the chat. `From` alone does not.
+    let reply = "Subject: Re: Size\n\nThanks";
     let both = format!("{SUPPORT_ADDRESS}, {}", text_of(&answer["reply_to"]));
     let joined = expect_json(f.post_email(1, KIM, &both, reply).await);
     assert_eq!(joined["chatId"], chat);

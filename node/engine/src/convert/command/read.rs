@@ -1,9 +1,10 @@
 //! Converts the commands of the log to those of the routing core.
 
 use super::*;
+use crate::convert::email::read_ignored_email;
 
-fn read_new_chat(n: log::NewChat) -> NewChat {
-    NewChat {
+fn read_new_chat(n: log::NewChat) -> Result<NewChat, CodecError> {
+    Ok(NewChat {
         chat: n.chat.into(),
         queue: QueueId::from(n.queue),
         languages: model::read_wanted_languages(n.languages, &n.language_weights),
@@ -22,6 +23,7 @@ fn read_new_chat(n: log::NewChat) -> NewChat {
         priority: n.priority,
         weight: n.weight,
         topic: n.topic,
+        excerpt: n.excerpt,
         vip: n.vip,
         channel: n.channel,
         kind: n.kind,
@@ -29,8 +31,8 @@ fn read_new_chat(n: log::NewChat) -> NewChat {
         lease_ms: n.lease_ms,
         by_email: n.by_email,
         source_waiting_max: n.source_waiting_max,
-        visit: conversation::read_visit(n.visit),
-    }
+        visit: conversation::read_visit(n.visit)?,
+    })
 }
 
 pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
@@ -42,9 +44,9 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
                 .map(read_change)
                 .collect::<Result<_, _>>()?,
         ),
-        Wire::StartChat(new) => Command::StartChat(read_new_chat(new)),
+        Wire::StartChat(new) => Command::StartChat(read_new_chat(new)?),
         Wire::ReceiveMessage(received) => Command::ReceiveMessage(Box::new(ReceivedMessage {
-            new: read_new_chat(model::require_field(received.new, "receive_message.new")?),
+            new: read_new_chat(model::require_field(received.new, "receive_message.new")?)?,
             recipient: received.recipient,
             digest: model::require_field(
                 received.digest.try_into().ok(),
@@ -227,6 +229,10 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
         },
         Wire::BounceEmail(c) => Command::BounceEmail {
             chat: c.chat.into(),
+        },
+        Wire::SetIgnoredEmail(c) => Command::SetIgnoredEmail {
+            id: c.id,
+            email: c.email.map(read_ignored_email).map(Box::new),
         },
         Wire::EmailTranscript(c) => Command::EmailTranscript {
             chat: c.chat.into(),

@@ -71,9 +71,22 @@ impl<'a> MimePart<'a> {
     }
 
     /// Returns true unless the sender has marked the part as an attachment.
-    pub(super) fn is_inline(&self) -> bool {
+    fn is_inline(&self) -> bool {
         let disposition = self.headers.as_ref().and_then(|h| h.content_disposition());
         !disposition.is_some_and(|disposition| disposition.is_attachment())
+    }
+
+    /// Returns true for a picture within the text. Some programs mark those as attachments.
+    pub(super) fn is_embedded_picture(&self) -> bool {
+        let has_id = self
+            .headers
+            .as_ref()
+            .is_some_and(|h| h.content_id().is_some());
+        let name = self.file_name().unwrap_or_default().to_lowercase();
+        let has_ending = [".png", ".gif", ".jpg"]
+            .iter()
+            .any(|ending| name.ends_with(ending));
+        (self.media_type().0 == "image" || has_ending) && (self.is_inline() || has_id)
     }
 
     /// Returns true if the part is the email's text. Parts with a wrong boundary count as text.

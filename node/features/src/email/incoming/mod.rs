@@ -5,6 +5,7 @@ mod html;
 mod mime;
 mod quotes;
 mod reports;
+pub(crate) mod sender;
 #[cfg(test)]
 mod tests;
 
@@ -17,6 +18,7 @@ use meridian_routing::model::conversation::MessageContent;
 use sha2::{Digest as _, Sha256};
 
 use self::mime::{MimePart, MimeReader};
+use self::sender::SenderHeaders;
 
 /// The headers that name a recipient. Mail servers add the last three from the envelope.
 const RECIPIENT_HEADERS: [&str; 5] = ["to", "cc", "delivered-to", "x-original-to", "envelope-to"];
@@ -69,8 +71,8 @@ pub struct IncomingEmail {
     pub(crate) message_id: String,
     /// The recipients in lower case.
     pub(crate) recipients: Vec<String>,
-    /// True if a program wrote it: an absence notice, a delivery report or a newsletter.
-    pub(crate) is_automatic: bool,
+    /// The further headers that tell who sent it.
+    pub(crate) headers: SenderHeaders,
     /// True for a report of a failure, a delay, a delivery or a reading.
     pub(crate) is_report: bool,
     /// The sender of a forwarded or attached email, in lower case; empty = none. It proves nothing.
@@ -112,7 +114,7 @@ impl IncomingEmail {
 
         let mut email = Self {
             id: identify_email(&message, &from, &body, &files),
-            is_automatic: is_automatic(&message, &from),
+            headers: SenderHeaders::read(&message),
             is_report,
             forwarded_from: String::new(),
             bounced_reply_to: bounced.flatten(),
@@ -161,17 +163,16 @@ impl IncomingEmail {
         }
     }
 
-    /// Removes the link and the signature of the reply address that the email quotes. Its readers
-    /// could otherwise write as the visitor.
-    pub fn hide_credentials(&mut self, signature: &str) {
+    /// Removes the signature of a reply address that the email quotes. Its readers could otherwise
+    /// write as the visitor.
+    pub fn hide_signature(&mut self, signature: &str) {
         for text in [&mut self.text, &mut self.quoted_text] {
             *text = text.replace(signature, "…");
         }
-        self.hide_chat_links();
     }
 
     /// Removes the links that open a chat.
-    pub(crate) fn hide_chat_links(&mut self) {
+    pub fn hide_chat_links(&mut self) {
         for text in [&mut self.text, &mut self.quoted_text] {
             *text = hide_links(text);
         }
@@ -279,25 +280,6 @@ fn identify_email(message: &Message<'_>, from: &str, body: &str, files: &[Incomi
     format!("email-{}", HEXLOWER.encode(&digest.finalize()[..16]))
 }
 
-/// Recognizes automatic email by RFC 3834 and by the headers that came before it.
-fn is_automatic(message: &Message<'_>, from: &str) -> bool {
-    let has_header = message.headers_raw().any(|(name, value)| {
-        let value = value.to_lowercase();
-        let value = value.split([';', '(']).next().unwrap_or_default().trim();
-        match name.to_lowercase().as_str() {
-            "auto-submitted" | "x-autoreply" | "x-autorespond" => value != "no",
-            "precedence" | "x-precedence" => {
-                matches!(value, "bulk" | "junk" | "list" | "auto_reply")
-            }
-            "content-type" => value == "multipart/report",
-            "list-unsubscribe" => true,
-            "return-path" => value == "<>",
-            _ => false,
-        }
-    });
-    has_header || from.starts_with("mailer-daemon@")
-}
-
 fn read_body(texts: &[MimePart<'_>]) -> Result<String, IncomingError> {
     if texts.iter().map(MimePart::size).sum::<usize>() > BODY_BYTES_MAX {
         return Err(IncomingError::TooLong);
@@ -373,7 +355,7 @@ fn read_file(part: &MimePart<'_>) -> Option<IncomingFile> {
     Some(IncomingFile {
         name: name[start..].to_owned(),
         content: part.decode_bytes().into_owned(),
-        is_inline: part.media_type().0 == "image" && part.is_inline(),
+        is_inline: part.is_embedded_picture(),
     })
 }
 

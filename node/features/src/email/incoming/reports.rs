@@ -26,8 +26,9 @@ pub(super) fn is_report(message: &Message<'_>) -> bool {
     let from = read("From");
     let subject = read("Subject");
 
-    // A postmaster may be a person, and absence notices also have no return path.
-    let may_be_server = from.contains("postmaster") || read("Return-Path").trim() == "<>";
+    // A postmaster may be a person or a contact form. Absence notices also have no return path.
+    let is_postmaster = from.contains("postmaster") && message.reply_to().is_none();
+    let may_be_server = is_postmaster || read("Return-Path").trim() == "<>";
     read("Content-Type").contains("multipart/report")
         || read("X-Failed-Recipients").contains('@')
         || from.contains("mailer-daemon")

@@ -119,20 +119,6 @@ fn decodes_flowed_text_and_files() {
 }
 
 #[test]
-fn recognizes_automatic_email() {
-    for header in [
-        "Auto-Submitted: Auto-Replied (vacation)",
-        "Precedence: bulk",
-        "X-Autoreply: yes",
-        "Return-Path: <>",
-        "Content-Type: multipart/report; report-type=delivery-status; boundary=b",
-    ] {
-        assert!(parse(header, "Away").is_automatic, "{header}");
-    }
-    assert!(!parse("Auto-Submitted: no", "Here").is_automatic);
-}
-
-#[test]
 fn a_repeated_delivery_has_the_same_id() {
     let first = parse("Message-ID: <1@example.com>", "Yes");
     let again = parse("Received: by mx2\nMessage-ID: <1@example.com>", "Yes\n");

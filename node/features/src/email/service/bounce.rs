@@ -1,7 +1,9 @@
 //! Marks an answer as failed when a mail server reports that it was not delivered.
 
 use meridian_engine::convert::command::RequestKey;
+use meridian_engine::rewrite::rewrite_closed_chat;
 use meridian_routing::command::Command;
+use meridian_routing::state::Chat;
 use tonic::Status;
 
 use super::{EmailCaller, EmailHandler};
@@ -18,13 +20,20 @@ impl EmailHandler {
         let found = self
             .find_addressed_chat(caller, email.bounced_reply_to.as_slice())
             .await?;
-        let Some((chat, _)) = found else {
+        let Some(chat) = found else {
             return Ok(false);
         };
 
-        let chat = chat.id.clone();
-        self.write(caller, RequestKey::default(), Command::BounceEmail { chat })
-            .await?;
+        // A mail server may try for days, long after the chat has left the state.
+        let fail = |chat: &mut Chat| {
+            let mailed = &mut chat.conversation.mailed;
+            mailed.sent = mailed.sent.and(Some(false));
+        };
+        if !rewrite_closed_chat(&self.driver, &self.history, &chat.id, fail).await? {
+            let chat = chat.id.clone();
+            self.write(caller, RequestKey::default(), Command::BounceEmail { chat })
+                .await?;
+        }
         Ok(true)
     }
 }

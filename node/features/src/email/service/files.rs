@@ -29,14 +29,13 @@ impl EmailHandler {
     pub(super) async fn add_files(
         &self,
         caller: &EmailCaller,
-        addressed: &Chat,
-        chat: &ChatId,
+        chat: &Chat,
         mut messages: Vec<MessageContent>,
         mut files: Vec<IncomingFile>,
     ) -> Result<Vec<MessageContent>, Status> {
         let mut digests = Vec::new();
         if files.iter().any(|file| file.is_inline) {
-            digests = self.list_mailed_digests(chat).await?;
+            digests = self.list_mailed_digests(&chat.id).await?;
         }
         files.sort_by_key(|file| (file.is_inline, is_icon(file)));
 
@@ -59,7 +58,7 @@ impl EmailHandler {
                 }
                 Some(store) => {
                     store
-                        .store_received(chat, caller.origin.payer, file.name, file.content)
+                        .store_received(&chat.id, caller.origin.payer, file.name, file.content)
                         .await?
                 }
             };
@@ -76,7 +75,7 @@ impl EmailHandler {
         }
 
         if !refused.is_empty() {
-            messages.push(self.describe_refused(addressed, &refused));
+            messages.push(self.describe_refused(chat, &refused));
         }
         Ok(messages)
     }

@@ -6,7 +6,8 @@ use std::time::Duration;
 use meridian_base::address::normalize_mailbox;
 use meridian_base::metrics;
 use meridian_base::rate_limit::RateLimiter;
-use meridian_base::status::{StatusReason, status_with_reason};
+use meridian_base::status::{StatusReason, rate_limited, status_with_reason};
+use meridian_routing::model::email::Envelope;
 use tonic::Status;
 
 /// A token bucket per source.
@@ -50,7 +51,13 @@ pub(super) struct EmailLimits {
     senders: SourceLimit,
     contacts: SourceLimit,
     recipients: SourceLimit,
+    /// Emails to a signed reply address, which a forger of `From` does not have.
     repliers: SourceLimit,
+    /// Other received emails, by the address that takes their answer.
+    authors: SourceLimit,
+    /// The same emails by `From`, which all users of a contact form share.
+    origins: RateLimiter<String>,
+    questions: RateLimiter<()>,
 }
 
 impl EmailLimits {
@@ -63,6 +70,9 @@ impl EmailLimits {
             // Below the outbox's limit on a mailbox, so that a flood leaves room for answers.
             recipients: SourceLimit::new("to this address", 8, 120),
             repliers: SourceLimit::new("from this mailbox", 20, 10),
+            authors: SourceLimit::new("from this mailbox", 20, 10),
+            origins: RateLimiter::new(200, Duration::from_secs(15)),
+            questions: RateLimiter::new(2_000, Duration::from_secs(1)),
         }
     }
 
@@ -91,6 +101,21 @@ impl EmailLimits {
     /// Counts a reply to an email that went to `address`. It ends the loops that headers miss.
     pub(super) fn admit_reply(&self, address: &str) -> Result<(), Status> {
         self.repliers.admit(normalize_mailbox(address))
+    }
+
+    /// Counts an email without a reply address. Only its author's own limit bounces it.
+    pub(super) fn admit_question(&self, envelope: &Envelope) -> Result<(), Status> {
+        let origin = normalize_mailbox(&envelope.from);
+        let postpone = |delay| rate_limited("too many new emails; retry", delay);
+        // The retries of a postponed email must not use up its author's limit.
+        self.origins.check_token(&origin).map_err(postpone)?;
+        self.questions.check_token(&()).map_err(postpone)?;
+
+        let author = Some(&envelope.reply_to).filter(|address| !address.is_empty());
+        self.authors
+            .admit(normalize_mailbox(author.unwrap_or(&envelope.from)))?;
+        self.origins.take_token(origin).map_err(postpone)?;
+        self.questions.take_token(()).map_err(postpone)
     }
 }
 
@@ -122,6 +147,34 @@ mod tests {
         let admitted = (0..30).filter(|_| limits.admit_sender(source.clone()).is_ok());
         assert_eq!(admitted.count(), 20);
         assert!(limits.admit_source(source).is_ok());
+    }
+
+    /// Returns the number of admitted emails among 3,000. `#` is each email's number.
+    fn count_questions(limits: &EmailLimits, from: &str, reply_to: &str) -> usize {
+        let envelopes = (0..3_000).map(|number| Envelope {
+            from: from.replace('#', &number.to_string()),
+            reply_to: reply_to.replace('#', &number.to_string()),
+            ..Envelope::default()
+        });
+        envelopes
+            .filter(|e| limits.admit_question(e).is_ok())
+            .count()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn forged_email_leaves_a_customer_s_replies_alone() {
+        for (from, reply_to, admitted) in [
+            ("kim@example.com", "", 20),
+            ("k.im+#@example.com", "", 20),
+            ("forger#@example.com", "kim@example.com", 20),
+            // A busy contact form, and a flood from many addresses.
+            ("noreply@forms.example", "user#@example.com", 200),
+            ("forger#@example.com", "", 2_000),
+        ] {
+            let limits = EmailLimits::new();
+            assert_eq!(count_questions(&limits, from, reply_to), admitted, "{from}");
+            assert!(limits.admit_reply("kim@example.com").is_ok());
+        }
     }
 
     #[test]

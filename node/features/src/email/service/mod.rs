@@ -2,6 +2,7 @@
 
 mod bounce;
 mod files;
+mod ignored;
 mod limits;
 mod receive;
 mod support;
@@ -25,7 +26,9 @@ use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_engine::history::HistoryReader;
 use meridian_proto::livechat::v1::email_service_server::{EmailService, EmailServiceServer};
-use meridian_proto::livechat::v1::{ReceiveEmailRequest, ReceiveEmailResponse};
+use meridian_proto::livechat::v1::{
+    ListIgnoredEmailsRequest, ListIgnoredEmailsResponse, ReceiveEmailRequest, ReceiveEmailResponse,
+};
 use meridian_routing::ids::ChatId;
 use meridian_routing::state::Chat;
 use tokio::sync::Semaphore;
@@ -105,6 +108,12 @@ impl EmailCaller {
         }
     }
 
+    /// Returns false if a chat's queue still exists, and the caller's key is made for others.
+    fn may_deliver_to(&self, state: &meridian_routing::state::State, chat: &Chat) -> bool {
+        self.principal.covers_queue(chat.queue.as_str())
+            || !state.queues().contains_key(&chat.queue)
+    }
+
     /// Rejects the credentials that a visitor's browser can have.
     fn check_mail_server(&self) -> Result<(), Status> {
         if self.in_widget || !matches!(self.principal.scope, Scope::Any | Scope::One(_)) {
@@ -159,9 +168,7 @@ impl EmailHandler {
         // The new address gets the unread answers again.
         let has_unread = chat.conversation.last_staff_number > chat.conversation.visitor_read;
         if has_unread && self.from.is_some() {
-            return self
-                .limits
-                .admit_sender(caller.to_source(name_contact(&chat)));
+            return self.admit_email(caller, &chat, address);
         }
         self.admit_address(caller, name_contact(&chat))
     }
@@ -230,5 +237,13 @@ impl EmailService for EmailHandler {
 
         let response = self.receive(&caller, &request.get_ref().message).await?;
         Ok(Response::new(response))
+    }
+
+    async fn list_ignored_emails(
+        &self,
+        request: Request<ListIgnoredEmailsRequest>,
+    ) -> Result<Response<ListIgnoredEmailsResponse>, Status> {
+        self.driver.wait_linearizable().await?;
+        Ok(Response::new(self.list_ignored(&principal_of(&request))))
     }
 }

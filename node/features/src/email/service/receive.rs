@@ -1,9 +1,10 @@
-//! Adds a reply by email to its chat, or to the chat that continues a closed one.
+//! Takes an email from a mail server, and adds a reply to the chat that its address reaches.
 
 use std::sync::Arc;
 
-use meridian_base::address::normalize_address;
+use meridian_base::address::{normalize_address, remove_tag};
 use meridian_base::identity::{format_actor, join_contact_id};
+use meridian_base::metrics::{Operation, count_result};
 use meridian_base::status::{StatusReason, conflict, invalid, overloaded, status_with_reason};
 use meridian_engine::contacts::list_chats;
 use meridian_engine::convert::command::RequestKey;
@@ -17,10 +18,15 @@ use meridian_routing::model::effect::{Answer, Reject};
 use meridian_routing::state::{Chat, State};
 use meridian_runtime::blocking::block_in_place;
 use tonic::{Code, Status};
+use tonic_types::StatusExt as _;
 
+use super::ignored::IgnoreNotice;
+use super::support::{EXCERPT_BYTES_MAX, Entrance};
 use super::{EmailCaller, EmailHandler};
+use crate::email::excerpt::mask_excerpt;
+use crate::email::incoming::sender::{EmailAuthor, IgnoreReason};
 use crate::email::incoming::{IncomingEmail, split_into_messages};
-use crate::email::reply_address::ReplyClaim;
+use crate::email::reply_address::{ReplyClaim, ReplyThread};
 
 /// Number of a contact's closed chats that are searched for a repeated email.
 const SEARCHED_CHATS_MAX: usize = 5;
@@ -28,8 +34,25 @@ const SEARCHED_CHATS_MAX: usize = 5;
 const SEARCHED_ENTRIES_MAX: u32 = 200;
 
 impl EmailHandler {
-    /// Stores an email once, unless a program wrote it.
+    /// Stores an email once, or records why it reached no chat.
     pub(super) async fn receive(
+        &self,
+        caller: &EmailCaller,
+        raw: &[u8],
+    ) -> Result<ReceiveEmailResponse, Status> {
+        let result = self.parse_and_route(caller, raw).await;
+        let name = match result.as_ref().map(ReceiveEmailResponse::result) {
+            Ok(EmailResult::Automatic) => "ignored",
+            Ok(EmailResult::Duplicate) => "duplicate",
+            Ok(_) => "stored",
+            Err(status) if is_bounce(status) => "refused",
+            Err(_) => "postponed",
+        };
+        count_result(Operation::EmailReceive, name);
+        result
+    }
+
+    async fn parse_and_route(
         &self,
         caller: &EmailCaller,
         raw: &[u8],
@@ -43,67 +66,113 @@ impl EmailHandler {
         let email = email.map_err(|error| invalid("message", &error.to_string()))?;
         self.driver.wait_linearizable().await?;
 
-        if email.is_automatic || self.is_own_address(&email.from) {
-            self.record_bounce(caller, &email).await?;
-            return Ok(respond(EmailResult::Automatic, ""));
-        }
+        let entrance = self.find_entrance(caller, &email.recipients).await?;
+        let notice = IgnoreNotice::new(&email, entrance.as_ref(), self.driver.now());
+        let is_signed = entrance.as_ref().is_some_and(|e| e.chat.is_some());
+        let author = match email.identify_author(&|to| self.is_own_address(to), is_signed) {
+            Ok(author) => author,
+            Err(reason) => {
+                // The agent sees a failed answer in its chat.
+                if !self.record_bounce(caller, &email).await? {
+                    self.record_ignored(caller, notice, reason).await?;
+                }
+                return Ok(respond(EmailResult::Automatic, ""));
+            }
+        };
 
-        let found = self.find_addressed_chat(caller, &email.recipients).await?;
-        if let Some((addressed, claim)) = found {
-            return self.receive_reply(caller, addressed, &claim, email).await;
+        let result = self.route(caller, entrance, email, author).await;
+        // Not every mail server bounces, and nobody reads a contact form's bounces.
+        if result.as_ref().is_err_and(is_bounce) {
+            self.record_ignored(caller, notice, IgnoreReason::Refused)
+                .await?;
         }
-
-        let mut support = self.find_support_address(caller, &email.recipients);
-        if support.is_none() {
-            support = self.find_former_address(caller, &email.recipients).await?;
-        }
-        let support = support.ok_or_else(unknown_address)?;
-        self.receive_question(caller, &support, email).await
+        result
     }
 
-    async fn receive_reply(
+    /// Adds a person's email to the chat that its reply address reaches, or else to its own.
+    async fn route(
         &self,
         caller: &EmailCaller,
-        addressed: Arc<Chat>,
-        claim: &ReplyClaim,
+        entrance: Option<Entrance>,
         mut email: IncomingEmail,
+        mut author: EmailAuthor,
     ) -> Result<ReceiveEmailResponse, Status> {
-        // Mail servers bounce this error. They would retry a failed precondition for days.
-        let contact = continue_contact(&addressed);
-        check_sender(&self.driver.state(), &addressed.id, &contact)
-            .map_err(|blocked| status_with_reason(StatusReason::Unknown, blocked.to_string()))?;
+        let entrance = entrance.ok_or_else(unknown_address)?;
+        if let Some(chat) = &entrance.chat {
+            // Mail servers bounce this error. They would retry a failed precondition for days.
+            check_sender(&self.driver.state(), &chat.id, &continue_contact(chat)).map_err(
+                |blocked| status_with_reason(StatusReason::Unknown, blocked.to_string()),
+            )?;
+        }
 
-        let later = self.list_later_chats(&addressed).await?;
-        for chat in later.iter().chain([&addressed]) {
+        email.hide_chat_links();
+        for claim in self.parse_claims(&email.recipients) {
+            email.hide_signature(&claim.signature);
+            author
+                .envelope
+                .copies
+                .retain(|copy| !copy.contains(&claim.signature));
+        }
+
+        let Some(addressed) = entrance.chat.clone() else {
+            return self
+                .receive_question(caller, &entrance, email, author)
+                .await;
+        };
+        let thread = self.list_thread(addressed).await?;
+        for chat in &thread.chats {
             if self.has_email(chat, &email.id).await? {
                 return Ok(respond(EmailResult::Duplicate, chat.id.as_str()));
             }
         }
+        let Some(last) = thread.reach_chat(&author.envelope.from, self.driver.now()) else {
+            return self
+                .receive_question(caller, &entrance, email, author)
+                .await;
+        };
 
-        email.hide_credentials(&claim.signature);
         let messages = divide_text(&email)?;
-        self.limits.admit_reply(&addressed.details.email)?;
-
-        let chat = self.open_chat(caller, &addressed, &later).await?;
-        let messages = self
-            .add_files(caller, &addressed, &chat, messages, email.files)
-            .await?;
-        self.append_messages(caller, &chat, email.id, messages)
-            .await?;
-        Ok(respond(EmailResult::Stored, chat.as_str()))
-    }
-
-    fn is_own_address(&self, address: &str) -> bool {
-        let state = self.driver.state();
-        let mut support = state.workspace().support_addresses.iter();
-        if support.any(|support| support.address == address) {
-            return true;
+        // The other holders of an email must not use up the customer's limit.
+        if author.envelope.from == normalize_address(&last.details.email) {
+            self.limits.admit_reply(&last.details.email)?;
+        } else {
+            self.limits.admit_question(&author.envelope)?;
         }
 
-        let mut own = self.from.iter().chain(&self.reply_to);
-        own.any(|own| {
-            address.eq_ignore_ascii_case(own.as_ref()) || ReplyClaim::parse(own, address).is_some()
-        })
+        let chat = if last.is_closed() {
+            let new = NewChat {
+                queue: entrance.queue,
+                excerpt: mask_excerpt(&email.text, EXCERPT_BYTES_MAX),
+                source_waiting_max: self.source_waiting_max,
+                ..continue_chat(self.driver.new_id().into(), last, &thread.record)
+            };
+            self.start_next_chat(caller, new).await?
+        } else {
+            last.clone()
+        };
+        self.store_email(caller, &chat, messages, email, author)
+            .await
+    }
+
+    /// Returns true for the team's addresses, with any `+tag`.
+    fn is_own_address(&self, address: &str) -> bool {
+        let state = self.driver.state();
+        let support = state.workspace().support_addresses.iter();
+        let own = self
+            .from
+            .iter()
+            .chain(&self.reply_to)
+            .map(AsRef::<str>::as_ref);
+        let mut all = own.chain(support.map(|support| support.address.as_str()));
+
+        let mailbox = remove_tag(address);
+        all.any(|own| remove_tag(own).eq_ignore_ascii_case(&mailbox))
+    }
+
+    /// Returns the recipients that have the form of a reply address.
+    pub(super) fn parse_claims(&self, recipients: &[String]) -> Vec<ReplyClaim> {
+        let parse = |to: &String| ReplyClaim::parse(self.reply_to.as_ref()?, to);
+        recipients.iter().filter_map(parse).collect()
     }
 
     /// Returns the chat of the first recipient that is a current reply address.
@@ -111,49 +180,26 @@ impl EmailHandler {
         &self,
         caller: &EmailCaller,
         recipients: &[String],
-    ) -> Result<Option<(Arc<Chat>, ReplyClaim)>, Status> {
-        for recipient in recipients {
-            let mailbox = self.reply_to.as_ref();
-            let Some(claim) = mailbox.and_then(|mailbox| ReplyClaim::parse(mailbox, recipient))
-            else {
-                continue;
-            };
-
+    ) -> Result<Option<Arc<Chat>>, Status> {
+        for claim in self.parse_claims(recipients) {
             if let Some(chat) = self.history.find_chat(&claim.chat).await?
                 && claim.verify(&chat, &self.driver.state())
-                && caller.principal.covers_queue(chat.queue.as_str())
+                && caller.may_deliver_to(&self.driver.state(), &chat)
             {
-                return Ok(Some((chat, claim)));
+                return Ok(Some(chat));
             }
         }
         Ok(None)
     }
 
-    /// Returns the chats that may continue a closed one, oldest first: its contact's later chats
-    /// with the same address. Fails if none is open and the contact has another address by now.
-    async fn list_later_chats(&self, chat: &Chat) -> Result<Vec<Arc<Chat>>, Status> {
-        if !chat.is_closed() {
-            return Ok(Vec::new());
-        }
-
-        let contact = continue_contact(chat);
-        let mut chats =
-            list_chats(&self.driver, &self.history, &contact, SEARCHED_CHATS_MAX).await?;
-        chats.retain(|other| other.id > chat.id);
-        chats.reverse();
-
-        let address = normalize_address(&chat.details.email);
-        let has_address = |other: &Arc<Chat>| normalize_address(&other.details.email) == address;
-        let has_moved = chats.last().is_some_and(|newest| !has_address(newest));
-        chats.retain(has_address);
-        if has_moved && chats.iter().all(|other| other.is_closed()) {
-            return Err(unknown_address());
-        }
-        Ok(chats)
+    async fn list_thread(&self, addressed: Arc<Chat>) -> Result<ReplyThread, Status> {
+        let contact = continue_contact(&addressed);
+        let chats = list_chats(&self.driver, &self.history, &contact, SEARCHED_CHATS_MAX).await?;
+        Ok(ReplyThread::new(addressed, chats))
     }
 
     /// Returns true if a chat has this email. The core remembers only a few senders.
-    async fn has_email(&self, chat: &Chat, id: &str) -> Result<bool, Status> {
+    pub(super) async fn has_email(&self, chat: &Chat, id: &str) -> Result<bool, Status> {
         let last = chat.conversation.public_count;
         let numbers = last.saturating_sub(SEARCHED_ENTRIES_MAX) + 1..=last;
         let entries = self
@@ -165,30 +211,14 @@ impl EmailHandler {
             .any(|entry| entry.by_email && entry.sender == id))
     }
 
-    /// Returns the open chat that takes a reply to `addressed`. Starts one if there is none.
-    async fn open_chat(
+    async fn start_next_chat(
         &self,
         caller: &EmailCaller,
-        addressed: &Arc<Chat>,
-        later: &[Arc<Chat>],
-    ) -> Result<ChatId, Status> {
-        if let Some(open) = later
-            .iter()
-            .chain([addressed])
-            .find(|chat| !chat.is_closed())
-        {
-            return Ok(open.id.clone());
-        }
-
-        // Simultaneous replies share the request id, and therefore the new chat.
-        let previous = later.last().unwrap_or(addressed);
-        let key = RequestKey::from(previous.id.to_string());
-        let mut new = continue_chat(
-            self.driver.new_id().into(),
-            previous,
-            self.source_waiting_max,
-        );
+        mut new: NewChat,
+    ) -> Result<Arc<Chat>, Status> {
         clear_blocked_source(&self.driver.state(), &mut new);
+        // Simultaneous replies share the request id, and therefore the new chat.
+        let key = RequestKey::from(new.visit.previous_chat.clone());
         self.start_chat(caller, key, new).await
     }
 
@@ -197,32 +227,44 @@ impl EmailHandler {
         caller: &EmailCaller,
         key: RequestKey,
         new: NewChat,
-    ) -> Result<ChatId, Status> {
-        match self.write(caller, key, Command::StartChat(new)).await? {
-            Answer::Chat { chat, .. } => Ok(chat),
-            _ => Err(Status::internal("a chat was started without an id")),
-        }
+    ) -> Result<Arc<Chat>, Status> {
+        let Answer::Chat { chat, .. } = self.write(caller, key, Command::StartChat(new)).await?
+        else {
+            return Err(Status::internal("a chat was started without an id"));
+        };
+
+        self.driver.wait_linearizable().await?;
+        let chat = self.history.find_chat(&chat).await?;
+        chat.ok_or_else(|| overloaded("the chat has just been deleted; retry"))
     }
 
-    pub(super) async fn append_messages(
+    /// Appends an email's messages and files to a chat, each with the email's addresses.
+    pub(super) async fn store_email(
         &self,
         caller: &EmailCaller,
-        chat: &ChatId,
-        sender: String,
+        chat: &Chat,
         messages: Vec<MessageContent>,
-    ) -> Result<(), Status> {
+        email: IncomingEmail,
+        author: EmailAuthor,
+    ) -> Result<ReceiveEmailResponse, Status> {
+        let mut messages = self.add_files(caller, chat, messages, email.files).await?;
+        for message in &mut messages {
+            message.proof = VisitorProof::Email;
+            message.envelope = Some(Box::new(author.envelope.clone()));
+        }
+
         let command = Command::SendMessages(MessageBatch {
-            chat: chat.clone(),
+            chat: chat.id.clone(),
             by: Participant::VISITOR,
             list: EntryList::Public,
-            sender,
+            sender: email.id,
             first_sequence: 1,
             messages,
             by_email: true,
         });
 
         match self.write(caller, RequestKey::default(), command).await {
-            Ok(_) => Ok(()),
+            Ok(_) => Ok(respond(EmailResult::Stored, chat.id.as_str())),
             // The retry starts the next chat.
             Err(status) if status.code() == Code::FailedPrecondition => {
                 Err(overloaded("the chat has just closed; retry"))
@@ -246,7 +288,7 @@ impl EmailHandler {
 }
 
 /// Rejects a reply if its own chat or contact is blocked. Colleagues share a blocked address.
-pub(super) fn check_sender(state: &State, chat: &ChatId, contact: &str) -> Result<(), Reject> {
+fn check_sender(state: &State, chat: &ChatId, contact: &str) -> Result<(), Reject> {
     if state.blocks().contains_key(chat) {
         return Err(Reject::Blocked);
     }
@@ -264,42 +306,34 @@ fn clear_blocked_source(state: &State, new: &mut NewChat) {
 }
 
 /// Returns the contact of the chats that continue `chat`. A chat without one gives them its own id.
-pub(super) fn continue_contact(chat: &Chat) -> String {
+fn continue_contact(chat: &Chat) -> String {
     match chat.visitor.as_str() {
         "" => join_contact_id(REPLY_NAMESPACE, chat.id.as_str()),
         contact => contact.to_owned(),
     }
 }
 
-/// Describes the chat that a reply starts after `previous` has closed.
-fn continue_chat(id: ChatId, previous: &Chat, source_waiting_max: u32) -> NewChat {
+/// Describes the chat that a reply starts after `previous` has closed. `record` has the contact.
+fn continue_chat(id: ChatId, previous: &Chat, record: &Chat) -> NewChat {
     NewChat {
         chat: id,
-        queue: previous.queue.clone(),
         languages: previous.languages.clone(),
-        language_chosen: false,
-        resolved: Vec::new(),
         region: previous.region.clone(),
         visitor: continue_contact(previous),
-        details: previous.details.clone(),
-        profile: previous.profile.clone(),
+        details: record.details.clone(),
+        profile: record.profile.clone(),
         last_agent: previous.answered_by.clone(),
         skills: previous.skills.clone(),
-        priority: 0,
         vip: previous.vip,
         channel: previous.channel.clone(),
         kind: previous.kind.clone(),
-        weight: 0,
-        preferred_agent: None,
-        topic: String::new(),
         // A browser that has signed out stays without access.
         visit: Box::new(VisitContext {
             previous_chat: previous.id.to_string(),
             ..VisitContext::clone(&previous.visit)
         }),
-        lease_ms: 0,
         by_email: true,
-        source_waiting_max,
+        ..NewChat::default()
     }
 }
 
@@ -325,6 +359,15 @@ pub(super) fn respond(result: EmailResult, chat: &str) -> ReceiveEmailResponse {
     ReceiveEmailResponse {
         result: result.into(),
         chat_id: chat.to_owned(),
+    }
+}
+
+/// Returns true if a mail server bounces the email for this error, and does not retry.
+fn is_bounce(status: &Status) -> bool {
+    match status.code() {
+        Code::NotFound | Code::InvalidArgument | Code::OutOfRange => true,
+        Code::ResourceExhausted => status.get_details_retry_info().is_none(),
+        _ => false,
     }
 }
 

@@ -1,163 +1,270 @@
-//! Starts a chat for an email to a support address.
+//! Starts a chat for an email that no reply address brings to one.
 //!
 //! `From` proves nothing, so each such email gets a contact of its own. The contact is named after
 //! the email's digest, which lets a repeated delivery find the chat.
 
 use std::sync::Arc;
 
-use meridian_base::address::parse_recipient;
+use meridian_admission::access::Principal;
+use meridian_base::address::remove_tag;
 use meridian_base::identity::join_contact_id;
-use meridian_base::status::{overloaded, reject_status};
-use meridian_base::text::truncate_text;
+use meridian_base::status::reject_status;
 use meridian_engine::contacts::list_chats;
 use meridian_engine::convert::api::parse_visitor_languages;
 use meridian_engine::convert::command::RequestKey;
 use meridian_proto::livechat::v1::{EmailResult, ReceiveEmailResponse};
 use meridian_routing::command::NewChat;
-use meridian_routing::ids::ChatId;
-use meridian_routing::limits::{EMAIL_HEADER_BYTES_MAX, NAME_BYTES_MAX};
-use meridian_routing::model::SupportAddress;
+use meridian_routing::ids::{ChatId, Language, QueueId};
+use meridian_routing::limits::EMAIL_HEADER_BYTES_MAX;
 use meridian_routing::model::contact::{ContactDetails, REPLY_NAMESPACE};
 use meridian_routing::model::conversation::VisitContext;
-use meridian_routing::state::Chat;
+use meridian_routing::state::{Chat, State};
 use tonic::Status;
 
-use super::receive::{check_sender, continue_contact, divide_text, respond};
+use super::receive::{divide_text, respond};
 use super::{EmailCaller, EmailHandler};
 use crate::email::EMAIL_CHANNEL;
+use crate::email::excerpt::mask_excerpt;
 use crate::email::incoming::IncomingEmail;
-use crate::email::reply_address::ReplyClaim;
+use crate::email::incoming::sender::EmailAuthor;
+
+/// Maximum size of the start of an email that an offer shows.
+pub(super) const EXCERPT_BYTES_MAX: usize = 500;
+
+/// The place at which an email's new chat starts.
+pub(super) struct Entrance {
+    pub(super) queue: QueueId,
+    language: Option<Language>,
+    /// The chat of a valid reply address.
+    pub(super) chat: Option<Arc<Chat>>,
+}
 
 impl EmailHandler {
-    /// Returns the first recipient that is a support address of the caller's queues.
-    pub(super) fn find_support_address(
+    /// Returns the entrance of a reply address or a support address among the recipients.
+    pub(super) async fn find_entrance(
         &self,
         caller: &EmailCaller,
         recipients: &[String],
-    ) -> Option<SupportAddress> {
+    ) -> Result<Option<Entrance>, Status> {
+        let chat = self.find_addressed_chat(caller, recipients).await?;
         let state = self.driver.state();
-        let known = &state.workspace().support_addresses;
-        recipients
+        let supports = state.workspace().support_addresses.iter();
+        let mut supports = supports.filter(|s| caller.principal.covers_queue(s.queue.as_str()));
+
+        // An address with a tag may have a queue of its own.
+        let spellings = recipients
             .iter()
-            .filter_map(|recipient| known.iter().find(|support| support.address == *recipient))
-            .find(|support| caller.principal.covers_queue(support.queue.as_str()))
-            .cloned()
-    }
-
-    /// Treats a reply address as a support address if the cluster was restored. The restore has
-    /// replaced the secret, so nothing can verify the addresses of earlier emails.
-    pub(super) async fn find_former_address(
-        &self,
-        caller: &EmailCaller,
-        recipients: &[String],
-    ) -> Result<Option<SupportAddress>, Status> {
-        let is_restored = !self.driver.state().keyring().restored_keys().is_empty();
-        let Some(mailbox) = self.reply_to.as_ref().filter(|_| is_restored) else {
-            return Ok(None);
-        };
-        let mut recipients = recipients.iter();
-        let Some(claim) = recipients.find_map(|to| ReplyClaim::parse(mailbox, to)) else {
-            return Ok(None);
-        };
-
-        let chat = self.history.find_chat(&claim.chat).await?;
-        let state = self.driver.state();
-        if let Some(chat) = &chat {
-            let is_blocked = check_sender(&state, &chat.id, &continue_contact(chat)).is_err();
-            if is_blocked || !caller.principal.covers_queue(chat.queue.as_str()) {
-                return Ok(None);
-            }
+            .flat_map(|to| [to.clone(), remove_tag(to)]);
+        let mut addressed = spellings.filter_map(|to| supports.clone().find(|s| s.address == to));
+        if chat.is_none()
+            && let Some(support) = addressed.next()
+        {
+            return Ok(Some(Entrance {
+                queue: support.queue.clone(),
+                language: support.language.clone(),
+                chat: None,
+            }));
         }
 
-        // The backup lacks the chats that began after it.
-        let own = chat.iter().map(|chat| &chat.queue);
-        let supports = state.workspace().support_addresses.iter();
-        let queue = own
-            .chain(supports.map(|support| &support.queue))
-            .chain(state.queues().keys())
-            .filter(|queue| state.queues().contains_key(*queue))
-            .find(|queue| caller.principal.covers_queue(queue.as_str()));
+        // An ended reply address looks like a forged one. It counts as a support address, if the
+        // team has any. A restore ends all reply addresses.
+        let is_restored = !state.keyring().restored_keys().is_empty();
+        let takes_strangers = is_restored || supports.next().is_some();
+        if chat.is_none() && (self.parse_claims(recipients).is_empty() || !takes_strangers) {
+            return Ok(None);
+        }
 
-        Ok(queue.map(|queue| SupportAddress {
-            address: mailbox.to_string(),
-            queue: queue.clone(),
+        let queue = choose_queue(&state, &caller.principal, chat.as_deref());
+        Ok(queue.map(|queue| Entrance {
+            queue,
             language: None,
+            chat,
         }))
     }
 
-    /// Stores an email once, as the first messages of a new chat.
+    /// Stores an email once: in the open chat of its thread, or as the start of a new chat.
     pub(super) async fn receive_question(
         &self,
         caller: &EmailCaller,
-        support: &SupportAddress,
+        entrance: &Entrance,
         mut email: IncomingEmail,
+        author: EmailAuthor,
     ) -> Result<ReceiveEmailResponse, Status> {
         let contact = join_contact_id(REPLY_NAMESPACE, &email.id);
         let chats = list_chats(&self.driver, &self.history, &contact, usize::MAX).await?;
-        let mut oldest_first = chats.iter().rev();
-        if let Some(chat) = oldest_first.find(|chat| chat.conversation.last_visitor_number > 0) {
-            return Ok(respond(EmailResult::Duplicate, chat.id.as_str()));
+        let referenced = self.find_referenced_chat(caller, &email, &author);
+        for chat in chats.iter().rev().chain(&referenced) {
+            let is_started = chat.visitor == contact && chat.conversation.last_visitor_number > 0;
+            if is_started || self.has_email(chat, &email.id).await? {
+                return Ok(respond(EmailResult::Duplicate, chat.id.as_str()));
+            }
         }
 
-        email.prepend_subject();
-        email.hide_chat_links();
+        let known = referenced
+            .as_ref()
+            .map_or("", |chat| &chat.visit.email_subject);
+        if known.is_empty() || !email.subject.ends_with(known) {
+            email.prepend_subject();
+        }
         let messages = divide_text(&email)?;
 
         // An earlier delivery may have failed after it started the chat.
-        let chat = match chats.iter().find(|chat| !chat.is_closed()) {
-            Some(open) => open.clone(),
+        let started = chats.iter().find(|chat| !chat.is_closed()).cloned();
+        if started.is_none() {
+            self.limits.admit_question(&author.envelope)?;
+        }
+        let chat = match started.or(referenced) {
+            Some(open) => open,
             None => {
-                self.limits.admit_reply(&email.from)?;
-                let new = describe_chat(self.driver.new_id().into(), contact, support, &email)?;
+                let id = self.driver.new_id().into();
+                let new = describe_chat(id, contact, entrance, &email, &author)?;
                 // Simultaneous deliveries share the request id, and therefore the chat.
                 let key = RequestKey::from(format!("{}-{}", email.id, chats.len()));
-                let id = self.start_chat(caller, key, new).await?;
-                self.load_started_chat(&id).await?
+                self.start_chat(caller, key, new).await?
             }
         };
-
-        let messages = self
-            .add_files(caller, &chat, &chat.id, messages, email.files)
-            .await?;
-        self.append_messages(caller, &chat.id, email.id, messages)
-            .await?;
-        Ok(respond(EmailResult::Stored, chat.id.as_str()))
+        self.store_email(caller, &chat, messages, email, author)
+            .await
     }
 
-    async fn load_started_chat(&self, id: &ChatId) -> Result<Arc<Chat>, Status> {
-        self.driver.wait_linearizable().await?;
-        let chat = self.history.find_chat(id).await?;
-        chat.ok_or_else(|| overloaded("the chat has just been deleted; retry"))
+    /// Returns the open chat that an earlier email of the same thread and sender has started.
+    fn find_referenced_chat(
+        &self,
+        caller: &EmailCaller,
+        email: &IncomingEmail,
+        author: &EmailAuthor,
+    ) -> Option<Arc<Chat>> {
+        let from = &author.envelope.from;
+        let references = &email.headers.references;
+        if from.is_empty() || references.is_empty() {
+            return None;
+        }
+
+        let state = self.driver.state();
+        let chats = state
+            .chats()
+            .values()
+            .filter(|chat| chat.visit.email_from == *from || chat.details.email == *from);
+        let mut open = chats.filter(|chat| !chat.is_closed() && chat.assist.is_none());
+        let found = open.find(|chat| {
+            chat.channel == EMAIL_CHANNEL
+                && references.contains(&chat.visit.email_message_id)
+                && caller.principal.covers_queue(chat.queue.as_str())
+        });
+        found.cloned()
     }
+}
+
+/// Returns a chat's queue. If that is gone, it prefers one of the chat's agent, and then one that
+/// the chat's widget or a support address leads to.
+fn choose_queue(state: &State, principal: &Principal, chat: Option<&Chat>) -> Option<QueueId> {
+    let workspace = state.workspace();
+    let agent = chat.and_then(|chat| state.agents().get(chat.answered_by.as_ref()?));
+    let mut widgets = workspace.widgets.iter();
+    let widget = widgets.find(|widget| chat.is_some_and(|chat| chat.visit.widget == widget.id));
+
+    let covered = state
+        .queues()
+        .keys()
+        .filter(|queue| principal.covers_queue(queue.as_str()));
+    let best = covered.max_by_key(|queue| {
+        let is_own = chat.is_some_and(|chat| chat.queue == **queue);
+        let is_agents = agent.is_some_and(|a| a.config.queues.iter().any(|q| q.queue == **queue));
+        let is_widgets = widget.is_some_and(|widget| widget.queues.contains(queue));
+        let has_address = workspace
+            .support_addresses
+            .iter()
+            .any(|s| s.queue == **queue);
+        let is_unrestricted = state.queues()[*queue].supervisors.is_empty();
+        (is_own, is_agents, is_widgets, has_address, is_unrestricted)
+    });
+    best.cloned()
 }
 
 fn describe_chat(
     id: ChatId,
     contact: String,
-    support: &SupportAddress,
+    entrance: &Entrance,
     email: &IncomingEmail,
+    author: &EmailAuthor,
 ) -> Result<NewChat, Status> {
-    let language = support.language.as_ref().map_or("*", |tag| tag.as_str());
+    let language = entrance.language.as_ref().map_or("*", |tag| tag.as_str());
     let languages = parse_visitor_languages(&[], language).map_err(|r| reject_status(&r))?;
-    let address = parse_recipient(&email.from).map(|_| email.from.clone());
 
     Ok(NewChat {
         chat: id,
-        queue: support.queue.clone(),
+        queue: entrance.queue.clone(),
         languages,
         visitor: contact,
         details: Box::new(ContactDetails {
-            name: truncate_text(&email.from_name, NAME_BYTES_MAX),
-            email: address.unwrap_or_default(),
+            name: author.name.clone(),
+            email: author.address.clone(),
             ..ContactDetails::default()
         }),
         channel: EMAIL_CHANNEL.to_owned(),
+        excerpt: mask_excerpt(&email.text, EXCERPT_BYTES_MAX),
         visit: Box::new(VisitContext {
-            email_subject: truncate_text(&email.subject, EMAIL_HEADER_BYTES_MAX),
+            email_subject: mask_excerpt(&email.subject, EMAIL_HEADER_BYTES_MAX),
             email_message_id: email.message_id.clone(),
+            email_from: author.envelope.from.clone(),
             ..VisitContext::default()
         }),
         by_email: true,
         ..NewChat::default()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use meridian_engine::test_util::{put_queue, start_chat};
+    use meridian_routing::command::{Command, ConfigChange, StampedCommand};
+    use meridian_routing::model::{SupportAddress, Widget, Workspace};
+
+    use super::*;
+
+    #[test]
+    fn a_reply_finds_a_queue_after_a_rename() {
+        let workspace = Workspace {
+            widgets: vec![Widget {
+                id: "shop".into(),
+                origins: vec!["https://shop.example".into()],
+                queues: vec!["care".into()],
+                ..Widget::default()
+            }],
+            support_addresses: vec![SupportAddress {
+                address: "help@example.com".into(),
+                queue: "mail".into(),
+                language: None,
+            }],
+            ..Workspace::default()
+        };
+        let configure = Command::Configure(vec![ConfigChange::PutWorkspace(workspace)]);
+        let queues = ["billing", "care", "mail", "q"].map(put_queue);
+        let commands = queues.into_iter().chain([configure, start_chat("c")]);
+
+        let mut state = State::default();
+        for (command, index) in commands.zip(1..) {
+            let stamped = StampedCommand::new(index, 1, "test", command);
+            state.apply(&stamped).result.expect("applied");
+        }
+
+        let all = Principal::default();
+        let billing = Principal {
+            queues: vec!["billing".into()],
+            ..Principal::default()
+        };
+        assert_eq!(choose_queue(&state, &all, None), Some("mail".into()));
+        assert_eq!(choose_queue(&state, &billing, None), Some("billing".into()));
+        for (queue, widget, chosen) in [
+            ("billing", "shop", "billing"),
+            ("support", "shop", "care"),
+            ("support", "deleted", "mail"),
+            ("support", "", "mail"),
+        ] {
+            let mut chat = Chat::clone(&state.chats()[&ChatId::from("c")]);
+            chat.queue = queue.into();
+            chat.visit.widget = widget.into();
+            assert_eq!(choose_queue(&state, &all, Some(&chat)), Some(chosen.into()));
+        }
+    }
 }

@@ -49,7 +49,7 @@ pub struct SmtpFailure {
     /// The text of the server's reply, which may repeat the recipient.
     reply: String,
     /// True if the recipient can never get the email.
-    recipient_refused: bool,
+    pub(super) recipient_refused: bool,
 }
 
 impl SmtpFailure {

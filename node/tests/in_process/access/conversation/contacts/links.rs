@@ -1,6 +1,5 @@
 //! Tests the links in mails.
 
-use meridian_routing::command::NewChat;
 
 use super::*;
 
@@ -132,23 +131,29 @@ async fn a_link_neither_renews_itself_nor_renames_its_contact() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_a_link_opens_the_running_chat_that_a_link_or_a_reply_began() {
+async fn only_a_link_opens_the_running_chat_that_a_link_began() {
     let site = Website::start(&["--anonymous-waiting-max=99"]).await;
-    for (is_signed, by_reply) in [(true, false), (true, true), (false, false), (false, true)] {
+    for (is_signed, is_second) in [(true, false), (true, true), (false, false), (false, true)] {
         let mut kim = site.open_browser();
         if is_signed {
             kim = site.sign_in(&kim, json!({"sub": new_id()}));
         }
         let first = play_chat(&mut kim, json!({"email": "kim@example.com"})).await;
-        let began = if by_reply {
-            continue_by_reply(&site, &first).await
-        } else {
-            start_chat(&mut site.open_link(&first, DAY_MS).1, json!({})).await
-        };
+        let mut began = start_chat(&mut site.open_link(&first, DAY_MS).1, json!({})).await;
+        if is_second {
+            let mut holder = site.open_link(&began, DAY_MS).1;
+            leave_chat(&mut holder, &began).await;
+            began = start_chat(&mut holder, json!({})).await;
+        }
         let (_, mut holder) = site.open_link(&began, DAY_MS);
 
         assert!(!can_open(&kim, SHOP, &began).await);
-        assert_eq!(list_thread(&mut kim, SHOP).await, json!([first]));
+        assert!(
+            !list_thread(&mut kim, SHOP)
+                .await
+                .to_string()
+                .contains(began.as_str().unwrap())
+        );
         let own = start_chat(&mut kim, json!({})).await;
         assert_ne!(own, began);
         assert!(!can_open(&holder, SHOP, &own).await);
@@ -158,31 +163,4 @@ async fn only_a_link_opens_the_running_chat_that_a_link_or_a_reply_began() {
         assert!(can_open(&kim, SHOP, &began).await);
     }
     site.fixture.node.stop().await;
-}
-
-/// Starts the chat that a reply by email would start after a closed one, and returns its id.
-async fn continue_by_reply(site: &Website, closed: &Value) -> Value {
-    let driver = site.fixture.node.driver();
-    let closed = driver.state().chats()[&closed.as_str().unwrap().into()].clone();
-    let id = driver.new_id();
-    let new = NewChat {
-        chat: id.as_str().into(),
-        queue: closed.queue.clone(),
-        languages: closed.languages.clone(),
-        visitor: closed.visitor.clone(),
-        details: closed.details.clone(),
-        visit: closed.visit.clone(),
-        by_email: true,
-        ..NewChat::default()
-    };
-
-    let command = Command::StartChat(new);
-    let written = driver.write(
-        new_id().into(),
-        "email:reply".into(),
-        WriteOrigin::default(),
-        command,
-    );
-    written.await.expect("a chat");
-    id.into()
 }

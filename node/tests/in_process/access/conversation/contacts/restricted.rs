@@ -1,5 +1,8 @@
 //! Tests that the staff outside a restricted queue neither changes it nor learns its secrets.
 
+use meridian_routing::command::Command;
+use meridian_routing::model::email::IgnoredEmail;
+
 use super::*;
 
 const CLOSE: &str = "AdminService/SetEmergencyClose";
@@ -25,8 +28,8 @@ async fn an_edit_changes_only_readable_chats_and_a_new_address_is_audited() {
     let end = json!({"endChat": {"chatId": old.chat_id()}});
     anna.perform_action(&fixture, end).await;
 
-    let in_bank =
-        json!({"visitorId": "kim", "queueId": "bank", "contactDetails": {"name": "Kim Secret"}});
+    let details = json!({"name": "Kim Secret", "email": "kim@example.com"});
+    let in_bank = json!({"visitorId": "kim", "queueId": "bank", "contactDetails": details});
     let closed = fixture.open_chat(in_bank.clone()).await;
     close_chat(&closed).await;
     let open = fixture.open_chat(in_bank).await;
@@ -175,6 +178,64 @@ async fn outsiders_see_no_texts_of_a_chat_and_no_secrets_of_the_configuration() 
         ] {
             assert_eq!(seen.contains(secret), key == "operator", "{key}: {secret}");
         }
+    }
+    fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restricted_chat_inherits_no_unverified_address_from_another_queue() {
+    let fixture = start_bank().await;
+    for (first_queue, is_verified, queue, is_inherited) in [
+        ("q", false, "bank", false),
+        ("q", true, "bank", true),
+        ("bank", false, "bank", true),
+        ("q", false, "q", true),
+    ] {
+        let visitor = new_id();
+        let details = json!({"email": "kim@example.com", "emailVerified": is_verified});
+        let first =
+            json!({"visitorId": visitor, "queueId": first_queue, "contactDetails": details});
+        close_chat(&fixture.open_chat(first).await).await;
+
+        let next = fixture
+            .open_chat(json!({"visitorId": visitor, "queueId": queue}))
+            .await;
+        let operator = fixture.json_caller("operator", next.fields.clone());
+        let found = operator
+            .call_ok("SupervisorService/GetChat", json!({}))
+            .await;
+        let address = &found["chat"]["contactDetails"]["email"];
+        assert_eq!(
+            address.is_string(),
+            is_inherited,
+            "{first_queue} to {queue}"
+        );
+    }
+    fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn supervisors_see_only_the_ignored_email_of_their_queues() {
+    let fixture = start_bank().await;
+    for queue in ["bank", "q", ""] {
+        let email = IgnoredEmail {
+            at: fixture.node.driver().now(),
+            queue: queue.into(),
+            ..IgnoredEmail::default()
+        };
+        let command = Command::SetIgnoredEmail {
+            id: new_id(),
+            email: Some(Box::new(email)),
+        };
+        fixture.node.driver().write_as_node(command).await.unwrap();
+    }
+
+    for (key, count) in [("sue", 1), ("sam", 2), ("operator", 3)] {
+        let caller = fixture.json_caller(key, json!({}));
+        let listed = caller
+            .call_ok("EmailService/ListIgnoredEmails", json!({}))
+            .await;
+        assert_eq!(listed["emails"].as_array().unwrap().len(), count, "{key}");
     }
     fixture.node.stop().await;
 }

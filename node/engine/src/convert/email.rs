@@ -1,0 +1,57 @@
+//! Converts envelopes and ignored emails. The storage format uses the messages of the public API.
+
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::log::v1 as log;
+use meridian_proto::time::{ToMillis as _, to_timestamp};
+use meridian_routing::model::email::{Envelope, IgnoredEmail};
+
+pub(super) fn envelope_to_api(envelope: &Envelope) -> api::Envelope {
+    api::Envelope {
+        from_address: envelope.from.clone(),
+        from_name: envelope.from_name.clone(),
+        reply_to: envelope.reply_to.clone(),
+        copies: envelope.copies.clone(),
+        forwarded_from: envelope.forwarded_from.clone(),
+    }
+}
+
+pub(super) fn read_envelope(stored: api::Envelope) -> Box<Envelope> {
+    Box::new(Envelope {
+        from: stored.from_address,
+        from_name: stored.from_name,
+        reply_to: stored.reply_to,
+        copies: stored.copies,
+        forwarded_from: stored.forwarded_from,
+    })
+}
+
+/// Converts an email that reached no chat.
+pub fn ignored_email_to_api(email: &IgnoredEmail) -> api::IgnoredEmail {
+    api::IgnoredEmail {
+        received_at: to_timestamp(email.at),
+        queue_id: email.queue.to_string(),
+        from_address: email.from.clone(),
+        subject: email.subject.clone(),
+        reason: email.reason.clone(),
+    }
+}
+
+pub(super) fn write_ignored_email(
+    id: &str,
+    email: Option<&IgnoredEmail>,
+) -> log::IgnoredEmailRecord {
+    log::IgnoredEmailRecord {
+        id: id.to_owned(),
+        email: email.map(ignored_email_to_api),
+    }
+}
+
+pub(super) fn read_ignored_email(stored: api::IgnoredEmail) -> IgnoredEmail {
+    IgnoredEmail {
+        at: stored.received_at.to_millis(),
+        queue: stored.queue_id.into(),
+        from: stored.from_address,
+        subject: stored.subject,
+        reason: stored.reason,
+    }
+}

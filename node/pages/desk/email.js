@@ -1,0 +1,122 @@
+// Shows who wrote a message and how that is known. Offers copies, and lists ignored email.
+import { call } from "../shared/api.js";
+import { stripDirection } from "../shared/content.js";
+import { tags } from "../shared/elements.js";
+import { parseTimestamp } from "../shared/time.js";
+import { now } from "./clock.js";
+import { openForm, openPicker, renderButton } from "./controls.js";
+import { formatMoment, joinParts, t, translateName } from "./text.js";
+
+/** @import { DeskChat } from "./chats.js" */
+
+const { bdi, div, input, label, p, span, strong } = tags;
+
+/** The limit of `OutgoingMessage.copies`. */
+const COPIES_MAX = 5;
+
+/** @param {string} [address] */
+const renderAddress = (address) => bdi({ dir: "ltr" }, stripDirection(address));
+
+/**
+ * Returns true for an email from another address than the customer's.
+ * @param {Api.ConversationEntry} entry
+ * @param {Api.ContactDetails} customer
+ */
+export const isFromOther = ({ byEmail, envelope }, { email = "" }) =>
+  Boolean(byEmail && envelope) && envelope?.fromAddress !== email.toLowerCase();
+
+/** Names the sender of an email by its own headers. @param {Api.ConversationEntry} entry */
+export const nameSender = ({ envelope }) =>
+  stripDirection(envelope?.fromName ?? envelope?.fromAddress ?? "?");
+
+/** Says how the author of a message is known. @param {Api.ConversationEntry} entry */
+export const describeProof = ({ byEmail, proof = "VISITOR_PROOF_UNSPECIFIED" }) =>
+  byEmail ? t("byEmail") : translateName(proof);
+
+/**
+ * Renders the addresses of an email above its first message.
+ * @param {Api.ConversationEntry} entry
+ * @param {Api.ContactDetails} customer
+ */
+export function renderEnvelope(entry, customer) {
+  const { envelope, byEmail, sequence } = entry;
+  if (!envelope || (byEmail && sequence !== 1)) return;
+
+  const { fromAddress, fromName, replyTo, copies = [], forwardedFrom } = envelope;
+  const isForm = replyTo === customer.email?.toLowerCase();
+  const warning = t(replyTo && isForm ? "replyToUnverified" : "otherSender");
+  return div(
+    { class: "envelope" },
+    byEmail &&
+      p(
+        {},
+        `${t("emailFrom")}: `,
+        fromName && [strong({}, bdi({}, stripDirection(fromName))), " "],
+        renderAddress(fromAddress),
+      ),
+    replyTo && p({}, `${t("emailReplyTo")}: `, renderAddress(replyTo)),
+    copies.length > 0 && p({}, `${t("emailCopies")}: `, renderAddress(copies.join(", "))),
+    forwardedFrom && p({}, `${t("emailForwarded")}: `, renderAddress(forwardedFrom)),
+    isFromOther(entry, customer) && p({ class: "soon" }, warning),
+  );
+}
+
+/** @param {DeskChat} chat */
+const listEnvelopes = (chat) =>
+  chat.conversation.messages.entries.value.flatMap(({ envelope }) => envelope ?? []);
+
+/** Offers to make the sender of a forwarded email the customer. @param {DeskChat} chat */
+function renderForwardOffer(chat) {
+  const address = listEnvelopes(chat).findLast((one) => one.forwardedFrom)?.forwardedFrom;
+  if (!address || address === chat.details.email) return;
+
+  const run = async () =>
+    (await import("./contact.js")).openContact(chat, { name: "", email: address });
+  return renderButton({ label: t("answerTo", { address }), run }, "quiet");
+}
+
+/** @param {DeskChat} chat @param {string} address */
+function renderCopyChoice({ copies }, address) {
+  const checked = copies.value.includes(address);
+  const others = copies.value.filter((other) => other !== address);
+  const onChange = () => (copies.value = checked ? others : [...others, address]);
+  const disabled = others.length >= COPIES_MAX;
+  return label(
+    { class: "choice" },
+    input({ type: "checkbox", checked, disabled, onChange }),
+    renderAddress(address),
+  );
+}
+
+/** Shows where an answer goes, and offers the other people as copies. @param {DeskChat} chat */
+export function renderRecipients(chat) {
+  const { email = "" } = chat.details;
+  const named = listEnvelopes(chat).flatMap(({ fromAddress, replyTo, copies = [] }) => [
+    replyTo ?? fromAddress ?? "",
+    ...copies,
+  ]);
+  const others = [...new Set(named)].filter((other) => other && other !== email.toLowerCase());
+  return div(
+    { class: "row recipients" },
+    email && span({}, `${t("emailTo")}: `, renderAddress(email)),
+    others.length > 0 && span({}, `${t("emailCopies")}:`),
+    others.map((address) => renderCopyChoice(chat, address)),
+    renderForwardOffer(chat),
+  );
+}
+
+/** @param {Api.IgnoredEmail} email */
+function describeIgnored({ receivedAt, fromAddress, subject, reason }) {
+  const name = stripDirection(joinParts(fromAddress, subject));
+  const time = formatMoment(parseTimestamp(receivedAt), now.peek());
+  const detail = joinParts(time, translateName(`ignored_${reason}`));
+  const fields = [p({}, detail), p({}, t("ignoredHint"))];
+  const run = () => openForm(name, { fields, action: t("close"), submit: async () => {} });
+  return { label: name, detail, run };
+}
+
+export async function openIgnoredEmails() {
+  const { emails = [] } = await call("EmailService/ListIgnoredEmails", {});
+  const commands = emails.map(describeIgnored);
+  openPicker(t("ignoredEmails"), { list: () => commands });
+}

@@ -1,0 +1,72 @@
+//! Keeps the newest emails that reached no chat, so that the staff can see them.
+
+use crate::ids::Millis;
+use crate::limits::DAY_MS;
+use crate::model::effect::Answer;
+use crate::model::email::IgnoredEmail;
+use crate::state::{EntityKey, State};
+
+/// Maximum records. The oldest makes room for a new one.
+const IGNORED_EMAILS_MAX: usize = 1_000;
+/// Age at which the next archive run deletes a record.
+const IGNORED_KEPT_MS: Millis = 30 * DAY_MS as Millis;
+
+impl State {
+    /// Stores or deletes a record.
+    pub(crate) fn set_ignored_email(&mut self, id: &str, email: Option<&IgnoredEmail>) -> Answer {
+        match email {
+            Some(email) => self.ignored_emails.insert(id.to_owned(), email.clone()),
+            None => self.ignored_emails.remove(id),
+        };
+        self.work.dirty.push(EntityKey::IgnoredEmail(id.to_owned()));
+
+        self.begin_archive_days();
+        self.prune_ignored_emails();
+        Answer::Done
+    }
+
+    /// Deletes the oldest records, while they have expired or are too many.
+    pub(crate) fn prune_ignored_emails(&mut self) {
+        let expiry = self.meta.now - IGNORED_KEPT_MS;
+        while let Some((id, oldest)) = self.ignored_emails.iter().min_by_key(|(_, email)| email.at)
+            && (oldest.at < expiry || self.ignored_emails.len() > IGNORED_EMAILS_MAX)
+        {
+            let id = id.clone();
+            self.ignored_emails.remove(&id);
+            self.work.dirty.push(EntityKey::IgnoredEmail(id));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::{Command, StampedCommand};
+
+    fn apply(state: &mut State, at: Millis, command: Command) {
+        let stamped = StampedCommand::new(state.meta().index + 1, at, "email", command);
+        state.apply(&stamped).result.expect("applied");
+    }
+
+    #[test]
+    fn keeps_only_the_newest_records_for_a_month() {
+        let mut state = State::default();
+        for at in 1..=1_005 {
+            let email = IgnoredEmail {
+                at,
+                ..IgnoredEmail::default()
+            };
+            let command = Command::SetIgnoredEmail {
+                id: at.to_string(),
+                email: Some(Box::new(email)),
+            };
+            apply(&mut state, at, command);
+        }
+        assert_eq!(state.ignored_emails().len(), 1_000);
+        assert!(!state.ignored_emails().contains_key("5"));
+
+        let before = IGNORED_KEPT_MS + 1_004;
+        apply(&mut state, before, Command::ArchiveChats { before });
+        assert!(state.ignored_emails().keys().eq(["1004", "1005"]));
+    }
+}
