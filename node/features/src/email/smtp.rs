@@ -216,7 +216,8 @@ impl SmtpRelay {
         let credentials = Credentials::new(user.clone(), password);
         let login = connection.auth(&[Mechanism::Plain, Mechanism::Login], &credentials);
         let description = format!("logged in as {user}");
-        runner.run_step(SmtpStep::Login, description, login).await?;
+        let result = runner.run_step(SmtpStep::Login, description, login).await;
+        result.map_err(|failure| failure.check_mechanisms(connection.server_info()))?;
         Ok(())
     }
 

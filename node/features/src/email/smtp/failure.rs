@@ -4,6 +4,8 @@ use std::error::Error as _;
 use std::fmt;
 
 use lettre::transport::smtp::Error;
+use lettre::transport::smtp::authentication::Mechanism;
+use lettre::transport::smtp::extension::ServerInfo;
 use meridian_base::delivery::DeliveryError;
 
 /// Maximum length of a server's reply in a report, in characters.
@@ -50,6 +52,8 @@ pub struct SmtpFailure {
     reply: String,
     /// True if the recipient can never get the email.
     pub(super) recipient_refused: bool,
+    /// True if the server takes no ordinary password, however correct.
+    needs_oauth: bool,
 }
 
 impl SmtpFailure {
@@ -59,6 +63,7 @@ impl SmtpFailure {
             problem: problem.to_string(),
             reply: String::new(),
             recipient_refused: false,
+            needs_oauth: false,
         }
     }
 
@@ -108,7 +113,15 @@ impl SmtpFailure {
             problem: problem.trim_end().to_owned(),
             reply: printable.take(REPLY_CHARS_MAX).collect(),
             recipient_refused: step == SmtpStep::Recipient && blames_recipient(code, status, text),
+            needs_oauth: step < SmtpStep::Recipient && refuses_passwords(code, status, text),
         }
+    }
+
+    /// Notes whether a failed login's server offers OAuth in place of passwords.
+    pub(super) fn check_mechanisms(mut self, server: &ServerInfo) -> Self {
+        let preferred = [Mechanism::Plain, Mechanism::Login, Mechanism::Xoauth2];
+        self.needs_oauth |= server.get_auth_mechanism(&preferred) == Some(Mechanism::Xoauth2);
+        self
     }
 
     /// Describes the problem with the server's own words, which may name the recipient.
@@ -122,6 +135,7 @@ impl SmtpFailure {
     /// Returns the likely cure.
     pub fn fix(&self) -> &'static str {
         match self.step {
+            _ if self.needs_oauth => "passwords are off; for OAuth, see docs/guides/mailbox.md",
             SmtpStep::Connect => {
                 "check the host, the port and the firewall; port 465 needs smtps://, and ports 587 \
                  and 25 need smtp://; a private CA needs --smtp-ca"
@@ -132,7 +146,7 @@ impl SmtpFailure {
             }
             SmtpStep::Login => {
                 "check --smtp-user and the password's file in --secrets; omit --smtp-user if the \
-                 relay needs no login"
+                 relay needs no login; for OAuth, see docs/guides/mailbox.md"
             }
             SmtpStep::Sender => {
                 "allow the address of --email-from at the SMTP server, or log in with --smtp-user"
@@ -168,6 +182,16 @@ fn is_enhanced_status(word: &str) -> bool {
     word.split('.').count() == 3 && word.split('.').all(|part| part.parse::<u16>().is_ok())
 }
 
+/// Returns true if a reply refuses passwords as such, by RFC 4954 or as Microsoft and Google do.
+fn refuses_passwords(code: u16, status: Option<&str>, text: &str) -> bool {
+    match status {
+        Some("5.7.139") => !text.contains("credentials were incorrect"),
+        Some("5.7.4" | "5.7.9" | "5.7.30") => true,
+        // Google calls an account's own password wrong.
+        _ => code == 534 || text.contains("BadCredentials"),
+    }
+}
+
 /// Returns true if a reply to RCPT refuses the recipient for good. Servers also refuse the sender
 /// and relaying there, which an operator can repair.
 fn blames_recipient(code: u16, status: Option<&str>, text: &str) -> bool {
@@ -187,12 +211,75 @@ fn blames_recipient(code: u16, status: Option<&str>, text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use lettre::transport::smtp::response::Response;
+
     use super::*;
 
-    fn is_dropped(step: SmtpStep, reply: &str) -> bool {
+    fn advises_oauth(failure: &SmtpFailure) -> bool {
+        failure.fix().starts_with("passwords are off")
+    }
+
+    fn fail_step(step: SmtpStep, reply: &str) -> SmtpFailure {
         let (code, text) = reply.split_once(' ').unwrap();
-        let failure = SmtpFailure::from_reply(step, code.parse().unwrap(), text);
-        matches!(failure.into(), DeliveryError::Permanent(_))
+        SmtpFailure::from_reply(step, code.parse().unwrap(), text)
+    }
+
+    fn is_dropped(step: SmtpStep, reply: &str) -> bool {
+        matches!(fail_step(step, reply).into(), DeliveryError::Permanent(_))
+    }
+
+    #[test]
+    fn advises_oauth_if_passwords_are_turned_off() {
+        for reply in [
+            "535 5.7.139 Authentication unsuccessful, basic authentication is disabled.",
+            "535 5.7.139 Authentication unsuccessful, SmtpClientAuthentication is disabled",
+            "550 5.7.30 Basic authentication is not supported for Client Submission.",
+            "504 5.7.4 Unrecognized authentication type",
+            "534 5.7.9 Application-specific password required.",
+            "534 5.7.14 Please log in via your web browser and then try again.",
+            "535 5.7.8 Username and Password not accepted. 5.7.8 /mail/?p=BadCredentials",
+            "534 Mechanism too weak",
+        ] {
+            assert!(advises_oauth(&fail_step(SmtpStep::Login, reply)), "{reply}");
+            assert!(
+                advises_oauth(&fail_step(SmtpStep::Sender, reply)),
+                "{reply}"
+            );
+            assert!(
+                !advises_oauth(&fail_step(SmtpStep::Message, reply)),
+                "{reply}"
+            );
+        }
+        for reply in [
+            "535 5.7.8 Authentication failed.",
+            "535 5.7.139 Authentication unsuccessful, the user credentials were incorrect.",
+            "535 5.7.8 Authentication credentials invalid. Email OAuth 2.0 Proxy: Login failed",
+            "454 4.7.0 Temporary authentication failure",
+        ] {
+            assert!(
+                !advises_oauth(&fail_step(SmtpStep::Login, reply)),
+                "{reply}"
+            );
+        }
+    }
+
+    #[test]
+    fn advises_oauth_if_the_server_offers_nothing_else() {
+        for (offer, expected) in [
+            ("AUTH XOAUTH2", true),
+            ("AUTH OAUTHBEARER XOAUTH2", true),
+            ("AUTH GSSAPI XOAUTH2", true),
+            ("AUTH LOGIN XOAUTH2", false),
+            ("AUTH PLAIN", false),
+            ("STARTTLS", false),
+        ] {
+            let greeting = format!("250-mail.example.com\r\n250 {offer}\r\n");
+            let greeting: Response = greeting.parse().unwrap();
+            let server = ServerInfo::from_response(&greeting).unwrap();
+
+            let failure = SmtpFailure::new(SmtpStep::Login, "failed").check_mechanisms(&server);
+            assert_eq!(advises_oauth(&failure), expected, "{offer}");
+        }
     }
 
     #[test]
