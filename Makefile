@@ -142,6 +142,10 @@ test-acme: setup ## test the issue and renewal of public certificates against pe
 	@$(INSTALL) system pebble
 	cargo test $(CARGO_FLAGS) --test integration tls::acme -- --ignored
 
+test-mailbox: $(if $(MERIDIAN_BIN),,build) ## follow the mailbox guide against a Dovecot that takes only OAuth; MAILBOX="-k google"
+	@$(INSTALL) mailbox
+	PATH="$(abspath $(or $(MERIDIAN_BIN),$(BIN))):$$PATH" $(TARGET)/tools/mailbox/bin/python -B -m unittest discover -v -s tests/mailbox $(MAILBOX)
+
 test-bot-model: setup ## let a real language model answer turns; MODEL=FILE.gguf (needs llama-server) or MODEL=http://127.0.0.1:8080/v1
 	MODEL="$(if $(findstring ://,$(MODEL)),$(MODEL),$(abspath $(MODEL)))" cargo test $(CARGO_FLAGS) --test integration bot_calls::model -- --ignored --nocapture
 

@@ -116,6 +116,23 @@ install_pebble() {
   has_command pebble || install_packages pebble
 }
 
+# Installs Dovecot, and the fetcher and the proxy of docs/guides/mailbox.md.
+install_mailbox() {
+  local packages=() tools="$TOOLS/mailbox" requirements="$ROOT/deploy/examples/mailbox/requirements.txt"
+  has_command imapfilter || packages+=(imapfilter)
+  [ -x /usr/lib/dovecot/imap ] || packages+=(dovecot-imapd)
+  [ -x /usr/lib/dovecot/lmtp ] || packages+=(dovecot-lmtpd)
+  [ -x /usr/lib/dovecot/submission ] || packages+=(dovecot-submissiond)
+  python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
+  install_packages "${packages[@]}"
+  cmp -s "$requirements" "$tools/installed" && return
+
+  echo "setup: installing the OAuth proxy into $tools"
+  python3 -m venv --clear "$tools"
+  "$tools/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: -r "$requirements" aiosmtpd==1.4.6
+  cp "$requirements" "$tools/installed"
+}
+
 # Installs the tools that build and run the container image.
 install_podman() {
   has_command podman || install_packages podman runc
