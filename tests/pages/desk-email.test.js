@@ -46,7 +46,9 @@ describe("email at the desk", () => {
     await receive(third, "Please refund to this IBAN");
     const warned = desk.page.locator(".message", { hasText: "This is not the customer's address" });
     await desk.waitForText("ola@evil.example", warned);
-    assert.deepEqual(await warned.locator(".bubble").allTextContents(), ["Please refund to this IBAN"]);
+    assert.deepEqual(await warned.locator(".bubble").allTextContents(), [
+      "Please refund to this IBAN",
+    ]);
     await inspect(desk.page, "desk-email-senders");
   });
 

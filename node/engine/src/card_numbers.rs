@@ -263,8 +263,11 @@ fn is_separator(gap: &[char]) -> bool {
 
 /// Returns true if two gaps look alike. A line may wrap at any space.
 fn is_same_gap(a: &[char], b: &[char]) -> bool {
-    let is_blank = |gap: &[char]| !gap.is_empty() && gap.iter().all(|c| c.is_whitespace());
     a == b || is_blank(a) && is_blank(b)
+}
+
+fn is_blank(gap: &[char]) -> bool {
+    !gap.is_empty() && gap.iter().all(|c| c.is_whitespace())
 }
 
 /// Returns the positions of all runs of digits that are not part of an IBAN.
@@ -318,8 +321,9 @@ fn count_card_groups(text: &[char], gap_before: &[char], groups: &[Range<usize>]
         }
         digits.extend(text[group.clone()].iter().copied().filter_map(digit_value));
 
-        let is_inside_row =
-            is_same_gap(gap_before, first_gap) && is_same_gap(gap_after(i), first_gap);
+        // Spaces may set a card apart from the number before it. Dashes join them.
+        let ends_row = is_blank(first_gap) && !is_blank(gap_after(i));
+        let is_inside_row = is_same_gap(gap_before, first_gap) && !ends_row;
         if is_card_number(&digits)
             && (has_printed_sizes || !is_inside_row)
             && !is_phone_number(&digits, follows_plus)

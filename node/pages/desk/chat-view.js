@@ -37,7 +37,7 @@ function describeSituation(chat) {
 /** Names the served language if it is not the visitor's first. @param {Api.Chat} chat */
 function describeLanguage({ servedLanguage = "", translatedLanguage, languages = [] }) {
   const isFirst = servedLanguage.split("-")[0] === languages[0]?.split("-")[0];
-  if (!servedLanguage || !languages.length || isFirst) return;
+  if (!servedLanguage || (languages[0] ?? "und") === "und" || isFirst) return;
   const advice = t("writeIn", { language: formatLanguage(servedLanguage) });
   return joinParts(advice, describeTranslation(translatedLanguage));
 }

@@ -80,7 +80,8 @@ export function renderEmail({ email, emailVerified }) {
 function renderCustomer(chat) {
   const { timeZone, languages = [] } = chat.state.value;
   const { language, attributes = {} } = chat.context.value.contact ?? {};
-  const spoken = new Set([language ?? [], languages].flat().map(formatLanguage));
+  const known = [language ?? [], languages].flat().filter((tag) => tag !== "und");
+  const spoken = new Set(known.map(formatLanguage));
   return renderFacts([
     [t("name"), chat.details.name],
     [t("email"), renderEmail(chat.details)],

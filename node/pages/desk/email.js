@@ -72,7 +72,7 @@ function renderForwardOffer(chat) {
 
   const run = async () =>
     (await import("./contact.js")).openContact(chat, { name: "", email: address });
-  return renderButton({ label: t("answerTo", { address }), run }, "quiet");
+  return renderButton({ label: t("answerTo", { address }), run });
 }
 
 /** @param {DeskChat} chat @param {string} address */

@@ -92,7 +92,7 @@ function OfferCard({ offer }) {
           offer.chat.vip && "VIP",
           nameChannel(offer.chat),
           queueId,
-          formatLanguage(servedLanguage ?? languages[0]),
+          formatLanguage(languages[0] === "und" ? "und" : (servedLanguage ?? languages[0])),
           describeTranslation(offer.chat.translatedLanguage),
         ),
       ),

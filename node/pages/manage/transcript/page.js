@@ -67,7 +67,9 @@ function renderLine(chat, line, found) {
   const sentLabel = side === "visitor" ? "" : t("visitorGot");
   const isFound = number === (internal ? -found : found);
   return div(
-    { class: `message ${side} ${entry.removed ? "hollow" : ""} ${isFound ? "found" : ""} ${isOther ? "other" : ""}` },
+    {
+      class: `message ${side} ${entry.removed ? "hollow" : ""} ${isFound ? "found" : ""} ${isOther ? "other" : ""}`,
+    },
     renderEnvelope(entry, contactDetails),
     div({ class: "bubble" }, renderContent(entry, { t, fileUrl, onError, sentLabel })),
     renderChoices(entry),

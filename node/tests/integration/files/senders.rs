@@ -100,10 +100,6 @@ async fn a_follow_up_joins_only_the_open_chat_of_its_sender() {
     let (f, _smtp) = start_with_mail(dir.path()).await;
     let first = "Message-ID: <1@example.com>\nSubject: Lamp\n\nIt is broken";
     let chat = f.store_email(KIM, SUPPORT_ADDRESS, first).await;
-    assert_eq!(
-        f.describe_chat(&chat).await["topic"],
-        "Lamp\n\nIt is broken"
-    );
 
     for (to, headers) in [
         (SUPPORT_ADDRESS, "References: <1@example.com>"),
@@ -260,7 +256,7 @@ async fn a_reply_reaches_the_renamed_queue() {
         .to_string()
         .replace("\"support\"", "\"care\"");
     let renamed: Value = serde_json::from_str(&renamed).unwrap();
-    let request = json!({"requestId": unique_id(), "configuration": renamed, "prune": true});
+    let request = json!({"requestId": unique_id(), "put": renamed, "prune": true});
     f.call("AdminService/Apply", request).await;
 
     for from in [KIM, PIA] {
@@ -268,5 +264,28 @@ async fn a_reply_reaches_the_renamed_queue() {
             .store_email(from, &text_of(&email["reply_to"]), "\nThe red one")
             .await;
         assert_eq!(f.describe_chat(&next).await["queueId"], "care");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_offer_of_a_new_email_has_its_subject_and_first_words() {
+    let dir = tempfile::tempdir().unwrap();
+    let (f, _smtp) = start_with_mail(dir.path()).await;
+    let long = format!("Subject: Long\n\n{}", "word ".repeat(9_000));
+
+    for (tag, rest, start) in [
+        (
+            "+orders",
+            "Subject: Lamp\n\nIt is broken",
+            "Lamp\n\nIt is broken",
+        ),
+        ("+", "Subject: Only a subject\n\n", "Only a subject"),
+        ("+a+b", "\nCard 4111111111111111", "Card ************1111"),
+        ("+INVOICE-2027-000000000017", &long, "Long\n\nword word"),
+    ] {
+        let to = format!("support{tag}@example.com");
+        let chat = f.store_email(KIM, &to, rest).await;
+        let topic = text_of(&f.describe_chat(&chat).await["topic"]);
+        assert!(topic.starts_with(start) && topic.len() <= 500, "{topic}");
     }
 }

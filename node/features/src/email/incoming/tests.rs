@@ -418,3 +418,30 @@ fn a_text_file_keeps_its_bytes_and_the_end_of_a_long_name() {
     assert_eq!(file.content, b"gr\xfcn");
     assert!(file.name.ends_with("ü.csv") && file.name.len() <= FILE_NAME_BYTES_MAX);
 }
+
+#[test]
+fn a_picture_with_a_content_id_is_embedded_whatever_its_disposition() {
+    let attachment = "Content-Disposition: attachment; filename";
+    for (headers, is_inline) in [
+        (
+            format!("Content-Type: image/png\nContent-ID: <1>\n{attachment}=a.png"),
+            true,
+        ),
+        (
+            format!("Content-Type: application/octet-stream\nContent-ID: <1>\n{attachment}=a.GIF"),
+            true,
+        ),
+        (
+            format!("Content-Type: image/png\n{attachment}=photo.png"),
+            false,
+        ),
+        (
+            format!("Content-Type: application/pdf\nContent-ID: <1>\n{attachment}=a.pdf"),
+            false,
+        ),
+    ] {
+        let body = format!("--b\n\nHi\n--b\n{headers}\n\nDATA\n--b--");
+        let email = parse("Content-Type: multipart/mixed; boundary=b", &body);
+        assert_eq!(email.files[0].is_inline, is_inline, "{headers}");
+    }
+}

@@ -225,6 +225,7 @@ mod tests {
     #[test]
     fn a_reply_finds_a_queue_after_a_rename() {
         let workspace = Workspace {
+            name: "Acme".into(),
             widgets: vec![Widget {
                 id: "shop".into(),
                 origins: vec!["https://shop.example".into()],

@@ -1,6 +1,5 @@
 //! Tests the links in mails.
 
-
 use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -162,5 +161,37 @@ async fn only_a_link_opens_the_running_chat_that_a_link_began() {
         leave_chat(&mut holder, &began).await;
         assert!(can_open(&kim, SHOP, &began).await);
     }
+    site.fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_staff_sees_the_proof_of_each_message() {
+    let site = Website::start(&[]).await;
+    let mut kim = site.sign_in(&site.open_browser(), json!({"sub": "kim"}));
+    let mut request = start_request(json!({"email": "kim@example.com"}));
+    request["topic"] = "First".into();
+    let chat = kim.call(SHOP, START, request).await["chat"]["chatId"].take();
+    let (_, mut holder) = site.open_link(&chat, DAY_MS);
+
+    for browser in [&mut holder, &mut kim] {
+        let message = json!({"chatId": chat, "senderId": new_id(), "firstSequence": 1, "messages": [{"text": "Hi"}]});
+        browser
+            .call(SHOP, "ConversationService/SendMessages", message)
+            .await;
+    }
+
+    let method = "ConversationService/ListMessages";
+    let staff = site
+        .fixture
+        .json_caller("operator", json!({"chatId": chat, "staff": {}}));
+    let listed = staff.call_ok(method, json!({})).await;
+    let entries = listed["entries"].as_array().unwrap();
+    let proofs: Vec<_> = entries.iter().filter_map(|e| e["proof"].as_str()).collect();
+    let expected = ["SIGNED_IN", "LINK", "SIGNED_IN"].map(|name| format!("VISITOR_PROOF_{name}"));
+    assert_eq!(proofs, expected);
+
+    let seen = holder.call(SHOP, method, json!({"chatId": chat})).await;
+    assert!(seen["entries"].is_array(), "{seen}");
+    assert!(!seen.to_string().contains("PROOF"), "{seen}");
     site.fixture.node.stop().await;
 }
