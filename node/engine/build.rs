@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use sha2::{Digest as _, Sha256};
 
 /// The sources that decide the result of a command: the core, its conversions and its formats.
-const RULES_SOURCES: [&str; 13] = [
+const RULES_SOURCES: [&str; 15] = [
     "../routing/src",
     "../duration/src",
     "../base/src/address.rs",
@@ -16,6 +16,8 @@ const RULES_SOURCES: [&str; 13] = [
     "../../proto/src/time.rs",
     "../../proto/proto/meridian/log",
     "../../proto/proto/livechat/v1/config.proto",
+    "../../proto/proto/livechat/v1/conversation.proto",
+    "../../proto/proto/livechat/v1/email.proto",
     "../../proto/proto/livechat/v1/events.proto",
     "../../proto/proto/livechat/v1/options.proto",
     "../../proto/proto/livechat/v1/types.proto",

@@ -25,9 +25,9 @@ const renderAddress = (address) => bdi({ dir: "ltr" }, stripDirection(address));
 export const isFromOther = ({ byEmail, envelope }, { email = "" }) =>
   Boolean(byEmail && envelope) && envelope?.fromAddress !== email.toLowerCase();
 
-/** Names the sender of an email by its own headers. @param {Api.ConversationEntry} entry */
-export const nameSender = ({ envelope }) =>
-  stripDirection(envelope?.fromName ?? envelope?.fromAddress ?? "?");
+/** Names a sender by address, because anybody can take the customer's name. */
+export const nameSender = (/** @type {Api.ConversationEntry} */ { envelope }) =>
+  stripDirection(envelope?.fromAddress ?? "?");
 
 /** Says how the author of a message is known. @param {Api.ConversationEntry} entry */
 export const describeProof = ({ byEmail, proof = "VISITOR_PROOF_UNSPECIFIED" }) =>
