@@ -36,6 +36,7 @@ use crate::cookies::{WebPage, is_same_origin};
 use crate::errors::error_response;
 use crate::failover::{Failover, answer_preflight};
 use crate::invitations::serve_invitation;
+use crate::readiness::answer_readiness;
 use crate::sign_in::links::LinkRequestLimit;
 use crate::sign_in::{SIGN_OUT_TIMEOUT, SignIn};
 
@@ -309,12 +310,15 @@ fn is_page_request(request: &Request) -> bool {
     is_shared && request.method().is_safe() || WebPage::split_path(path).is_some()
 }
 
-/// Middleware that serves the pages and their calls. Other requests pass unchanged.
+/// Middleware that serves the pages, their calls and `/readyz`. Other requests pass unchanged.
 pub async fn serve_pages(
     State(pages): State<Arc<PageServer>>,
     mut request: Request,
     next: Next,
 ) -> Response {
+    if let Some(response) = answer_readiness(&pages.driver, &request) {
+        return response;
+    }
     if !is_page_request(&request) {
         return next.run(request).await;
     }

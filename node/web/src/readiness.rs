@@ -1,21 +1,14 @@
 //! Serves `/readyz` on the client port, so that a proxy checks the port that it forwards to.
 
-use std::sync::Arc;
-
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::{Method, StatusCode, header};
-use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use meridian_engine::driver::Driver;
 
-/// Middleware that answers readiness checks. The port is public, so the response gives no reason.
-pub async fn serve_readiness(
-    State(driver): State<Arc<Driver>>,
-    request: Request,
-    next: Next,
-) -> Response {
+/// Answers a readiness check. The port is public, so the response gives no reason.
+pub(crate) fn answer_readiness(driver: &Driver, request: &Request) -> Option<Response> {
     if request.uri().path() != "/readyz" || !request.method().is_safe() {
-        return next.run(request).await;
+        return None;
     }
 
     let (status, text) = if driver.can_serve() {
@@ -29,5 +22,5 @@ pub async fn serve_readiness(
     } else {
         text
     };
-    (status, [(header::CACHE_CONTROL, "no-store")], body).into_response()
+    Some((status, [(header::CACHE_CONTROL, "no-store")], body).into_response())
 }

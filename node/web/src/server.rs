@@ -28,7 +28,6 @@ use tonic::codegen::http;
 use tower::ServiceBuilder;
 
 use crate::pages::{PageServer, serve_pages};
-use crate::readiness::serve_readiness;
 use crate::{WebLayer, transcode_request};
 
 /// Responses allowed in flight beyond the call limit, for rejections and pages.
@@ -64,7 +63,6 @@ pub fn serve_clients(
     let stack = ServiceBuilder::new()
         .map_request(|request: http::Request<Body>| request.map(axum::body::Body::new))
         .map_response(|response: Response| response.map(Body::new))
-        .layer(from_fn_with_state(driver.clone(), serve_readiness))
         .layer(from_fn_with_state(Arc::new(pages), serve_pages))
         .map_request(|request: axum::extract::Request| request.map(Body::new))
         .layer(WebLayer::new(&settings.web, private_network))
