@@ -12,7 +12,6 @@ use meridian_engine::context::NodeContext;
 use meridian_engine::convert::time_fields::read_timestamp;
 use meridian_engine::convert::view;
 use meridian_engine::driver::Driver;
-use meridian_engine::history::HistoryReader;
 use meridian_proto::livechat::v1::access_service_server::{AccessService, AccessServiceServer};
 use meridian_proto::livechat::v1::*;
 use meridian_routing::command::Command;
@@ -28,7 +27,6 @@ const AUDIT_PAGE_SIZES: (u32, u32) = (100, 1_000);
 pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
     let handler = AccessHandler {
         driver: context.driver.clone(),
-        history: context.history.clone(),
     };
     registry.add_service(AccessServiceServer::new(handler));
 }
@@ -36,7 +34,6 @@ pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
 /// Implements `AccessService` for operators and auditors.
 pub struct AccessHandler {
     driver: Arc<Driver>,
-    history: HistoryReader,
 }
 
 /// Validates the requested key and converts it to the core's type.
@@ -188,8 +185,8 @@ impl AccessService for AccessHandler {
         self.driver.wait_linearizable().await?;
         // Read the end of the chain first. Newer records are left for the next call.
         let end = self.driver.state().meta().audit;
-        let records = self
-            .history
+        let history = self.driver.history();
+        let records = history
             .read_audit_records(ask.from_number, size.into())
             .await?
             .into_iter();

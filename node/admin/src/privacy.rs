@@ -17,7 +17,6 @@ use meridian_engine::convert::entry_view::entry_to_api;
 use meridian_engine::convert::quality::answer_to_api;
 use meridian_engine::convert::view;
 use meridian_engine::driver::{Driver, WriteOrigin};
-use meridian_engine::history::HistoryReader;
 use meridian_features::Features;
 use meridian_features::attachments::AttachmentStore;
 use meridian_proto::livechat::v1::privacy_service_server::{PrivacyService, PrivacyServiceServer};
@@ -56,7 +55,6 @@ enum AddressMatch {
 pub(super) fn install(context: &NodeContext, features: &Features, registry: &mut Registry) {
     let handler = PrivacyHandler {
         driver: context.driver.clone(),
-        history: context.history.clone(),
         attachments: features.attachments.clone(),
     };
     registry.add_service(PrivacyServiceServer::new(handler));
@@ -66,7 +64,6 @@ pub(super) fn install(context: &NodeContext, features: &Features, registry: &mut
 #[derive(Clone)]
 pub struct PrivacyHandler {
     driver: Arc<Driver>,
-    history: HistoryReader,
     attachments: Option<Arc<AttachmentStore>>,
 }
 
@@ -98,9 +95,9 @@ impl PrivacyHandler {
         }
 
         let id = ChatId::from(chat);
-        match self.history.find_chat(&id).await? {
+        match self.driver.history().find_chat(&id).await? {
             Some(found) => Ok([(id, found.visitor.clone())].into()),
-            None if self.history.is_erased(&id).await? => Ok(ChatSelection::new()),
+            None if self.driver.history().is_erased(&id).await? => Ok(ChatSelection::new()),
             None => Err(not_found("chat_id", "chat", chat)),
         }
     }
@@ -129,7 +126,7 @@ impl PrivacyHandler {
             let ids = own.map(|chat| &chat.id).chain(blocks.map(|(id, _)| id));
             ids.cloned().collect()
         };
-        ids.extend(self.history.list_closed_chats(contact).await?);
+        ids.extend(self.driver.history().list_closed_chats(contact).await?);
 
         Ok(ids.into_iter().map(|id| (id, contact.to_owned())).collect())
     }
@@ -155,12 +152,13 @@ impl PrivacyHandler {
                 chats.filter(|c| c.assist.is_none() && c.list_addresses().any(|a| has_address(a)));
             own.map(|chat| chat.id.clone()).collect()
         };
-        ids.extend(self.history.list_chats_by_address(&address).await?);
+        let history = self.driver.history();
+        ids.extend(history.list_chats_by_address(&address).await?);
 
         let mut selection = ChatSelection::new();
         let mut verified = BTreeSet::new();
         for id in ids {
-            let Some(chat) = self.history.find_chat(&id).await? else {
+            let Some(chat) = history.find_chat(&id).await? else {
                 continue;
             };
 
@@ -226,7 +224,7 @@ impl PrivacyHandler {
         };
         let reader = Person::Supervisor(String::new());
         for id in chats {
-            let Some(chat) = self.history.find_chat(&id).await? else {
+            let Some(chat) = self.driver.history().find_chat(&id).await? else {
                 continue;
             };
             let events = chat.events.iter().map(|event| ChatEvent {
@@ -247,7 +245,8 @@ impl PrivacyHandler {
                 let newest = chat.conversation.newest_number(list);
                 for first in (1..=newest).step_by(PART_ENTRIES as usize) {
                     let numbers = first..=newest.min(first + PART_ENTRIES - 1);
-                    let entries = self.history.read_entries(&id, list, numbers).await?;
+                    let history = self.driver.history();
+                    let entries = history.read_entries(&id, list, numbers).await?;
                     let entries = entries
                         .into_iter()
                         .map(|entry| entry_to_api(entry, &reader))
@@ -347,10 +346,8 @@ impl PrivacyService for PrivacyHandler {
         request: Request<ListErasedChatsRequest>,
     ) -> Result<Response<ListErasedChatsResponse>, Status> {
         let after = ChatId::from(request.into_inner().after_chat_id);
-        let ids = self
-            .history
-            .list_erased_chats(&after, ERASED_PAGE_CHATS)
-            .await?;
+        let history = self.driver.history();
+        let ids = history.list_erased_chats(&after, ERASED_PAGE_CHATS).await?;
         Ok(Response::new(ListErasedChatsResponse {
             chat_ids: ids.into_iter().map(String::from).collect(),
         }))

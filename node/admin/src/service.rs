@@ -20,7 +20,6 @@ use meridian_engine::convert::command::RequestKey;
 use meridian_engine::convert::time_fields::{read_duration, read_timestamp, require_timestamp};
 use meridian_engine::convert::{api, view};
 use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
-use meridian_engine::history::HistoryReader;
 use meridian_engine::membership;
 use meridian_engine::pagination::{self, Paginator};
 use meridian_engine::replay::{ReplayPoint, check_replay};
@@ -72,7 +71,6 @@ pub(super) fn install(
 ) {
     let handler = AdminHandler {
         driver: context.driver.clone(),
-        history: context.history.clone(),
         cluster_id: context.settings.cluster.clone(),
         dial: context.dial.clone(),
         features: features.clone(),
@@ -92,7 +90,6 @@ pub(super) fn install(
 /// Implements `AdminService` for operators.
 pub struct AdminHandler {
     driver: Arc<Driver>,
-    history: HistoryReader,
     cluster_id: String,
     dial: Arc<PeerDialer>,
     features: Features,
@@ -112,17 +109,14 @@ impl AdminHandler {
         if let Some(known) = known.filter(|known| known.meta().version == version) {
             return Ok(known);
         }
-        let then = self
-            .history
-            .configuration_at(version)
-            .await?
-            .ok_or_else(|| {
-                not_found(
-                    "version",
-                    "version of the configuration",
-                    &version.to_string(),
-                )
-            })?;
+        let history = self.driver.history();
+        let then = history.configuration_at(version).await?.ok_or_else(|| {
+            not_found(
+                "version",
+                "version of the configuration",
+                &version.to_string(),
+            )
+        })?;
         let then = Arc::new(then);
         *self.cached_configuration.lock() = Some(then.clone());
         Ok(then)
@@ -162,7 +156,7 @@ impl AdminHandler {
             plan.check_size()?;
             let archive = self.driver.state().meta().archive.clone();
             let is_confirmed = request.delete_chats || request.dry_run;
-            plan.check_deletions(&self.history, &archive, now, is_confirmed)
+            plan.check_deletions(self.driver.history(), &archive, now, is_confirmed)
                 .await?;
         }
         if request.dry_run || !plan.has_changes {
@@ -419,7 +413,8 @@ impl AdminService for AdminHandler {
             .min(newest + 1);
         let mut versions = Vec::new();
         for number in (1..after).rev().take(paginator.size() + 1) {
-            let found = self.history.read_version(number, VERSION_OBJECTS_MAX).await;
+            let history = self.driver.history();
+            let found = history.read_version(number, VERSION_OBJECTS_MAX).await;
             if let Some((version, changed)) = found? {
                 versions.push((number.to_string(), view::version_to_api(&version, changed)));
             }
@@ -447,7 +442,7 @@ impl AdminService for AdminHandler {
             });
             invited.collect()
         };
-        let foundings = self.history.read_cluster_origins().await?;
+        let foundings = self.driver.history().read_cluster_origins().await?;
         Ok(Response::new(ClusterStatusResponse {
             cluster_id: self.cluster_id.clone(),
             group_id: 1,

@@ -6,7 +6,6 @@ use std::time::Duration;
 use meridian_base::status::{not_found, reject_status, stream_ended};
 use meridian_base::unboxing::{UnboxingStream, unbox_stream};
 use meridian_engine::driver::{Driver, WriteError};
-use meridian_engine::history::HistoryReader;
 use meridian_engine::subscriptions::ChangeSignal;
 use meridian_routing::command::Command;
 use meridian_routing::ids::ChatId;
@@ -74,7 +73,6 @@ fn find_in_state<T>(
 /// Returns a chat from the state, or else from the history.
 async fn find_in_state_or_history<T>(
     driver: &Driver,
-    history: &HistoryReader,
     id: &ChatId,
     show: ChatViewFn<T>,
 ) -> Result<ChatStreamItem<T>, Status> {
@@ -82,7 +80,7 @@ async fn find_in_state_or_history<T>(
         return Ok(now);
     }
 
-    let past = history.read_closed_chat(id).await?;
+    let past = driver.history().read_closed_chat(id).await?;
     let past = past.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))?;
     Ok(ChatStreamItem::new(&driver.state(), &past, show))
 }
@@ -93,11 +91,10 @@ async fn find_in_state_or_history<T>(
 /// NOT_FOUND, or an internal error.
 pub(super) async fn load_chat<T>(
     driver: &Driver,
-    history: &HistoryReader,
     id: &ChatId,
     show: ChatViewFn<T>,
 ) -> Result<T, Status> {
-    find_in_state_or_history(driver, history, id, show)
+    find_in_state_or_history(driver, id, show)
         .await
         .map(|look| look.view)
 }
@@ -111,7 +108,6 @@ pub(super) async fn load_chat<T>(
 /// NOT_FOUND, STOPPING if the node is drained, or STARTING if it is isolated.
 pub(super) async fn stream_chat<T>(
     driver: &Arc<Driver>,
-    history: &HistoryReader,
     presence: Option<&Arc<VisitorPresence>>,
     id: ChatId,
     show: ChatViewFn<T>,
@@ -133,7 +129,7 @@ where
         driver.wait_linearizable().await?;
     }
 
-    let first = find_in_state_or_history(driver, history, &id, show).await?;
+    let first = find_in_state_or_history(driver, &id, show).await?;
     let is_visitor = presence.is_some();
     if is_visitor && !first.closed && !driver.lifecycle().is_ready() {
         return Err(WriteError::Starting.into());
@@ -144,7 +140,6 @@ where
     let (send, receive) = mpsc::channel(4);
     let mut stream = ChatStream {
         driver: driver.clone(),
-        history: history.clone(),
         id,
         show,
         is_visitor,
@@ -163,7 +158,6 @@ where
 /// The server side of one chat's stream.
 struct ChatStream<T> {
     driver: Arc<Driver>,
-    history: HistoryReader,
     id: ChatId,
     show: ChatViewFn<T>,
     is_visitor: bool,
@@ -178,7 +172,6 @@ impl<T: Clone + PartialEq> ChatStream<T> {
     async fn send_changes(&mut self) {
         let Self {
             driver,
-            history,
             id,
             show,
             is_visitor,
@@ -212,15 +205,13 @@ impl<T: Clone + PartialEq> ChatStream<T> {
                 Some(now) => now,
                 // The chat closed and left memory between two updates. Boxed to keep every stream's
                 // future small.
-                None => {
-                    match Box::pin(find_in_state_or_history(driver, history, id, *show)).await {
-                        Ok(past) => past,
-                        Err(why) => {
-                            let _ = send.send(Box::new(Err(why))).await;
-                            return;
-                        }
+                None => match Box::pin(find_in_state_or_history(driver, id, *show)).await {
+                    Ok(past) => past,
+                    Err(why) => {
+                        let _ = send.send(Box::new(Err(why))).await;
+                        return;
                     }
-                }
+                },
             };
 
             let changed = now.view != last.view;

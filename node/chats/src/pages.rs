@@ -18,7 +18,6 @@ use meridian_engine::convert::outbox::answer_delivery_to_api;
 use meridian_engine::convert::view;
 use meridian_engine::convert::working_days::list_working_days;
 use meridian_engine::driver::{Driver, WriteOrigin};
-use meridian_engine::history::HistoryReader;
 use meridian_engine::images::format_image_url;
 use meridian_features::bots::answers::{ReplyAudience, ReplyContext, ReplyIndex};
 use meridian_proto::livechat::v1::page_service_server::{PageService, PageServiceServer};
@@ -43,7 +42,6 @@ const EARLIER_CHATS_MAX: usize = 10;
 pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
     let handler = PageHandler {
         driver: context.driver.clone(),
-        history: context.history.clone(),
         board: WallboardFeed::new(context.driver.clone()),
         replies: ReplyIndex::default(),
     };
@@ -53,7 +51,6 @@ pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
 /// Implements `PageService`.
 pub struct PageHandler {
     driver: Arc<Driver>,
-    history: HistoryReader,
     board: Arc<WallboardFeed>,
     replies: ReplyIndex,
 }
@@ -328,22 +325,16 @@ impl PageService for PageHandler {
             ..Default::default()
         };
         let id = ChatId::from(request.chat_id);
-        let (caller, original) = authorize_staff_read(
-            &self.driver,
-            &self.history,
-            principal,
-            Some(staff),
-            id.clone(),
-        )
-        .await?;
+        let (caller, original) =
+            authorize_staff_read(&self.driver, principal, Some(staff), id.clone()).await?;
         let visitor_id = original.visitor.clone();
         let record = caller
-            .find_readable_record(&self.driver, &self.history, original.clone())
+            .find_readable_record(&self.driver, original.clone())
             .await?;
         let named = self.driver.state().chats().get(&id).cloned();
         let chat = named.unwrap_or(original);
-        let earlier = self
-            .history
+        let history = self.driver.history();
+        let earlier = history
             .read_visitor_chats(&visitor_id, EARLIER_CHATS_MAX)
             .await?;
         let (offer, now_ms) = (explain_offer(&chat, &request.agent_id), self.driver.now());
@@ -382,7 +373,7 @@ impl PageService for PageHandler {
         let caller = ChatCaller::identify(principal.clone(), Some(staff))?;
         let id = ChatId::from(request.chat_id.as_str());
         let chat = caller
-            .authorize_read(&self.driver, &self.history, &id, EntryList::Public)
+            .authorize_read(&self.driver, &id, EntryList::Public)
             .await?;
 
         let context = build_reply_context(&self.driver.state(), &principal, &chat, &request);
@@ -429,7 +420,6 @@ impl PageService for PageHandler {
             .ok_or_else(|| conflict("no widget is named; put /embed/WIDGET/api before the path"))?;
         let thread = VisitorThread {
             driver: &self.driver,
-            history: &self.history,
             visit: &visit,
         };
         let origin = WriteOrigin {

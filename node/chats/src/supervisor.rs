@@ -19,7 +19,6 @@ use meridian_engine::convert::command::RequestKey;
 use meridian_engine::convert::time_fields::require_timestamp;
 use meridian_engine::convert::{api, view};
 use meridian_engine::driver::{Driver, WriteOrigin};
-use meridian_engine::history::HistoryReader;
 use meridian_engine::pagination::Paginator;
 use meridian_engine::prepare::prepare_command;
 use meridian_engine::replay::{ReplayPoint, inspect_state_at};
@@ -57,7 +56,6 @@ const REPLAY_CANDIDATES_MAX: usize = 100_000;
 pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
     let handler = SupervisorHandler {
         driver: context.driver.clone(),
-        history: context.history.clone(),
     };
     registry.add_service(SupervisorServiceServer::new(handler));
 }
@@ -65,7 +63,6 @@ pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
 /// Implements `SupervisorService`.
 pub struct SupervisorHandler {
     driver: Arc<Driver>,
-    history: HistoryReader,
 }
 
 /// An item of a watch stream: a whole object, or a tombstone.
@@ -133,8 +130,7 @@ impl SupervisorHandler {
         } else if !self.is_completed(&actor, &id, command) {
             return Err(permission_denied("you do not supervise this chat's queue"));
         }
-        let chat =
-            chat_stream::load_chat(&self.driver, &self.history, &chat, view::chat_to_api).await?;
+        let chat = chat_stream::load_chat(&self.driver, &chat, view::chat_to_api).await?;
         Ok(show_chat_as(
             principal,
             supervisor,
@@ -175,7 +171,7 @@ impl SupervisorHandler {
 
     /// Returns an open or closed chat.
     async fn find_chat(&self, id: &ChatId) -> Result<Arc<meridian_routing::state::Chat>, Status> {
-        let found = self.history.find_chat(id).await?;
+        let found = self.driver.history().find_chat(id).await?;
         found.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))
     }
 
@@ -433,8 +429,7 @@ impl SupervisorService for SupervisorHandler {
         let id = ChatId::from(ask.chat_id);
         // Read the index first, so that the chat is at least as new.
         let log_index = self.driver.state().meta().index;
-        let chat =
-            chat_stream::load_chat(&self.driver, &self.history, &id, view::chat_to_api).await?;
+        let chat = chat_stream::load_chat(&self.driver, &id, view::chat_to_api).await?;
         Ok(Response::new(GetChatResponse {
             chat: Some(show_chat(&principal, &self.driver.state(), chat)),
             log_index,
@@ -450,9 +445,7 @@ impl SupervisorService for SupervisorHandler {
         let (principal, ask) = (principal_of(&request), request.into_inner());
         wait_consistent(&self.driver, ask.consistency).await?;
         let id = ChatId::from(ask.chat_id);
-        let stream =
-            chat_stream::stream_chat(&self.driver, &self.history, None, id, view::chat_to_api)
-                .await?;
+        let stream = chat_stream::stream_chat(&self.driver, None, id, view::chat_to_api).await?;
         let driver = self.driver.clone();
         let redacted = stream.map_ok(move |chat| show_chat(&principal, &driver.state(), chat));
         Ok(Response::new(redacted.boxed()))

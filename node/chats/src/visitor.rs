@@ -22,7 +22,6 @@ use meridian_engine::convert::quality::read_survey;
 use meridian_engine::convert::time_fields::{read_duration, read_timestamp};
 use meridian_engine::convert::{api, view};
 use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
-use meridian_engine::history::HistoryReader;
 use meridian_engine::language;
 use meridian_engine::rewrite::record_feedback;
 use meridian_features::Features;
@@ -176,7 +175,6 @@ pub(super) fn install(
 ) {
     let handler = VisitorHandler {
         driver: context.driver.clone(),
-        history: context.history.clone(),
         presence,
         source_limits: SourceLimits::new(&context.settings),
         email: features.email.clone(),
@@ -188,7 +186,6 @@ pub(super) fn install(
 /// Implements `VisitorService`.
 pub struct VisitorHandler {
     driver: Arc<Driver>,
-    history: HistoryReader,
     presence: Arc<VisitorPresence>,
     source_limits: SourceLimits,
     email: Arc<EmailHandler>,
@@ -211,7 +208,6 @@ impl VisitorHandler {
     fn thread_of<'a>(&'a self, visit: &'a WidgetVisit) -> VisitorThread<'a> {
         VisitorThread {
             driver: &self.driver,
-            history: &self.history,
             visit,
         }
     }
@@ -288,14 +284,14 @@ impl VisitorHandler {
         let caller = ChatCaller::identify(principal.clone(), None)?;
         if principal.role != AccessRole::Operator {
             caller
-                .authorize_read(&self.driver, &self.history, id, EntryList::Public)
+                .authorize_read(&self.driver, id, EntryList::Public)
                 .await?;
         }
         Ok(())
     }
 
     async fn load_visitor_chat(&self, id: &ChatId) -> Result<VisitorChat, Status> {
-        chat_stream::load_chat(&self.driver, &self.history, id, view::visitor_chat_to_api).await
+        chat_stream::load_chat(&self.driver, id, view::visitor_chat_to_api).await
     }
 }
 
@@ -402,9 +398,7 @@ impl VisitorService for VisitorHandler {
         }
         let starter = match visit {
             Some(visit) => self.thread_of(visit).identify_starter(&request).await?,
-            None => {
-                ChatStarter::from_api(&self.driver, &self.history, &principal, &request).await?
-            }
+            None => ChatStarter::from_api(&self.driver, &principal, &request).await?,
         };
         if let Some(running) = starter.find_running(&self.driver, &id.id) {
             return Ok(Response::new(StartChatResponse {
@@ -483,14 +477,9 @@ impl VisitorService for VisitorHandler {
         self.authorize_chat(&principal, &id).await?;
 
         let pages = Some(&self.presence);
-        let stream = chat_stream::stream_chat(
-            &self.driver,
-            &self.history,
-            pages,
-            id.clone(),
-            view::visitor_chat_to_api,
-        )
-        .await?;
+        let stream =
+            chat_stream::stream_chat(&self.driver, pages, id.clone(), view::visitor_chat_to_api)
+                .await?;
 
         // A sign-out or a new address may end the access while the stream runs.
         let caller = ChatCaller::identify(principal, None)?;
@@ -547,7 +536,7 @@ impl VisitorService for VisitorHandler {
         let command = Command::LeaveChat { chat: chat.clone() };
         self.driver.write(id, actor, origin, command).await?;
 
-        let left = match self.history.read_buffered_chat(&chat) {
+        let left = match self.driver.history().read_buffered_chat(&chat) {
             Some(closed) => view::visitor_chat_to_api(&self.driver.state(), &closed),
             None => self.load_visitor_chat(&chat).await?,
         };
@@ -579,7 +568,7 @@ impl VisitorService for VisitorHandler {
             },
             evicted: None,
         };
-        record_feedback(&self.driver, &self.history, id, actor, origin, new).await?;
+        record_feedback(&self.driver, id, actor, origin, new).await?;
 
         Ok(Response::new(RateChatResponse {
             chat: Some(self.load_visitor_chat(&chat).await?),
@@ -607,7 +596,7 @@ impl VisitorService for VisitorHandler {
         if let Scope::Widget(access) = &principal.scope
             && access.is_link()
         {
-            let linked = self.history.find_chat(&chat).await?;
+            let linked = self.driver.history().find_chat(&chat).await?;
             access.check_change(&change, &linked.ok_or_else(foreign_chat)?.details)?;
         }
 
@@ -666,7 +655,7 @@ impl VisitorService for VisitorHandler {
         let chat = ChatId::from(request.into_inner().chat_id);
         self.authorize_chat(&principal, &chat).await?;
         self.load_visitor_chat(&chat).await?;
-        let found = self.history.find_chat(&chat).await?;
+        let found = self.driver.history().find_chat(&chat).await?;
         let Some(found) = found.filter(|found| is_in_thread(found, self.driver.now())) else {
             return Err(conflict(
                 "cannot issue a token: the chat was closed more than 30 days ago",

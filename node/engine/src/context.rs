@@ -14,7 +14,6 @@ use meridian_connectors::http::{FilteredHttpClient, HttpClient};
 use meridian_raft::{GroupConfig, RaftGroup, StartError, Timing};
 
 use crate::driver::Driver;
-use crate::history::HistoryReader;
 use crate::leadership::LeadershipTracker;
 use crate::local_replica::LocalReplica;
 use crate::replica::{RoutingStateMachine, select_rules};
@@ -32,10 +31,8 @@ pub struct NodeContext {
     pub tls: Option<Arc<Tls>>,
     /// Connects to other nodes.
     pub dial: Arc<PeerDialer>,
-    /// Writes commands and reads the state.
+    /// Writes commands and reads the state and the history.
     pub driver: Arc<Driver>,
-    /// Reads messages and closed chats.
-    pub history: HistoryReader,
     /// Calls hooks, bots, translators and messengers.
     pub http: Arc<dyn HttpClient>,
     /// Reads the secrets that the configuration names.
@@ -58,11 +55,10 @@ impl NodeContext {
             env.apply_observer.clone(),
         );
 
-        let replica = LocalReplica::new(state);
         let driver = Driver::new(
             settings.node_id,
             env.clone(),
-            replica.clone(),
+            LocalReplica::new(state),
             progress,
             subscriptions,
             LeadershipTracker::new(settings.leadership == LeadershipMode::Follow),
@@ -86,7 +82,6 @@ impl NodeContext {
             tls,
             dial: Arc::new(dial),
             driver,
-            history: HistoryReader::new(replica),
             http,
             secrets: SecretStore::new(settings.secrets.clone()),
         };

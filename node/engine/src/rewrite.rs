@@ -13,7 +13,6 @@ use crate::card_numbers::mask_text;
 use crate::convert::command::RequestKey;
 use crate::convert::history::encode_chat;
 use crate::driver::{Driver, WriteError, WriteOrigin};
-use crate::history::HistoryReader;
 
 /// Attempts before a rewrite gives up. Each failure means that another rewrite succeeded.
 const ATTEMPTS_MAX: usize = 16;
@@ -26,7 +25,6 @@ const ATTEMPTS_MAX: usize = 16;
 /// The history is unreadable, or the write fails.
 pub async fn rewrite_closed_chat(
     driver: &Driver,
-    history: &HistoryReader,
     id: &ChatId,
     edit: impl Fn(&mut Chat),
 ) -> Result<bool, Status> {
@@ -35,7 +33,7 @@ pub async fn rewrite_closed_chat(
         if driver.state().chats().contains_key(id) {
             return Ok(false);
         }
-        let Some(stored) = history.read_closed_chat(id).await? else {
+        let Some(stored) = driver.history().read_closed_chat(id).await? else {
             return Ok(true);
         };
 
@@ -67,7 +65,6 @@ pub async fn rewrite_closed_chat(
 /// The chat is unknown or rejects the feedback, the history is unreadable, or the write fails.
 pub async fn record_feedback(
     driver: &Driver,
-    history: &HistoryReader,
     key: RequestKey,
     actor: String,
     origin: WriteOrigin,
@@ -92,13 +89,12 @@ pub async fn record_feedback(
     }
 
     // Boxed to keep the future of the common case small.
-    let late = record_late_feedback(driver, history, &actor, origin, &new.chat, new.feedback);
+    let late = record_late_feedback(driver, &actor, origin, &new.chat, new.feedback);
     Box::pin(late).await
 }
 
 async fn record_late_feedback(
     driver: &Driver,
-    history: &HistoryReader,
     actor: &str,
     origin: WriteOrigin,
     id: &ChatId,
@@ -113,7 +109,7 @@ async fn record_late_feedback(
 
     for _ in 0..ATTEMPTS_MAX {
         driver.wait_linearizable().await?;
-        let stored = history.read_closed_chat(id).await?;
+        let stored = driver.history().read_closed_chat(id).await?;
         let stored = stored.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))?;
 
         let now = driver.now();

@@ -21,7 +21,6 @@ use meridian_base::status::{invalid, not_found, permission_denied};
 use meridian_engine::contacts::{THREAD_KEPT_MS, revoke_browser};
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
-use meridian_engine::history::HistoryReader;
 use meridian_engine::images::{IMAGES_PATH, is_remote};
 use meridian_features::Features;
 use meridian_features::invitations::Inviter;
@@ -48,7 +47,6 @@ const VERSION_HEADER: &str = "meridian-pages";
 /// Serves the desk, the wallboard and the widget.
 pub struct PageServer {
     driver: Arc<Driver>,
-    history: HistoryReader,
     sign_in: SignIn,
     failover: Failover,
     inviter: Arc<Inviter>,
@@ -83,7 +81,6 @@ impl PageServer {
             failover: Failover::new(driver.clone(), settings),
             inviter: features.inviter.clone(),
             driver,
-            history: context.history.clone(),
             assets: RwLock::new(Arc::new(Assets::new(files.unwrap_or_default()))),
             directory: settings.pages_dir.clone(),
         }
@@ -262,11 +259,10 @@ impl PageServer {
             .collect();
 
         let driver = self.driver.clone();
-        let history = self.history.clone();
         // A task goes on after the page has closed.
         let revocation = tokio::spawn(async move {
             for token in browsers {
-                revoke_browser(&driver, &history, &WriteOrigin::default(), &token.browser).await?;
+                revoke_browser(&driver, &WriteOrigin::default(), &token.browser).await?;
             }
             Ok::<_, Status>(())
         });

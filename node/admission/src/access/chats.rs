@@ -9,7 +9,6 @@ use meridian_base::status::{
 };
 use meridian_engine::contacts::{find_record, is_in_thread};
 use meridian_engine::driver::Driver;
-use meridian_engine::history::HistoryReader;
 use meridian_proto::livechat::v1::StaffMember;
 use meridian_reporting::QueueScope;
 use meridian_routing::command::Command;
@@ -210,10 +209,9 @@ impl ChatCaller {
     pub async fn find_readable_record(
         &self,
         driver: &Driver,
-        history: &HistoryReader,
         chat: Arc<Chat>,
     ) -> Result<Arc<Chat>, Status> {
-        let record = find_record(driver, history, chat.clone()).await?;
+        let record = find_record(driver, chat.clone()).await?;
         let is_readable = self.may_read(&driver.state(), &record, EntryList::Public);
         Ok(if is_readable { record } else { chat })
     }
@@ -315,7 +313,6 @@ impl ChatCaller {
     pub async fn authorize_read(
         &self,
         driver: &Driver,
-        history: &HistoryReader,
         id: &ChatId,
         list: EntryList,
     ) -> Result<Arc<Chat>, Status> {
@@ -328,7 +325,7 @@ impl ChatCaller {
             }
             Ok(())
         };
-        let chat = self.find_checked_chat(driver, history, id, check).await?;
+        let chat = self.find_checked_chat(driver, id, check).await?;
 
         let takes_part = self.takes_part(&driver.state(), &chat);
         if !takes_part {
@@ -344,7 +341,6 @@ impl ChatCaller {
     pub async fn authorize_write(
         &self,
         driver: &Driver,
-        history: &HistoryReader,
         id: &ChatId,
         list: EntryList,
     ) -> Result<Arc<Chat>, Status> {
@@ -353,7 +349,7 @@ impl ChatCaller {
             let allowed = state.check_may_write(chat, &self.participant, list);
             allowed.map_err(|r| reject_status(&r))
         };
-        self.find_checked_chat(driver, history, id, check).await
+        self.find_checked_chat(driver, id, check).await
     }
 
     /// Returns an open or closed chat if the caller may propose a command for it.
@@ -363,11 +359,10 @@ impl ChatCaller {
     pub async fn authorize_proposal(
         &self,
         driver: &Driver,
-        history: &HistoryReader,
         id: &ChatId,
     ) -> Result<Arc<Chat>, Status> {
         let check = |state: &State, chat: &Chat| require_access(self.covers_chat(state, chat));
-        self.find_checked_chat(driver, history, id, check).await
+        self.find_checked_chat(driver, id, check).await
     }
 
     /// Returns a chat that passes `check`. Catches up before it rejects, because this replica may
@@ -375,7 +370,6 @@ impl ChatCaller {
     async fn find_checked_chat(
         &self,
         driver: &Driver,
-        history: &HistoryReader,
         id: &ChatId,
         check: impl Fn(&State, &Chat) -> Result<(), Status>,
     ) -> Result<Arc<Chat>, Status> {
@@ -394,7 +388,7 @@ impl ChatCaller {
         // Boxed to keep the future of the common case small.
         let found = Box::pin(async {
             driver.wait_linearizable().await?;
-            Ok::<_, Status>(history.find_chat(id).await?)
+            Ok::<_, Status>(driver.history().find_chat(id).await?)
         });
         match found.await? {
             Some(chat) if chat.assist.is_none() => check(&driver.state(), &chat).map(|()| chat),
@@ -476,7 +470,6 @@ fn expired_token() -> Status {
 /// Returns a staff member and a chat that they may read. An assist stands for its original chat.
 pub async fn authorize_staff_read(
     driver: &Driver,
-    history: &HistoryReader,
     principal: Arc<Principal>,
     staff: Option<StaffMember>,
     id: ChatId,
@@ -488,7 +481,7 @@ pub async fn authorize_staff_read(
     let assist = named.and_then(|chat| chat.assist.clone());
     let id = assist.map_or(id, |(original, _)| original);
     let chat = caller
-        .authorize_read(driver, history, &id, EntryList::Public)
+        .authorize_read(driver, &id, EntryList::Public)
         .await?;
     Ok((caller, chat))
 }

@@ -77,7 +77,7 @@ impl ContactHandler {
         let id = ChatId::from(request.chat_id);
         let chat = caller
             .chat_caller
-            .authorize_proposal(&self.driver, &self.history, &id)
+            .authorize_proposal(&self.driver, &id)
             .await?;
 
         let covers_address = is_anonymous(&chat.visitor) && !request.contact_only;

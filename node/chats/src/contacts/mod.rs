@@ -16,7 +16,6 @@ use meridian_engine::convert::api::parse_tag;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::convert::contact::contact_to_api;
 use meridian_engine::driver::{Driver, WriteOrigin};
-use meridian_engine::history::HistoryReader;
 use meridian_engine::prepare::prepare_command;
 use meridian_engine::rewrite::rewrite_closed_chat;
 use meridian_proto::livechat::v1::contact_service_server::{ContactService, ContactServiceServer};
@@ -32,7 +31,6 @@ use tonic::{Request, Response, Status};
 pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
     let handler = ContactHandler {
         driver: context.driver.clone(),
-        history: context.history.clone(),
     };
     registry.add_service(ContactServiceServer::new(handler));
 }
@@ -40,7 +38,6 @@ pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
 /// Implements `ContactService`.
 pub struct ContactHandler {
     driver: Arc<Driver>,
-    history: HistoryReader,
 }
 
 impl ContactHandler {
@@ -51,13 +48,7 @@ impl ContactHandler {
         caller: &ChatCaller,
         named: &Arc<Chat>,
     ) -> Result<Vec<Arc<Chat>>, Status> {
-        let chats = list_chats(
-            &self.driver,
-            &self.history,
-            &named.visitor,
-            THREAD_CHATS_MAX,
-        )
-        .await?;
+        let chats = list_chats(&self.driver, &named.visitor, THREAD_CHATS_MAX).await?;
         let newest = chats.first().map(|chat| chat.id.clone());
 
         let now = self.driver.now();
@@ -88,7 +79,7 @@ impl ContactHandler {
             copy.replace_details(details);
         };
 
-        if !rewrite_closed_chat(&self.driver, &self.history, id, edit).await? {
+        if !rewrite_closed_chat(&self.driver, id, edit).await? {
             let actor = format_actor("contact", id.as_str());
             self.driver
                 .write(key.clone(), actor, origin.clone(), command)
@@ -98,12 +89,10 @@ impl ContactHandler {
     }
 
     async fn load_contact(&self, caller: &ChatCaller, id: &ChatId) -> Result<Contact, Status> {
-        let chat = self.history.find_chat(id).await?;
+        let chat = self.driver.history().find_chat(id).await?;
         let chat = chat.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))?;
 
-        let record = caller
-            .find_readable_record(&self.driver, &self.history, chat)
-            .await?;
+        let record = caller.find_readable_record(&self.driver, chat).await?;
         Ok(contact_to_api(&record))
     }
 }
@@ -146,7 +135,6 @@ impl ContactService for ContactHandler {
         let request = request.into_inner();
         let (caller, chat) = authorize_staff_read(
             &self.driver,
-            &self.history,
             principal,
             request.staff,
             request.chat_id.into(),
@@ -167,14 +155,8 @@ impl ContactService for ContactHandler {
         let request = request.into_inner();
         let key = request_key(&request.request_id, &request)?;
         let id = request.chat_id.as_str().into();
-        let (caller, chat) = authorize_staff_read(
-            &self.driver,
-            &self.history,
-            principal,
-            request.staff.clone(),
-            id,
-        )
-        .await?;
+        let (caller, chat) =
+            authorize_staff_read(&self.driver, principal, request.staff.clone(), id).await?;
 
         let change = parse_change(request)?;
         let build_command = |copy: &Chat| Command::UpdateContact {

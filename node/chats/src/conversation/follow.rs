@@ -82,11 +82,10 @@ impl ChatFollower {
     pub(super) async fn read_delta(
         &mut self,
         driver: &Driver,
-        history: &HistoryReader,
         caller: &ChatCaller,
         cursor: &mut ConversationCursor,
     ) -> Result<Option<ChatDelta>, Status> {
-        let (mut view, expiry) = self.load_view(driver, history, caller).await?;
+        let (mut view, expiry) = self.load_view(driver, caller).await?;
         let (newest_message, newest_note) = (view.newest_message, view.newest_note);
         let is_behind = |cursor: &ConversationCursor| {
             cursor.after_number < newest_message || Some(cursor.after_note_number) < newest_note
@@ -104,7 +103,7 @@ impl ChatFollower {
 
         let reader = &caller.participant.person;
         let messages = read_batch(
-            history,
+            driver.history(),
             (&self.id, EntryList::Public),
             &mut cursor.after_number,
             newest_message,
@@ -114,7 +113,7 @@ impl ChatFollower {
         let notes = match newest_note {
             Some(newest) => Some(
                 read_batch(
-                    history,
+                    driver.history(),
                     (&self.id, EntryList::Internal),
                     &mut cursor.after_note_number,
                     newest,
@@ -151,7 +150,6 @@ impl ChatFollower {
     async fn load_view(
         &self,
         driver: &Driver,
-        history: &HistoryReader,
         caller: &ChatCaller,
     ) -> Result<(ReaderView, Option<Instant>), Status> {
         {
@@ -161,7 +159,7 @@ impl ChatFollower {
             }
         }
         // Boxed to keep every stream's future small.
-        let closed = Box::pin(history.find_chat(&self.id)).await?;
+        let closed = Box::pin(driver.history().find_chat(&self.id)).await?;
         let chat = closed.ok_or_else(|| not_found("chat_id", "chat", self.id.as_str()))?;
         Self::build_view(driver, caller, &driver.state(), &chat)
     }

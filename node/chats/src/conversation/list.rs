@@ -34,7 +34,6 @@ pub(super) enum PageStart {
 /// Returns the page that a request asks for.
 pub(super) async fn list_entries(
     driver: &Driver,
-    history: &HistoryReader,
     caller: ChatCaller,
     list: EntryList,
     request: ListEntriesRequest,
@@ -49,15 +48,15 @@ pub(super) async fn list_entries(
         }
     };
     let chat = caller
-        .authorize_read(driver, history, &request.chat_id.into(), list)
+        .authorize_read(driver, &request.chat_id.into(), list)
         .await?;
     let wanted = request.before_number.checked_sub(1).unwrap_or(u32::MAX);
-    let newest_number = catch_up(driver, history, &chat, list, wanted).await?;
+    let newest_number = catch_up(driver, &chat, list, wanted).await?;
     let last = wanted.min(newest_number);
     let numbers = last.saturating_sub(size) + 1..=last;
     let reader = &caller.participant.person;
     let entries = read_page(
-        history,
+        driver.history(),
         (&chat.id, list),
         numbers,
         PageStart::Newest,
@@ -83,7 +82,6 @@ pub(super) fn read_newest_number(driver: &Driver, chat: &Chat, list: EntryList) 
 /// NOT_FOUND if the chat was erased meanwhile.
 pub(super) async fn catch_up(
     driver: &Driver,
-    history: &HistoryReader,
     chat: &Chat,
     list: EntryList,
     wanted: u32,
@@ -93,7 +91,7 @@ pub(super) async fn catch_up(
         return Ok(newest);
     }
     driver.wait_linearizable().await?;
-    let current = history.find_chat(&chat.id).await?;
+    let current = driver.history().find_chat(&chat.id).await?;
     let current = current.ok_or_else(|| not_found("chat_id", "chat", chat.id.as_str()))?;
     Ok(current.conversation.newest_number(list))
 }

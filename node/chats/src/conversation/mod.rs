@@ -20,7 +20,6 @@ use meridian_admission::request::{origin_of, principal_of};
 use meridian_base::rate_limit::RateLimiter;
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::{Driver, WriteOrigin};
-use meridian_engine::history::HistoryReader;
 use meridian_engine::rewrite::rewrite_closed_chat;
 use meridian_features::Features;
 use meridian_features::attachments::AttachmentStore;
@@ -49,7 +48,6 @@ pub(super) fn install(
     let per_second = context.settings.access.messages_per_second;
     let handler = ConversationHandler {
         driver: context.driver.clone(),
-        history: context.history.clone(),
         presence,
         attachments: features.attachments.clone(),
         translations: features.translations.clone(),
@@ -65,7 +63,6 @@ pub(super) fn install(
 /// Implements `ConversationService`.
 pub struct ConversationHandler {
     driver: Arc<Driver>,
-    history: HistoryReader,
     presence: Arc<VisitorPresence>,
     attachments: Option<Arc<AttachmentStore>>,
     translations: Arc<TranslationCaller>,
@@ -133,7 +130,6 @@ impl ConversationService for ConversationHandler {
         let caller = caller_of(&request, &request.get_ref().staff)?;
         let page = list::list_entries(
             &self.driver,
-            &self.history,
             caller,
             EntryList::Public,
             request.into_inner(),
@@ -148,7 +144,6 @@ impl ConversationService for ConversationHandler {
         let caller = caller_of(&request, &request.get_ref().staff)?;
         let page = list::list_entries(
             &self.driver,
-            &self.history,
             caller,
             EntryList::Internal,
             request.into_inner(),
@@ -178,12 +173,7 @@ impl ConversationService for ConversationHandler {
         let caller = caller_of(&request, &request.get_ref().staff)?;
         let request = request.into_inner();
         let chat = caller
-            .authorize_read(
-                &self.driver,
-                &self.history,
-                &request.chat_id.into(),
-                EntryList::Public,
-            )
+            .authorize_read(&self.driver, &request.chat_id.into(), EntryList::Public)
             .await?;
         let by_visitor = caller.participant.person == Person::Visitor;
         self.activity
@@ -193,7 +183,7 @@ impl ConversationService for ConversationHandler {
         let number = request.number.min(chat.conversation.public_count);
         if by_visitor && chat.is_closed() && number > chat.conversation.visitor_read {
             // The core skips the mark of a chat that has left the state.
-            rewrite_closed_chat(&self.driver, &self.history, &chat.id, |stored| {
+            rewrite_closed_chat(&self.driver, &chat.id, |stored| {
                 stored.conversation.visitor_read = number.max(stored.conversation.visitor_read);
             })
             .await?;
@@ -211,7 +201,7 @@ impl ConversationService for ConversationHandler {
         let request = request.into_inner();
         let list = EntryList::from_internal(request.internal);
         let chat = caller
-            .authorize_write(&self.driver, &self.history, &request.chat_id.into(), list)
+            .authorize_write(&self.driver, &request.chat_id.into(), list)
             .await?;
         self.activity
             .announce_typing(&self.driver, &chat, caller.participant, list);

@@ -34,9 +34,7 @@ impl ConversationHandler {
         request: SendMessagesRequest,
     ) -> Result<SendReceipt, Status> {
         let id = ChatId::from(request.chat_id);
-        let chat = caller
-            .authorize_proposal(&self.driver, &self.history, &id)
-            .await?;
+        let chat = caller.authorize_proposal(&self.driver, &id).await?;
         let scope = UploadScope {
             chat: &id,
             person: &caller.participant.person,
@@ -114,8 +112,9 @@ impl ConversationHandler {
 
         let last = chat.conversation.public_count;
         let numbers = last.saturating_sub(COPY_ENTRIES_MAX) + 1..=last;
+        let history = self.driver.history();
         // Boxed to keep the future of a message without copies small.
-        let entries = Box::pin(self.history.read_entries(&chat.id, scope.list, numbers)).await?;
+        let entries = Box::pin(history.read_entries(&chat.id, scope.list, numbers)).await?;
         let envelopes = entries
             .iter()
             .filter_map(|e| e.content.as_ref()?.envelope.as_ref());
@@ -138,19 +137,18 @@ impl ConversationHandler {
         origin: WriteOrigin,
         request: RemoveMessageRequest,
     ) -> Result<u32, Status> {
-        let Self {
-            driver, history, ..
-        } = self;
+        let driver = &self.driver;
         let id = ChatId::from(request.chat_id);
         let number = request.number;
         let list = EntryList::from_internal(request.internal);
-        let chat = caller.authorize_read(driver, history, &id, list).await?;
-        let newest = catch_up(driver, history, &chat, list, number).await?;
+        let chat = caller.authorize_read(driver, &id, list).await?;
+        let newest = catch_up(driver, &chat, list, number).await?;
         if !(1..=newest).contains(&number) {
             let problem = format!("entry {number} does not exist; give the number of a message");
             return Err(invalid("number", &problem));
         }
 
+        let history = driver.history();
         let mut stored = history.read_entries(&id, list, number..=number).await?;
         let erased = || not_found("chat_id", "chat", id.as_str());
         let mut entry = stored.pop().ok_or_else(erased)?;

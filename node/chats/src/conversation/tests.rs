@@ -20,10 +20,9 @@ async fn catching_up_reports_an_erased_chat() {
         ..Chat::clone(&kept)
     };
 
-    let history = node.context.history.clone();
-    let newest = list::catch_up(driver, &history, &kept, EntryList::Public, 9).await;
+    let newest = list::catch_up(driver, &kept, EntryList::Public, 9).await;
     assert!(newest.unwrap() < 9);
-    let newest = list::catch_up(driver, &history, &erased, EntryList::Public, 9).await;
+    let newest = list::catch_up(driver, &erased, EntryList::Public, 9).await;
     assert_eq!(newest.unwrap_err().code(), Code::NotFound);
     node.stop().await;
 }

@@ -12,7 +12,6 @@ use futures::{FutureExt as _, StreamExt as _};
 use meridian_admission::access::chats::ChatCaller;
 use meridian_base::status::{invalid, stream_ended};
 use meridian_engine::driver::{Driver, WriteError};
-use meridian_engine::history::HistoryReader;
 use meridian_engine::subscriptions::ChangeSignal;
 use meridian_proto::livechat::v1::{ConversationCursor, ConversationUpdate, StaffUpdate};
 use meridian_routing::ids::ChatId;
@@ -43,11 +42,10 @@ impl ConversationHandler {
             after_number,
             after_note_number: 0,
         };
-        let chat = check_cursor(&self.driver, &self.history, &caller, &cursor).await?;
+        let chat = check_cursor(&self.driver, &caller, &cursor).await?;
         let is_live = chat.tracks_presence();
         let page = is_live.then(|| self.presence.register_page(&self.driver, id));
-        let watch =
-            ConversationWatch::new(&self.driver, self.history.clone(), caller, vec![cursor]);
+        let watch = ConversationWatch::new(&self.driver, caller, vec![cursor]);
         let updates = try_unfold((watch, page), |(mut watch, page)| async move {
             let Some((_, delta)) = watch.next_delta().await? else {
                 return Ok(None);
@@ -78,14 +76,14 @@ impl ConversationHandler {
         }
         let checks = cursors
             .iter()
-            .map(|cursor| check_cursor(&self.driver, &self.history, &caller, cursor));
+            .map(|cursor| check_cursor(&self.driver, &caller, cursor));
         let checks = join_all(checks).await;
         let none_readable = checks.iter().all(Result::is_err);
         let mut errors = checks.into_iter().filter_map(Result::err);
         if let Some(status) = errors.find(|status| none_readable || !is_unreadable(status)) {
             return Err(status);
         }
-        let watch = ConversationWatch::new(&self.driver, self.history.clone(), caller, cursors);
+        let watch = ConversationWatch::new(&self.driver, caller, cursors);
         let updates = try_unfold(watch, |mut watch| async move {
             let Some((i, delta)) = watch.next_delta().await? else {
                 return Ok(None);
@@ -120,7 +118,6 @@ fn is_unreadable(status: &Status) -> bool {
 /// cursor.
 async fn check_cursor(
     driver: &Driver,
-    history: &HistoryReader,
     caller: &ChatCaller,
     cursor: &ConversationCursor,
 ) -> Result<Arc<Chat>, Status> {
@@ -129,7 +126,7 @@ async fn check_cursor(
     }
     let id = ChatId::from(cursor.chat_id.as_str());
     let chat = caller
-        .authorize_read(driver, history, &id, EntryList::Public)
+        .authorize_read(driver, &id, EntryList::Public)
         .await?;
     if !chat.is_closed() && !driver.lifecycle().is_ready() {
         return Err(WriteError::Starting.into());
@@ -143,7 +140,7 @@ async fn check_cursor(
         ),
     ] {
         let readable = caller.may_read(&driver.state(), &chat, list);
-        if readable && catch_up(driver, history, &chat, list, after).await? < after {
+        if readable && catch_up(driver, &chat, list, after).await? < after {
             return Err(invalid(
                 field,
                 &format!("chat '{id}' has no entry {after}; start again from 0"),
@@ -156,7 +153,6 @@ async fn check_cursor(
 /// The state of one stream.
 struct ConversationWatch {
     driver: Arc<Driver>,
-    history: HistoryReader,
     caller: ChatCaller,
     cursors: Vec<ConversationCursor>,
     /// One for each cursor.
@@ -171,18 +167,12 @@ struct ConversationWatch {
 }
 
 impl ConversationWatch {
-    fn new(
-        driver: &Arc<Driver>,
-        history: HistoryReader,
-        caller: ChatCaller,
-        cursors: Vec<ConversationCursor>,
-    ) -> Self {
+    fn new(driver: &Arc<Driver>, caller: ChatCaller, cursors: Vec<ConversationCursor>) -> Self {
         let ids = cursors
             .iter()
             .map(|cursor| ChatId::from(cursor.chat_id.as_str()));
         Self {
             driver: driver.clone(),
-            history,
             caller,
             signal: driver.subscriptions().subscribe_chats(ids.clone()),
             followers: ids.map(ChatFollower::new).collect(),
@@ -211,12 +201,7 @@ impl ConversationWatch {
                     continue;
                 }
                 let delta = follower
-                    .read_delta(
-                        &self.driver,
-                        &self.history,
-                        &self.caller,
-                        &mut self.cursors[i],
-                    )
+                    .read_delta(&self.driver, &self.caller, &mut self.cursors[i])
                     .await;
                 if let Some(delta) = delta.transpose() {
                     follower.finished |= delta.is_err();

@@ -12,7 +12,7 @@ use meridian_engine::contacts::{THREAD_CHATS_MAX, THREAD_KEPT_MS, is_in_thread, 
 use meridian_engine::convert::contact::details_to_api;
 use meridian_engine::convert::view;
 use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
-use meridian_engine::history::{HistoryError, HistoryReader};
+use meridian_engine::history::HistoryError;
 use meridian_proto::livechat::v1::{GetWidgetResponse, VisitorChat};
 use meridian_routing::model::contact::{ContactDetails, ContactProfile};
 use meridian_routing::model::conversation::EntryList;
@@ -26,7 +26,6 @@ const UNREAD_MAX: u32 = 99;
 #[derive(Clone, Copy)]
 pub(crate) struct VisitorThread<'a> {
     pub(super) driver: &'a Driver,
-    pub(super) history: &'a HistoryReader,
     pub(super) visit: &'a WidgetVisit,
 }
 
@@ -85,7 +84,8 @@ impl VisitorThread<'_> {
             Some(VisitorAccess::Signed(contact)) => contact.clone(),
             Some(VisitorAccess::Browser(token)) => token.browser.clone(),
             Some(VisitorAccess::Link(link)) => {
-                let chat = self.history.find_chat(&link.chat.as_str().into()).await?;
+                let history = self.driver.history();
+                let chat = history.find_chat(&link.chat.as_str().into()).await?;
                 chat.ok_or_else(invalid_link)?.visitor.clone()
             }
         })
@@ -98,13 +98,14 @@ impl VisitorThread<'_> {
             Some(VisitorAccess::Signed(contact)) => contact,
             Some(VisitorAccess::Browser(token)) => &token.browser,
             Some(access @ VisitorAccess::Link(link)) => {
-                let chat = self.history.find_chat(&link.chat.as_str().into()).await?;
+                let history = self.driver.history();
+                let chat = history.find_chat(&link.chat.as_str().into()).await?;
                 let now = self.driver.now();
                 let chat = chat.filter(|chat| access.covers(chat) && is_in_thread(chat, now));
                 return Ok(vec![chat.ok_or_else(invalid_link)?]);
             }
         };
-        Ok(list_chats(self.driver, self.history, contact, THREAD_CHATS_MAX).await?)
+        Ok(list_chats(self.driver, contact, THREAD_CHATS_MAX).await?)
     }
 
     /// Returns the contact's record: that of its newest chat, with the website's claims.
@@ -123,9 +124,8 @@ impl VisitorThread<'_> {
 
         let mut unread = 0;
         if first <= last {
-            let entries = self
-                .history
-                .read_entries(&chat.id, EntryList::Public, first..=last);
+            let history = self.driver.history();
+            let entries = history.read_entries(&chat.id, EntryList::Public, first..=last);
             for entry in entries.await? {
                 unread += u32::from(entry.content.is_some() && !entry.is_by_visitor());
             }

@@ -27,7 +27,7 @@ impl VisitorThread<'_> {
         if let Some(token) = &self.visit.browser {
             let signed_in = Some(token.digest_contact(contact));
             if token.signed_in.is_some() && token.signed_in != signed_in {
-                revoke_browser(self.driver, self.history, origin, &token.browser).await?;
+                revoke_browser(self.driver, origin, &token.browser).await?;
                 self.store_cookie(None)?;
             } else {
                 if let Some(adoption) = self.plan_adoption(token, contact, open_chat).await? {
@@ -56,13 +56,13 @@ impl VisitorThread<'_> {
             return Ok(None);
         };
 
-        let newest = find_newest_chat(self.driver, self.history, contact).await?;
+        let newest = find_newest_chat(self.driver, contact).await?;
         let (mut details, mut profile) = copy_record(newest.as_ref());
         // Without the previous chat, nothing tells inherited details from those of this chat.
         let own = match chat.visit.previous_chat.as_str() {
             "" => Some(find_own_details(&chat, None)),
             id => {
-                let previous = self.history.find_chat(&id.into()).await?;
+                let previous = self.driver.history().find_chat(&id.into()).await?;
                 previous.map(|previous| find_own_details(&chat, Some(&previous)))
             }
         };

@@ -14,7 +14,6 @@ use meridian_base::status::invalid;
 use meridian_engine::contacts::find_newest_chat;
 use meridian_engine::contacts::input::{TypedDetails, merge_change, read_claims};
 use meridian_engine::driver::{Driver, WriteError};
-use meridian_engine::history::HistoryReader;
 use meridian_proto::livechat::v1::StartChatRequest;
 use meridian_routing::command::NewChat;
 use meridian_routing::ids::ChatId;
@@ -48,7 +47,6 @@ impl ChatStarter {
     /// Identifies the visitor of a call that comes from no widget.
     pub(crate) async fn from_api(
         driver: &Driver,
-        history: &HistoryReader,
         principal: &Principal,
         request: &StartChatRequest,
     ) -> Result<Self, Status> {
@@ -57,12 +55,12 @@ impl ChatStarter {
         let contact = join_contact_id(&principal.namespace, &request.visitor_id);
         if !request.previous_chat_id.is_empty() {
             let previous = ChatId::from(request.previous_chat_id.as_str());
-            check_previous_chat(driver, history, principal, &contact, &previous).await?;
+            check_previous_chat(driver, principal, &contact, &previous).await?;
         }
 
         Ok(Self {
             actor: format_actor(VISITOR, &contact),
-            newest: find_newest_chat(driver, history, &contact).await?,
+            newest: find_newest_chat(driver, &contact).await?,
             contact,
             previous: None,
             running: None,
@@ -190,7 +188,7 @@ impl VisitorThread<'_> {
         starter: &mut ChatStarter,
     ) -> Result<(), Status> {
         let linked = starter.previous.clone().ok_or_else(invalid_link)?;
-        let newest = find_newest_chat(self.driver, self.history, &linked.visitor).await?;
+        let newest = find_newest_chat(self.driver, &linked.visitor).await?;
         let newest = newest.unwrap_or_else(|| linked.clone());
         if starter.running.is_none() && !link.was_sent_to(&newest.details.email) {
             return Err(invalid_link());
@@ -208,7 +206,7 @@ impl VisitorThread<'_> {
     /// Sets the cookie for a chat that this call started or resumed. Returns a token for that chat
     /// alone, or an empty one if the website's token opens it.
     pub(crate) async fn issue_tokens(self, id: &ChatId) -> Result<String, Status> {
-        let chat = self.history.find_chat(id).await?;
+        let chat = self.driver.history().find_chat(id).await?;
         let chat = chat.ok_or_else(foreign_chat)?;
 
         match &self.visit.access {
@@ -253,7 +251,6 @@ impl VisitorThread<'_> {
 /// Rejects a previous chat unless it is the same visitor's. The error hides whether it exists.
 async fn check_previous_chat(
     driver: &Driver,
-    history: &HistoryReader,
     principal: &Principal,
     contact: &str,
     id: &ChatId,
@@ -267,7 +264,7 @@ async fn check_previous_chat(
     }
 
     driver.wait_linearizable().await?;
-    let is_own = history.find_chat(id).await?.is_some_and(|chat| {
+    let is_own = driver.history().find_chat(id).await?.is_some_and(|chat| {
         chat.visitor == contact
             && chat.assist.is_none()
             && principal.covers_queue(chat.queue.as_str())

@@ -15,7 +15,7 @@ use tonic::Status;
 
 use crate::convert::command::RequestKey;
 use crate::driver::{Driver, WriteError, WriteOrigin};
-use crate::history::{HistoryError, HistoryReader};
+use crate::history::HistoryError;
 use crate::rewrite::rewrite_closed_chat;
 
 /// Time for which a visitor can read a closed chat, and for which a cookie lasts: 30 days.
@@ -31,7 +31,6 @@ pub fn is_in_thread(chat: &Chat, now: Millis) -> bool {
 /// Returns a contact's open chats and up to `closed_max` closed ones, newest first.
 pub async fn list_chats(
     driver: &Driver,
-    history: &HistoryReader,
     contact: &str,
     closed_max: usize,
 ) -> Result<Vec<Arc<Chat>>, HistoryError> {
@@ -45,6 +44,7 @@ pub async fn list_chats(
         .chats_of_contact(contact)
         .map(|chat| (chat.id.clone(), chat.clone()))
         .collect();
+    let history = driver.history();
     for chat in history.read_visitor_chats(contact, closed_max).await? {
         known.entry(chat.id.clone()).or_insert(Arc::new(chat));
     }
@@ -62,25 +62,20 @@ pub async fn list_chats(
 /// Returns the chat that holds a contact's current record.
 pub async fn find_newest_chat(
     driver: &Driver,
-    history: &HistoryReader,
     contact: &str,
 ) -> Result<Option<Arc<Chat>>, HistoryError> {
-    let chats = list_chats(driver, history, contact, 1).await?;
+    let chats = list_chats(driver, contact, 1).await?;
     Ok(chats.into_iter().next())
 }
 
 /// Returns the chat whose record the staff sees beside `chat`. An open chat shows its own, because
 /// its answers go to that address.
-pub async fn find_record(
-    driver: &Driver,
-    history: &HistoryReader,
-    chat: Arc<Chat>,
-) -> Result<Arc<Chat>, HistoryError> {
+pub async fn find_record(driver: &Driver, chat: Arc<Chat>) -> Result<Arc<Chat>, HistoryError> {
     if !chat.is_closed() {
         return Ok(chat);
     }
 
-    let newest = find_newest_chat(driver, history, &chat.visitor).await?;
+    let newest = find_newest_chat(driver, &chat.visitor).await?;
     Ok(newest.unwrap_or(chat))
 }
 
@@ -102,7 +97,6 @@ pub async fn write_idempotent(
 /// Ends a browser's access to all its chats. The chats record this, so no list grows.
 pub async fn revoke_browser(
     driver: &Driver,
-    history: &HistoryReader,
     origin: &WriteOrigin,
     browser: &str,
 ) -> Result<(), Status> {
@@ -114,12 +108,12 @@ pub async fn revoke_browser(
         write_idempotent(driver, origin, Command::RevokeBrowser { browser }).await?;
     }
 
-    let chats = list_chats(driver, history, browser, usize::MAX).await?;
+    let chats = list_chats(driver, browser, usize::MAX).await?;
     let now = driver.now();
     for (position, chat) in chats.iter().enumerate() {
         // The newest chat would pass its details on, however old it is.
         if is_valid(chat) && (position == 0 || is_in_thread(chat, now)) {
-            rewrite_closed_chat(driver, history, &chat.id, |c| c.visit.signed_out = true).await?;
+            rewrite_closed_chat(driver, &chat.id, |c| c.visit.signed_out = true).await?;
         }
     }
     Ok(())

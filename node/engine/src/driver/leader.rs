@@ -13,7 +13,6 @@ use tracing::{Instrument as _, Span};
 use super::Driver;
 use super::error::{AttemptError, WriteError, retryable, to_peer_status};
 use crate::convert::{command, typing};
-use crate::history::HistoryReader;
 use crate::membership;
 
 impl Driver {
@@ -75,8 +74,7 @@ impl Driver {
                 }
             }
             LeaderRequest::CopyChats(request) => {
-                let history = HistoryReader::new(self.replica.clone());
-                let copied = history.copy_chats(request).await;
+                let copied = self.history.copy_chats(request).await;
                 response.chats = copied.map_err(|e| AttemptError::Internal(e.to_string()))?;
             }
             LeaderRequest::AcmeChallenge(challenge) => {

@@ -45,6 +45,7 @@ use self::retry_schedule::RetrySchedule;
 use self::ticks::WriteGatherer;
 use crate::cluster_time::ClusterTime;
 use crate::driver::write_queue::FairWriteQueue;
+use crate::history::HistoryReader;
 use crate::leadership::LeadershipTracker;
 use crate::local_replica::LocalReplica;
 use crate::replica::ReplicaProgress;
@@ -76,6 +77,7 @@ pub struct Driver {
     runtime: Handle,
     node: NodeId,
     env: Environment,
+    history: HistoryReader,
     replica: Arc<LocalReplica>,
     lifecycle: Lifecycle,
     progress: watch::Receiver<ReplicaProgress>,
@@ -113,6 +115,7 @@ impl Driver {
             runtime: Handle::current(),
             node,
             env,
+            history: HistoryReader::new(replica.clone()),
             replica,
             lifecycle: Lifecycle::default(),
             progress,
@@ -160,6 +163,11 @@ impl Driver {
     /// Locks this replica's state for reading. Hold the guard briefly: it blocks applying commands.
     pub fn state(&self) -> RwLockReadGuard<'_, State> {
         self.replica.lock_state()
+    }
+
+    /// Returns the reader of this replica's messages and closed chats.
+    pub fn history(&self) -> &HistoryReader {
+        &self.history
     }
 
     /// Returns this node's replica.

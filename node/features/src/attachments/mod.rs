@@ -26,7 +26,6 @@ use meridian_blob_store::{BackupPart, BackupStoreError, BlobStore, BlobStream};
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
 use meridian_engine::grants::UploadScope;
-use meridian_engine::history::HistoryReader;
 use meridian_engine::storage_budget::{Payer, StorageCharge, StorageClaim, StorageKind};
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::conversation::{Attachment, EntryList, Person, ScanVerdict};
@@ -67,7 +66,6 @@ pub(crate) fn install(
 
     let store = Arc::new(AttachmentStore {
         driver: context.driver.clone(),
-        history: context.history.clone(),
         blobs: BlobStore::new(location)?,
         settings: settings.files.clone(),
         spool: settings.data_dir.clone(),
@@ -92,7 +90,6 @@ pub(crate) enum FileRefusal {
 /// The attachment store with its limits and its scanner.
 pub struct AttachmentStore {
     driver: Arc<Driver>,
-    history: HistoryReader,
     blobs: BlobStore,
     settings: AttachmentSettings,
     /// The directory for the unnamed files of uploads in progress.

@@ -89,11 +89,11 @@ impl AttachmentStore {
 
     async fn delete_unused_files(&self, id: &ChatId) -> anyhow::Result<()> {
         let recently = self.driver.now() - RECENTLY_CLOSED_MS;
-        let used = match self.history.find_chat(id).await? {
+        let used = match self.driver.history().find_chat(id).await? {
             None => BTreeSet::new(),
             // The receipts of an open chat can still be sent.
             Some(chat) if !chat.is_closed() || chat.closed < recently => return Ok(()),
-            Some(chat) => list_sent_ids(&self.history, chat).await?,
+            Some(chat) => list_sent_ids(self.driver.history(), chat).await?,
         };
         let folder = chat_folder(id);
         for file in self.blobs.list_folder(&folder).await? {
@@ -138,7 +138,7 @@ impl AttachmentStore {
     async fn write_marker(&self) -> anyhow::Result<String> {
         // A cluster that is formed again from the same members has the same UUID. Its first audit
         // record has another time.
-        let records = self.history.read_audit_records(1, 1).await?;
+        let records = self.driver.history().read_audit_records(1, 1).await?;
         let began = records.first().context("the audit log is empty")?.at;
         let status = self.driver.group()?.status();
         let folder = format!("{CLUSTERS_FOLDER}/{}-{began}", status.cluster_uuid());

@@ -21,7 +21,7 @@ use meridian_connectors::http::HttpClient;
 use meridian_connectors::openai::ChatEndpoint;
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
-use meridian_engine::history::{HistoryError, HistoryReader};
+use meridian_engine::history::HistoryError;
 use meridian_proto::livechat::v1::TryBotResponse;
 use meridian_proto::time::to_duration;
 use meridian_routing::ids::AgentId;
@@ -40,7 +40,6 @@ use crate::spending::SpendingBudget;
 pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<BotCaller> {
     let caller = Arc::new(BotCaller {
         driver: context.driver.clone(),
-        history: context.history.clone(),
         http: context.http.clone(),
         secrets: context.secrets.clone(),
         replies: ReplyIndex::default(),
@@ -100,7 +99,6 @@ impl<'a> From<&'a BotResponder> for CallTarget<'a> {
 /// Asks bots from this node.
 pub struct BotCaller {
     driver: Arc<Driver>,
-    history: HistoryReader,
     http: Arc<dyn HttpClient>,
     secrets: SecretStore,
     replies: ReplyIndex,

@@ -60,8 +60,8 @@ impl BotCaller {
     ) -> Result<BotQuestion, HistoryError> {
         let last = chat.conversation.public_count;
         let numbers = last.saturating_sub(ENTRIES_MAX) + 1..=last;
-        let entries = self
-            .history
+        let history = self.driver.history();
+        let entries = history
             .read_entries(&chat.id, EntryList::Public, numbers)
             .await?;
 

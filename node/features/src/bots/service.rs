@@ -12,7 +12,6 @@ use meridian_engine::actions::execute_action;
 use meridian_engine::context::NodeContext;
 use meridian_engine::convert::api::skills_from_api;
 use meridian_engine::driver::{Driver, WriteOrigin};
-use meridian_engine::history::HistoryReader;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::bot_service_server::{BotService, BotServiceServer};
 use meridian_routing::command::Command;
@@ -25,7 +24,6 @@ use tonic::{Request, Response, Status};
 pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
     let handler = BotTurnHandler {
         driver: context.driver.clone(),
-        history: context.history.clone(),
     };
     registry.add_service(BotServiceServer::new(handler));
 }
@@ -33,7 +31,6 @@ pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
 /// Implements `BotService`.
 pub struct BotTurnHandler {
     driver: Arc<Driver>,
-    history: HistoryReader,
 }
 
 impl BotService for BotTurnHandler {
@@ -74,7 +71,7 @@ impl BotService for BotTurnHandler {
         if principal.role != AccessRole::Operator {
             let caller = ChatCaller::identify(principal, None)?;
             caller
-                .authorize_read(&self.driver, &self.history, &chat, EntryList::Public)
+                .authorize_read(&self.driver, &chat, EntryList::Public)
                 .await?;
         }
 

@@ -18,7 +18,6 @@ use meridian_connectors::telegram::TelegramAdapter;
 use meridian_connectors::whatsapp::{WhatsAppAccount, WhatsAppAdapter};
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
-use meridian_engine::history::HistoryReader;
 use meridian_proto::livechat::v1::ChannelStatus;
 use meridian_routing::model::outbox::DestinationKind;
 use meridian_routing::model::{ChannelProvider, MessengerChannel};
@@ -42,7 +41,6 @@ pub(crate) fn install(
 ) -> Arc<ChannelGateway> {
     let gateway = Arc::new(ChannelGateway {
         driver: context.driver.clone(),
-        history: context.history.clone(),
         attachments,
         http: context.http.clone(),
         secrets: context.secrets.clone(),
@@ -59,7 +57,6 @@ pub(crate) fn install(
 /// Receives and sends the messages of all channels on this node.
 pub struct ChannelGateway {
     driver: Arc<Driver>,
-    history: HistoryReader,
     attachments: Option<Arc<AttachmentStore>>,
     http: Arc<dyn HttpClient>,
     secrets: SecretStore,

@@ -94,7 +94,7 @@ impl ChannelGateway {
             Err(error) => return Err(error.into()),
         }
 
-        let rewritten = rewrite_closed_chat(&self.driver, &self.history, &receipt.chat, |chat| {
+        let rewritten = rewrite_closed_chat(&self.driver, &receipt.chat, |chat| {
             if chat.channel == receipt.channel {
                 chat.conversation.apply_receipt(&receipt);
             }
@@ -117,9 +117,8 @@ impl ChannelGateway {
             return Ok(UNKNOWN_QUOTE.to_owned());
         };
 
-        let entries = self
-            .history
-            .read_entries(&chat, EntryList::Public, number..=number);
+        let history = self.driver.history();
+        let entries = history.read_entries(&chat, EntryList::Public, number..=number);
         let Some(content) = entries.await?.pop().and_then(|entry| entry.content) else {
             return Ok(UNKNOWN_QUOTE.to_owned());
         };
@@ -135,7 +134,7 @@ impl ChannelGateway {
     ) -> Result<Option<(ChatId, u32)>, Status> {
         let key = shorten_digest(digest_message(channel, &message.sender, &message.target));
         let contact = format_contact_id(channel, &message.sender);
-        let chats = list_chats(&self.driver, &self.history, &contact, CLOSED_CHATS_MAX).await?;
+        let chats = list_chats(&self.driver, &contact, CLOSED_CHATS_MAX).await?;
 
         Ok(chats.iter().find_map(|chat| {
             let number = chat.conversation.channel.as_ref()?.numbers.get(&key)?;

@@ -176,12 +176,8 @@ impl ChannelGateway {
         message: &InboundMessage,
     ) -> Result<(), ReceiveError> {
         let digest = digest_message(&webhook.channel.id, &message.sender, &message.id);
-        if self
-            .history
-            .has_digest(&digest)
-            .await
-            .map_err(Status::from)?
-        {
+        let history = self.driver.history();
+        if history.has_digest(&digest).await.map_err(Status::from)? {
             return Err(ReceiveError::Final("duplicate"));
         }
 
@@ -205,7 +201,7 @@ impl ChannelGateway {
         };
 
         // A simultaneous copy has taken the request id if masking gave it another request digest.
-        let is_stored = self.history.has_digest(&digest).await.unwrap_or(false);
+        let is_stored = history.has_digest(&digest).await.unwrap_or(false);
         Err(if is_stored {
             ReceiveError::Final("duplicate")
         } else {
@@ -245,9 +241,7 @@ impl ChannelGateway {
         if let Some(queue) = open {
             // The chat's own queue decides whether card numbers are masked.
             new.queue = queue;
-        } else if let Some(last) =
-            find_newest_chat(&self.driver, &self.history, &new.visitor).await?
-        {
+        } else if let Some(last) = find_newest_chat(&self.driver, &new.visitor).await? {
             new.details.clone_from(&last.details);
             new.profile.clone_from(&last.profile);
             new.last_agent.clone_from(&last.answered_by);
@@ -329,13 +323,12 @@ impl ChannelGateway {
         };
 
         // An app can send any id, so the chat must be the sender's.
-        let chat = self.history.find_chat(&id).await?;
+        let chat = self.driver.history().find_chat(&id).await?;
         let Some(chat) = chat.filter(|chat| chat.visitor == contact) else {
             return Ok(());
         };
-        let entries = self
-            .history
-            .read_entries(&id, EntryList::Public, number..=number);
+        let history = self.driver.history();
+        let entries = history.read_entries(&id, EntryList::Public, number..=number);
         let offered = entries.await?.pop().and_then(|entry| entry.content);
 
         if let Some(choice) = offered.and_then(|m| m.choices.into_iter().nth(position)) {

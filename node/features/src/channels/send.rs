@@ -131,9 +131,8 @@ impl ChannelGateway {
         chat: &Chat,
         number: u32,
     ) -> Result<Option<(OutboundMessage, Option<Attachment>)>, DeliveryError> {
-        let entries = self
-            .history
-            .read_entries(&chat.id, EntryList::Public, number..=number);
+        let history = self.driver.history();
+        let entries = history.read_entries(&chat.id, EntryList::Public, number..=number);
         let Some(entry) = entries.await?.pop() else {
             return Ok(None);
         };

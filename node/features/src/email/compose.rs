@@ -15,7 +15,6 @@ use meridian_engine::contacts::THREAD_KEPT_MS;
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::{Driver, WriteError};
 use meridian_engine::grants::{disguise_email_id, issue_chat_link};
-use meridian_engine::history::HistoryReader;
 use meridian_routing::ids::Millis;
 use meridian_routing::model::outbox::{Delivery, DeliveryId, Email, EmailKind};
 use meridian_routing::state::{Chat, State};
@@ -41,7 +40,6 @@ const AUTOMATIC_HEADERS: [(&str, &str); 2] = [
 
 /// Composes email.
 pub(crate) struct Mailer {
-    history: HistoryReader,
     attachments: Option<Arc<AttachmentStore>>,
     from: Mailbox,
     reply_to: Option<Address>,
@@ -63,7 +61,6 @@ impl Mailer {
     ) -> Option<Self> {
         let settings = &context.settings;
         Some(Self {
-            history: context.history.clone(),
             attachments,
             from: settings.email.email_from.clone()?,
             reply_to: settings.email.email_reply_to.clone(),
@@ -91,7 +88,7 @@ impl Mailer {
             });
             return Ok(composed.into_iter().collect());
         }
-        let Some(chat) = self.history.find_chat(&id.chat).await? else {
+        let Some(chat) = driver.history().find_chat(&id.chat).await? else {
             return Ok(Vec::new());
         };
 
@@ -100,7 +97,7 @@ impl Mailer {
         let draft = draft.ok_or(WriteError::Starting)?;
         let letter = match email.kind {
             EmailKind::Verification => draft.write_code(),
-            _ => draft.write_messages(&self.history, delivery).await?,
+            _ => draft.write_messages(driver.history(), delivery).await?,
         };
         let letters = match letter {
             Some(letter) if email.kind == EmailKind::Unread => letter.split_by_copies(),

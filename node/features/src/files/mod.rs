@@ -20,7 +20,6 @@ use meridian_engine::convert::entry_view::entry_to_api;
 use meridian_engine::convert::time_fields::read_duration;
 use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
 use meridian_engine::grants::{LINK_LIFETIME_MS, TranscriptLink};
-use meridian_engine::history::HistoryReader;
 use meridian_proto::livechat::v1::file_service_server::{FileService, FileServiceServer};
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::{to_duration, to_timestamp};
@@ -50,7 +49,6 @@ pub(crate) fn install(
 ) {
     let handler = Arc::new(FileHandler {
         driver: context.driver.clone(),
-        history: context.history.clone(),
         store,
         email,
         sends_email: context.settings.email.smtp.is_some(),
@@ -68,7 +66,6 @@ pub(crate) fn install(
 /// Implements `FileService` and the routes for files.
 pub struct FileHandler {
     driver: Arc<Driver>,
-    history: HistoryReader,
     store: Option<Arc<AttachmentStore>>,
     email: Arc<EmailHandler>,
     sends_email: bool,
@@ -101,9 +98,7 @@ impl FileHandler {
         list: EntryList,
     ) -> Result<Arc<Chat>, Status> {
         self.driver.wait_linearizable().await?;
-        caller
-            .authorize_read(&self.driver, &self.history, &id.into(), list)
-            .await
+        caller.authorize_read(&self.driver, &id.into(), list).await
     }
 }
 
@@ -136,7 +131,7 @@ impl FileService for FileHandler {
         let chat = chat.await?;
         let mut link = chat.conversation.channel.clone().unwrap_or_default();
         let mut reader = TranscriptReader::for_staff(chat, cursor);
-        let page = reader.read_page(&self.history).await?;
+        let page = reader.read_page(self.driver.history()).await?;
         let mut response = GetTranscriptResponse::default();
         if request.page_token.is_empty() {
             response.text = reader.format_heading();
@@ -212,7 +207,7 @@ impl FileService for FileHandler {
             ));
         }
         let found = caller
-            .authorize_read(&self.driver, &self.history, &chat, EntryList::Public)
+            .authorize_read(&self.driver, &chat, EntryList::Public)
             .await?;
         if !self.sends_email {
             return Err(conflict(

@@ -66,7 +66,7 @@ impl FileHandler {
             list: EntryList::from_internal(query.internal),
         };
         caller
-            .authorize_write(&self.driver, &self.history, scope.chat, scope.list)
+            .authorize_write(&self.driver, scope.chat, scope.list)
             .await?;
         // Only a declared length distinguishes a whole file from one that a proxy cut short.
         let length = head.headers.get(header::CONTENT_LENGTH);
@@ -94,8 +94,8 @@ impl FileHandler {
         let chat = self.read_fresh_chat(&caller, &query.chat_id, list).await?;
         let permit = acquire_transfer(&self.slots_of(&caller).downloads, &head, &chat.id)?;
         let missing = || not_found("number", "attachment", &number.to_string());
-        let entry = self
-            .history
+        let history = self.driver.history();
+        let entry = history
             .read_entries(&chat.id, list, number..=number)
             .await?
             .pop();
@@ -129,7 +129,7 @@ impl FileHandler {
         let link = TranscriptLink::from_query(&driver.state(), query, now).ok_or_else(expired)?;
         let permit = acquire_transfer(&self.visitor_slots.downloads, &head, &link.chat)?;
         driver.wait_linearizable().await?;
-        let history = self.history.clone();
+        let history = self.driver.history().clone();
         let chat = history.find_chat(&link.chat).await?.ok_or_else(expired)?;
         let reader = TranscriptReader::for_visitor(chat, 1..=link.last_number);
         let heading = stream::iter([Ok(reader.format_heading())]);

@@ -17,7 +17,7 @@ use meridian_connectors::http::{HttpClient, HttpError, HttpRequest, HttpResponse
 use meridian_connectors::signature::{self, SigningKey};
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
-use meridian_engine::history::{HistoryError, HistoryReader};
+use meridian_engine::history::HistoryError;
 use meridian_proto::livechat::v1 as api;
 use meridian_routing::model::hooks::HOOK_POLICY;
 use meridian_routing::model::{CustomerLookup, Hook};
@@ -38,7 +38,6 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<HookCaller> {
     let caller = Arc::new(HookCaller {
         driver: context.driver.clone(),
-        history: context.history.clone(),
         http: context.http.clone(),
         secrets: context.secrets.clone(),
         cluster: context.settings.cluster.clone(),
@@ -46,7 +45,6 @@ pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<Hoo
     });
     let sender = HookSender {
         driver: context.driver.clone(),
-        history: context.history.clone(),
         caller: caller.clone(),
     };
 
@@ -149,7 +147,6 @@ impl<'a> From<&'a CustomerLookup> for CallTarget<'a> {
 /// Calls hooks and lookups from this node.
 pub struct HookCaller {
     driver: Arc<Driver>,
-    history: HistoryReader,
     http: Arc<dyn HttpClient>,
     secrets: SecretStore,
     cluster: String,

@@ -121,7 +121,7 @@ impl HookCaller {
             return Ok(());
         }
         let id = ChatId::from(event.chat_id.as_str());
-        let Some(chat) = self.history.find_chat(&id).await? else {
+        let Some(chat) = self.driver.history().find_chat(&id).await? else {
             return Ok(());
         };
 
@@ -137,8 +137,8 @@ impl HookCaller {
             return Ok(());
         };
         let numbers = added.message_number..=added.message_number;
-        let mut entries = self
-            .history
+        let history = self.driver.history();
+        let mut entries = history
             .read_entries(&id, EntryList::Public, numbers)
             .await?;
         if let Some(content) = entries.pop().and_then(|entry| entry.content) {

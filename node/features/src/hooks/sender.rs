@@ -12,7 +12,7 @@ use futures::StreamExt as _;
 use meridian_base::metrics::{Operation, count_result};
 use meridian_base::text::truncate_text;
 use meridian_engine::driver::Driver;
-use meridian_engine::history::{HistoryError, HistoryReader};
+use meridian_engine::history::HistoryError;
 use meridian_proto::livechat::v1::Event;
 use meridian_routing::command::Command;
 use meridian_routing::ids::Millis;
@@ -36,7 +36,6 @@ const ROUND_EVENTS_MAX: usize = 500;
 /// Delivers the events of all hooks.
 pub(crate) struct HookSender {
     pub(crate) driver: Arc<Driver>,
-    pub(crate) history: HistoryReader,
     pub(crate) caller: Arc<HookCaller>,
 }
 
@@ -53,21 +52,21 @@ impl LeaderJobs for HookSender {
 
     fn list_due(&self, driver: &Driver, running: &BTreeSet<String>) -> Vec<String> {
         let now = driver.now();
-        let idle = self.list_idle_hooks(running, self.history.last_event());
+        let idle = self.list_idle_hooks(running, self.driver.history().last_event());
 
         let due = idle.into_iter().filter(|(_, ready_at)| *ready_at <= now);
         due.map(|(id, _)| id).collect()
     }
 
     async fn wait_due(&self, driver: &Driver, running: &BTreeSet<String>) {
-        let last_event = self.history.last_event();
+        let last_event = self.driver.history().last_event();
         let idle = self.list_idle_hooks(running, last_event);
         let ready_at = idle.into_iter().map(|(_, ready_at)| ready_at).min();
 
         tokio::select! {
             biased;
             () = sleep_until_due(ready_at.map(|at| to_duration(at - driver.now()))) => {}
-            () = self.history.wait_for_event(last_event), if ready_at.is_some() => {}
+            () = self.driver.history().wait_for_event(last_event), if ready_at.is_some() => {}
         }
     }
 
@@ -129,7 +128,7 @@ impl HookSender {
             if self.driver.lifecycle().is_stopping() {
                 return;
             }
-            let Ok(events) = self.history.read_events(position, room).await else {
+            let Ok(events) = self.driver.history().read_events(position, room).await else {
                 return;
             };
 
@@ -203,8 +202,9 @@ impl HookSender {
             return Ok((Vec::new(), cursor.position));
         }
 
-        let last_event = self.history.last_event().max(cursor.position);
-        let mut events = self.history.read_events(cursor.position, limit).await?;
+        let last_event = self.driver.history().last_event().max(cursor.position);
+        let history = self.driver.history();
+        let mut events = history.read_events(cursor.position, limit).await?;
         let first = events.first().map_or(last_event + 1, |event| event.number);
         if first > cursor.position + 1 {
             tracing::warn!(hook = hook.id, first, "a hook's older events have expired");
@@ -241,8 +241,8 @@ impl HookSender {
 
     /// Returns false if the event has expired, or if the hook no longer subscribes to it.
     async fn send_held_event(&self, hook: &Hook, number: u64) -> Result<bool, CallError> {
-        let found = self
-            .history
+        let history = self.driver.history();
+        let found = history
             .read_events(number.saturating_sub(1), 1)
             .await?
             .pop();

@@ -9,7 +9,6 @@ use meridian_admission::request::{audit_actor, origin_of, principal_of, request_
 use meridian_base::status::{invalid, not_found};
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
-use meridian_engine::history::HistoryReader;
 use meridian_proto::livechat::v1::hook_service_server::{HookService, HookServiceServer};
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::{to_duration, to_timestamp};
@@ -30,7 +29,6 @@ const READ_EVENTS_MAX: u64 = 200;
 pub(super) fn install(context: &NodeContext, caller: Arc<HookCaller>, registry: &mut Registry) {
     let handler = HookHandler {
         driver: context.driver.clone(),
-        history: context.history.clone(),
         caller,
     };
     registry.add_service(HookServiceServer::new(handler));
@@ -39,7 +37,6 @@ pub(super) fn install(context: &NodeContext, caller: Arc<HookCaller>, registry: 
 /// Implements `HookService`.
 pub struct HookHandler {
     driver: Arc<Driver>,
-    history: HistoryReader,
     caller: Arc<HookCaller>,
 }
 
@@ -71,8 +68,8 @@ impl HookHandler {
             if number <= read_through {
                 continue;
             }
-            let read = self
-                .history
+            let history = self.driver.history();
+            let read = history
                 .read_events(number - 1, READ_EVENTS_MAX as usize)
                 .await?;
             let Some(last) = read.last() else {
@@ -172,8 +169,7 @@ impl HookService for HookHandler {
         let principal = principal_of(&request);
         let request = request.into_inner();
         let id = request.chat_id.into();
-        let (_, chat) =
-            authorize_staff_read(&self.driver, &self.history, principal, request.staff, id).await?;
+        let (_, chat) = authorize_staff_read(&self.driver, principal, request.staff, id).await?;
 
         Ok(Response::new(LookUpCustomerResponse {
             records: self.caller.look_up_customer(&chat).await,

@@ -7,7 +7,6 @@ use meridian_admission::request::principal_of;
 use meridian_base::status::invalid;
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
-use meridian_engine::history::HistoryReader;
 use meridian_proto::livechat::v1::event_service_server::{EventService, EventServiceServer};
 use meridian_proto::livechat::v1::{Event, ListEventsRequest, ListEventsResponse, event};
 use meridian_reporting::QueueScope;
@@ -20,7 +19,6 @@ const LIMIT_MAX: u32 = 1_000;
 pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
     let handler = EventHandler {
         driver: context.driver.clone(),
-        history: context.history.clone(),
     };
     registry.add_service(EventServiceServer::new(handler));
 }
@@ -28,7 +26,6 @@ pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
 /// Implements `EventService`.
 pub struct EventHandler {
     driver: Arc<Driver>,
-    history: HistoryReader,
 }
 
 impl EventService for EventHandler {
@@ -50,7 +47,8 @@ impl EventService for EventHandler {
         };
 
         self.driver.wait_linearizable().await?;
-        let newest = self.history.last_event();
+        let history = self.driver.history();
+        let newest = history.last_event();
         if after > newest {
             let problem = format!(
                 "is {after}, but the newest event is {newest}; after a restore, start again from 0"
@@ -58,7 +56,7 @@ impl EventService for EventHandler {
             return Err(invalid("after", &problem));
         }
 
-        let mut events = self.history.read_events(after, limit as usize).await?;
+        let mut events = history.read_events(after, limit as usize).await?;
         let next_after = events.last().map_or(newest, |last| last.number);
         let expired_count = next_after - after - events.len() as u64;
 

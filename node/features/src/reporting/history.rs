@@ -7,7 +7,6 @@ use meridian_admission::request::principal_of;
 use meridian_base::status::{StatusReason, invalid, status_with_reason};
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
-use meridian_engine::history::HistoryReader;
 use meridian_proto::livechat::v1::history_service_server::{HistoryService, HistoryServiceServer};
 use meridian_proto::livechat::v1::{ChatHit, SearchChatsRequest, SearchChatsResponse};
 use meridian_reporting::{Candidate, ChatSearch};
@@ -23,7 +22,6 @@ const PAGE_SIZE_MAX: u32 = 100;
 pub(super) fn install(context: &NodeContext, reporting: Arc<Reporting>, registry: &mut Registry) {
     let handler = HistoryHandler {
         driver: context.driver.clone(),
-        history: context.history.clone(),
         reporting,
     };
     registry.add_service(HistoryServiceServer::new(handler));
@@ -32,7 +30,6 @@ pub(super) fn install(context: &NodeContext, reporting: Arc<Reporting>, registry
 /// Implements `HistoryService`.
 pub struct HistoryHandler {
     driver: Arc<Driver>,
-    history: HistoryReader,
     reporting: Arc<Reporting>,
 }
 
@@ -78,10 +75,8 @@ impl HistoryHandler {
         candidates: &mut Vec<Candidate>,
     ) -> Result<Vec<KeyedHit>, Status> {
         let ids = candidates.iter().map(|c| c.chat_id.as_str().into());
-        let read = self
-            .history
-            .read_closed_conversations(ids.collect())
-            .await?;
+        let history = self.driver.history();
+        let read = history.read_closed_conversations(ids.collect()).await?;
         let keys: Vec<_> = candidates.drain(..read.len()).map(|c| c.key).collect();
 
         let search = search.clone();

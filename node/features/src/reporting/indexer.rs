@@ -130,7 +130,7 @@ impl Reporting {
         &self,
         read_pressure: impl Fn() -> WritePressure,
     ) -> Result<(), IndexError> {
-        let last_event = self.history.last_event();
+        let last_event = self.driver.history().last_event();
 
         while read_pressure() != WritePressure::Flooded {
             if self.is_within_batch(last_event) {
@@ -159,7 +159,7 @@ impl Reporting {
                 continue;
             }
 
-            let last_event = self.history.last_event();
+            let last_event = self.driver.history().last_event();
             if self.is_within_batch(last_event) {
                 break;
             }
@@ -226,7 +226,7 @@ impl Reporting {
             store.read_cursor()
         });
         let cursor = opened.await?;
-        if cursor.event > self.history.last_event() {
+        if cursor.event > self.driver.history().last_event() {
             return Err(IndexError::Outdated("it is newer than the history"));
         }
 
@@ -239,15 +239,13 @@ impl Reporting {
 
     /// Indexes every closed chat of the history.
     async fn scan_chats(&self) -> Result<(), IndexError> {
-        let through = self.history.last_event();
+        let through = self.driver.history().last_event();
 
         // Rows come first. A chat that an archive run moves meanwhile is then found in its file.
         let mut after = ChatId::default();
         loop {
-            let ids = self
-                .history
-                .list_unpacked_chats(&after, BATCH_CHATS)
-                .await?;
+            let history = self.driver.history();
+            let ids = history.list_unpacked_chats(&after, BATCH_CHATS).await?;
             let Some(last) = ids.last() else {
                 break;
             };
@@ -267,7 +265,7 @@ impl Reporting {
     async fn scan_archive(&self) -> Result<(), IndexError> {
         let mut scanned = HashSet::new();
         loop {
-            let mut digests = self.history.list_archive_digests().await?;
+            let mut digests = self.driver.history().list_archive_digests().await?;
             digests.retain(|digest| !scanned.contains(digest));
             if digests.is_empty() {
                 return Ok(());
@@ -275,7 +273,8 @@ impl Reporting {
 
             let total = scanned.len() + digests.len();
             for digest in digests {
-                let ids = self.history.list_packed_chats(digest.clone()).await?;
+                let history = self.driver.history();
+                let ids = history.list_packed_chats(digest.clone()).await?;
                 self.index_chats(&ids).await?;
 
                 scanned.insert(digest);
@@ -290,7 +289,8 @@ impl Reporting {
     async fn index_chats(&self, mut ids: &[ChatId]) -> Result<(), IndexError> {
         while !ids.is_empty() {
             let batch = ids[..ids.len().min(BATCH_CHATS)].to_vec();
-            let read = self.history.read_closed_conversations(batch).await?;
+            let history = self.driver.history();
+            let read = history.read_closed_conversations(batch).await?;
             let (done, rest) = ids.split_at(read.len());
             ids = rest;
 
@@ -313,7 +313,7 @@ impl Reporting {
         self.edit_store(Store::check_file).await?;
 
         let started = Instant::now();
-        let last_event = self.history.last_event();
+        let last_event = self.driver.history().last_event();
         while self.read_cursor().event < last_event {
             self.record_batch(last_event).await?;
         }
@@ -325,7 +325,8 @@ impl Reporting {
     /// Records the next events. The history has reached at least `last_event`.
     async fn record_batch(&self, last_event: u64) -> Result<(), IndexError> {
         let cursor = self.read_cursor();
-        let events = self.history.read_events(cursor.event, BATCH_EVENTS).await?;
+        let history = self.driver.history();
+        let events = history.read_events(cursor.event, BATCH_EVENTS).await?;
 
         // The scan covers the chats of expired events, unless they expired after its start.
         let scanned = cursor.scanned_through.unwrap_or_default();

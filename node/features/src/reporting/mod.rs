@@ -14,7 +14,6 @@ use meridian_admission::registry::Registry;
 use meridian_base::status::{StatusReason, invalid, status_with_reason};
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
-use meridian_engine::history::HistoryReader;
 use meridian_proto::livechat::v1::StoreStatus;
 use meridian_reporting::{Cursor, Interrupter, Store, StoreError};
 use meridian_runtime::blocking::spawn_blocking;
@@ -53,7 +52,6 @@ pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<Rep
 /// The store of one node.
 pub struct Reporting {
     driver: Arc<Driver>,
-    history: HistoryReader,
     store: Arc<Store>,
     progress: watch::Sender<Progress>,
     /// Ends the indexer's pause.
@@ -116,7 +114,6 @@ impl Reporting {
     pub fn new(context: &NodeContext) -> Arc<Self> {
         Arc::new(Self {
             driver: context.driver.clone(),
-            history: context.history.clone(),
             store: Arc::new(Store::new(&context.settings.data_dir.join(DIRECTORY))),
             progress: watch::Sender::default(),
             wake: Notify::new(),
@@ -126,7 +123,7 @@ impl Reporting {
 
     /// Returns the store's condition.
     pub fn report_health(&self) -> StoreHealth {
-        let last_event = self.history.last_event();
+        let last_event = self.driver.history().last_event();
         let progress = self.progress.borrow();
 
         StoreHealth {
@@ -159,7 +156,7 @@ impl Reporting {
     /// UNAVAILABLE if there is no leader.
     pub async fn open_view(&self) -> Result<StoreView<'_>, Status> {
         self.driver.wait_linearizable().await?;
-        let last_event = self.history.last_event();
+        let last_event = self.driver.history().last_event();
 
         let mut progress = self.progress.subscribe();
         self.wake.notify_one();

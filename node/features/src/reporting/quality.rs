@@ -16,7 +16,6 @@ use meridian_engine::convert::ConfigValue as _;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::convert::quality::{answer_to_api, format_agent_name, review_to_api};
 use meridian_engine::driver::{Driver, WriteOrigin};
-use meridian_engine::history::HistoryReader;
 use meridian_engine::rewrite::record_feedback;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::quality_service_server::{QualityService, QualityServiceServer};
@@ -52,7 +51,6 @@ const WEEKS_AGO_MAX: u32 = 520;
 pub(super) fn install(context: &NodeContext, reporting: Arc<Reporting>, registry: &mut Registry) {
     let handler = QualityHandler {
         driver: context.driver.clone(),
-        history: context.history.clone(),
         reporting,
     };
     registry.add_service(QualityServiceServer::new(handler));
@@ -61,7 +59,6 @@ pub(super) fn install(context: &NodeContext, reporting: Arc<Reporting>, registry
 /// The quality service.
 pub struct QualityHandler {
     driver: Arc<Driver>,
-    history: HistoryReader,
     reporting: Arc<Reporting>,
 }
 
@@ -118,7 +115,7 @@ impl QualityHandler {
         reviewer: &Reviewer,
         id: &str,
     ) -> Result<Option<Arc<Chat>>, Status> {
-        let chat = self.history.find_chat(&id.into()).await?;
+        let chat = self.driver.history().find_chat(&id.into()).await?;
 
         let state = self.driver.state();
         Ok(chat.filter(|chat| reviewer.supervises(&state, chat.queue.as_str())))
@@ -126,7 +123,7 @@ impl QualityHandler {
 
     async fn authorize_change(&self, reviewer: &Reviewer, id: &ChatId) -> Result<(), Status> {
         let caller = reviewer.to_chat_caller()?;
-        let chat = caller.authorize_proposal(&self.driver, &self.history, id);
+        let chat = caller.authorize_proposal(&self.driver, id);
         chat.await.map(drop)
     }
 
@@ -145,7 +142,7 @@ impl QualityHandler {
         let actor = reviewer.actor.clone();
         let origin = reviewer.origin.clone();
         let key = RequestKey::default();
-        record_feedback(&self.driver, &self.history, key, actor, origin, new).await?;
+        record_feedback(&self.driver, key, actor, origin, new).await?;
 
         self.describe_chat(reviewer, &chat).await
     }
@@ -158,7 +155,7 @@ impl QualityHandler {
         self.driver.wait_linearizable().await?;
         let caller = reviewer.to_chat_caller()?;
         let chat = caller
-            .authorize_read(&self.driver, &self.history, id, EntryList::Internal)
+            .authorize_read(&self.driver, id, EntryList::Internal)
             .await?;
 
         let quality = quality_to_api(&self.driver.state(), &chat, &reviewer.name);
@@ -306,7 +303,8 @@ impl QualityService for QualityHandler {
         }
         for row in rows.iter().take(PAGE_REVIEWS) {
             // A closed chat keeps its queue, so the store's filter is enough.
-            let Some(chat) = self.history.find_chat(&row.chat.as_str().into()).await? else {
+            let history = self.driver.history();
+            let Some(chat) = history.find_chat(&row.chat.as_str().into()).await? else {
                 continue;
             };
             let review = chat.quality.find_review(&row.agent);

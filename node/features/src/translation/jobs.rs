@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_engine::driver::{Driver, WriteError};
-use meridian_engine::history::{HistoryError, HistoryReader};
+use meridian_engine::history::HistoryError;
 use meridian_routing::command::Command;
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::conversation::{ConversationEntry, EntryList};
@@ -31,7 +31,6 @@ enum TranslationJobError {
 
 /// Has one job for each chat whose agent waits for translations.
 pub(crate) struct TranslationJobs {
-    pub(crate) history: HistoryReader,
     pub(crate) caller: Arc<TranslationCaller>,
 }
 
@@ -86,10 +85,8 @@ impl TranslationJobs {
         // The messages stay as they are if the translator was removed.
         if let Some((translator, languages)) = route {
             // Notes are in the other list, so they never reach a translator.
-            entries = self
-                .history
-                .read_entries(id, EntryList::Public, numbers)
-                .await?;
+            let history = driver.history();
+            entries = history.read_entries(id, EntryList::Public, numbers).await?;
             entries.retain(needs_translation);
 
             let messages = entries.iter_mut().flat_map(|e| &mut e.content).collect();

@@ -39,7 +39,6 @@ pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<Tra
         log_throttle: LogThrottle::default(),
     });
     let jobs = TranslationJobs {
-        history: context.history.clone(),
         caller: caller.clone(),
     };
 

@@ -9,7 +9,7 @@ use meridian_blob_store::{
 };
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
-use meridian_engine::history::{HistoryError, HistoryReader};
+use meridian_engine::history::HistoryError;
 use meridian_engine::replay::ReplayPoint;
 use meridian_features::attachments::{AttachmentStore, list_sent_ids};
 use meridian_raft::ReplayError;
@@ -31,7 +31,6 @@ const NONCE_CHARS: usize = 6;
 pub struct BackupSource {
     /// The node's driver.
     pub driver: Arc<Driver>,
-    history: HistoryReader,
     attachments: Option<Arc<AttachmentStore>>,
     index: Arc<AttachmentIndex>,
     pub(super) cluster: String,
@@ -61,7 +60,6 @@ impl BackupSource {
         let settings = &context.settings;
         Arc::new(Self {
             driver: context.driver.clone(),
-            history: context.history.clone(),
             attachments,
             index: Arc::default(),
             cluster: BackupId::cluster_label(&settings.cluster),
@@ -169,11 +167,13 @@ impl BackupSource {
             return Ok(false);
         };
         let chat_id = ChatId::from(chat.as_str());
-        let Some(chat) = self.history.find_chat(&chat_id).await? else {
+        let Some(chat) = self.driver.history().find_chat(&chat_id).await? else {
             return Ok(false);
         };
 
-        Ok(list_sent_ids(&self.history, chat).await?.contains(id))
+        Ok(list_sent_ids(self.driver.history(), chat)
+            .await?
+            .contains(id))
     }
 
     async fn list_attachments(&self) -> anyhow::Result<Vec<BackupPart>> {
@@ -226,7 +226,7 @@ impl BackupSource {
         let uuid = self.driver.group()?.status().cluster_uuid().to_owned();
         // A cluster that is formed again from the same members has the same UUID. Its first audit
         // record has another time.
-        let records = self.history.read_audit_records(1, 1).await?;
+        let records = self.driver.history().read_audit_records(1, 1).await?;
         let began = records.first().map_or(0, |record| record.at);
 
         Ok(digest_name(format!("{uuid}-{began}").as_bytes(), 4))
@@ -236,7 +236,8 @@ impl BackupSource {
         let mut erased = BTreeSet::new();
         let mut after = ChatId::from("");
         loop {
-            let page = self.history.list_erased_chats(&after, ERASED_PAGE_CHATS);
+            let history = self.driver.history();
+            let page = history.list_erased_chats(&after, ERASED_PAGE_CHATS);
             let page = page.await?;
             let Some(last) = page.last() else {
                 return Ok(erased);

@@ -29,7 +29,7 @@ impl EmailHandler {
             let mailed = &mut chat.conversation.mailed;
             mailed.sent = mailed.sent.and(Some(false));
         };
-        if !rewrite_closed_chat(&self.driver, &self.history, &chat.id, fail).await? {
+        if !rewrite_closed_chat(&self.driver, &chat.id, fail).await? {
             let chat = chat.id.clone();
             self.write(caller, RequestKey::default(), Command::BounceEmail { chat })
                 .await?;

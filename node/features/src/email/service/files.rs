@@ -82,8 +82,8 @@ impl EmailHandler {
 
     /// Returns the digests of the files that a chat has received by email.
     async fn list_mailed_digests(&self, chat: &ChatId) -> Result<Vec<Digest>, Status> {
-        let entries = self
-            .history
+        let history = self.driver.history();
+        let entries = history
             .read_entries(chat, EntryList::Public, 1..=SEARCHED_ENTRIES_MAX)
             .await?;
         let mailed = entries.into_iter().filter(|entry| entry.by_email);

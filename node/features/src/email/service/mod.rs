@@ -24,7 +24,6 @@ use meridian_base::status::{invalid, overloaded, permission_denied, reject_statu
 use meridian_engine::context::NodeContext;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{Driver, WriteOrigin};
-use meridian_engine::history::HistoryReader;
 use meridian_proto::livechat::v1::email_service_server::{EmailService, EmailServiceServer};
 use meridian_proto::livechat::v1::{
     ListIgnoredEmailsRequest, ListIgnoredEmailsResponse, ReceiveEmailRequest, ReceiveEmailResponse,
@@ -50,7 +49,6 @@ pub(crate) fn install(
     let settings = &context.settings;
     let handler = Arc::new(EmailHandler {
         driver: context.driver.clone(),
-        history: context.history.clone(),
         attachments,
         from: settings.email.email_from.clone().map(|from| from.email),
         reply_to: settings.email.email_reply_to.clone(),
@@ -68,7 +66,6 @@ pub(crate) fn install(
 /// Implements `EmailService`, and the parts of other services that cause email.
 pub struct EmailHandler {
     driver: Arc<Driver>,
-    history: HistoryReader,
     attachments: Option<Arc<AttachmentStore>>,
     /// The sender of email; `None` if this node sends none.
     from: Option<Address>,

@@ -182,7 +182,7 @@ impl EmailHandler {
         recipients: &[String],
     ) -> Result<Option<Arc<Chat>>, Status> {
         for claim in self.parse_claims(recipients) {
-            if let Some(chat) = self.history.find_chat(&claim.chat).await?
+            if let Some(chat) = self.driver.history().find_chat(&claim.chat).await?
                 && claim.verify(&chat, &self.driver.state())
                 && caller.may_deliver_to(&self.driver.state(), &chat)
             {
@@ -194,7 +194,7 @@ impl EmailHandler {
 
     async fn list_thread(&self, addressed: Arc<Chat>) -> Result<ReplyThread, Status> {
         let contact = continue_contact(&addressed);
-        let chats = list_chats(&self.driver, &self.history, &contact, SEARCHED_CHATS_MAX).await?;
+        let chats = list_chats(&self.driver, &contact, SEARCHED_CHATS_MAX).await?;
         Ok(ReplyThread::new(addressed, chats))
     }
 
@@ -202,8 +202,8 @@ impl EmailHandler {
     pub(super) async fn has_email(&self, chat: &Chat, id: &str) -> Result<bool, Status> {
         let last = chat.conversation.public_count;
         let numbers = last.saturating_sub(SEARCHED_ENTRIES_MAX) + 1..=last;
-        let entries = self
-            .history
+        let history = self.driver.history();
+        let entries = history
             .read_entries(&chat.id, EntryList::Public, numbers)
             .await?;
         Ok(entries
@@ -234,7 +234,7 @@ impl EmailHandler {
         };
 
         self.driver.wait_linearizable().await?;
-        let chat = self.history.find_chat(&chat).await?;
+        let chat = self.driver.history().find_chat(&chat).await?;
         chat.ok_or_else(|| overloaded("the chat has just been deleted; retry"))
     }
 

@@ -91,7 +91,7 @@ impl EmailHandler {
         author: EmailAuthor,
     ) -> Result<ReceiveEmailResponse, Status> {
         let contact = join_contact_id(REPLY_NAMESPACE, &email.id);
-        let chats = list_chats(&self.driver, &self.history, &contact, usize::MAX).await?;
+        let chats = list_chats(&self.driver, &contact, usize::MAX).await?;
         let referenced = self.find_referenced_chat(caller, &email, &author);
         for chat in chats.iter().rev().chain(&referenced) {
             let is_started = chat.visitor == contact && chat.conversation.last_visitor_number > 0;

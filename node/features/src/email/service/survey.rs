@@ -13,7 +13,6 @@ use meridian_base::status::invalid;
 use meridian_engine::context::NodeContext;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{CallSource, Driver, WriteOrigin};
-use meridian_engine::history::HistoryReader;
 use meridian_engine::rewrite::record_feedback;
 use meridian_engine::storage_budget::Payer;
 use meridian_routing::ids::ChatId;
@@ -45,7 +44,6 @@ const PAGE_HEADERS: [(&str, &str); 5] = [
 pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
     let handler = Arc::new(SurveyHandler {
         driver: context.driver.clone(),
-        history: context.history.clone(),
     });
     registry.add_route(SURVEY_PATH, any(serve_survey).with_state(handler));
 }
@@ -53,7 +51,6 @@ pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
 /// Serves the survey page.
 pub struct SurveyHandler {
     driver: Arc<Driver>,
-    history: HistoryReader,
 }
 
 impl SurveyHandler {
@@ -85,7 +82,7 @@ impl SurveyHandler {
     /// Returns a chat with its question, unless the chat is gone or asks none.
     async fn find_survey(&self, id: &ChatId) -> Result<Option<(Arc<Chat>, SurveyKind)>, Status> {
         self.driver.wait_linearizable().await?;
-        let chat = self.history.find_chat(id).await?;
+        let chat = self.driver.history().find_chat(id).await?;
 
         Ok(chat.and_then(|chat| chat.asked_survey().map(|kind| (chat, kind))))
     }
@@ -112,7 +109,7 @@ impl SurveyHandler {
 
         let key = RequestKey::default();
         let actor = format_actor("chat", id.as_str());
-        record_feedback(&self.driver, &self.history, key, actor, origin, new).await
+        record_feedback(&self.driver, key, actor, origin, new).await
     }
 
     fn show_expired(&self, head: &Parts) -> Response {

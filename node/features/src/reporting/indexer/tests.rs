@@ -11,7 +11,7 @@ async fn pauses_in_a_flood_and_then_catches_up() {
     let driver = &node.context.driver;
     driver.write_as_node(put_queue("q")).await.unwrap();
 
-    let history = &node.context.history;
+    let history = node.context.driver.history();
     let reporting = Reporting::new(&node.context);
     reporting.open_store().await.unwrap();
 
