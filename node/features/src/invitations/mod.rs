@@ -67,7 +67,7 @@ pub(crate) fn install(
         counted: Notify::new(),
     });
 
-    service::install(context, reporting, inviter.clone(), registry);
+    service::install(reporting, inviter.clone(), registry);
     registry.add_task(inviter.clone().run_flushes());
     inviter
 }

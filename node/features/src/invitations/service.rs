@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use meridian_admission::registry::Registry;
 use meridian_admission::request::principal_of;
-use meridian_engine::context::NodeContext;
 use meridian_proto::livechat::v1::invitation_service_server::{
     InvitationService, InvitationServiceServer,
 };
@@ -14,25 +13,16 @@ use tonic::{Request, Response, Status};
 
 use super::Inviter;
 use crate::reporting::Reporting;
-use crate::reporting::reports::ReportHandler;
 
 /// Serves `InvitationService`.
-pub(super) fn install(
-    context: &NodeContext,
-    reporting: Arc<Reporting>,
-    inviter: Arc<Inviter>,
-    registry: &mut Registry,
-) {
-    let handler = InvitationHandler {
-        reports: ReportHandler::new(context.driver.clone(), reporting),
-        inviter,
-    };
+pub(super) fn install(reporting: Arc<Reporting>, inviter: Arc<Inviter>, registry: &mut Registry) {
+    let handler = InvitationHandler { reporting, inviter };
     registry.add_service(InvitationServiceServer::new(handler));
 }
 
 /// Implements `InvitationService`.
 pub struct InvitationHandler {
-    reports: ReportHandler,
+    reporting: Arc<Reporting>,
     inviter: Arc<Inviter>,
 }
 
@@ -42,7 +32,7 @@ impl InvitationService for InvitationHandler {
         request: Request<GetInvitationReportRequest>,
     ) -> Result<Response<GetInvitationReportResponse>, Status> {
         let queue = &request.get_ref().queue_id;
-        self.reports
+        self.reporting
             .check_queue(&principal_of(&request), "queue_id", queue)
             .await?;
 
@@ -51,7 +41,8 @@ impl InvitationService for InvitationHandler {
             tracing::debug!(%error, "the report lacks the newest counts of invitations");
         }
 
-        let report = self.reports.run_query(request, Store::compare_invitations);
-        Ok(Response::new(report.await?))
+        let query = Store::compare_invitations;
+        let report = self.reporting.run_query(request, query).await?;
+        Ok(Response::new(report))
     }
 }

@@ -1,34 +1,18 @@
 //! The event service: lists the stream of facts.
 
-use std::sync::Arc;
-
-use meridian_admission::registry::Registry;
 use meridian_admission::request::principal_of;
 use meridian_base::status::invalid;
-use meridian_engine::context::NodeContext;
-use meridian_engine::driver::Driver;
-use meridian_proto::livechat::v1::event_service_server::{EventService, EventServiceServer};
+use meridian_proto::livechat::v1::event_service_server::EventService;
 use meridian_proto::livechat::v1::{Event, ListEventsRequest, ListEventsResponse, event};
 use meridian_reporting::QueueScope;
 use tonic::{Request, Response, Status};
 
+use super::Reporting;
+
 const LIMIT_DEFAULT: u32 = 100;
 const LIMIT_MAX: u32 = 1_000;
 
-/// Serves `EventService`.
-pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
-    let handler = EventHandler {
-        driver: context.driver.clone(),
-    };
-    registry.add_service(EventServiceServer::new(handler));
-}
-
-/// Implements `EventService`.
-pub struct EventHandler {
-    driver: Arc<Driver>,
-}
-
-impl EventService for EventHandler {
+impl EventService for Reporting {
     async fn list_events(
         &self,
         request: Request<ListEventsRequest>,

@@ -2,12 +2,9 @@
 
 use std::sync::Arc;
 
-use meridian_admission::registry::Registry;
 use meridian_admission::request::principal_of;
 use meridian_base::status::{StatusReason, invalid, status_with_reason};
-use meridian_engine::context::NodeContext;
-use meridian_engine::driver::Driver;
-use meridian_proto::livechat::v1::history_service_server::{HistoryService, HistoryServiceServer};
+use meridian_proto::livechat::v1::history_service_server::HistoryService;
 use meridian_proto::livechat::v1::{ChatHit, SearchChatsRequest, SearchChatsResponse};
 use meridian_reporting::{Candidate, ChatSearch};
 use meridian_runtime::blocking::spawn_blocking;
@@ -18,28 +15,13 @@ use super::{Reporting, StoreView, build_document, store_status};
 const PAGE_SIZE_DEFAULT: usize = 20;
 const PAGE_SIZE_MAX: u32 = 100;
 
-/// Serves `HistoryService`.
-pub(super) fn install(context: &NodeContext, reporting: Arc<Reporting>, registry: &mut Registry) {
-    let handler = HistoryHandler {
-        driver: context.driver.clone(),
-        reporting,
-    };
-    registry.add_service(HistoryServiceServer::new(handler));
-}
-
-/// Implements `HistoryService`.
-pub struct HistoryHandler {
-    driver: Arc<Driver>,
-    reporting: Arc<Reporting>,
-}
-
 /// A matching chat and its key in the index.
 struct KeyedHit {
     key: i64,
     hit: ChatHit,
 }
 
-impl HistoryHandler {
+impl Reporting {
     /// Returns the first `count` matching chats with keys below `before`.
     ///
     /// Hidden chats take no place, so neither a page's length nor its token reveals them.
@@ -93,7 +75,7 @@ impl HistoryHandler {
     }
 }
 
-impl HistoryService for HistoryHandler {
+impl HistoryService for Reporting {
     async fn search_chats(
         &self,
         request: Request<SearchChatsRequest>,
@@ -103,7 +85,7 @@ impl HistoryService for HistoryHandler {
         let size = parse_page_size(request.page_size)?;
         let before = parse_page_token(&request.page_token)?;
 
-        let view = self.reporting.open_view().await?;
+        let view = self.open_view().await?;
         let scope = principal.queue_scope(&self.driver.state());
         let search = ChatSearch::parse(&request, scope, self.driver.now()).map_err(store_status)?;
         let mut hits = self

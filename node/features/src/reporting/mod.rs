@@ -5,7 +5,7 @@ mod events;
 mod history;
 mod indexer;
 mod quality;
-pub(crate) mod reports;
+mod reports;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +15,10 @@ use meridian_base::status::{StatusReason, invalid, status_with_reason};
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
 use meridian_proto::livechat::v1::StoreStatus;
+use meridian_proto::livechat::v1::event_service_server::EventServiceServer;
+use meridian_proto::livechat::v1::history_service_server::HistoryServiceServer;
+use meridian_proto::livechat::v1::quality_service_server::QualityServiceServer;
+use meridian_proto::livechat::v1::report_service_server::ReportServiceServer;
 use meridian_reporting::{Cursor, Interrupter, Store, StoreError};
 use meridian_runtime::blocking::spawn_blocking;
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
@@ -42,14 +46,14 @@ pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<Rep
         registry.add_task(reporting.clone().run_indexer());
     }
 
-    events::install(context, registry);
-    history::install(context, reporting.clone(), registry);
-    quality::install(context, reporting.clone(), registry);
-    reports::install(context, reporting.clone(), registry);
+    registry.add_service(EventServiceServer::from_arc(reporting.clone()));
+    registry.add_service(HistoryServiceServer::from_arc(reporting.clone()));
+    registry.add_service(QualityServiceServer::from_arc(reporting.clone()));
+    registry.add_service(ReportServiceServer::from_arc(reporting.clone()));
     reporting
 }
 
-/// The store of one node.
+/// The store of one node, and the services that read the past.
 pub struct Reporting {
     driver: Arc<Driver>,
     store: Arc<Store>,

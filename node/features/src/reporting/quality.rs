@@ -7,18 +7,16 @@ use std::sync::Arc;
 
 use meridian_admission::access::chats::ChatCaller;
 use meridian_admission::access::{Principal, Scope};
-use meridian_admission::registry::Registry;
 use meridian_admission::request::{audit_actor, origin_of, principal_of};
 use meridian_base::credentials::AccessRole;
 use meridian_base::status::{conflict, invalid, starting_with_message};
-use meridian_engine::context::NodeContext;
 use meridian_engine::convert::ConfigValue as _;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::convert::quality::{answer_to_api, format_agent_name, review_to_api};
-use meridian_engine::driver::{Driver, WriteOrigin};
+use meridian_engine::driver::WriteOrigin;
 use meridian_engine::rewrite::record_feedback;
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::quality_service_server::{QualityService, QualityServiceServer};
+use meridian_proto::livechat::v1::quality_service_server::QualityService;
 use meridian_proto::time::to_timestamp;
 use meridian_reporting::quality::start_of_week;
 use meridian_reporting::{QueueScope, Store, StoreError};
@@ -46,21 +44,6 @@ const PAGE_REVIEWS: usize = 20;
 const PAGE_AGENTS: usize = 50;
 /// The oldest week of a sample, as in quality.proto.
 const WEEKS_AGO_MAX: u32 = 520;
-
-/// Serves `QualityService`.
-pub(super) fn install(context: &NodeContext, reporting: Arc<Reporting>, registry: &mut Registry) {
-    let handler = QualityHandler {
-        driver: context.driver.clone(),
-        reporting,
-    };
-    registry.add_service(QualityServiceServer::new(handler));
-}
-
-/// The quality service.
-pub struct QualityHandler {
-    driver: Arc<Driver>,
-    reporting: Arc<Reporting>,
-}
 
 /// The caller of a request, with the name that they act under.
 struct Reviewer {
@@ -95,14 +78,14 @@ impl Reviewer {
     }
 }
 
-impl QualityHandler {
+impl Reporting {
     /// Runs a query that sees all acknowledged writes. Returns the default while the store is
     /// incomplete.
     async fn query_store<T: Default + Send + 'static>(
         &self,
         query: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<(T, api::StoreStatus), Status> {
-        let found = self.reporting.query(move |store, status| {
+        let found = self.query(move |store, status| {
             let found = status.complete.then(|| query(store)).transpose()?;
             Ok((found.unwrap_or_default(), *status))
         });
@@ -177,7 +160,7 @@ impl QualityHandler {
     }
 }
 
-impl QualityService for QualityHandler {
+impl QualityService for Reporting {
     async fn get_chat_quality(
         &self,
         request: Request<api::GetChatQualityRequest>,

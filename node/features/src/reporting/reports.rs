@@ -1,14 +1,9 @@
 //! The report service: figures, demand and exports from this node's store.
 
-use std::sync::Arc;
-
 use meridian_admission::access::Principal;
-use meridian_admission::registry::Registry;
 use meridian_admission::request::principal_of;
 use meridian_base::status::{StatusReason, not_found, permission_denied, status_with_reason};
-use meridian_engine::context::NodeContext;
-use meridian_engine::driver::Driver;
-use meridian_proto::livechat::v1::report_service_server::{ReportService, ReportServiceServer};
+use meridian_proto::livechat::v1::report_service_server::ReportService;
 use meridian_proto::livechat::v1::*;
 use meridian_reporting::report::mark_expired_days;
 use meridian_reporting::{QueueScope, Store, StoreError};
@@ -20,23 +15,7 @@ use super::Reporting;
 /// A query of the store. Its last argument is the cluster's time.
 type ReportQuery<Q, R> = fn(&Store, &Q, &QueueScope, &StoreStatus, i64) -> Result<R, StoreError>;
 
-/// Serves `ReportService`.
-pub(super) fn install(context: &NodeContext, reporting: Arc<Reporting>, registry: &mut Registry) {
-    let handler = ReportHandler::new(context.driver.clone(), reporting);
-    registry.add_service(ReportServiceServer::new(handler));
-}
-
-/// Implements `ReportService`.
-pub struct ReportHandler {
-    driver: Arc<Driver>,
-    reporting: Arc<Reporting>,
-}
-
-impl ReportHandler {
-    pub(crate) fn new(driver: Arc<Driver>, reporting: Arc<Reporting>) -> Self {
-        Self { driver, reporting }
-    }
-
+impl Reporting {
     /// Rejects a foreign or misspelt queue, whose report would look like a quiet period.
     pub async fn check_queue(
         &self,
@@ -90,8 +69,7 @@ impl ReportHandler {
 
     /// Returns true if the store has, or may yet get, facts about a removed queue or agent.
     async fn may_have_facts(&self, filter: ReportFilter) -> Result<bool, Status> {
-        self.reporting
-            .query(move |store, status| Ok(!status.complete || store.has_facts(&filter)?))
+        self.query(move |store, status| Ok(!status.complete || store.has_facts(&filter)?))
             .await
     }
 
@@ -103,7 +81,7 @@ impl ReportHandler {
     ) -> Result<R, Status> {
         let principal = principal_of(&request);
         let request = request.into_inner();
-        let view = self.reporting.open_view().await?;
+        let view = self.open_view().await?;
 
         let scope = principal.queue_scope(&self.driver.state());
         let status = view.status;
@@ -113,7 +91,7 @@ impl ReportHandler {
     }
 }
 
-impl ReportService for ReportHandler {
+impl ReportService for Reporting {
     async fn get_report(
         &self,
         request: Request<GetReportRequest>,
