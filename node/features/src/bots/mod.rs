@@ -23,6 +23,7 @@ use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
 use meridian_engine::history::HistoryError;
 use meridian_proto::livechat::v1::TryBotResponse;
+use meridian_proto::livechat::v1::bot_trial_service_server::BotTrialServiceServer;
 use meridian_proto::time::to_duration;
 use meridian_routing::ids::AgentId;
 use meridian_routing::model::bot::{AfterTurn, BotTurn, Choice, TurnAnswer};
@@ -47,7 +48,7 @@ pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<Bot
     });
 
     service::install(context, registry);
-    trials::install(context, caller.clone(), registry);
+    registry.add_service(BotTrialServiceServer::from_arc(caller.clone()));
     leader_jobs::install(context, jobs::BotJobs::new(caller.clone()), registry);
     caller
 }
@@ -172,7 +173,7 @@ impl BotCaller {
     }
 
     /// Sends a sample turn for an operator, also during a pause.
-    pub(crate) async fn try_bot(
+    pub(crate) async fn send_trial(
         &self,
         bot: &CalledBot,
         text: &str,

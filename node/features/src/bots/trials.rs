@@ -1,14 +1,7 @@
 //! The bot trial service: sends a sample turn to a configured bot.
 
-use std::sync::Arc;
-
-use meridian_admission::registry::Registry;
 use meridian_base::status::{invalid, not_found};
-use meridian_engine::context::NodeContext;
-use meridian_engine::driver::Driver;
-use meridian_proto::livechat::v1::bot_trial_service_server::{
-    BotTrialService, BotTrialServiceServer,
-};
+use meridian_proto::livechat::v1::bot_trial_service_server::BotTrialService;
 use meridian_proto::livechat::v1::{TryBotRequest, TryBotResponse};
 use meridian_routing::ids::AgentId;
 use tonic::{Request, Response, Status};
@@ -20,22 +13,7 @@ const TEXT_BYTES_MAX: usize = 1024;
 /// Maximum size of a language tag.
 const LANGUAGE_BYTES_MAX: usize = 35;
 
-/// Serves `BotTrialService`.
-pub(super) fn install(context: &NodeContext, caller: Arc<BotCaller>, registry: &mut Registry) {
-    let handler = BotTrialHandler {
-        driver: context.driver.clone(),
-        caller,
-    };
-    registry.add_service(BotTrialServiceServer::new(handler));
-}
-
-/// Implements `BotTrialService`.
-pub struct BotTrialHandler {
-    driver: Arc<Driver>,
-    caller: Arc<BotCaller>,
-}
-
-impl BotTrialService for BotTrialHandler {
+impl BotTrialService for BotCaller {
     async fn try_bot(
         &self,
         request: Request<TryBotRequest>,
@@ -53,7 +31,7 @@ impl BotTrialService for BotTrialHandler {
         let bot = CalledBot::find(&self.driver.state(), &id);
         let bot = bot.ok_or_else(|| not_found("agent_id", "bot", id.as_str()))?;
 
-        let trial = self.caller.try_bot(&bot, &request.text, &request.language);
+        let trial = self.send_trial(&bot, &request.text, &request.language);
         Ok(Response::new(trial.await))
     }
 }

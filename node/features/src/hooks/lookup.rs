@@ -26,7 +26,7 @@ pub(crate) fn is_verified(chat: &Chat) -> bool {
 
 impl HookCaller {
     /// Calls the lookups of a chat's queue in parallel.
-    pub(crate) async fn look_up_customer(&self, chat: &Chat) -> Vec<CustomerRecord> {
+    pub(crate) async fn read_records(&self, chat: &Chat) -> Vec<CustomerRecord> {
         let mut lookups = self.driver.state().workspace().lookups.clone();
         lookups.retain(|lookup| lookup.queues.is_empty() || lookup.queues.contains(&chat.queue));
 

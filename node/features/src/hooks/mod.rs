@@ -19,6 +19,7 @@ use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
 use meridian_engine::history::HistoryError;
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::hook_service_server::HookServiceServer;
 use meridian_routing::model::hooks::HOOK_POLICY;
 use meridian_routing::model::{CustomerLookup, Hook};
 
@@ -48,7 +49,7 @@ pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<Hoo
         caller: caller.clone(),
     };
 
-    service::install(context, caller.clone(), registry);
+    registry.add_service(HookServiceServer::from_arc(caller.clone()));
     leader_jobs::install(context, sender, registry);
     caller
 }

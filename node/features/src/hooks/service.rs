@@ -1,15 +1,11 @@
 //! The hook service: inspects, tests and replays hooks, and looks up customers.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use meridian_admission::access::chats::authorize_staff_read;
-use meridian_admission::registry::Registry;
 use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
 use meridian_base::status::{invalid, not_found};
-use meridian_engine::context::NodeContext;
-use meridian_engine::driver::Driver;
-use meridian_proto::livechat::v1::hook_service_server::{HookService, HookServiceServer};
+use meridian_proto::livechat::v1::hook_service_server::HookService;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::{to_duration, to_timestamp};
 use meridian_routing::command::Command;
@@ -25,22 +21,7 @@ const NEARBY_EVENTS: u64 = 100;
 /// Maximum number of events that one read of the history returns.
 const READ_EVENTS_MAX: u64 = 200;
 
-/// Serves `HookService`.
-pub(super) fn install(context: &NodeContext, caller: Arc<HookCaller>, registry: &mut Registry) {
-    let handler = HookHandler {
-        driver: context.driver.clone(),
-        caller,
-    };
-    registry.add_service(HookServiceServer::new(handler));
-}
-
-/// Implements `HookService`.
-pub struct HookHandler {
-    driver: Arc<Driver>,
-    caller: Arc<HookCaller>,
-}
-
-impl HookHandler {
+impl HookCaller {
     async fn find_hook(&self, id: &str) -> Result<(model::Hook, HookCursor), Status> {
         self.driver.wait_linearizable().await?;
 
@@ -85,7 +66,7 @@ impl HookHandler {
     }
 }
 
-impl HookService for HookHandler {
+impl HookService for HookCaller {
     async fn list_hooks(
         &self,
         _: Request<ListHooksRequest>,
@@ -111,7 +92,7 @@ impl HookService for HookHandler {
         let (hook, _) = self.find_hook(&request.get_ref().hook_id).await?;
 
         let began = Instant::now();
-        let error = self.caller.send_test(&hook).await.err();
+        let error = self.send_test(&hook).await.err();
 
         Ok(Response::new(TestHookResponse {
             node_id: self.driver.node_id(),
@@ -172,7 +153,7 @@ impl HookService for HookHandler {
         let (_, chat) = authorize_staff_read(&self.driver, principal, request.staff, id).await?;
 
         Ok(Response::new(LookUpCustomerResponse {
-            records: self.caller.look_up_customer(&chat).await,
+            records: self.read_records(&chat).await,
             verified: is_verified(&chat),
         }))
     }

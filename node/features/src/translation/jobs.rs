@@ -30,11 +30,7 @@ enum TranslationJobError {
 }
 
 /// Has one job for each chat whose agent waits for translations.
-pub(crate) struct TranslationJobs {
-    pub(crate) caller: Arc<TranslationCaller>,
-}
-
-impl LeaderJobs for TranslationJobs {
+impl LeaderJobs for Arc<TranslationCaller> {
     type Key = ChatId;
 
     fn subscribe(&self, driver: &Driver) -> watch::Receiver<()> {
@@ -58,7 +54,7 @@ impl LeaderJobs for TranslationJobs {
     }
 }
 
-impl TranslationJobs {
+impl TranslationCaller {
     async fn translate_next_batch(
         &self,
         driver: &Driver,
@@ -90,8 +86,7 @@ impl TranslationJobs {
             entries.retain(needs_translation);
 
             let messages = entries.iter_mut().flat_map(|e| &mut e.content).collect();
-            self.caller
-                .translate_messages(&translator, &languages, Some(&*chat), messages)
+            self.translate_messages(&translator, &languages, Some(&*chat), messages)
                 .await;
         }
 

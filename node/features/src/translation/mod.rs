@@ -23,7 +23,6 @@ use meridian_routing::state::Chat;
 use meridian_runtime::log_throttle::LogThrottle;
 use tokio::time::timeout;
 
-use self::jobs::TranslationJobs;
 use crate::leader_jobs;
 use crate::spending::{SpendingBudget, SpendingLimit};
 
@@ -38,11 +37,8 @@ pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<Tra
         budget: SpendingBudget::for_translators(context.settings.access.spending_units_per_day),
         log_throttle: LogThrottle::default(),
     });
-    let jobs = TranslationJobs {
-        caller: caller.clone(),
-    };
 
-    leader_jobs::install(context, jobs, registry);
+    leader_jobs::install(context, caller.clone(), registry);
     caller
 }
 
