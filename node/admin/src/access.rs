@@ -12,6 +12,7 @@ use meridian_engine::context::NodeContext;
 use meridian_engine::convert::time_fields::read_timestamp;
 use meridian_engine::convert::view;
 use meridian_engine::driver::Driver;
+use meridian_engine::pagination::parse_page_size;
 use meridian_proto::livechat::v1::access_service_server::{AccessService, AccessServiceServer};
 use meridian_proto::livechat::v1::*;
 use meridian_routing::command::Command;
@@ -173,15 +174,7 @@ impl AccessService for AccessHandler {
     ) -> Result<Response<ListAuditRecordsResponse>, Status> {
         let ask = request.into_inner();
         let (usual, most) = AUDIT_PAGE_SIZES;
-        let size = match ask.page_size {
-            0 => usual,
-            size if size <= most => size,
-            size => {
-                let problem =
-                    format!("{size} is out of bounds; give 1 to {most}, or 0 for {usual}");
-                return Err(invalid("page_size", &problem));
-            }
-        };
+        let size = parse_page_size(ask.page_size, usual, most)?;
         self.driver.wait_linearizable().await?;
         // Read the end of the chain first. Newer records are left for the next call.
         let end = self.driver.state().meta().audit;

@@ -22,6 +22,15 @@ const SIZE_MAX: u32 = 1_000;
 /// reject messages over 4 MiB.
 const PAGE_BYTES: usize = 1 << 20;
 
+/// Validates the `page_size` of a request. 0 selects `default`.
+pub fn parse_page_size(size: u32, default: u32, max: u32) -> Result<u32, Status> {
+    if size > max {
+        let problem = format!("{size} is out of bounds; give 1 to {max}, or 0 for {default}");
+        return Err(invalid("page_size", &problem));
+    }
+    Ok(if size == 0 { default } else { size })
+}
+
 /// Pagination state for one call and filter.
 pub struct Paginator {
     query_hash: u64,
@@ -32,11 +41,7 @@ pub struct Paginator {
 impl Paginator {
     /// Validates the page size and token of a call.
     pub fn new(call: &str, filter: &[&str], size: u32, token: &str) -> Result<Self, Status> {
-        if size > SIZE_MAX {
-            let problem =
-                format!("{size} is out of bounds; give 1 to {SIZE_MAX}, or 0 for {DEFAULT_SIZE}");
-            return Err(invalid("page_size", &problem));
-        }
+        let size = parse_page_size(size, DEFAULT_SIZE as u32, SIZE_MAX)? as usize;
         let query_hash = hash_query(call, filter);
         let after = match token {
             "" => String::new(),
@@ -49,11 +54,6 @@ impl Paginator {
                     invalid("page_token", problem)
                 })?
                 .to_owned(),
-        };
-        let size = if size == 0 {
-            DEFAULT_SIZE
-        } else {
-            size as usize
         };
         Ok(Self {
             query_hash,

@@ -4,9 +4,10 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use meridian_admission::access::chats::ChatCaller;
-use meridian_base::status::{invalid, not_found};
+use meridian_base::status::not_found;
 use meridian_engine::driver::Driver;
 use meridian_engine::history::HistoryReader;
+use meridian_engine::pagination::parse_page_size;
 use meridian_proto::livechat::v1::{ConversationEntry, ListEntriesRequest, ListEntriesResponse};
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::conversation::{EntryList, Person};
@@ -38,15 +39,7 @@ pub(super) async fn list_entries(
     list: EntryList,
     request: ListEntriesRequest,
 ) -> Result<ListEntriesResponse, Status> {
-    let size = match request.page_size {
-        0 => PAGE_SIZE,
-        size @ 1..=PAGE_SIZE_MAX => size,
-        size => {
-            let problem =
-                format!("{size} is out of bounds; give 1 to {PAGE_SIZE_MAX}, or 0 for {PAGE_SIZE}");
-            return Err(invalid("page_size", &problem));
-        }
-    };
+    let size = parse_page_size(request.page_size, PAGE_SIZE, PAGE_SIZE_MAX)?;
     let chat = caller
         .authorize_read(driver, &request.chat_id.into(), list)
         .await?;

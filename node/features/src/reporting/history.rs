@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use meridian_admission::request::principal_of;
 use meridian_base::status::{StatusReason, invalid, status_with_reason};
+use meridian_engine::pagination::parse_page_size;
 use meridian_proto::livechat::v1::history_service_server::HistoryService;
 use meridian_proto::livechat::v1::{ChatHit, SearchChatsRequest, SearchChatsResponse};
 use meridian_reporting::{Candidate, ChatSearch};
@@ -12,7 +13,7 @@ use tonic::{Request, Response, Status};
 
 use super::{Reporting, StoreView, build_document, store_status};
 
-const PAGE_SIZE_DEFAULT: usize = 20;
+const PAGE_SIZE_DEFAULT: u32 = 20;
 const PAGE_SIZE_MAX: u32 = 100;
 
 /// A matching chat and its key in the index.
@@ -82,7 +83,7 @@ impl HistoryService for Reporting {
     ) -> Result<Response<SearchChatsResponse>, Status> {
         let principal = principal_of(&request);
         let request = request.into_inner();
-        let size = parse_page_size(request.page_size)?;
+        let size = parse_page_size(request.page_size, PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX)? as usize;
         let before = parse_page_token(&request.page_token)?;
 
         let view = self.open_view().await?;
@@ -106,19 +107,6 @@ impl HistoryService for Reporting {
             next_page_token,
             store: Some(view.status),
         }))
-    }
-}
-
-fn parse_page_size(size: u32) -> Result<usize, Status> {
-    match size {
-        0 => Ok(PAGE_SIZE_DEFAULT),
-        1..=PAGE_SIZE_MAX => Ok(size as usize),
-        _ => {
-            let problem = format!(
-                "{size} is out of bounds; give 1 to {PAGE_SIZE_MAX}, or 0 for {PAGE_SIZE_DEFAULT}"
-            );
-            Err(invalid("page_size", &problem))
-        }
     }
 }
 
