@@ -81,6 +81,14 @@ pub fn origin_of<T>(request: &Request<T>) -> WriteOrigin {
     }
 }
 
+/// Returns the origin of a visitor's write.
+pub fn visitor_origin<T>(request: &Request<T>) -> WriteOrigin {
+    WriteOrigin {
+        visitor: true,
+        ..origin_of(request)
+    }
+}
+
 /// Returns the party whose budget pays for the data of a request with these extensions.
 pub fn payer_of(extensions: &Extensions) -> Payer {
     let principal = extensions.get::<Arc<Principal>>();

@@ -6,7 +6,7 @@ use meridian_admission::access::Principal;
 use meridian_admission::access::chats::{ChatCaller, authorize_staff_read};
 use meridian_admission::access::widget::WidgetVisit;
 use meridian_admission::registry::Registry;
-use meridian_admission::request::{origin_of, principal_of};
+use meridian_admission::request::{principal_of, visitor_origin};
 use meridian_base::credentials::AccessRole;
 use meridian_base::identity::format_actor;
 use meridian_base::status::{conflict, not_found};
@@ -17,7 +17,7 @@ use meridian_engine::convert::contact::contact_to_api;
 use meridian_engine::convert::outbox::answer_delivery_to_api;
 use meridian_engine::convert::view;
 use meridian_engine::convert::working_days::list_working_days;
-use meridian_engine::driver::{Driver, WriteOrigin};
+use meridian_engine::driver::Driver;
 use meridian_engine::images::format_image_url;
 use meridian_features::bots::answers::{ReplyAudience, ReplyContext, ReplyIndex};
 use meridian_proto::livechat::v1::page_service_server::{PageService, PageServiceServer};
@@ -422,10 +422,7 @@ impl PageService for PageHandler {
             driver: &self.driver,
             visit: &visit,
         };
-        let origin = WriteOrigin {
-            visitor: true,
-            ..origin_of(&request)
-        };
+        let origin = visitor_origin(&request);
         let thread = thread
             .open(&origin, &request.get_ref().open_chat_id)
             .await?;

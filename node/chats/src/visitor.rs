@@ -9,7 +9,7 @@ use meridian_admission::access::chats::{ChatCaller, foreign_chat};
 use meridian_admission::access::widget::WidgetVisit;
 use meridian_admission::access::{Principal, Scope};
 use meridian_admission::registry::Registry;
-use meridian_admission::request::{principal_of, request_key};
+use meridian_admission::request::{principal_of, request_key, visitor_origin};
 use meridian_base::credentials::{AccessRole, tokens};
 use meridian_base::identity::format_actor;
 use meridian_base::status::{conflict, invalid, permission_denied, reject_status};
@@ -21,7 +21,7 @@ use meridian_engine::context::NodeContext;
 use meridian_engine::convert::quality::read_survey;
 use meridian_engine::convert::time_fields::{read_duration, read_timestamp};
 use meridian_engine::convert::{api, view};
-use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
+use meridian_engine::driver::{Driver, WriteError};
 use meridian_engine::language;
 use meridian_engine::rewrite::record_feedback;
 use meridian_features::Features;
@@ -53,14 +53,6 @@ const RESERVING_BYTES_MAX: usize = 16 << 10;
 const UNGUESSABLE_LENGTH: usize = 32;
 /// Minimum number of distinct characters of an unguessable request id.
 const UNGUESSABLE_CHARACTERS: usize = 6;
-
-/// Returns the origin of a visitor's write.
-fn visitor_origin<T>(request: &Request<T>) -> WriteOrigin {
-    WriteOrigin {
-        visitor: true,
-        ..meridian_admission::request::origin_of(request)
-    }
-}
 
 /// Sets the id of an authenticated visitor. Rejects chat tokens, and privileged fields from
 /// anonymous visitors.

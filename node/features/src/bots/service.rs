@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use meridian_admission::access::chats::ChatCaller;
 use meridian_admission::registry::Registry;
-use meridian_admission::request::{origin_of, principal_of, request_key};
+use meridian_admission::request::{origin_of, principal_of, request_key, visitor_origin};
 use meridian_base::credentials::AccessRole;
 use meridian_base::identity::format_actor;
 use meridian_base::status::{invalid, reject_status};
 use meridian_engine::actions::execute_action;
 use meridian_engine::context::NodeContext;
 use meridian_engine::convert::api::skills_from_api;
-use meridian_engine::driver::{Driver, WriteOrigin};
+use meridian_engine::driver::Driver;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::bot_service_server::{BotService, BotServiceServer};
 use meridian_routing::command::Command;
@@ -59,10 +59,7 @@ impl BotService for BotTurnHandler {
         &self,
         request: Request<api::RequestPersonRequest>,
     ) -> Result<Response<api::RequestPersonResponse>, Status> {
-        let origin = WriteOrigin {
-            visitor: true,
-            ..origin_of(&request)
-        };
+        let origin = visitor_origin(&request);
         let principal = principal_of(&request);
         let request = request.into_inner();
         let key = request_key(&request.request_id, &request)?;

@@ -18,7 +18,7 @@ use lettre::Address;
 use meridian_admission::access::widget::WidgetVisit;
 use meridian_admission::access::{Principal, Scope};
 use meridian_admission::registry::Registry;
-use meridian_admission::request::{origin_of, principal_of};
+use meridian_admission::request::{principal_of, visitor_origin};
 use meridian_base::protocol::{EMAIL_BYTES_MAX, EMAIL_PATH};
 use meridian_base::status::{invalid, overloaded, permission_denied, reject_status};
 use meridian_engine::context::NodeContext;
@@ -89,10 +89,7 @@ impl EmailCaller {
         Self {
             principal: principal_of(request),
             in_widget: WidgetVisit::from_request(request).is_some(),
-            origin: WriteOrigin {
-                visitor: true,
-                ..origin_of(request)
-            },
+            origin: visitor_origin(request),
         }
     }
 
