@@ -96,7 +96,7 @@ fn name_author(author: &Author, for_staff: bool) -> String {
     format!("{name}{}", if author.bot { " (bot)" } else { "" })
 }
 
-/// Says how a message's author is known, and who else got it.
+/// Describes the proof of a message's author, and its other recipients.
 fn describe_origin(content: &MessageContent) -> String {
     let envelope = content.envelope.clone().unwrap_or_default();
     let mut origin = match content.proof {

@@ -71,7 +71,7 @@ pub struct IncomingEmail {
     pub(crate) message_id: String,
     /// The recipients in lower case.
     pub(crate) recipients: Vec<String>,
-    /// The further headers that tell who sent it.
+    /// The further headers that identify the sender.
     pub(crate) headers: SenderHeaders,
     /// True for a report of a failure, a delay, a delivery or a reading.
     pub(crate) is_report: bool,

@@ -82,7 +82,7 @@ impl NamedAddress {
     }
 }
 
-/// The headers that tell who sent an email, by RFC 3834, RFC 2369 and the customs before them.
+/// The headers that identify the sender, by RFC 3834, RFC 2369 and the customs before them.
 #[derive(Debug, Default)]
 pub(crate) struct SenderHeaders {
     /// The ids of the earlier emails of its thread.

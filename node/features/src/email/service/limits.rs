@@ -55,8 +55,9 @@ pub(super) struct EmailLimits {
     repliers: SourceLimit,
     /// Other received emails, by the address that takes their answer.
     authors: SourceLimit,
-    /// The same emails by `From`, which all users of a contact form share.
+    /// Emails without a reply address, by `From`. All users of a contact form share one.
     origins: RateLimiter<String>,
+    /// All emails without a reply address.
     questions: RateLimiter<()>,
 }
 
