@@ -23,6 +23,7 @@ use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
 use meridian_engine::history::HistoryError;
 use meridian_proto::livechat::v1::TryBotResponse;
+use meridian_proto::livechat::v1::bot_service_server::BotServiceServer;
 use meridian_proto::livechat::v1::bot_trial_service_server::BotTrialServiceServer;
 use meridian_proto::time::to_duration;
 use meridian_routing::ids::AgentId;
@@ -47,7 +48,7 @@ pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<Bot
         budget: SpendingBudget::for_models(context.settings.access.spending_units_per_day),
     });
 
-    service::install(context, registry);
+    registry.add_service(BotServiceServer::from_arc(caller.clone()));
     registry.add_service(BotTrialServiceServer::from_arc(caller.clone()));
     leader_jobs::install(context, jobs::BotJobs::new(caller.clone()), registry);
     caller
@@ -97,7 +98,7 @@ impl<'a> From<&'a BotResponder> for CallTarget<'a> {
     }
 }
 
-/// Asks bots from this node.
+/// Asks bots from this node, and implements their services.
 pub struct BotCaller {
     driver: Arc<Driver>,
     http: Arc<dyn HttpClient>,

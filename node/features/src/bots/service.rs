@@ -1,39 +1,23 @@
 //! The bot service: takes the answers of bots, and visitors' requests for a person.
 
-use std::sync::Arc;
-
 use meridian_admission::access::chats::ChatCaller;
-use meridian_admission::registry::Registry;
 use meridian_admission::request::{origin_of, principal_of, request_key, visitor_origin};
 use meridian_base::credentials::AccessRole;
 use meridian_base::identity::format_actor;
 use meridian_base::status::{invalid, reject_status};
 use meridian_engine::actions::execute_action;
-use meridian_engine::context::NodeContext;
 use meridian_engine::convert::api::skills_from_api;
-use meridian_engine::driver::Driver;
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::bot_service_server::{BotService, BotServiceServer};
+use meridian_proto::livechat::v1::bot_service_server::BotService;
 use meridian_routing::command::Command;
 use meridian_routing::ids::{AgentId, ChatId};
 use meridian_routing::model::bot::{AfterTurn, Choice, TurnAnswer};
 use meridian_routing::model::conversation::EntryList;
 use tonic::{Request, Response, Status};
 
-/// Serves `BotService`.
-pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
-    let handler = BotTurnHandler {
-        driver: context.driver.clone(),
-    };
-    registry.add_service(BotServiceServer::new(handler));
-}
+use super::BotCaller;
 
-/// Implements `BotService`.
-pub struct BotTurnHandler {
-    driver: Arc<Driver>,
-}
-
-impl BotService for BotTurnHandler {
+impl BotService for BotCaller {
     async fn answer_turn(
         &self,
         request: Request<api::AnswerTurnRequest>,

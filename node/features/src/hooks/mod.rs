@@ -27,7 +27,6 @@ pub use self::gauges::register_hook_gauges;
 pub(crate) use self::lookup::is_verified;
 use self::payload::Payload;
 pub(crate) use self::payload::{describe_contact, find_subject, find_type, is_subscribed};
-use self::sender::HookSender;
 use crate::leader_jobs;
 
 /// Maximum duration of one call of a hook.
@@ -44,13 +43,9 @@ pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<Hoo
         cluster: context.settings.cluster.clone(),
         public_url: context.public_url(),
     });
-    let sender = HookSender {
-        driver: context.driver.clone(),
-        caller: caller.clone(),
-    };
 
     registry.add_service(HookServiceServer::from_arc(caller.clone()));
-    leader_jobs::install(context, sender, registry);
+    leader_jobs::install(context, caller.clone(), registry);
     caller
 }
 
@@ -145,7 +140,7 @@ impl<'a> From<&'a CustomerLookup> for CallTarget<'a> {
     }
 }
 
-/// Calls hooks and lookups from this node.
+/// Calls hooks and lookups from this node, and implements `HookService`.
 pub struct HookCaller {
     driver: Arc<Driver>,
     http: Arc<dyn HttpClient>,

@@ -34,12 +34,7 @@ const IDLE_PAUSES_MAX: usize = 10;
 const ROUND_EVENTS_MAX: usize = 500;
 
 /// Delivers the events of all hooks.
-pub(crate) struct HookSender {
-    pub(crate) driver: Arc<Driver>,
-    pub(crate) caller: Arc<HookCaller>,
-}
-
-impl LeaderJobs for HookSender {
+impl LeaderJobs for Arc<HookCaller> {
     /// The hook's id.
     type Key = String;
 
@@ -75,7 +70,7 @@ impl LeaderJobs for HookSender {
     }
 }
 
-impl HookSender {
+impl HookCaller {
     /// Returns the hooks that may be claimed, each with the time of its next round.
     fn list_idle_hooks(&self, busy: &BTreeSet<String>, last_event: u64) -> Vec<(String, Millis)> {
         if self.is_paused() {
@@ -202,8 +197,8 @@ impl HookSender {
             return Ok((Vec::new(), cursor.position));
         }
 
-        let last_event = self.driver.history().last_event().max(cursor.position);
         let history = self.driver.history();
+        let last_event = history.last_event().max(cursor.position);
         let mut events = history.read_events(cursor.position, limit).await?;
         let first = events.first().map_or(last_event + 1, |event| event.number);
         if first > cursor.position + 1 {
@@ -223,7 +218,7 @@ impl HookSender {
             }
 
             let sent = match event {
-                Some(event) => self.caller.send_event(hook, event).await.map(|()| true),
+                Some(event) => self.send_event(hook, event).await.map(|()| true),
                 None => self.send_held_event(hook, *number).await,
             };
             budget.record_call(&sent);
@@ -247,7 +242,7 @@ impl HookSender {
             .await?
             .pop();
         match found.filter(|event| event.number == number && is_subscribed(hook, event)) {
-            Some(event) => self.caller.send_event(hook, &event).await.map(|()| true),
+            Some(event) => self.send_event(hook, &event).await.map(|()| true),
             None => Ok(false),
         }
     }
