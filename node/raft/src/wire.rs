@@ -32,11 +32,11 @@ pub fn encode_append(
 /// Decodes an append request.
 ///
 /// # Errors
-/// [`MalformedMessage`].
+/// [`MalformedMessage`], also if the entries do not follow `prev` without a gap.
 pub fn decode_append(
     message: pb::AppendRequest,
 ) -> Result<AppendEntriesRequest<Config>, MalformedMessage> {
-    Ok(AppendEntriesRequest {
+    let request = AppendEntriesRequest {
         vote: decode_vote(message.vote.as_ref())?,
         prev_log_id: decode_log_id_opt(message.prev.as_ref()),
         entries: message
@@ -45,7 +45,25 @@ pub fn decode_append(
             .map(decode_entry)
             .collect::<Result<_, _>>()?,
         leader_commit: decode_log_id_opt(message.commit.as_ref()),
-    })
+    };
+
+    check_contiguous(&request)?;
+    Ok(request)
+}
+
+/// Rejects entries that would leave a gap in the log, which openraft stores and acknowledges.
+///
+/// A leader's outdated stream sends them after a purge. The error ends that stream.
+fn check_contiguous(request: &AppendEntriesRequest<Config>) -> Result<(), MalformedMessage> {
+    let mut previous = request.prev_log_id.map(|id| id.index);
+    for entry in &request.entries {
+        let index = entry.log_id.index;
+        if index.checked_sub(1) != previous {
+            return Err(MalformedMessage(format!("entry {index} follows a gap")));
+        }
+        previous = Some(index);
+    }
+    Ok(())
 }
 
 /// Returns the log ID that a fully successful append acknowledges.
@@ -251,7 +269,37 @@ pub fn decode_transfer_reply(
 
 #[cfg(test)]
 mod tests {
+    use openraft::EntryPayload;
+    use openraft::entry::RaftEntry as _;
+
     use super::*;
+    use crate::types::{Entry, Vote};
+
+    #[test]
+    fn an_append_with_a_gap_is_malformed() {
+        let id = |index| LogId::new(1.into(), index);
+        for (prev, indexes, is_valid) in [
+            (Some(123), vec![124, 125], true),
+            (Some(123), vec![], true),
+            (None, vec![0, 1], true),
+            (Some(123), vec![139, 140], false),
+            (Some(123), vec![124, 126], false),
+            (Some(123), vec![123], false),
+            (None, vec![139], false),
+        ] {
+            let entries = indexes
+                .iter()
+                .map(|index| Entry::new(id(*index), EntryPayload::Blank));
+            let request = AppendEntriesRequest {
+                vote: Vote::new_committed(1, 1),
+                prev_log_id: prev.map(id),
+                entries: entries.collect(),
+                leader_commit: None,
+            };
+            let decoded = decode_append(encode_append(None, request));
+            assert_eq!(decoded.is_ok(), is_valid, "{prev:?} {indexes:?}");
+        }
+    }
 
     #[test]
     fn status_round_trips_with_only_meridian_metadata() {

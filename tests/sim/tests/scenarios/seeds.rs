@@ -61,6 +61,7 @@ fn slow_seed_determines_the_trace() {
 #[test]
 fn slow_formerly_failing_seeds_pass() {
     run_seeds(&[
+        1759,
         2000,
         2012,
         2013,
