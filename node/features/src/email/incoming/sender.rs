@@ -1,6 +1,7 @@
 //! Decides if a person wrote an email, and which address takes the answer.
 //!
-//! No header proves anything. In doubt an email becomes a chat, because only people answer those.
+//! Any header can be forged, so an unclear email starts a chat.
+//! Bots never answer it, so no loop forms.
 
 use mail_parser::Message;
 use meridian_base::address::parse_recipient;
@@ -11,7 +12,7 @@ use meridian_routing::model::email::{Envelope, RECIPIENTS_SHOWN_MAX};
 use super::{IncomingEmail, join_words, split_addresses};
 use crate::email::excerpt::mask_excerpt;
 
-/// The starts of the addresses that nobody reads.
+/// Prefixes of no-reply addresses, which get no answer.
 const NO_REPLY_PREFIXES: [&str; 5] = [
     "noreply",
     "no-reply",

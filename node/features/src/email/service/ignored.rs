@@ -19,7 +19,7 @@ use crate::email::excerpt::mask_excerpt;
 use crate::email::incoming::IncomingEmail;
 use crate::email::incoming::sender::IgnoreReason;
 
-/// The record of an email, for the case that it reaches no chat.
+/// The record that is stored if an email reaches no chat.
 pub(super) struct IgnoreNotice {
     id: String,
     record: IgnoredEmail,

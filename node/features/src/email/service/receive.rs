@@ -81,7 +81,7 @@ impl EmailHandler {
         };
 
         let result = self.route(caller, entrance, email, author).await;
-        // Not every mail server bounces, and nobody reads a contact form's bounces.
+        // The sender may never see the bounce, so the staff gets a record too.
         if result.as_ref().is_err_and(is_bounce) {
             self.record_ignored(caller, notice, IgnoreReason::Refused)
                 .await?;
