@@ -6,7 +6,6 @@ mod archive;
 pub mod backup;
 mod barrier;
 mod divergence;
-pub mod example;
 pub mod exporter;
 pub mod isolation;
 mod join_request;

@@ -22,6 +22,7 @@ use rusqlite::Transaction;
 pub use self::figures::mark_expired_days;
 pub(crate) use self::record::record_event;
 pub(crate) use self::selection::select_chats;
+pub use self::tally::tally_waits;
 use crate::StoreError;
 
 const HOUR_MS: i64 = 3_600_000;
@@ -180,7 +181,7 @@ pub(crate) fn delete_facts(transaction: &Transaction, before: i64) -> Result<(),
 }
 
 /// Returns the first subtag of a language tag: `pt` for `pt-BR`.
-fn strip_subtags(tag: &str) -> String {
+pub fn strip_subtags(tag: &str) -> String {
     let language = tag.split('-').next().unwrap_or_default();
     language.to_ascii_lowercase()
 }

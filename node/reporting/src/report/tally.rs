@@ -2,7 +2,7 @@
 
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::{HandlingResult, OfferResult, SurveyKind, WaitResult};
-use meridian_proto::time::to_duration;
+use meridian_proto::time::{ToMillis as _, to_duration};
 
 use super::REPEAT_WINDOW_MS;
 use super::selection::{BOT_HANDOVERS, BOT_LEFT};
@@ -195,6 +195,21 @@ impl ReportTally {
             ..counts
         }
     }
+}
+
+/// Returns the figures of ended waits for a person, as a report would count them.
+pub fn tally_waits<'a>(waits: impl IntoIterator<Item = &'a api::ChatWait>) -> api::ReportMetrics {
+    let mut tally = ReportTally::default();
+    for wait in waits {
+        let fact = ReportFact::Wait {
+            result: wait.result(),
+            in_target: wait.within_target,
+            duration: wait.duration.to_millis().cast_signed(),
+            open_duration: wait.open_duration.to_millis().cast_signed(),
+        };
+        tally.add(fact, false, 0);
+    }
+    tally.into_metrics()
 }
 
 /// Returns a percentage, or `None` if there are no cases.

@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 
-use meridian_base::env::{Random as _, SeededRandom};
 use meridian_routing::command::NewChat;
 use meridian_routing::ids::{ChatId, Millis};
 use meridian_routing::model::WantedLanguage;
@@ -10,6 +9,7 @@ use meridian_routing::model::contact::ContactDetails;
 use meridian_routing::model::conversation::VisitContext;
 
 use super::texts::{Audience, TEXTS};
+use crate::chance::Dice;
 
 pub(super) const SECOND: Millis = 1_000;
 pub(super) const MINUTE: Millis = 60 * SECOND;
@@ -25,27 +25,6 @@ const CHATS_PER_DAY: Range<i64> = 34..50;
 /// The chats of the rush after a carrier's outage, which overloads the team.
 const RUSH_CHATS: usize = 26;
 const RUSH_MS: Millis = 5 * MINUTE;
-
-/// Seeded random choices.
-pub(super) struct Dice(SeededRandom);
-
-impl Dice {
-    pub(super) fn new(seed: u64) -> Self {
-        Self(SeededRandom::new(seed))
-    }
-
-    pub(super) fn draw(&self, range: Range<i64>) -> i64 {
-        range.start + (self.0.next() >> 1) as i64 % (range.end - range.start)
-    }
-
-    pub(super) fn draw_chance(&self, percent: i64) -> bool {
-        self.draw(0..100) < percent
-    }
-
-    pub(super) fn pick<T: Copy>(&self, items: &[T]) -> T {
-        items[self.draw(0..items.len() as i64) as usize]
-    }
-}
 
 /// One visitor with one question.
 #[derive(Clone)]

@@ -1,0 +1,133 @@
+//! Counts real and simulated events alike, with the definitions of the reports.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+
+use meridian_engine::convert::event::event_to_api;
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::ToMillis as _;
+use meridian_reporting::report::{strip_subtags, tally_waits};
+use meridian_routing::apply::Outcome;
+use meridian_routing::command::{Command, StampedCommand};
+use meridian_routing::ids::Millis;
+use meridian_routing::limits::HOUR_MS;
+use meridian_routing::model::Agent;
+use meridian_routing::model::event::Fact;
+
+use crate::simulator::{Act, Script, Task};
+
+/// The prefix of the chats that make work, but whose waits do not count.
+pub(crate) const UNCOUNTED_PREFIX: &str = "uncounted-";
+
+/// The waits and the staffed time of a period.
+pub struct Measurement {
+    period: Range<Millis>,
+    /// The ended waits for a person that began in the period.
+    waits: Vec<api::ChatWait>,
+    /// The time since which each agent is available and on shift.
+    staffed_since: BTreeMap<String, Millis>,
+    staffed_ms: Millis,
+    /// The number of chats that could not start.
+    pub turned_away: u32,
+}
+
+impl Measurement {
+    /// Starts to measure a period.
+    pub fn new(period: Range<Millis>) -> Self {
+        Self {
+            period,
+            waits: Vec::new(),
+            staffed_since: BTreeMap::new(),
+            staffed_ms: 0,
+            turned_away: 0,
+        }
+    }
+
+    /// Adds the next event.
+    pub fn add(&mut self, event: &api::Event) {
+        match &event.fact {
+            Some(api::event::Fact::WaitEnded(wait))
+                if wait.result() != api::WaitResult::Bot
+                    && self.period.contains(&wait.started_at.to_millis()) =>
+            {
+                self.waits.push(wait.clone());
+            }
+            Some(api::event::Fact::AgentChanged(changed)) => {
+                self.count_staffed_time(event.occurred_at.to_millis(), changed);
+            }
+            _ => {}
+        }
+    }
+
+    fn count_staffed_time(&mut self, at: Millis, changed: &api::AgentChanged) {
+        let Some(agent) = changed.agent.as_ref().filter(|agent| !agent.bot) else {
+            return;
+        };
+        let at = at.clamp(self.period.start, self.period.end);
+
+        if let Some(since) = self.staffed_since.remove(&agent.agent_id) {
+            self.staffed_ms += at - since;
+        }
+        if changed.presence() == api::Presence::Available && changed.on_shift {
+            self.staffed_since.insert(agent.agent_id.clone(), at);
+        }
+    }
+
+    /// Returns the hours for which agents were available and on shift.
+    pub fn sum_staff_hours(&self) -> f64 {
+        let open = self.staffed_since.values().map(|at| self.period.end - at);
+        (self.staffed_ms + open.sum::<Millis>()) as f64 / f64::from(HOUR_MS)
+    }
+
+    /// Returns the figures of all waits.
+    pub fn tally_all(&self) -> api::ReportMetrics {
+        tally_waits(&self.waits)
+    }
+
+    /// Returns the figures of the waits of each language.
+    pub fn tally_languages(&self) -> BTreeMap<String, api::ReportMetrics> {
+        self.tally_by(|wait| strip_subtags(&wait.language))
+    }
+
+    /// Returns the figures of the waits of each language and UTC hour of the day.
+    pub fn tally_language_hours(&self) -> BTreeMap<(String, u32), api::ReportMetrics> {
+        self.tally_by(|wait| {
+            let hour = wait.started_at.to_millis() / Millis::from(HOUR_MS) % 24;
+            (strip_subtags(&wait.language), hour as u32)
+        })
+    }
+
+    fn tally_by<K: Ord>(
+        &self,
+        key: impl Fn(&api::ChatWait) -> K,
+    ) -> BTreeMap<K, api::ReportMetrics> {
+        let mut groups = BTreeMap::<K, Vec<_>>::new();
+        for wait in &self.waits {
+            groups.entry(key(wait)).or_default().push(wait);
+        }
+
+        let groups = groups.into_iter();
+        groups.map(|(k, waits)| (k, tally_waits(waits))).collect()
+    }
+}
+
+impl Script for Measurement {
+    /// Lets each owner write at once, so that none counts as silent.
+    fn plan_tasks(&mut self, _: usize, _: &Agent, tasks: &mut VecDeque<Task>) {
+        tasks.push_front(Task::new(0, Act::Say("Hello".to_owned())));
+    }
+
+    fn observe(&mut self, stamped: StampedCommand, outcome: &Outcome) {
+        if let (Command::StartChat(new), Err(_)) = (&stamped.command, &outcome.result) {
+            self.turned_away += u32::from(!new.chat.as_str().starts_with(UNCOUNTED_PREFIX));
+        }
+
+        for event in &outcome.events {
+            if matches!(event.fact, Fact::WaitEnded(..) | Fact::AgentChanged(_))
+                && !event.chat.as_str().starts_with(UNCOUNTED_PREFIX)
+            {
+                self.add(&event_to_api(event));
+            }
+        }
+    }
+}

@@ -1,0 +1,386 @@
+//! Plays visitors and agents against the routing core, in virtual time.
+//!
+//! The core makes every decision. The simulator knows only how people behave:
+//! - A visitor gives up once a wait outlasts their patience.
+//! - An agent works on all their chats at once, and each further chat slows all of them down.
+
+mod people;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use meridian_engine::language::attach_resolved_tags;
+use meridian_routing::command::{Command, StampedCommand, TransferTo};
+use meridian_routing::ids::{AgentId, ChatId, Millis, NodeId};
+use meridian_routing::model::conversation::{EntryList, MessageBatch, Participant, Person};
+use meridian_routing::model::effect::Effect;
+use meridian_routing::model::event::{Event, Fact};
+use meridian_routing::model::{DeferralReason, Phase, Presence};
+use meridian_routing::state::State;
+
+pub use self::people::*;
+
+const GRACE_MS: u32 = 30_000;
+
+/// Plays the time from the state's last command to `until`. `node` holds the agents' sessions.
+pub fn simulate(
+    state: State,
+    node: NodeId,
+    people: People,
+    until: Millis,
+    script: &mut dyn Script,
+) {
+    let chats = people.visits.iter().map(|visit| visit.chat.chat.clone());
+    let mut simulator = Simulator {
+        now: state.meta().now,
+        state,
+        node,
+        script,
+        slowdown: people.slowdown,
+        visit_by_chat: chats.zip(0..).collect(),
+        visits: people.visits,
+        workers: BTreeMap::new(),
+        open_waits: BTreeSet::new(),
+        agenda: BTreeMap::new(),
+        planned: 0,
+    };
+    for change in people.presence {
+        simulator.plan(change.at, Action::ChangePresence(change));
+    }
+    for visit in 0..simulator.visits.len() {
+        simulator.plan(simulator.visits[visit].arrival, Action::Arrive(visit));
+    }
+    simulator.plan_command(until, Command::Tick);
+
+    while let Some(action) = simulator.take_next_action(until) {
+        simulator.perform(action);
+    }
+}
+
+/// An entry of the agenda. Its commands depend on the state at its time.
+enum Action {
+    Arrive(usize),
+    /// The visitor of a chat leaves, if the wait with this number is still open.
+    GiveUp(ChatId, u64),
+    ChangePresence(PresenceChange),
+    /// The agent returns to the presence that they chose last.
+    RestorePresence(AgentId),
+    FinishTask(AgentId),
+    Execute(Box<Command>),
+}
+
+/// The time of an action, and the order in which it was planned.
+type AgendaKey = (Millis, usize);
+
+/// An agent's intentions and work.
+#[derive(Default)]
+struct Worker {
+    presence: Presence,
+    overtime: bool,
+    /// The visits that the agent owns.
+    visits: Vec<usize>,
+    /// The time up to which the visits' tasks are advanced.
+    worked_until: Millis,
+    /// The planned end of the next task.
+    next_finish: Option<AgendaKey>,
+}
+
+struct Simulator<'a> {
+    state: State,
+    node: NodeId,
+    script: &'a mut dyn Script,
+    now: Millis,
+    slowdown: f64,
+    visits: Vec<Visit>,
+    visit_by_chat: HashMap<ChatId, usize>,
+    workers: BTreeMap<AgentId, Worker>,
+    open_waits: BTreeSet<u64>,
+    agenda: BTreeMap<AgendaKey, Action>,
+    planned: usize,
+}
+
+impl Simulator<'_> {
+    fn plan(&mut self, at: Millis, action: Action) -> AgendaKey {
+        self.planned += 1;
+        let key = (at.max(self.now), self.planned);
+        self.agenda.insert(key, action);
+        key
+    }
+
+    fn plan_command(&mut self, at: Millis, command: Command) {
+        self.plan(at, Action::Execute(Box::new(command)));
+    }
+
+    /// Advances the time to the next action, or to an earlier deadline while a visitor waits.
+    fn take_next_action(&mut self, until: Millis) -> Option<Action> {
+        let next = self.agenda.first_entry().filter(|e| e.key().0 <= until)?;
+        let (at, _) = *next.key();
+
+        let deadline = self.state.next_deadline().filter(|deadline| *deadline < at);
+        if let Some(deadline) = deadline.filter(|_| !self.open_waits.is_empty()) {
+            self.now = deadline.max(self.now);
+            return Some(Action::Execute(Box::new(Command::Tick)));
+        }
+        self.now = at;
+        Some(next.remove())
+    }
+
+    fn perform(&mut self, action: Action) {
+        match action {
+            Action::Arrive(visit) => {
+                self.execute(Command::StartChat(self.visits[visit].chat.clone()));
+            }
+            Action::GiveUp(chat, wait) if self.open_waits.contains(&wait) => self.give_up(chat),
+            Action::GiveUp(..) => {}
+            Action::ChangePresence(change) => {
+                let worker = self.workers.entry(change.agent.clone()).or_default();
+                worker.presence = change.presence;
+                worker.overtime = change.overtime;
+                self.restore_presence(change.agent);
+            }
+            Action::RestorePresence(agent) => self.restore_presence(agent),
+            Action::FinishTask(agent) => self.finish_task(agent),
+            Action::Execute(command) => self.execute(*command),
+        }
+    }
+
+    /// Applies a command, and plans how people react to it.
+    fn execute(&mut self, command: Command) {
+        let stamped = StampedCommand::new(
+            self.state.meta().index + 1,
+            self.state.meta().stamp_of(self.now),
+            "simulator",
+            attach_resolved_tags(&self.state, command),
+        );
+        let outcome = self.state.apply(&stamped);
+        self.script.observe(stamped, &outcome);
+
+        for event in &outcome.events {
+            self.react_to_event(event);
+        }
+        for effect in outcome.effects {
+            if let Effect::OfferMade {
+                agent,
+                chat,
+                assignment,
+                ..
+            } = effect
+            {
+                self.plan_response(agent, chat, assignment);
+            }
+        }
+    }
+
+    fn react_to_event(&mut self, event: &Event) {
+        let visit = self.visit_by_chat.get(&event.chat).copied();
+        match (&event.fact, visit) {
+            (Fact::WaitStarted(wait), Some(visit)) => {
+                self.open_waits.insert(wait.start_number);
+                if let Some(patience) = self.visits[visit].patience {
+                    let action = Action::GiveUp(event.chat.clone(), wait.start_number);
+                    self.plan(self.now + patience, action);
+                }
+            }
+            (Fact::WaitEnded(wait, _), _) => drop(self.open_waits.remove(&wait.start_number)),
+            (Fact::HandlingStarted(handling), Some(visit)) => {
+                let agent = &handling.agent.id;
+                let config = &self.state.agents()[agent].config;
+                let tasks = &mut self.visits[visit].tasks;
+                self.script.plan_tasks(visit, config, tasks);
+
+                self.advance_work(agent).visits.push(visit);
+                self.plan_next_finish(agent);
+            }
+            (Fact::HandlingEnded(handling, _), Some(visit)) => {
+                let agent = &handling.agent.id;
+                let worker = self.advance_work(agent);
+                worker.visits.retain(|own| *own != visit);
+                if worker.presence == Presence::Offline {
+                    self.plan(self.now, Action::RestorePresence(agent.clone()));
+                }
+                self.plan_next_finish(agent);
+            }
+            (Fact::AgentChanged(changed), _)
+                if changed.status.presence == Presence::NotResponding =>
+            {
+                self.plan(self.now, Action::RestorePresence(changed.agent.id.clone()));
+            }
+            _ => {}
+        }
+    }
+
+    fn plan_response(&mut self, agent: AgentId, chat: ChatId, assignment: u64) {
+        // A handover is offered under an id of its own.
+        let visit = self.visit_by_chat.get(&chat);
+        let response = visit.and_then(|visit| self.visits[*visit].responses.pop_front());
+        let epoch = self.state.agents()[&agent].epoch;
+
+        match response.unwrap_or(OfferResponse::Accept(0)) {
+            OfferResponse::Accept(delay) => {
+                let command = Command::AcceptOffer {
+                    agent,
+                    epoch,
+                    chat,
+                    assignment,
+                };
+                self.plan_command(self.now + delay, command);
+            }
+            OfferResponse::Decline(delay) => {
+                let queue = self.state.queues().get(&self.state.chats()[&chat].queue);
+                let reason = queue.and_then(|queue| queue.decline_reasons.first());
+                let command = Command::DeclineOffer {
+                    agent,
+                    epoch,
+                    chat,
+                    assignment,
+                    reason: reason.cloned().unwrap_or_default(),
+                };
+                self.plan_command(self.now + delay, command);
+            }
+            OfferResponse::Miss => {}
+        }
+    }
+
+    /// Ends a visitor's wait. In a closed queue it flows out, as a left message does.
+    fn give_up(&mut self, chat: ChatId) {
+        let command = match self.state.chats()[&chat].phase {
+            Phase::Deferred {
+                why: DeferralReason::Closed,
+                ..
+            } => Command::CloseChat {
+                chat,
+                reason: "the queue is closed".to_owned(),
+            },
+            _ => Command::LeaveChat { chat },
+        };
+        self.execute(command);
+    }
+
+    /// Gives an agent the presence that they chose. One who leaves drains their chats first.
+    fn restore_presence(&mut self, agent: AgentId) {
+        let worker = &self.workers[&agent];
+        let overtime = worker.overtime;
+        let presence = match worker.presence {
+            Presence::Offline if !worker.visits.is_empty() => Presence::Draining,
+            chosen => chosen,
+        };
+
+        if self.state.agents()[&agent].presence == Presence::Offline {
+            if presence == Presence::Offline {
+                return;
+            }
+            self.execute(Command::OpenSession {
+                agent: agent.clone(),
+                node: self.node,
+                resume: 0,
+                grace_ms: GRACE_MS,
+            });
+        }
+
+        let epoch = self.state.agents()[&agent].epoch;
+        self.execute(match presence {
+            Presence::Offline => Command::CloseSession { agent, epoch },
+            _ => Command::SetPresence {
+                agent,
+                epoch,
+                presence,
+                overtime,
+            },
+        });
+    }
+
+    /// Credits the time since an agent's last change to the current task of each of their chats.
+    fn advance_work(&mut self, agent: &AgentId) -> &mut Worker {
+        let worker = self.workers.entry(agent.clone()).or_default();
+        let elapsed = (self.now - worker.worked_until) as f64;
+        let effort = elapsed / compute_stretch(self.slowdown, worker.visits.len());
+
+        for visit in &worker.visits {
+            if let Some(task) = self.visits[*visit].tasks.front_mut() {
+                task.effort -= effort;
+            }
+        }
+        worker.worked_until = self.now;
+        worker
+    }
+
+    /// Returns the visit whose current task an agent finishes first, and its remaining effort.
+    fn find_next_task(&self, agent: &AgentId) -> Option<(usize, f64)> {
+        let visits = self.workers[agent].visits.iter();
+        let tasks = visits.filter_map(|v| Some((*v, self.visits[*v].tasks.front()?.effort)));
+        tasks.min_by(|a, b| a.1.total_cmp(&b.1))
+    }
+
+    /// Replaces the planned end of an agent's next task. Their work must be advanced to now.
+    fn plan_next_finish(&mut self, agent: &AgentId) {
+        let stretch = compute_stretch(self.slowdown, self.workers[agent].visits.len());
+        let next = self.find_next_task(agent).map(|(_, effort)| {
+            let at = self.now + (effort * stretch).round() as Millis;
+            self.plan(at, Action::FinishTask(agent.clone()))
+        });
+
+        let worker = self.advance_work(agent);
+        if let Some(outdated) = std::mem::replace(&mut worker.next_finish, next) {
+            self.agenda.remove(&outdated);
+        }
+    }
+
+    fn finish_task(&mut self, agent: AgentId) {
+        self.advance_work(&agent);
+        let Some((visit, _)) = self.find_next_task(&agent) else {
+            return;
+        };
+
+        // An overdue deadline may take the chat away, and the next owner then needs the task.
+        if self.state.next_deadline().is_some_and(|at| at <= self.now) {
+            self.execute(Command::Tick);
+        } else if let Some(task) = self.visits[visit].tasks.pop_front() {
+            self.act(agent.clone(), visit, task.act);
+        }
+        self.plan_next_finish(&agent);
+    }
+
+    fn act(&mut self, agent: AgentId, visit: usize, act: Act) {
+        let chat = self.visits[visit].chat.chat.clone();
+        let epoch = self.state.agents()[&agent].epoch;
+
+        let command = match act {
+            Act::Say(text) => {
+                let person = Person::Agent(agent);
+                self.build_message(chat, Participant { person, epoch }, &text)
+            }
+            Act::Hear(text) => self.build_message(chat, Participant::VISITOR, &text),
+            Act::Tag(tag) => Command::SetTags {
+                agent,
+                epoch,
+                chat,
+                tags: vec![tag],
+            },
+            Act::Transfer(queue, note) => Command::TransferChat {
+                agent,
+                epoch,
+                chat,
+                to: TransferTo::Queue(queue),
+                note,
+                take_back: false,
+            },
+            Act::End => Command::EndChat { agent, epoch, chat },
+            Act::FinishWrapUp => Command::FinishWrapUp { agent, epoch, chat },
+            Act::Schedule(delay, command) => return self.plan_command(self.now + delay, *command),
+        };
+        self.execute(command);
+    }
+
+    fn build_message(&self, chat: ChatId, by: Participant, text: &str) -> Command {
+        Command::SendMessages(MessageBatch {
+            chat,
+            by,
+            list: EntryList::Public,
+            sender: self.state.meta().index.to_string(),
+            first_sequence: 1,
+            messages: vec![text.into()],
+            by_email: false,
+        })
+    }
+}

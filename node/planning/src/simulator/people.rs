@@ -1,0 +1,124 @@
+//! The input of a simulation: visitors, their work, and the presence of agents.
+
+use std::collections::VecDeque;
+
+use meridian_routing::apply::Outcome;
+use meridian_routing::command::{Command, NewChat, StampedCommand};
+use meridian_routing::ids::{AgentId, Millis, QueueId};
+use meridian_routing::model::{Agent, Presence};
+
+/// The slowdown of agents about whom nothing is known.
+pub const SLOWDOWN_DEFAULT: f64 = 0.3;
+
+/// The people of one simulation. All chance is drawn beforehand, so that each chat keeps its luck
+/// under any configuration.
+#[derive(Clone, Debug)]
+pub struct People {
+    /// The visitors. Their chats have distinct ids.
+    pub visits: Vec<Visit>,
+    /// The agents' working days. An agent starts offline.
+    pub presence: Vec<PresenceChange>,
+    /// The time that each further chat of an agent adds to all of them; see [`compute_stretch`].
+    pub slowdown: f64,
+}
+
+/// Returns the time that one unit of effort takes while an agent has `chats` chats.
+pub fn compute_stretch(slowdown: f64, chats: usize) -> f64 {
+    1.0 + slowdown * chats.saturating_sub(1) as f64
+}
+
+/// One visitor with one question.
+#[derive(Clone, Debug)]
+pub struct Visit {
+    /// Time of arrival.
+    pub arrival: Millis,
+    /// The chat's request.
+    pub chat: NewChat,
+    /// The longest wait for an agent, in ms; `None` = the visitor never gives up.
+    pub patience: Option<Millis>,
+    /// The responses to the chat's offers, in order. Further offers are accepted at once.
+    pub responses: VecDeque<OfferResponse>,
+    /// The remaining work. It stays with the chat when the owner changes.
+    pub tasks: VecDeque<Task>,
+}
+
+/// An agent's response to an offer.
+#[derive(Clone, Copy, Debug)]
+pub enum OfferResponse {
+    /// Accepts after this many ms.
+    Accept(Millis),
+    /// Declines after this many ms.
+    Decline(Millis),
+    /// Lets the offer expire.
+    Miss,
+}
+
+/// A step of a chat.
+#[derive(Clone, Debug)]
+pub struct Task {
+    /// The time that the step takes an agent with no other chat, in ms.
+    pub effort: f64,
+    /// The step's last action.
+    pub act: Act,
+}
+
+impl Task {
+    /// Creates a task.
+    pub fn new(effort: Millis, act: Act) -> Self {
+        let effort = effort as f64;
+        Self { effort, act }
+    }
+}
+
+/// An action in a chat that has an owner.
+#[derive(Clone, Debug)]
+pub enum Act {
+    /// The owner writes.
+    Say(String),
+    /// The visitor writes.
+    Hear(String),
+    /// The owner tags the chat.
+    Tag(String),
+    /// The owner transfers the chat to a queue, with a note.
+    Transfer(QueueId, String),
+    /// The owner ends the chat.
+    End,
+    /// The owner finishes the wrap-up.
+    FinishWrapUp,
+    /// A command follows after this many ms, such as the visitor's rating.
+    Schedule(Millis, Box<Command>),
+}
+
+/// An agent's choice of a presence.
+#[derive(Clone, Debug)]
+pub struct PresenceChange {
+    /// Time of the change.
+    pub at: Millis,
+    /// The agent.
+    pub agent: AgentId,
+    /// Available, break, draining or offline. An agent finishes their chats before signing off.
+    pub presence: Presence,
+    /// True if the agent takes chats off shift.
+    pub overtime: bool,
+}
+
+impl PresenceChange {
+    /// Creates a change without overtime.
+    pub fn new(at: Millis, agent: &AgentId, presence: Presence) -> Self {
+        Self {
+            at,
+            agent: agent.clone(),
+            presence,
+            overtime: false,
+        }
+    }
+}
+
+/// The caller's part in a simulation.
+pub trait Script {
+    /// Adjusts the remaining tasks of a visit, given by its index, when an agent takes it.
+    fn plan_tasks(&mut self, visit: usize, agent: &Agent, tasks: &mut VecDeque<Task>);
+
+    /// Receives each command with its outcome.
+    fn observe(&mut self, command: StampedCommand, outcome: &Outcome);
+}

@@ -1,0 +1,190 @@
+//! Tests the simulator against cases that can be worked out by hand.
+
+use std::collections::VecDeque;
+
+use meridian_engine::convert::api::changes_from_api;
+use meridian_proto::livechat::v1 as api;
+use meridian_routing::apply::Outcome;
+use meridian_routing::command::NewChat;
+use meridian_routing::model::{Agent, WantedLanguage};
+
+use super::*;
+use crate::measurement::Measurement;
+
+const START: Millis = 1_767_571_200_000;
+const SECOND: Millis = 1_000;
+
+/// Notes the ends of waits and handlings, in seconds.
+struct Notes {
+    measurement: Measurement,
+    lines: Vec<String>,
+}
+
+impl Script for Notes {
+    fn plan_tasks(&mut self, visit: usize, agent: &Agent, tasks: &mut VecDeque<Task>) {
+        self.measurement.plan_tasks(visit, agent, tasks);
+    }
+
+    fn observe(&mut self, command: StampedCommand, outcome: &Outcome) {
+        for event in &outcome.events {
+            let result = match &event.fact {
+                Fact::WaitEnded(_, end) => format!("{:?}", end.result),
+                Fact::HandlingEnded(handling, end) => {
+                    format!("{:?} by {}", end.result, handling.agent.id)
+                }
+                _ => continue,
+            };
+            let at = (event.at - START) / SECOND;
+            self.lines.push(format!("{at} {} {result}", event.chat));
+        }
+        self.measurement.observe(command, outcome);
+    }
+}
+
+/// Returns a state in which Ana's shift ends after 100 s, and Ben's after an hour.
+fn build_state(capacity: u32) -> State {
+    let mut config = api::Configuration::default();
+    for (id, seconds) in [("ana", 100), ("ben", 3_600)] {
+        config.schedules.push(api::Schedule {
+            id: id.into(),
+            spans: vec![api::UtcSpan::from_millis(START, START + seconds * SECOND)],
+            ..Default::default()
+        });
+        config.agents.push(api::Agent {
+            id: id.into(),
+            name: id.into(),
+            region: "eu".into(),
+            schedule: id.into(),
+            languages: vec![api::SpokenLanguage {
+                language: "en".into(),
+                level: api::LanguageLevel::Native.into(),
+            }],
+            queues: vec!["q".into()],
+            capacity,
+            ..Default::default()
+        });
+    }
+    config.regions.push(api::Region {
+        id: "eu".into(),
+        time_zone: "UTC".into(),
+        schedule: "ben".into(),
+        ..Default::default()
+    });
+    config.queues.push(api::Queue {
+        id: "q".into(),
+        ..Default::default()
+    });
+
+    let mut state = State::default();
+    let command = Command::Configure(changes_from_api(&config, START).unwrap());
+    let command = attach_resolved_tags(&state, command);
+    let outcome = state.apply(&StampedCommand::new(1, START, "", command));
+    outcome.result.unwrap();
+    state
+}
+
+fn build_visit(chat: &str, arrival: Millis, effort: Millis) -> Visit {
+    Visit {
+        arrival: START + arrival * SECOND,
+        chat: NewChat {
+            chat: chat.into(),
+            queue: "q".into(),
+            languages: vec![WantedLanguage {
+                language: "en".into(),
+                weight: 1_000,
+            }],
+            ..NewChat::default()
+        },
+        patience: Some(60 * SECOND),
+        responses: VecDeque::new(),
+        tasks: [Task::new(effort * SECOND, Act::End)].into(),
+    }
+}
+
+fn play(capacity: u32, visits: Vec<Visit>, presence: &[(Millis, &str, Presence)]) -> Notes {
+    let presence = presence.iter().map(|(at, agent, presence)| {
+        PresenceChange::new(START + at * SECOND, &(*agent).into(), *presence)
+    });
+    let people = People {
+        visits,
+        presence: presence.collect(),
+        slowdown: 0.5,
+    };
+    let until = START + 1_800 * SECOND;
+
+    let mut notes = Notes {
+        measurement: Measurement::new(START..until),
+        lines: Vec::new(),
+    };
+    simulate(build_state(capacity), 1, people, until, &mut notes);
+    notes
+}
+
+#[test]
+fn a_second_chat_slows_both_down_while_it_lasts() {
+    let visits = vec![build_visit("a", 0, 100), build_visit("b", 40, 20)];
+    let notes = play(2, visits, &[(0, "ben", Presence::Available)]);
+
+    let expected = [
+        "0 a Answered",
+        "40 b Answered",
+        "70 b Completed by ben",
+        "110 a Completed by ben",
+    ];
+    assert_eq!(notes.lines, expected);
+}
+
+#[test]
+fn visitors_leave_when_their_patience_ends() {
+    let visits = ["a", "b", "c"].into_iter().zip([0, 10, 50]);
+    let visits = visits.map(|(chat, arrival)| build_visit(chat, arrival, 100));
+    let notes = play(1, visits.collect(), &[(0, "ben", Presence::Available)]);
+
+    assert_eq!(notes.lines[1], "70 b Abandoned");
+    assert_eq!(notes.lines[3], "100 c Answered");
+    let figures = notes.measurement.tally_all();
+    assert_eq!((figures.answered, figures.answered_in_target), (2, 1));
+    assert_eq!(notes.measurement.sum_staff_hours(), 0.5);
+}
+
+#[test]
+fn a_handover_passes_on_the_remaining_work() {
+    let presence = [
+        (0, "ana", Presence::Available),
+        (50, "ben", Presence::Available),
+    ];
+    let notes = play(1, vec![build_visit("a", 0, 250)], &presence);
+
+    let expected = ["100 a Transferred by ana", "250 a Completed by ben"];
+    assert_eq!(notes.lines[1..], expected);
+}
+
+#[test]
+fn an_agent_finishes_their_chats_before_signing_off() {
+    let presence = [
+        (0, "ben", Presence::Available),
+        (10, "ben", Presence::Offline),
+    ];
+    let visits = vec![build_visit("a", 0, 50), build_visit("b", 20, 50)];
+    let notes = play(2, visits, &presence);
+
+    assert_eq!(
+        notes.lines[1..],
+        ["50 a Completed by ben", "80 b Abandoned"]
+    );
+}
+
+#[test]
+fn a_missed_or_declined_offer_goes_to_a_colleague() {
+    let presence = ["ana", "ben"].map(|agent| (0, agent, Presence::Available));
+    let cases = [
+        (OfferResponse::Miss, "23 a Answered"),
+        (OfferResponse::Decline(5 * SECOND), "8 a Answered"),
+    ];
+
+    for (response, expected) in cases {
+        let mut visit = build_visit("a", 0, 10);
+        visit.responses = [response, OfferResponse::Accept(3 * SECOND)].into();
+        assert_eq!(play(1, vec![visit], &presence).lines[0], expected);
+    }
+}
