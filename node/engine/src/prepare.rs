@@ -1,7 +1,9 @@
-//! Prepares commands for the log: resolves their language tags and masks their card numbers.
+//! Prepares commands for the log: resolves language tags and time zones, and masks card numbers.
 
 use meridian_routing::command::Command;
+use meridian_routing::ids::RegionId;
 use meridian_routing::model::access::Digest;
+use meridian_routing::state::State;
 
 use crate::convert::command::RequestKey;
 use crate::local_replica::LocalReplica;
@@ -18,12 +20,43 @@ pub struct PreparedCommand {
 /// Prepares a command. It locks the replica's state, so the caller must hold no guard.
 pub fn prepare_command(replica: &LocalReplica, command: Command) -> PreparedCommand {
     let mut command = language::attach_resolved_tags(&replica.lock_state(), command);
+    if let Command::StartChat(new) = &mut command
+        && !new.visit.time_zone.is_empty()
+    {
+        new.visit.zone_distances = measure_zones(&replica.lock_state(), &new.visit.time_zone);
+    }
     let masked_digest = card_numbers::mask_command(&mut command, || replica.lock_state());
 
     PreparedCommand {
         command,
         masked_digest,
     }
+}
+
+/// Returns the minutes between a zone's local time and each region's, the shorter way round the
+/// clock. Returns none if there is no choice of region.
+fn measure_zones(state: &State, zone: &str) -> Vec<(RegionId, u32)> {
+    const DAY_MINUTES: u32 = 24 * 60;
+
+    if state.regions().len() < 2 {
+        return Vec::new();
+    }
+    let Some(own) = find_offset_minutes(state, zone) else {
+        return Vec::new();
+    };
+
+    let distances = state.regions().values().filter_map(|region| {
+        let apart = find_offset_minutes(state, &region.time_zone)?.abs_diff(own) % DAY_MINUTES;
+        Some((region.id.clone(), apart.min(DAY_MINUTES - apart)))
+    });
+    distances.collect()
+}
+
+/// Returns a zone's offset from UTC at the state's time.
+fn find_offset_minutes(state: &State, zone: &str) -> Option<i32> {
+    let now = jiff::Timestamp::from_millisecond(state.meta().now).ok()?;
+    let offset = meridian_calendar::zone(zone).ok()?.to_offset(now);
+    Some(offset.seconds() / 60)
 }
 
 impl PreparedCommand {
@@ -42,7 +75,9 @@ impl PreparedCommand {
 
 #[cfg(test)]
 mod tests {
+    use meridian_routing::command::{ConfigChange, StampedCommand};
     use meridian_routing::model::quality::ChatFeedback;
+    use meridian_routing::model::{Region, Schedule, Span};
 
     use super::*;
 
@@ -50,6 +85,46 @@ mod tests {
         let rating = ChatFeedback::from_rating("c1".into(), 1, text.into());
         let command = Command::RecordFeedback(Box::new(rating));
         prepare_command(&LocalReplica::new(Default::default()), command)
+    }
+
+    #[test]
+    fn zones_are_measured_in_local_time_round_the_clock() {
+        const JANUARY_2026: i64 = 1_768_000_000_000;
+        let mut changes = vec![ConfigChange::PutSchedule(Schedule {
+            id: "day".into(),
+            spans: vec![Span {
+                start: JANUARY_2026,
+                end: JANUARY_2026 + 1_000,
+            }],
+            horizon: JANUARY_2026 + 1_000,
+            zone_data: "test".into(),
+            source: Vec::new(),
+            offer_cutoff_ms: 0,
+            handover_ms: 0,
+            requeue_on_timeout: false,
+        })];
+        for (id, zone) in [("ap", "Australia/Sydney"), ("eu", "Europe/Berlin")] {
+            changes.push(ConfigChange::PutRegion(Region {
+                id: id.into(),
+                time_zone: zone.into(),
+                schedule: "day".into(),
+                neighbours: Vec::new(),
+            }));
+        }
+        let mut state = State::default();
+        let configure = StampedCommand::new(1, JANUARY_2026, "", Command::Configure(changes));
+        assert!(state.apply(&configure).result.is_ok());
+
+        for (zone, ap, eu) in [
+            ("Asia/Tokyo", 120, 480),
+            ("Europe/Madrid", 600, 0),
+            ("Asia/Kolkata", 330, 270),
+            ("Pacific/Honolulu", 180, 660),
+        ] {
+            let expected = [(RegionId::from("ap"), ap), (RegionId::from("eu"), eu)];
+            assert_eq!(measure_zones(&state, zone), expected, "{zone}");
+        }
+        assert!(measure_zones(&state, "Europe/Atlantis").is_empty());
     }
 
     #[test]

@@ -170,6 +170,8 @@ pub const MAX_MISSED_OFFERS_DEFAULT: u32 = 3;
 pub const OVERDUE_MS: Millis = 2_000;
 /// Wait after which agents reserve capacity for a chat of several units.
 pub const HEAVY_WAITS_MS: Millis = 30_000;
+/// Time before the end of their working day in which an agent ranks behind equally suitable ones.
+pub const SHIFT_ENDING_MS: u32 = 600_000;
 /// Latest time a leader may stamp: the end of the year 9999. Later ones count as this.
 pub const TIME_MAX: Millis = 253_402_300_799_999;
 /// Default time for which an agent is excluded from a chat they declined, missed or transferred.

@@ -360,8 +360,17 @@ pub(super) fn read_conversation(c: log::Conversation) -> CodecResult<Conversatio
 }
 
 pub(super) fn write_visit(visit: &VisitContext) -> log::VisitContext {
+    let distances = visit
+        .zone_distances
+        .iter()
+        .map(|(region, minutes)| log::ZoneDistance {
+            region: region.to_string(),
+            minutes: *minutes,
+        });
+
     log::VisitContext {
         time_zone: visit.time_zone.clone(),
+        zone_distances: distances.collect(),
         page_url: visit.page_url.clone(),
         invitation: visit.invitation.clone(),
         previous_chat: visit.previous_chat.clone(),
@@ -379,8 +388,11 @@ pub(super) fn write_visit(visit: &VisitContext) -> log::VisitContext {
 
 pub(super) fn read_visit(visit: Option<log::VisitContext>) -> CodecResult<Box<VisitContext>> {
     let visit = visit.unwrap_or_default();
+    let distances = visit.zone_distances.into_iter();
+
     Ok(Box::new(VisitContext {
         time_zone: visit.time_zone,
+        zone_distances: distances.map(|d| (d.region.into(), d.minutes)).collect(),
         page_url: visit.page_url,
         invitation: visit.invitation,
         previous_chat: visit.previous_chat,

@@ -98,6 +98,9 @@ fn write_reason(reason: &DecisionReason) -> (u32, Vec<u64>, &str) {
         DecisionReason::MissingSkills(n) => with(22, (*n).into()),
         DecisionReason::SkillGap(n) => with(23, (*n).into()),
         DecisionReason::Sun(place) => with(24, *place),
+        DecisionReason::ShiftLeft => plain(400),
+        DecisionReason::FewestLanguages => plain(401),
+        DecisionReason::TimeZone => plain(402),
         DecisionReason::Turn => plain(25),
         DecisionReason::Share => plain(26),
         DecisionReason::Occupancy(part) => with(27, *part),
@@ -146,6 +149,9 @@ fn read_reason(number: u32, figures: &[u64], name: String) -> Option<DecisionRea
         22 => DecisionReason::MissingSkills(u8::try_from(first?).ok()?),
         23 => DecisionReason::SkillGap(u16::try_from(first?).ok()?),
         24 => DecisionReason::Sun(first?),
+        400 => DecisionReason::ShiftLeft,
+        401 => DecisionReason::FewestLanguages,
+        402 => DecisionReason::TimeZone,
         25 => DecisionReason::Turn,
         26 => DecisionReason::Share,
         27 => DecisionReason::Occupancy(first?),
@@ -162,7 +168,7 @@ mod tests {
     #[test]
     fn every_reason_round_trips() {
         let mut read = Vec::new();
-        for number in 0..=64 {
+        for number in 0..=409 {
             for first in 0..=8 {
                 let figures = [first, 7, 300];
                 read.extend(read_reason(number, &figures, "x".into()));
@@ -178,7 +184,7 @@ mod tests {
             );
         }
         // The compiler checks that encoding is exhaustive. This checks decoding.
-        assert_eq!(numbers, (1..=29).chain([50]).collect());
+        assert_eq!(numbers, (1..=29).chain([50, 110, 400, 401, 402]).collect());
         assert_eq!(read_reason(9, &[1, u64::MAX, 3], String::new()), None);
         assert_eq!(read_reason(2, &[], String::new()), None);
     }

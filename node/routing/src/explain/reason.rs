@@ -90,15 +90,25 @@ fn deciding_reason(
     if a.skill_gap != b.skill_gap {
         return DecisionReason::SkillGap(fit.skill_gap);
     }
-    if best.sun != other.sun {
-        return DecisionReason::Sun((subject.sun as u64).saturating_add(1));
+    if best.shift_ending != other.shift_ending {
+        return DecisionReason::ShiftLeft;
     }
     if best.strategy_key != other.strategy_key {
         return match strategy {
             Strategy::RoundRobin => DecisionReason::Turn,
             Strategy::Weighted => DecisionReason::Share,
+            Strategy::LongestIdle => DecisionReason::Idle,
             _ => DecisionReason::Occupancy(subject.strategy_key),
         };
+    }
+    if best.languages != other.languages {
+        return DecisionReason::FewestLanguages;
+    }
+    if best.sun != other.sun {
+        return DecisionReason::Sun((subject.sun as u64).saturating_add(1));
+    }
+    if best.zone_distance != other.zone_distance {
+        return DecisionReason::TimeZone;
     }
     if best.idle_since != other.idle_since {
         return DecisionReason::Idle;

@@ -30,7 +30,7 @@ use crate::matching::sun::SunOrder;
 use crate::model::eligibility::{Fit, HoldScope, POSITION_WEIGHT, ResolvedStep};
 use crate::model::reason::DecisionReason;
 use crate::model::*;
-use crate::state::index::available_agents::GroupMatch;
+use crate::state::index::available_agents::{GroupMatch, ReadyKey};
 use crate::state::index::{AgentGroupId, ChatGroupId, ChatGroupRows, EligibleGroup};
 use crate::state::{Chat, State};
 
@@ -40,10 +40,17 @@ pub(crate) struct AgentRank {
     /// 0 = the agent the chat belongs to.
     pub sticky: u8,
     pub fit: Fit,
+    /// True if the agent's working day is about to end. False if the strategy takes turns.
+    pub shift_ending: bool,
+    /// The value that the strategy compares: occupancy in thousandths, idle start, turn or pass.
+    pub strategy_key: u64,
+    /// Number of the agent's languages, so that scarce speakers stay free. 0 if the strategy takes
+    /// turns.
+    pub languages: usize,
     /// Place of the agent's region in sun order.
     pub sun: usize,
-    /// The value that the queue's strategy compares: occupancy in thousandths, turn or pass.
-    pub strategy_key: u64,
+    /// Minutes between the local times of the visitor and the agent's region.
+    pub zone_distance: u32,
     pub idle_since: Millis,
     pub agent: AgentId,
     /// The reachable queue through which the agent was found.
@@ -319,9 +326,8 @@ impl State {
                 && !self.reserved_for_heavier(chat, row.agent_group, agent)
         });
         match best {
-            GroupMatch::Agent(load, (key, idle_since, agent)) => {
-                let key = self.strategy_key(strategy, row.agent_group, load, key);
-                MatchResult::Best(self.build_rank(row, sun, key, idle_since, &agent, via))
+            GroupMatch::Agent(load, key) => {
+                MatchResult::Best(self.build_rank(context, row, sun, load, key))
             }
             GroupMatch::AllExcluded => MatchResult::AllExcluded,
             GroupMatch::NoCapacity => MatchResult::NoCapacity,
@@ -334,15 +340,15 @@ impl State {
         strategy: Strategy,
         agent_group: AgentGroupId,
         load: u32,
-        key: u64,
+        (turn, idle_since, _): &ReadyKey,
     ) -> u64 {
         match strategy {
             Strategy::LeastOccupied | Strategy::MostSkilled => {
                 u64::from(load) * 1000
                     / u64::from(self.index.agent_groups[agent_group].key.capacity)
             }
-            Strategy::LongestIdle => 0,
-            Strategy::RoundRobin | Strategy::Weighted => key,
+            Strategy::LongestIdle => *idle_since as u64,
+            Strategy::RoundRobin | Strategy::Weighted => *turn,
         }
     }
 
@@ -384,33 +390,36 @@ impl State {
             return Err(DecisionReason::Declined(self.exclusion_period(chat)));
         }
 
-        let key = match context.strategy {
-            Strategy::RoundRobin => ready.turn,
-            Strategy::Weighted => ready.pass,
-            _ => 0,
-        };
-        let key = self.strategy_key(context.strategy, row.agent_group, ready.load, key);
-        Ok(self.build_rank(row, sun, key, ready.idle_since, agent, via))
+        let key = ready.key(context.strategy, agent);
+        Ok(self.build_rank(context, row, sun, ready.load, key))
     }
 
     fn build_rank(
         &self,
+        context: &MatchContext,
         row: &EligibleGroup,
         sun: &SunOrder,
-        strategy_key: u64,
-        idle_since: Millis,
-        agent: &AgentId,
-        via: &QueueId,
+        load: u32,
+        key: ReadyKey,
     ) -> AgentRank {
-        let region = &self.index.agent_groups[row.agent_group].key.region;
+        let group = &self.index.agent_groups[row.agent_group].key;
+        let spares = !context.strategy.takes_turns();
+        let strategy_key = self.strategy_key(context.strategy, row.agent_group, load, &key);
+        let (value, idle_since, agent) = key;
+        let mut distances = context.chat.visit.zone_distances.iter();
+        let distance = distances.find(|(region, _)| *region == group.region);
+
         AgentRank {
             sticky: 1,
             fit: row.entry.fit,
-            sun: sun.get(region).copied().unwrap_or(usize::MAX),
+            shift_ending: spares && value > 0,
             strategy_key,
+            languages: if spares { group.languages.len() } else { 0 },
+            sun: sun.get(&group.region).copied().unwrap_or(usize::MAX),
+            zone_distance: distance.map_or(u32::MAX, |(_, minutes)| *minutes),
             idle_since,
-            agent: agent.clone(),
-            via: via.clone(),
+            agent,
+            via: context.via(row).clone(),
         }
     }
 

@@ -14,7 +14,7 @@ use crate::state::State;
 use crate::state::index::ChatGroupRows;
 
 /// The steps of a queue that has none: the visitor's first language, their other languages, related
-/// languages, then the default language.
+/// languages, then the default language. [`Queue::step_start`] scales their times.
 static DEFAULT_STEPS: LazyLock<[RelaxationStep; 4]> = LazyLock::new(|| {
     let first = RelaxationStep {
         language_level: Level::Fluent,
@@ -58,6 +58,20 @@ impl Queue {
         &self.steps
     }
 
+    /// Returns the waiting time at which one of the [`Self::effective_steps`] starts.
+    ///
+    /// The second default step starts at two thirds of the service level threshold, in whole
+    /// seconds. That leaves time to accept its offer. The later ones keep their proportions.
+    fn step_start(&self, step: &RelaxationStep) -> Millis {
+        let after = Millis::from(step.after_ms);
+        if !self.steps.is_empty() {
+            return after;
+        }
+
+        let seconds = Millis::from(self.service_level_threshold_ms) * 2 / 3 / 1000;
+        after * seconds.max(1) * 1000 / Millis::from(DEFAULT_STEPS[1].after_ms)
+    }
+
     /// Returns the step that never ends.
     pub(crate) fn last_step(&self) -> &RelaxationStep {
         self.steps.last().unwrap_or_else(|| widest_step())
@@ -86,7 +100,7 @@ impl State {
         let mut times: Vec<Millis> = queue
             .effective_steps()
             .iter()
-            .map(|s| Millis::from(s.after_ms))
+            .map(|s| queue.step_start(s))
             .collect();
         times.extend(reach.iter().map(|r| r.after));
         times.extend(holds.iter().map(|(_, until)| *until));
@@ -95,7 +109,7 @@ impl State {
         let step = |after| ResolvedStep {
             after,
             tiers: tiers_at(
-                queue.effective_steps(),
+                queue,
                 &holds,
                 after,
                 chat_group.min_hold_ms > 0,
@@ -283,15 +297,16 @@ impl OverflowCondition {
 /// The last agent of a `returning` chat has served it already, so they need to meet only the last
 /// step. A `translatable` chat gets a tier for translation behind the last step.
 fn tiers_at(
-    steps: &[RelaxationStep],
+    queue: &Queue,
     holds: &[(HoldScope, Millis)],
     after: Millis,
     returning: bool,
     translatable: bool,
 ) -> Vec<Tier> {
+    let steps = queue.effective_steps();
     let step = steps
         .iter()
-        .rposition(|s| Millis::from(s.after_ms) <= after)
+        .rposition(|s| queue.step_start(s) <= after)
         .unwrap_or(0);
     let held = holds.iter().filter(|(_, until)| *until > after);
     let mut tiers: Vec<Tier> = held

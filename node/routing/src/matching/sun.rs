@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use crate::ids::*;
-use crate::limits::DAY_MS;
+use crate::limits::{DAY_MS, SHIFT_ENDING_MS};
 use crate::model::*;
 use crate::state::State;
 
-/// The place of each region in sun order, 0 the best.
+/// The place of each region in sun order, 0 the best. Regions that tie share a place.
 pub type SunOrder = BTreeMap<RegionId, usize>;
 
 /// Maximum gap between spans of one working day, so that a lunch break does not end it.
@@ -44,21 +44,24 @@ impl Schedule {
     }
     /// Returns true if `at` is too close to the end of the working day for new offers.
     pub(crate) fn past_offer_cutoff(&self, at: Millis) -> bool {
-        let last = Millis::from(self.offer_cutoff_ms);
-        last > 0
-            && self
-                .span_at(at)
-                .is_some_and(|span| at >= self.day_end(span) - last)
+        self.offer_cutoff_ms > 0 && self.day_ends_within(at, self.offer_cutoff_ms)
     }
-    /// Returns the first time after `at` at which the schedule's agents start or stop taking chats.
+    /// Returns true if `at` is working time, and at most `margin_ms` before the end of the day.
+    pub(crate) fn day_ends_within(&self, at: Millis, margin_ms: u32) -> bool {
+        self.span_at(at)
+            .is_some_and(|span| self.day_end(span) - at <= Millis::from(margin_ms))
+    }
+    /// Returns the first time after `at` at which the schedule changes its agents' offers or rank.
     pub(crate) fn next_change(&self, at: Millis) -> Option<Millis> {
         let edge = self.next_edge(at)?;
-        let last = self.span_at(at).filter(|_| self.offer_cutoff_ms > 0);
-        let last = last.map(|span| self.day_end(span) - Millis::from(self.offer_cutoff_ms));
-        Some(
-            last.filter(|last| *last > at)
-                .map_or(edge, |last| last.min(edge)),
-        )
+        let Some(span) = self.span_at(at) else {
+            return Some(edge);
+        };
+
+        let end = self.day_end(span);
+        let changes = [self.offer_cutoff_ms, SHIFT_ENDING_MS].map(|ms| end - Millis::from(ms));
+        let later = changes.into_iter().filter(|change| *change > at);
+        Some(later.fold(edge, Millis::min))
     }
     /// Returns the first start or end after `at`.
     pub(crate) fn next_edge(&self, at: Millis) -> Option<Millis> {
@@ -73,8 +76,8 @@ impl State {
         let hours = self.regions.get(region).map(|r| &r.schedule);
         hours.is_some_and(|s| self.schedule_open(s)) && !self.is_region_closed(region)
     }
-    /// Ranks the regions. Working regions come first, by most working time left. The others follow,
-    /// by earliest start. Ties are broken by id.
+    /// Ranks the regions. Working regions come first, by most working time left, up to a day. The
+    /// others follow, by earliest start.
     pub fn sun_order(&self) -> SunOrder {
         let now = self.meta.now;
         let mut order: Vec<_> = self
@@ -85,7 +88,7 @@ impl State {
                 let schedule = self.schedules.get(&region.schedule).filter(open);
                 let at_work = schedule.and_then(|s| Some(s.day_end(s.span_at(now)?)));
                 let key = match at_work {
-                    Some(end) => (0, now - end),
+                    Some(end) => (0, -(end - now).min(Millis::from(DAY_MS))),
                     None => (
                         1,
                         schedule
@@ -93,14 +96,18 @@ impl State {
                             .unwrap_or(Millis::MAX),
                     ),
                 };
-                (key, region.id.clone())
+                (key, &region.id)
             })
             .collect();
         order.sort();
         order
-            .into_iter()
-            .enumerate()
-            .map(|(place, (_, id))| (id, place))
+            .iter()
+            .map(|(key, id)| {
+                (
+                    (*id).clone(),
+                    order.partition_point(|(other, _)| other < key),
+                )
+            })
             .collect()
     }
 }

@@ -411,6 +411,9 @@ impl Conversation {
 pub struct VisitContext {
     /// The visitor's IANA time zone; empty = unknown.
     pub time_zone: String,
+    /// Minutes between the local times of the visitor and each region, at the start. The proposer
+    /// sets them; empty = unknown, or only one region.
+    pub zone_distances: Vec<(RegionId, u32)>,
     /// The page on which the chat started; may be empty.
     pub page_url: String,
     /// The text of the invitation that the visitor accepted; empty = none.

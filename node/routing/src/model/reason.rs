@@ -111,6 +111,12 @@ pub enum DecisionReason {
     SkillGap(u16),
     /// Place of their region in sun order, from 1.
     Sun(u64),
+    /// One of the two working days is about to end.
+    ShiftLeft,
+    /// Number of languages spoken.
+    FewestLanguages,
+    /// Distance of their region's local time from the visitor's.
+    TimeZone,
     /// Round-robin order.
     Turn,
     /// Progress on the weighted share.
@@ -183,6 +189,14 @@ pub enum DecisionRule {
     Step = 27,
     /// Bots rank before people, but are excluded once the chat needs a person.
     Bot = 28,
+    /// Their working day is not about to end.
+    ShiftLeft = 29,
+    /// Speaks fewer languages.
+    FewestLanguages = 30,
+    /// Region nearer to the visitor's local time.
+    TimeZone = 31,
+    /// Their last free slot is kept for other visitors.
+    LastSlot = 32,
 }
 
 impl Candidate {
@@ -205,10 +219,10 @@ impl Candidate {
             | DecisionReason::OffShift => DecisionRule::Shift,
             DecisionReason::HeldFor(_) => DecisionRule::Held,
             DecisionReason::EarlierStep | DecisionReason::NoOverflow => DecisionRule::Overflow,
-            DecisionReason::Full { .. }
-            | DecisionReason::CapacityReserved
-            | DecisionReason::OneSource
-            | DecisionReason::LastSlot => DecisionRule::Capacity,
+            DecisionReason::Full { .. } | DecisionReason::CapacityReserved => {
+                DecisionRule::Capacity
+            }
+            DecisionReason::OneSource | DecisionReason::LastSlot => DecisionRule::LastSlot,
             DecisionReason::QueueCap(_) => DecisionRule::QueueCap,
             DecisionReason::Declined(_) => DecisionRule::Declined,
             DecisionReason::Named(_) => DecisionRule::Named,
@@ -225,6 +239,9 @@ impl Candidate {
             DecisionReason::MissingSkills(_) => DecisionRule::PreferredSkill,
             DecisionReason::SkillGap(_) => DecisionRule::SkillLevel,
             DecisionReason::Sun(_) => DecisionRule::Sun,
+            DecisionReason::ShiftLeft => DecisionRule::ShiftLeft,
+            DecisionReason::FewestLanguages => DecisionRule::FewestLanguages,
+            DecisionReason::TimeZone => DecisionRule::TimeZone,
             DecisionReason::Turn => DecisionRule::Turn,
             DecisionReason::Share => DecisionRule::Share,
             DecisionReason::Occupancy(_) => DecisionRule::Occupancy,
@@ -266,7 +283,7 @@ impl Candidate {
     pub(crate) fn rejection_order(&self) -> u32 {
         match self.rule() {
             DecisionRule::Declined => 0,
-            DecisionRule::Capacity => 1,
+            DecisionRule::Capacity | DecisionRule::LastSlot => 1,
             DecisionRule::Shift => 2,
             DecisionRule::Presence => 100,
             other => 3 + other as u32,
@@ -362,6 +379,17 @@ impl fmt::Display for Candidate {
                 write!(f, "is {n} short of the highest levels of the wanted skills")
             }
             DecisionReason::Sun(place) => write!(f, "region is no. {place} in sun order"),
+            DecisionReason::ShiftLeft => {
+                pick("has more of their shift left", "their shift ends soon")
+            }
+            DecisionReason::FewestLanguages => pick(
+                "speaks fewer languages",
+                "is kept free for their other languages",
+            ),
+            DecisionReason::TimeZone => pick(
+                "region is nearer to the visitor's local time",
+                "region is farther from the visitor's local time",
+            ),
             DecisionReason::Turn => pick(
                 "was offered a chat least recently",
                 "was offered a chat more recently",

@@ -159,6 +159,12 @@ fn overflow(text: &&str) -> Overflow {
     overflow
 }
 
+/// `eu:480`: a region, and the minutes between its local time and the visitor's.
+fn parse_zone_distance(text: &str) -> (RegionId, u32) {
+    let (region, minutes) = text.split_once(':').expect("zone region:minutes");
+    (region.into(), minutes.parse().expect("minutes"))
+}
+
 /// `chat:1`, `chat/sales:2`, `sms:1!`.
 fn parse_capacity_cost(text: &&str) -> CapacityCost {
     let (what, weight) = text.split_once(':').expect("load channel:weight");
@@ -437,6 +443,11 @@ pub fn parse_chat(args: &Args<'_>) -> Command {
         topic: named("topic").unwrap_or_default().into(),
         visit: Box::new(conversation::VisitContext {
             source: args.number("source", 0),
+            zone_distances: args
+                .list("zones")
+                .into_iter()
+                .map(parse_zone_distance)
+                .collect(),
             invitation: named("invitation").unwrap_or_default().into(),
             ..Default::default()
         }),

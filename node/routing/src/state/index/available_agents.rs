@@ -11,6 +11,8 @@ pub(crate) struct ReadyRow {
     pub load: u32,
     /// Queues in which the agent has reached their chat limit, sorted.
     pub full: Vec<QueueId>,
+    /// True if the agent's working day is about to end.
+    pub shift_ending: bool,
     pub idle_since: Millis,
     pub turn: u64,
     pub pass: u64,
@@ -23,7 +25,8 @@ pub(crate) struct AgentOrderings {
     pub pass: bool,
 }
 
-/// Sort key: the strategy's value, then the start of idle time, then the id.
+/// Sort key: a value, then the start of idle time, then the id. The value is the turn or pass for a
+/// strategy that takes turns, and otherwise 1 for an ending shift.
 pub(crate) type ReadyKey = (u64, Millis, AgentId);
 
 /// The available agents of a group, bucketed by load and full queues.
@@ -50,10 +53,31 @@ impl LoadBucket {
     }
 }
 
+impl Strategy {
+    /// Returns true if the strategy promises each agent a turn or share, and so spares no agent.
+    pub(crate) fn takes_turns(self) -> bool {
+        matches!(self, Self::RoundRobin | Self::Weighted)
+    }
+}
+
 impl ReadyRow {
+    /// Returns the agent's sort key for a strategy.
+    pub fn key(&self, strategy: Strategy, agent: &AgentId) -> ReadyKey {
+        let value = match strategy {
+            Strategy::RoundRobin => self.turn,
+            Strategy::Weighted => self.pass,
+            _ => u64::from(self.shift_ending),
+        };
+        (value, self.idle_since, agent.clone())
+    }
+
     fn keys(&self, agent: &AgentId) -> [ReadyKey; 3] {
-        let key = |first| (first, self.idle_since, agent.clone());
-        [key(0), key(self.turn), key(self.pass)]
+        [
+            Strategy::LongestIdle,
+            Strategy::RoundRobin,
+            Strategy::Weighted,
+        ]
+        .map(|strategy| self.key(strategy, agent))
     }
 }
 
@@ -115,13 +139,14 @@ impl AvailableAgents {
                 continue;
             }
             let by_load = matches!(strategy, Strategy::LeastOccupied | Strategy::MostSkilled);
-            // Buckets are sorted by load, so no later agent is less occupied.
-            if by_load && best.is_some_and(|(least, _)| least < *load) {
+            // Buckets are sorted by load, so a later agent can only beat one whose shift is ending.
+            let is_busier = by_load && best.is_some_and(|(least, _)| least < *load);
+            if is_busier && best.is_some_and(|(_, b)| b.0 == 0) {
                 break;
             }
             any_capacity = true;
             if let Some(key) = group.sorted_by(strategy).iter().find(|key| allowed(&key.2))
-                && best.is_none_or(|(_, b)| key < b)
+                && best.is_none_or(|(_, b)| if is_busier { key.0 < b.0 } else { key < b })
             {
                 best = Some((*load, key));
             }
@@ -133,7 +158,7 @@ impl AvailableAgents {
         }
     }
 
-    /// Iterates over all agents, least loaded first, then longest idle.
+    /// Iterates over all agents, least loaded first.
     pub fn iter(&self) -> impl Iterator<Item = &AgentId> {
         self.buckets
             .values()

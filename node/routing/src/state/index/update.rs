@@ -5,6 +5,7 @@ use std::sync::Arc;
 use meridian_mutants::{self as mutants, Mutant};
 
 use crate::ids::*;
+use crate::limits::SHIFT_ENDING_MS;
 use crate::model::*;
 use crate::state::index::available_agents::{AgentOrderings, ReadyRow};
 use crate::state::index::{ChatGroupId, Deadline, Index, move_deadline};
@@ -77,6 +78,10 @@ impl State {
         let ready = (at_work && load < room).then(|| ReadyRow {
             load,
             full: self.full_queues(agent),
+            shift_ending: !agent.overtime
+                && self
+                    .agent_schedule(&agent.config)
+                    .is_some_and(|s| s.day_ends_within(self.meta.now, SHIFT_ENDING_MS)),
             idle_since: agent.idle_since,
             // Zero unused sort keys, so that they cause no index updates.
             turn: if self.index.orders.turn {
