@@ -122,7 +122,7 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
             let more = ["", " vip", " channel=sms", " kind=sales", " region=eu", " region=us", " preferred_agent=a1", " lease=20s", " lease=5s topic=help", " lease=20s topic=help", " via=email topic=help"];
             let more = more[(n / 4) as usize % more.len()];
             let skill = if s < 9 { String::new() } else { format!(" skills=billing:{s}") };
-            let visitor = ["v0", "v1 source=1", "browser/w:2 source=1 source_max=3", "browser/w:3 source=1"][v as usize];
+            let visitor = ["v0 source=2", "v1 source=1", "browser/w:2 source=1 source_max=3", "browser/w:3 source=1"][v as usize];
             ScriptStep::Line(format!("chat {c} {queue} langs={l} priority={p} weight={w} visitor={visitor}{skill}{more}{}", request_id_arg(id)))
         }),
         2 => (0..40u32, 1..4u64).prop_map(|(n, node)| ScriptStep::Line(format!("ready k{n} {node}"))),

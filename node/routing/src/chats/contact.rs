@@ -60,8 +60,14 @@ impl State {
             let row = (chat.visitor.clone(), id.clone());
             self.index.contacts.insert(row);
         }
-        if chat.visit.source != 0 {
-            self.index.sources.insert((chat.visit.source, id.clone()));
+
+        let source = chat.visit.source;
+        if source != 0 {
+            if self.sole_source().is_some_and(|sole| sole != source) {
+                // The other source's heavy chats may no longer reserve an agent's last slot.
+                self.recheck_reservations(|_| true);
+            }
+            self.index.sources.insert((source, id.clone()));
         }
     }
 
@@ -70,7 +76,11 @@ impl State {
         if let Some(chat) = self.chats.get(id) {
             let row = (chat.visitor.clone(), id.clone());
             self.index.contacts.remove(&row);
-            self.index.sources.remove(&(chat.visit.source, id.clone()));
+
+            let source = chat.visit.source;
+            if self.index.sources.remove(&(source, id.clone())) {
+                self.recheck_sole_source(source);
+            }
         }
     }
 

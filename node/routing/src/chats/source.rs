@@ -43,6 +43,26 @@ impl State {
         Err(Reject::full(SOURCE_FIELD, limit, SOURCE_RETRY_MS))
     }
 
+    /// Returns the source of all open and recently closed chats that have one, unless they differ.
+    pub(crate) fn sole_source(&self) -> Option<u64> {
+        let (first, _) = self.index.sources.first()?;
+        let (last, _) = self.index.sources.last()?;
+        (first == last).then_some(*first)
+    }
+
+    /// Marks the sole source's chats for matching if the last chat of another one has `left`.
+    pub(super) fn recheck_sole_source(&mut self, left: u64) {
+        let Some(source) = self.sole_source().filter(|source| *source != left) else {
+            return;
+        };
+
+        let chats = self.chats_of_source(source);
+        let groups: Vec<_> = chats
+            .filter_map(|chat| self.index.chat_group_of(&chat.id))
+            .collect();
+        self.work.chat_groups.extend(groups);
+    }
+
     /// Returns true if a source has several chats that need agents now.
     ///
     /// The old chats of absent visitors do not count, because an office leaves some over a weekend.

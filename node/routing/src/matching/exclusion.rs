@@ -21,9 +21,10 @@ impl State {
 
     /// Returns true if a crowded source has all of an agent's chats, and would get the last slot.
     ///
-    /// Only a lower load ends this while the chat still fits, and that starts matching anyway.
+    /// The slot is kept only while another source has an open or recently closed chat. A lower load
+    /// also ends this, and starts matching anyway.
     pub(super) fn fills_with_one_source(&self, chat: &Chat, agent: &AgentId) -> bool {
-        if !chat.visit.crowded || chat.assist.is_some() {
+        if !chat.visit.crowded || chat.assist.is_some() || self.sole_source().is_some() {
             return false;
         }
 
