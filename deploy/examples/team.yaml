@@ -14,15 +14,12 @@ schedules:
   - id: eu-day
     time_zone: Europe/Lisbon
     week: [{days: [mon, tue, wed, thu, fri], from: 08:00, to: 16:00}]
-    offer_cutoff: 10m
   - id: us-day
     time_zone: America/Denver
     week: [{days: [mon, tue, wed, thu, fri], from: 08:00, to: 18:00}]
-    offer_cutoff: 10m
   - id: ap-day
     time_zone: Asia/Tokyo
     week: [{days: [mon, tue, wed, thu, fri], from: 09:00, to: 17:00}]
-    offer_cutoff: 10m
 
 queues:
   - {id: sales, priority: 1}

@@ -201,22 +201,23 @@ impl<'a> LanguageCoverage<'a> {
         !self.shifts.is_empty()
     }
 
-    /// Splits the window into intervals of constant coverage.
+    /// Splits the window into intervals of constant coverage. A shift counts until its offer cutoff.
     pub fn intervals(&self, open: Option<&Schedule>, window: Span) -> Vec<CoverageInterval> {
         let mut changes = BTreeMap::from([(window.start, 0_i64), (window.end, 0)]);
-        let mut change = |schedule: &Schedule, by: i64| {
-            let from = schedule.spans.partition_point(|s| s.end <= window.start);
-            let spans = schedule.spans[from..].iter();
-            for span in spans.take_while(|s| s.start < window.end) {
-                *changes.entry(span.start.max(window.start)).or_default() += by;
-                *changes.entry(span.end.min(window.end)).or_default() -= by;
+        let mut change = |spans: Vec<Span>, by: i64| {
+            for span in spans {
+                *changes.entry(span.start).or_default() += by;
+                *changes.entry(span.end).or_default() -= by;
             }
         };
         for (schedule, agents) in self.shifts.values() {
-            change(schedule, agents.len() as i64);
+            change(
+                schedule.clip_spans(window, schedule.offer_cutoff_ms),
+                agents.len() as i64,
+            );
         }
         if let Some(open) = open {
-            change(open, 0);
+            change(open.clip_spans(window, 0), 0);
         }
         let ends = changes.keys().skip(1).copied().collect::<Vec<_>>();
         let mut agents = 0;
@@ -280,7 +281,10 @@ impl<'a> LanguageCoverage<'a> {
 
     /// Returns the lowest id among the agents on shift at `at`.
     fn on_shift(&self, at: Millis) -> Option<&'a str> {
-        let shifts = self.shifts.values().filter(|(s, _)| s.contains(at));
+        let shifts = self
+            .shifts
+            .values()
+            .filter(|(s, _)| s.contains(at) && !s.past_offer_cutoff(at));
         let agents = shifts.flat_map(|(_, agents)| agents);
         agents.map(|a| a.id.as_str()).min()
     }

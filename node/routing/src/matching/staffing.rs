@@ -102,17 +102,24 @@ impl State {
             return Vec::new();
         };
 
-        let cutoff = if until_cutoff {
-            Millis::from(schedule.offer_cutoff_ms)
+        let cutoff_ms = if until_cutoff {
+            schedule.offer_cutoff_ms
         } else {
             0
         };
-        let first = schedule.spans.partition_point(|s| s.end <= window.start);
-        schedule.spans[first..]
+        schedule.clip_spans(window, cutoff_ms)
+    }
+}
+
+impl Schedule {
+    /// Returns the spans, clipped to `window`. Each working day ends `cutoff_ms` early.
+    pub fn clip_spans(&self, window: Span, cutoff_ms: u32) -> Vec<Span> {
+        let first = self.spans.partition_point(|s| s.end <= window.start);
+        self.spans[first..]
             .iter()
             .take_while(|span| span.start < window.end)
             .map(|span| {
-                let last_offer = schedule.day_end(*span).saturating_sub(cutoff);
+                let last_offer = self.day_end(*span).saturating_sub(cutoff_ms.into());
                 Span {
                     start: span.start.max(window.start),
                     end: span.end.min(last_offer).min(window.end),

@@ -43,7 +43,7 @@ impl Schedule {
         end
     }
     /// Returns true if `at` is too close to the end of the working day for new offers.
-    pub(crate) fn past_offer_cutoff(&self, at: Millis) -> bool {
+    pub fn past_offer_cutoff(&self, at: Millis) -> bool {
         self.offer_cutoff_ms > 0 && self.day_ends_within(at, self.offer_cutoff_ms)
     }
     /// Returns true if `at` is working time, and at most `margin_ms` before the end of the day.

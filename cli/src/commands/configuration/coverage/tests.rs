@@ -5,7 +5,7 @@ use meridian_proto::livechat::v1 as api;
 use meridian_roster::coverage::CoverageSlot;
 
 use super::model::{self, DAY_MS};
-use crate::config_file::ConfigFile;
+use crate::config_file::{ConfigFile, expand_teams};
 
 /// New York's night shift ends when London's day starts, except between their DST changes.
 const ATLANTIC: &str = r#"
@@ -89,6 +89,36 @@ fn an_hour_is_uncovered_only_between_the_clock_changes() {
     assert_eq!(autumn.len(), 7, "{autumn:?}");
     assert_eq!(autumn[0], "10-25 08:00-10-25 09:00 nobody lee@10-25 09:00");
     assert_eq!(autumn[6], "10-31 08:00-10-31 09:00 nobody lee@10-31 09:00");
+}
+
+#[test]
+fn an_offer_cutoff_leaves_a_gap_before_the_next_shift() {
+    let with_cutoff = |zone: &str, cutoff: &str| {
+        let line = format!("    time_zone: {zone}\n");
+        parse_config(&ATLANTIC.replace(&line, &format!("{line}    offer_cutoff: {cutoff}\n")))
+    };
+    let day = "2026-01-13T00:00Z";
+
+    for (cutoff, from) in [("10m", "08:50"), ("1m", "08:59"), ("90m", "07:30")] {
+        let config = with_cutoff("America/New_York", cutoff);
+        let gap = format!("01-13 {from}-01-13 09:00 nobody lee@01-13 09:00");
+        assert_eq!(gaps(&config, "en", day, 1, false), [gap]);
+    }
+    // London's cutoff comes after the queue has closed.
+    let config = with_cutoff("Europe/London", "10m");
+    assert!(gaps(&config, "en", day, 1, false).is_empty());
+}
+
+#[test]
+fn the_example_team_covers_english_from_monday_to_friday() {
+    let example = include_str!("../../../../../deploy/examples/team.yaml");
+    let config = expand_teams(&parse_config(example)).unwrap();
+
+    // Winter, summer, and the weeks between the clock changes of Denver and Lisbon.
+    for monday in ["2026-01-12", "2026-03-16", "2026-07-13", "2026-10-26"] {
+        let found = gaps(&config, "en", &format!("{monday}T00:00Z"), 5, false);
+        assert!(found.is_empty(), "{found:?}");
+    }
 }
 
 #[test]
