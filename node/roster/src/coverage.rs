@@ -201,7 +201,7 @@ impl<'a> LanguageCoverage<'a> {
         !self.shifts.is_empty()
     }
 
-    /// Splits the window into intervals of constant coverage. A shift counts until its offer cutoff.
+    /// Splits the window into intervals of constant coverage. Shifts end at their offer cutoff.
     pub fn intervals(&self, open: Option<&Schedule>, window: Span) -> Vec<CoverageInterval> {
         let mut changes = BTreeMap::from([(window.start, 0_i64), (window.end, 0)]);
         let mut change = |spans: Vec<Span>, by: i64| {

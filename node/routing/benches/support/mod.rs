@@ -27,6 +27,7 @@ pub fn agent_id(n: usize) -> AgentId {
 }
 
 /// Returns the median duration of `sample` calls in microseconds.
+#[inline(never)] // Callgrind counts the instructions inside it.
 pub fn each(sample: usize, mut one: impl FnMut(usize)) -> f64 {
     let timed = |n| {
         let began = Instant::now();

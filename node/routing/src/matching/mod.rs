@@ -403,7 +403,7 @@ impl State {
         key: ReadyKey,
     ) -> AgentRank {
         let group = &self.index.agent_groups[row.agent_group].key;
-        let spares = !context.strategy.takes_turns();
+        let spares = !matches!(context.strategy, Strategy::RoundRobin | Strategy::Weighted);
         let strategy_key = self.strategy_key(context.strategy, row.agent_group, load, &key);
         let (value, idle_since, agent) = key;
         let mut distances = context.chat.visit.zone_distances.iter();

@@ -102,12 +102,7 @@ impl State {
         order.sort();
         order
             .iter()
-            .map(|(key, id)| {
-                (
-                    (*id).clone(),
-                    order.partition_point(|(other, _)| other < key),
-                )
-            })
+            .map(|&(key, id)| (id.clone(), order.partition_point(|other| other.0 < key)))
             .collect()
     }
 }

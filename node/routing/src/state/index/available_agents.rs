@@ -53,13 +53,6 @@ impl LoadBucket {
     }
 }
 
-impl Strategy {
-    /// Returns true if the strategy promises each agent a turn or share, and so spares no agent.
-    pub(crate) fn takes_turns(self) -> bool {
-        matches!(self, Self::RoundRobin | Self::Weighted)
-    }
-}
-
 impl ReadyRow {
     /// Returns the agent's sort key for a strategy.
     pub fn key(&self, strategy: Strategy, agent: &AgentId) -> ReadyKey {
@@ -72,12 +65,8 @@ impl ReadyRow {
     }
 
     fn keys(&self, agent: &AgentId) -> [ReadyKey; 3] {
-        [
-            Strategy::LongestIdle,
-            Strategy::RoundRobin,
-            Strategy::Weighted,
-        ]
-        .map(|strategy| self.key(strategy, agent))
+        let key = |first| (first, self.idle_since, agent.clone());
+        [u64::from(self.shift_ending), self.turn, self.pass].map(key)
     }
 }
 
