@@ -97,10 +97,12 @@ pub enum Mutant {
     FormerOwnerWrites,
     /// A build applies commands that were written for other rules.
     OtherRulesApplied,
+    /// An owner who never writes has no deadline.
+    SilenceIgnored,
 }
 
 /// All mutants.
-pub const ALL: [Mutant; 44] = [
+pub const ALL: [Mutant; 45] = [
     Mutant::AcceptsOldOffers,
     Mutant::AcceptsWithoutOffer,
     Mutant::SessionsUnfenced,
@@ -145,6 +147,7 @@ pub const ALL: [Mutant; 44] = [
     Mutant::NotesPublic,
     Mutant::FormerOwnerWrites,
     Mutant::OtherRulesApplied,
+    Mutant::SilenceIgnored,
 ];
 
 #[cfg(feature = "enabled")]

@@ -30,6 +30,7 @@ function describeSituation(chat) {
   if (chat.group === "gone") return t("chatGone");
   if (chat.group === "wrapUp") return t("wrapUpHint");
   if (state.purpose === "PURPOSE_CONSULT") return t("adviserHint");
+  if (chat.silenceWarning) return chat.silenceWarning;
   if (chat.isStranded) return t("nobodyTakesOver");
   return describePause(state) || (!chat.isVisitorPresent && !chat.isRemote && t("visitorAway"));
 }
@@ -79,7 +80,10 @@ export function ChatView({ chat }) {
       { class: "chat", ...acceptDrops(chat.draft) },
       renderHead(chat),
       p(
-        { class: chat.isStranded ? "situation soon" : "situation", role: "status" },
+        {
+          class: chat.isStranded || chat.silenceWarning ? "situation soon" : "situation",
+          role: "status",
+        },
         describeSituation(chat),
       ),
       h(Thread, { chat }),

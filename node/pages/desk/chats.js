@@ -67,6 +67,9 @@ const isMessage = (entry) => entry.kind === "ENTRY_KIND_MESSAGE" && !entry.remov
 /** @param {Api.ConversationEntry} entry */
 export const isFromVisitor = (entry) => entry.author?.role === "AUTHOR_ROLE_VISITOR";
 
+/** True if the owner is late with their first message. @param {Api.Chat} chat */
+export const hasSilentOwner = ({ ownerSilence = "" }) => /WARNED|OVERDUE/.test(ownerSilence);
+
 /** A chat that this person owns, follows up, assists in or supervises. */
 export class DeskChat {
   state = signal(/** @type {Api.Chat} */ ({}));
@@ -137,6 +140,12 @@ export class DeskChat {
       /SHIFT_ENDED|JOINED/.test(kind),
     );
     return this.isOwned && last?.kind === "ENTRY_KIND_SHIFT_ENDED";
+  }
+
+  /** The warning for an owner who is late with their first message, or else "". */
+  get silenceWarning() {
+    const state = this.state.value;
+    return this.isOwned && hasSilentOwner(state) ? translateName(state.ownerSilence ?? "") : "";
   }
 
   get group() {
@@ -240,6 +249,10 @@ export class DeskChat {
     this.updatedAt = performance.now();
     if (state.phase !== before.phase || state.chatId !== before.chatId) this.leaving = false;
     if (summarizeContext(state) !== summarizeContext(before)) this.refreshContext();
+    if (this.silenceWarning && state.ownerSilence !== before.ownerSilence) {
+      announce(this.silenceWarning);
+      notify(this.silenceWarning, state.queueId);
+    }
   }
 
   /** Reads the customer, their earlier chats and the reasons for the offer. */

@@ -6,7 +6,7 @@ import { parseTimestamp, toTimestamp } from "../shared/time.js";
 import { formatWait } from "../shared/wait.js";
 import { formatDuration, formatUnit } from "../shared/words.js";
 import { openBlocks } from "./block.js";
-import { isPaused, namePhase, nameVisitor } from "./chats.js";
+import { hasSilentOwner, isPaused, namePhase, nameVisitor } from "./chats.js";
 import { now } from "./clock.js";
 import { openForm, renderButton, renderChoices, renderField } from "./controls.js";
 import { openIgnoredEmails } from "./email.js";
@@ -119,12 +119,15 @@ function buildQueueRow(queue) {
 function buildChatRow(chat) {
   const { chatId, topic, queueId, languages = [], phase, agentId } = chat;
   const agent = team.value?.agents.find((other) => other.agentId === agentId);
-  const state = joinParts(namePhase(chat), agent?.name ?? findAgentName(agentId));
+  const isSilent = hasSilentOwner(chat);
+  const isWaiting = phase === "CHAT_PHASE_WAITING" && !chat.backlog;
+  const stage = isSilent ? t("PURPOSE_SILENT_OWNER") : namePhase(chat);
+  const state = joinParts(stage, agent?.name ?? findAgentName(agentId));
   const name = nameVisitor(chat);
   const cells = [
     renderButton({ label: stripDirection(topic) || name, run: () => openChat(chatId) }, "link"),
     bdi({ class: "clipped" }, name),
-    span({ class: phase === "CHAT_PHASE_WAITING" && !chat.backlog ? "soon" : "" }, state),
+    span({ class: isSilent || isWaiting ? "soon" : "" }, state),
     queueId,
     formatLanguage(languages[0]),
     isPaused(chat)

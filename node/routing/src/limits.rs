@@ -103,6 +103,8 @@ pub const LEASE_DEFAULT_MS: u32 = 30_000;
 /// Time for which an agent keeps a chat after answering an absent visitor. A second message or a
 /// file can follow.
 pub const ABSENT_GRACE_MS: u32 = 60_000;
+/// Time for an owner's first message to a present visitor. Then the chat is offered to others.
+pub const SILENCE_MS: u32 = 180_000;
 /// Time for which a present visitor's reply waits for its last agent, if they are at work.
 pub const RETURN_HOLD_MS: u32 = 60_000;
 /// Time for which an absent visitor's reply waits for its last agent: about one chat's length.

@@ -20,6 +20,9 @@ use crate::harness::{ClientHost, RunPhase, WorkloadHarness, random_delay};
 use crate::history_checker::RequestStart;
 use crate::talk::WorkloadTalker;
 
+/// The agent who accepts some chats and then ignores them.
+const SILENT_AGENT: &str = "a1";
+
 /// One agent.
 struct WorkloadAgent {
     harness: WorkloadHarness,
@@ -111,6 +114,15 @@ impl WorkloadAgent {
 
     fn new_talker(&mut self, chat: &str, staff: StaffMember) -> WorkloadTalker {
         WorkloadTalker::new(&self.harness, self.me, chat, Some(staff), &mut self.random)
+    }
+
+    /// Returns true if the agent neither writes nor acts in this chat while faults are injected.
+    fn is_silent_in(&self, chat: &Chat) -> bool {
+        let sum: u32 = chat.chat_id.bytes().map(u32::from).sum();
+        self.name == SILENT_AGENT
+            && sum.is_multiple_of(4)
+            && chat.phase() == ChatPhase::Active
+            && self.harness.current_phase() <= RunPhase::Faults
     }
 
     /// Starts to talk in an active chat. Writes once more when the chat goes to another agent.
@@ -311,9 +323,12 @@ impl WorkloadAgent {
 
     /// Handles an event from the node.
     fn handle_event(&mut self, actions: &mut SessionActions, event: Event) {
+        let is_silent = matches!(&event, Event::Chat(chat) if self.is_silent_in(chat));
         let (random, agents) = (&mut self.random, self.harness.agents);
         match event {
-            Event::Welcome(welcome) => {
+            Event::Welcome(mut welcome) => {
+                welcome.chats.retain(|chat| !self.is_silent_in(chat));
+                let random = &mut self.random;
                 actions.schedule_action(random, 0, 500, available());
                 for chat in &welcome.chats {
                     actions.schedule_chat_actions(random, chat, agents);
@@ -342,6 +357,9 @@ impl WorkloadAgent {
                         actions.schedule_action(random, 100, 5_500, Action::AcceptOffer(accept));
                     }
                 }
+            }
+            Event::Chat(chat) if is_silent && chat.agent_id == self.name => {
+                self.record_assignment(chat.chat_id);
             }
             Event::Chat(chat) => {
                 actions.schedule_chat_actions(random, &chat, agents);

@@ -169,6 +169,11 @@ pub fn describe_for_agent(chat: &api::Chat) -> String {
             text += &format!(", {label}: {value}");
         }
     }
+    text += match chat.owner_silence() {
+        api::OwnerSilence::Unspecified => "",
+        api::OwnerSilence::Warned => "; write now, or it is offered to others",
+        api::OwnerSilence::Overdue => "; it is offered to others, write to keep it",
+    };
     text
 }
 
@@ -207,6 +212,7 @@ fn format_phase(chat: &api::Chat) -> String {
     match chat.close_reason {
         0 if chat.backlog => format!("{phase} (backlog)"),
         0 if chat.snoozed => format!("{phase} (snoozed)"),
+        0 if chat.owner_silence != 0 => format!("{phase} (no reply yet)"),
         0 => phase,
         reason => format!("{phase} ({})", closed_word(reason)),
     }
@@ -311,6 +317,22 @@ pub(super) mod tests {
         };
         assert_eq!(summarize_chat(&snoozed), "chat c1 is pending (snoozed)");
         assert!(describe_for_agent(&snoozed).ends_with("tags: refund"));
+    }
+
+    #[test]
+    fn warns_a_silent_owner() {
+        for (silence, advice) in [
+            (api::OwnerSilence::Warned, "or it is offered to others"),
+            (api::OwnerSilence::Overdue, "write to keep it"),
+        ] {
+            let silent = api::Chat {
+                phase: ChatPhase::Active.into(),
+                owner_silence: silence.into(),
+                ..chat()
+            };
+            assert_eq!(format_phase(&silent), "active (no reply yet)");
+            assert!(describe_for_agent(&silent).ends_with(advice));
+        }
     }
 
     #[test]

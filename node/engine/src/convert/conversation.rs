@@ -2,7 +2,7 @@
 
 use meridian_proto::log::v1 as log;
 use meridian_routing::command::Command;
-use meridian_routing::ids::ChatId;
+use meridian_routing::ids::{AgentId, ChatId};
 use meridian_routing::model::conversation::*;
 use meridian_routing::model::outbox::MailedAnswers;
 use meridian_routing::model::translation::TranslationBatch;
@@ -299,6 +299,8 @@ pub(super) fn write_conversation(c: &Conversation) -> log::Conversation {
         unanswered_since: c.unanswered_since,
         idle_due: c.idle_due,
         idle_ends: c.idle_ends,
+        silence: c.silence as u32,
+        silent_owners: c.silent_owners.iter().map(|a| a.to_string()).collect(),
         transcript_emails: c.transcript_emails,
         other_addresses: c.other_addresses.clone(),
         verification: c.verification.as_deref().map(write_verification),
@@ -338,6 +340,8 @@ pub(super) fn read_conversation(c: log::Conversation) -> CodecResult<Conversatio
         unanswered_since: c.unanswered_since,
         idle_due: c.idle_due,
         idle_ends: c.idle_ends,
+        silence: require_field(OwnerSilence::from_repr(c.silence as usize), "silence")?,
+        silent_owners: c.silent_owners.into_iter().map(AgentId::from).collect(),
         transcript_emails: c.transcript_emails,
         other_addresses: c.other_addresses,
         verification: c.verification.map(read_verification),

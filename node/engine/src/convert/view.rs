@@ -9,7 +9,7 @@ use meridian_routing::ids::{AgentId, Millis, NodeId};
 use meridian_routing::limits::TIME_MAX;
 use meridian_routing::model::access::ApiKey;
 use meridian_routing::model::audit::AuditEntry;
-use meridian_routing::model::conversation::ResponseTimes;
+use meridian_routing::model::conversation::{OwnerSilence, ResponseTimes};
 use meridian_routing::model::effect::UnmetPreference;
 use meridian_routing::model::language::LanguageOption;
 use meridian_routing::model::nodes::{JoinToken, NodeDrain};
@@ -130,6 +130,15 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         invitation: c.visit.invitation.clone(),
         previous_chat_id: c.visit.previous_chat.clone(),
         response_times: response_times_to_api(&c.conversation.times),
+        owner_silence: silence_to_api(c.conversation.silence).into(),
+    }
+}
+
+fn silence_to_api(silence: OwnerSilence) -> api::OwnerSilence {
+    match silence {
+        OwnerSilence::None | OwnerSilence::Started => api::OwnerSilence::Unspecified,
+        OwnerSilence::Warned => api::OwnerSilence::Warned,
+        OwnerSilence::Overdue => api::OwnerSilence::Overdue,
     }
 }
 

@@ -102,6 +102,7 @@ export default {
   PURPOSE_CONSULT: "استشارة",
   PURPOSE_JOIN: "محادثة مشتركة",
   PURPOSE_SHIFT_HANDOVER: "تبديل الوردية",
+  PURPOSE_SILENT_OWNER: "لا رد بعد",
   waits: "ينتظر {time}",
   accept: "قبول",
   decline: "رفض",
@@ -207,6 +208,8 @@ export default {
   escalatedHint: "مصعّدة. تعود إلى قائمة الانتظار إن لم تُحل: {time}.",
   nobodyTakesOver:
     "انتهت ورديتك ولا يوجد من يتسلّم المحادثة. الزائر يعلم ذلك. أنهِ المحادثة أو أجّلها.",
+  OWNER_SILENCE_WARNED: "الزائر ينتظر. اكتب الآن وإلا ستُعرض المحادثة على الآخرين.",
+  OWNER_SILENCE_OVERDUE: "هذه المحادثة معروضة على الآخرين. اكتب لتحتفظ بها.",
   adviserHint: "أنت تقدم المشورة لزميل، ولا يراك الزائر.",
   visitorAway: "غادر الزائر الصفحة. لا يزال بإمكانك الرد.",
 

@@ -106,6 +106,7 @@ export default {
   PURPOSE_CONSULT: "Beratung",
   PURPOSE_JOIN: "Gemeinsamer Chat",
   PURPOSE_SHIFT_HANDOVER: "Schichtwechsel",
+  PURPOSE_SILENT_OWNER: "Noch keine Antwort",
   waits: "wartet {time}",
   accept: "Annehmen",
   decline: "Ablehnen",
@@ -212,6 +213,9 @@ export default {
   escalatedHint: "Eskaliert. Ohne Lösung kehrt der Chat in die Warteschlange zurück: {time}.",
   nobodyTakesOver:
     "Ihre Schicht ist zu Ende, und niemand kann übernehmen. Der Gast weiß Bescheid. Beenden Sie den Chat, oder legen Sie ihn auf Wiedervorlage.",
+  OWNER_SILENCE_WARNED:
+    "Der Gast wartet. Schreiben Sie jetzt, sonst wird der Chat anderen angeboten.",
+  OWNER_SILENCE_OVERDUE: "Dieser Chat wird anderen angeboten. Schreiben Sie, um ihn zu behalten.",
   adviserHint: "Sie beraten intern. Der Gast sieht Sie nicht.",
   visitorAway: "Der Gast hat die Seite verlassen. Sie können trotzdem antworten.",
 

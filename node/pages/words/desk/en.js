@@ -103,6 +103,7 @@ export default {
   PURPOSE_CONSULT: "Advice",
   PURPOSE_JOIN: "Joint chat",
   PURPOSE_SHIFT_HANDOVER: "Shift handover",
+  PURPOSE_SILENT_OWNER: "No reply yet",
   waits: "waits {time}",
   accept: "Accept",
   decline: "Decline",
@@ -208,6 +209,8 @@ export default {
   escalatedHint: "Escalated. Unless you resolve it, the chat returns to the queue: {time}.",
   nobodyTakesOver:
     "Your shift has ended, and nobody can take over. The visitor knows. Finish the chat, or snooze it.",
+  OWNER_SILENCE_WARNED: "The visitor is waiting. Write now, or the chat is offered to others.",
+  OWNER_SILENCE_OVERDUE: "This chat is offered to others. Write to keep it.",
   adviserHint: "You advise a colleague. The visitor does not see you.",
   visitorAway: "The visitor has left the page. You can still answer.",
 

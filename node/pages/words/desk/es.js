@@ -103,6 +103,7 @@ export default {
   PURPOSE_CONSULT: "Consulta",
   PURPOSE_JOIN: "Chat conjunto",
   PURPOSE_SHIFT_HANDOVER: "Relevo",
+  PURPOSE_SILENT_OWNER: "Aún sin respuesta",
   waits: "espera {time}",
   accept: "Aceptar",
   decline: "Rechazar",
@@ -208,6 +209,8 @@ export default {
   escalatedHint: "Escalado. Si no se resuelve, vuelve a la cola: {time}.",
   nobodyTakesOver:
     "Tu turno terminó y nadie puede relevarte. El visitante lo sabe. Termina el chat o posponlo.",
+  OWNER_SILENCE_WARNED: "El visitante espera. Escribe ahora o el chat se ofrecerá a otros.",
+  OWNER_SILENCE_OVERDUE: "Este chat se ofrece a otros. Escribe para conservarlo.",
   adviserHint: "Asesoras a un colega. El visitante no te ve.",
   visitorAway: "El visitante salió de la página. Aún puedes responder.",
 

@@ -104,6 +104,7 @@ export default {
   PURPOSE_CONSULT: "相談",
   PURPOSE_JOIN: "共同対応",
   PURPOSE_SHIFT_HANDOVER: "シフト交代",
+  PURPOSE_SILENT_OWNER: "未返信",
   waits: "待ち {time}",
   accept: "対応する",
   decline: "辞退する",
@@ -209,6 +210,8 @@ export default {
   escalatedHint: "エスカレーション中です。解決しなければ {time} にキューへ戻ります。",
   nobodyTakesOver:
     "シフトが終了しましたが、引き継げる人がいません。訪問者には通知済みです。対応を終えるか、スヌーズしてください。",
+  OWNER_SILENCE_WARNED: "訪問者が待っています。返信しないと、他の担当者に案内されます。",
+  OWNER_SILENCE_OVERDUE: "このチャットは他の担当者に案内中です。返信すると担当を続けられます。",
   adviserHint: "同僚に助言しています。訪問者には見えません。",
   visitorAway: "訪問者はページを離れました。回答は送信できます。",
 

@@ -103,6 +103,7 @@ export default {
   PURPOSE_CONSULT: "Råd",
   PURPOSE_JOIN: "Felles chat",
   PURPOSE_SHIFT_HANDOVER: "Vaktskifte",
+  PURPOSE_SILENT_OWNER: "Ikke besvart ennå",
   waits: "venter {time}",
   accept: "Godta",
   decline: "Avslå",
@@ -208,6 +209,8 @@ export default {
   escalatedHint: "Eskalert. Uten løsning går chatten tilbake til køen: {time}.",
   nobodyTakesOver:
     "Vakten er over, og ingen kan ta over. Den besøkende vet det. Fullfør eller utsett chatten.",
+  OWNER_SILENCE_WARNED: "Den besøkende venter. Skriv nå, ellers tilbys chatten til andre.",
+  OWNER_SILENCE_OVERDUE: "Chatten tilbys til andre. Skriv for å beholde den.",
   adviserHint: "Du gir råd til en kollega. Den besøkende ser deg ikke.",
   visitorAway: "Den besøkende har forlatt siden. Du kan fortsatt svare.",
 

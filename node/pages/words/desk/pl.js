@@ -103,6 +103,7 @@ export default {
   PURPOSE_CONSULT: "Konsultacja",
   PURPOSE_JOIN: "Wspólny czat",
   PURPOSE_SHIFT_HANDOVER: "Koniec zmiany",
+  PURPOSE_SILENT_OWNER: "Jeszcze bez odpowiedzi",
   waits: "czeka {time}",
   accept: "Przyjmij",
   decline: "Odrzuć",
@@ -208,6 +209,8 @@ export default {
   escalatedHint: "Eskalowany. Bez rozwiązania wróci do kolejki: {time}.",
   nobodyTakesOver:
     "Twoja zmiana się skończyła i nikt nie może przejąć czatu. Gość o tym wie. Dokończ czat lub go odłóż.",
+  OWNER_SILENCE_WARNED: "Gość czeka. Napisz teraz, inaczej czat zostanie zaproponowany innym.",
+  OWNER_SILENCE_OVERDUE: "Ten czat jest proponowany innym. Napisz, aby go zachować.",
   adviserHint: "Doradzasz innej osobie. Gość Cię nie widzi.",
   visitorAway: "Gość opuścił stronę. Nadal możesz odpowiedzieć.",
 

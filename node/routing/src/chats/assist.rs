@@ -10,7 +10,7 @@ use crate::command::TransferTo;
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::bot::ChatBotState;
-use crate::model::conversation::{Conversation, EntryKind};
+use crate::model::conversation::{Conversation, EntryKind, OwnerSilence};
 use crate::model::effect::{Answer, Reject};
 use crate::model::event::HandlingResult;
 use crate::model::timeline::EventKind;
@@ -37,12 +37,16 @@ impl Purpose {
             Self::Consult => "for advice",
             Self::Join => "to join",
             Self::ShiftHandover => "to take over at the end of the shift",
+            Self::SilentOwner => "to take over because the owner has not written",
         }
     }
 
     /// Returns true if the assisting agent becomes the owner.
     pub(crate) fn takes_over(self) -> bool {
-        matches!(self, Self::Handover | Self::ShiftHandover)
+        matches!(
+            self,
+            Self::Handover | Self::ShiftHandover | Self::SilentOwner
+        )
     }
 }
 
@@ -105,11 +109,15 @@ impl State {
         Ok(self.chat_answer(id))
     }
 
-    /// Returns true if a handover of the chat is pending.
+    /// Returns true if a handover of the chat is pending. A silent owner's yields to any other, so
+    /// it does not count.
     pub(crate) fn handover_pending(&self, chat: &ChatId) -> bool {
-        let purpose = |c: &Chat| c.assist.as_ref().map(|(_, purpose)| *purpose);
-        self.assists_of(chat)
-            .any(|c| purpose(c).is_some_and(Purpose::takes_over))
+        self.assists_of(chat).any(|c| {
+            matches!(
+                c.assist,
+                Some((_, Purpose::Handover | Purpose::ShiftHandover))
+            )
+        })
     }
 
     /// Rejects an id that is unknown or names an assist.
@@ -127,6 +135,11 @@ impl State {
         to: ResolvedTarget,
         by: &AgentId,
     ) -> ChatId {
+        let takes_over = params.purpose.takes_over();
+        if takes_over {
+            self.end_silence_handover(params.chat, "another handover replaces it");
+        }
+
         let now = self.meta.now;
         let detail = format!("{}, from {}", params.purpose.description(), params.to);
         let event = self.new_event(EventKind::Asked, Some(by), &detail);
@@ -136,9 +149,17 @@ impl State {
         });
         let chat = &self.chats[params.chat];
         let id = ChatId::from(format!("{}~{}", chat.id, chat.assist_count));
-        // Exclude agents who already take part.
+        // Exclude agents who already take part, and former owners who were silent.
+        let silent = chat
+            .conversation
+            .silent_owners
+            .iter()
+            .filter(|_| takes_over);
         let there = self.assists_of(params.chat).flat_map(Chat::holders);
-        let there = there.chain(chat.holders()).map(|a| (a.clone(), TIME_MAX));
+        let there = there
+            .chain(chat.holders())
+            .chain(silent)
+            .map(|a| (a.clone(), TIME_MAX));
         let mut assist = Chat {
             id: id.clone(),
             phase: Phase::Waiting,
@@ -205,6 +226,7 @@ impl State {
         let before = self.chats[chat].holders().first().cloned();
         let note = self.chats[assist].note.clone();
         self.remove_assist(assist);
+        self.end_silence_handover(chat, "another agent took over");
         let from = before
             .as_ref()
             .map_or(String::new(), |a| format!("from {a}"));
@@ -212,6 +234,7 @@ impl State {
         let now = self.meta.now;
         self.emit_transfer(chat, None, Some(agent));
         self.edit_chat(chat, |c| {
+            c.exclude_silent_owner();
             c.phase = Phase::Active {
                 agent: agent.clone(),
             };
@@ -245,6 +268,9 @@ impl State {
         self.reset_idle_time(assistant.as_ref());
         if assistant.is_none() && purpose == Purpose::ShiftHandover {
             self.on_shift_handover_failed(&chat);
+        }
+        if self.chats[&chat].conversation.silence == OwnerSilence::Overdue {
+            self.restart_idle_time(&chat);
         }
     }
 

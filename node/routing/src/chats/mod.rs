@@ -16,7 +16,7 @@ mod shift_end;
 mod source;
 mod stats;
 mod tags;
-mod transfer;
+pub(crate) mod transfer;
 mod visitor_lease;
 
 use std::sync::Arc;

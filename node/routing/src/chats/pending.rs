@@ -142,6 +142,10 @@ impl State {
             c.push_event(event);
         });
         self.reset_idle_time(Some(agent));
+        // The agent came back unasked, so the visitor expects no message.
+        if !self.chats[id].conversation.has_open_question() {
+            self.end_silence(id);
+        }
 
         Ok(self.chat_answer(id))
     }

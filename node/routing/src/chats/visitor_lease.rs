@@ -108,6 +108,7 @@ impl State {
             {
                 self.end_conversation(id, None, "the visitor is gone")
             }
+            Phase::Active { .. } => self.restart_idle_time(id),
             _ => {}
         }
     }

@@ -200,7 +200,7 @@ pub enum Command {
         epoch: Epoch,
         /// The owned chat.
         chat: ChatId,
-        /// The purpose; must not be `ShiftHandover`.
+        /// The purpose; must not be `ShiftHandover` or `SilentOwner`.
         purpose: Purpose,
         /// The target of the request.
         to: TransferTo,

@@ -117,8 +117,8 @@ impl Command {
             } => {
                 id("agent_id", agent.as_str())?;
                 chat_id(chat)?;
-                if *purpose == Purpose::ShiftHandover {
-                    let problem = "a shift handover is automatic";
+                if matches!(purpose, Purpose::ShiftHandover | Purpose::SilentOwner) {
+                    let problem = "this handover is automatic";
                     return Err(invalid("purpose", problem, "request a handover"));
                 }
                 to.validate("to")?;

@@ -88,6 +88,7 @@ fn could_have_taken(state: &State, chat: &Chat, agent: &AgentId, at: Millis) -> 
             .iter()
             .chain(&chat.transferred_by)
             .any(declined)
+        && !chat.conversation.silent_owners.contains(agent)
         && !state.agents.get(agent).is_none_or(|a| bounded(a))
         && may_take(state, chat, (chat_group, step), agent, chat.weight)
 }

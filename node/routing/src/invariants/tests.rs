@@ -6,6 +6,7 @@ mod bots;
 #[allow(dead_code)] // The golden scripts run its entry checker.
 #[path = "../../tests/support/command_checks.rs"]
 mod command_checks;
+mod silence;
 
 use std::sync::Arc;
 

@@ -12,9 +12,11 @@ impl State {
     /// Returns true if the chat must not be offered to the agent now.
     pub(crate) fn is_excluded(&self, chat: &Chat, agent: &AgentId) -> bool {
         let now = self.meta.now;
+        let was_owner = excludes(chat.transferred_by.as_slice(), agent, now)
+            || chat.conversation.silent_owners.contains(agent);
+
         excludes(&chat.exclusions, agent, now)
-            || (excludes(chat.transferred_by.as_slice(), agent, now)
-                && self.others_at_work(chat, agent))
+            || (was_owner && self.others_at_work(chat, agent))
             || self.takes_part_in_parent(chat, agent)
             || self.fills_with_one_source(chat, agent)
     }
@@ -38,7 +40,7 @@ impl State {
     }
 
     /// Returns true if another eligible agent is at work, free or not. Ignores agents who declined
-    /// the chat.
+    /// the chat, or lost it by silence.
     fn others_at_work(&self, chat: &Chat, agent: &AgentId) -> bool {
         let index = &self.index;
         let Some((chat_group, step)) = index.chat_group_of(&chat.id) else {
@@ -51,6 +53,7 @@ impl State {
             .filter(|(_, until)| *until > self.meta.now);
         let mut excluded: BTreeSet<&AgentId> = exclusions.map(|(agent, _)| agent).collect();
         excluded.insert(agent);
+        excluded.extend(&chat.conversation.silent_owners);
         excluded.retain(|agent| index.at_work(agent));
 
         let rows = &index.chat_groups[chat_group];

@@ -89,6 +89,7 @@ impl State {
         self.edit_conversation(id, |c| {
             c.idle_due = 0;
             c.awaits_visitor = false;
+            c.silence = OwnerSilence::None;
         });
 
         match (&self.chats[id].phase, before) {
@@ -103,6 +104,7 @@ impl State {
             }
         }
         if let Some(agent) = self.chats[id].active_agent().cloned() {
+            self.start_silence(id, &agent);
             self.announce(id, EntryKind::Joined, Some(Person::Agent(agent)));
         }
     }

@@ -2,13 +2,16 @@
 
 use crate::ids::*;
 use crate::limits::ABSENT_GRACE_MS;
-use crate::model::conversation::{Conversation, EntryKind, Person};
+use crate::model::conversation::{Conversation, EntryKind, OwnerSilence, Person};
 use crate::state::State;
 
 impl State {
-    /// Restarts the visitor's time to answer, if they owe an agent one.
+    /// Restarts the time to answer of a silent owner, or of a visitor who owes an agent an answer.
     pub(crate) fn restart_idle_time(&mut self, id: &ChatId) {
         let chat = &self.chats[id];
+        if chat.conversation.silence != OwnerSilence::None {
+            return self.restart_silence_time(id);
+        }
         if chat.active_agent().is_none() || !chat.conversation.awaits_visitor {
             return self.set_idle_deadline(id, 0, false);
         }
@@ -20,8 +23,12 @@ impl State {
         }
     }
 
-    /// Warns the visitor, or makes the chat pending.
+    /// Warns the visitor, or makes the chat pending. A silent owner has stages of their own.
     pub(crate) fn on_idle_deadline(&mut self, id: &ChatId) {
+        if self.chats[id].conversation.silence != OwnerSilence::None {
+            return self.on_silence_deadline(id);
+        }
+
         let (warning_ms, close_ms) = self.idle_limits(id);
         let chat = &self.chats[id];
         match chat.active_agent().filter(|_| close_ms > 0).cloned() {

@@ -7,6 +7,7 @@ mod idle;
 mod ignored;
 mod outbox;
 mod permission;
+mod silence;
 mod translation;
 mod verification;
 
@@ -146,10 +147,14 @@ impl State {
             EntryList::Internal => {}
             EntryList::Public if by_visitor => {
                 self.edit_conversation(id, |c| c.count_visitor_message(now));
+                if self.chats[id].awaits_owner() && self.chats[id].conversation.idle_due == 0 {
+                    self.restart_silence_time(id);
+                }
             }
             EntryList::Public => {
                 let response = self.edit_conversation(id, |c| c.count_staff_message(now, arrived));
                 self.work.response = self.work.response.or(response);
+                self.end_silence(id);
                 self.restart_idle_time(id);
                 self.mail_unread_answers(id);
                 self.send_to_channel(id, ChannelItem::Message(number));
@@ -308,7 +313,9 @@ impl Conversation {
 
         self.last_visitor_number = self.public_count;
         self.awaits_visitor = false;
-        self.idle_due = 0;
+        if self.silence == OwnerSilence::None {
+            self.idle_due = 0;
+        }
     }
 
     fn count_staff_message(&mut self, now: Millis, arrived: Millis) -> Option<StaffResponse> {

@@ -268,6 +268,20 @@ pub struct ReadMark {
     pub number: u32,
 }
 
+/// The stage of an owner who has not written since taking the chat. The numbers are stored.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, strum::FromRepr)]
+pub enum OwnerSilence {
+    /// No owner owes a first message.
+    #[default]
+    None = 0,
+    /// The owner still has time.
+    Started = 1,
+    /// The owner is warned.
+    Warned = 2,
+    /// The chat is offered to others.
+    Overdue = 3,
+}
+
 /// The replicated state of one conversation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Conversation {
@@ -295,10 +309,14 @@ pub struct Conversation {
     pub reopened: bool,
     /// Time of the first message that the other side has not answered; 0 = none.
     pub unanswered_since: Millis,
-    /// Time of the next idle warning or timeout; 0 = none.
+    /// Time of the next idle warning or timeout, or of the next stage of `silence`; 0 = none.
     pub idle_due: Millis,
     /// True if the chat becomes pending at `idle_due`, false if the visitor gets a warning first.
     pub idle_ends: bool,
+    /// The stage of an owner who has not written yet.
+    pub silence: OwnerSilence,
+    /// The agents who lost the chat because they did not write.
+    pub silent_owners: Vec<AgentId>,
     /// Response times.
     pub times: ResponseTimes,
     /// Recent senders, least recently used first.

@@ -187,6 +187,8 @@ pub enum Purpose {
     Join = 3,
     /// An automatic handover at the end of the agent's working day.
     ShiftHandover = 4,
+    /// An automatic handover from an owner who has not written since taking the chat.
+    SilentOwner = 5,
 }
 
 /// A supervisor's mode of participation in a chat. The numbers are those of the API.

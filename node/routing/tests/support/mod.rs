@@ -370,6 +370,7 @@ impl Play {
                 chat: args.word(1).into(),
                 reason: args.words[2..].join(" "),
             },
+            "silence" => return self.format_silence(args.word(1)),
             "figures" => return self.format_figures(args.word(1)),
             "escalate" => {
                 let (agent, epoch) = self.epoch(&args);

@@ -41,6 +41,17 @@ impl Play {
             counts.pending
         )]
     }
+
+    /// Formats the stage of a chat's silent owner, and its deadline.
+    pub(super) fn format_silence(&self, chat: &str) -> Vec<String> {
+        let chat = self.state.chats().get(&chat.into()).expect("a chat");
+        let conversation = &chat.conversation;
+        let silence = conversation.silence;
+        vec![match conversation.idle_due {
+            0 => format!("  {silence:?}, no deadline"),
+            due => format!("  {silence:?}, next deadline at {due}ms"),
+        }]
+    }
 }
 
 /// Formats a chat's presence, backlog target and tags.

@@ -117,13 +117,13 @@ impl ThreeRegionCluster {
     }
 }
 
-/// Runs a scenario on a cluster with the agents `ana` and `bot`, within a time limit.
+/// Runs a scenario on a cluster with the agents `ana`, `ben` and `bot`, within a time limit.
 async fn run_scenario(scenario: impl AsyncFnOnce(ThreeRegionCluster)) {
     let cluster = ThreeRegionCluster::start_idle(sim_settings(), Duration::from_millis(1)).await;
     let ready = async || cluster.machines.iter().all(SimNode::is_ready);
     cluster.wait_until("all nodes are ready", 30, ready).await;
     let mut configuration = test_configuration(&cluster.calendar, 1, false);
-    let agents = ["ana", "bot"].map(|id| Agent {
+    let agents = ["ana", "ben", "bot"].map(|id| Agent {
         id: id.to_owned(),
         name: id.to_owned(),
         bot: id == "bot",
@@ -323,6 +323,41 @@ async fn double_click_from_two_tabs_starts_one_chat() {
             .list_chats(ListChatsRequest::default())
             .await;
         assert_eq!(listed.unwrap().into_inner().chats.len(), 1);
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_silent_owner_is_replaced_across_a_change_of_leader() {
+    run_scenario(async |cluster| {
+        let mut ana = cluster.sign_on("ana").await;
+        let visitor = cluster.click_start(EU).await;
+        ana.accept_chat(&cluster).await;
+        let began = Instant::now();
+        let mut ben = cluster.sign_on("ben").await;
+
+        let moving = async {
+            let is_in_ap = cluster.leader().is_some_and(|(_, id)| id == AP.1);
+            let next = if is_in_ap { EU } else { AP };
+            cluster.pin(EU, Some(&region_name(next.0))).await.unwrap();
+            cluster.wait_leader_in(next, 100).await;
+        };
+        let watching = async {
+            let mut stages = Vec::new();
+            loop {
+                match ana.0.next_event(&mut ana.1).await.unwrap().unwrap() {
+                    Event::Chat(chat) if chat.agent_id == "ben" => break stages,
+                    Event::Chat(chat) => stages.push(chat.owner_silence()),
+                    _ => {}
+                }
+            }
+        };
+        let ((), stages, taken) = tokio::join!(moving, watching, ben.accept_chat(&cluster));
+
+        assert!(stages.contains(&OwnerSilence::Warned), "{stages:?}");
+        assert_eq!(taken.chat_id(), visitor.chat_id());
+        let elapsed = began.elapsed();
+        assert!((175..190).contains(&elapsed.as_secs()), "{elapsed:?}");
     })
     .await;
 }

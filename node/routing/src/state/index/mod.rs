@@ -55,7 +55,7 @@ pub(crate) enum Deadline {
     Slide(QueueId),
     /// The visitor's page was away too long.
     Lease(ChatId),
-    /// The visitor has not answered for too long.
+    /// The visitor has not answered for too long, or the owner has not written yet.
     Idle(ChatId),
     /// A bot has not answered its turn.
     Turn(ChatId),

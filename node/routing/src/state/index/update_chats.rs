@@ -228,7 +228,7 @@ impl State {
             let parked = index.parked.entry(agent.clone()).or_default();
             parked.insert(id.clone());
         }
-        if waits && chat.transferred_by.is_some() {
+        if waits && (chat.transferred_by.is_some() || !chat.conversation.silent_owners.is_empty()) {
             index.transferred.insert(id.clone());
         }
         if chat.awaits_translation() {
