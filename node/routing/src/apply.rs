@@ -17,6 +17,7 @@ use crate::model::conversation::{EntryRow, StaffResponse};
 use crate::model::effect::{Answer, Effect, Reject};
 use crate::model::event::Event;
 use crate::model::nodes::LeadershipPin;
+use crate::model::service_level::MINUTE_MS;
 use crate::model::validate::check_length;
 use crate::state::index::Deadline;
 use crate::state::{CachedRequest, Chat, EntityKey, State};
@@ -76,6 +77,11 @@ impl State {
     /// Advances the time and the log index to those of a command.
     fn advance_to(&mut self, stamped: &StampedCommand) {
         let at = self.meta.time_of(stamped.at);
+        // A flood thus causes one event per queue and minute, with a time in that minute.
+        if at / MINUTE_MS > self.meta.now / MINUTE_MS {
+            self.emit_rejected_arrivals();
+        }
+
         self.meta.now = self.meta.now.max(at.min(TIME_MAX));
         if mutants::is(Mutant::TimeRunsBack) {
             self.meta.now = at;

@@ -6,6 +6,7 @@
 //! To regenerate the transcripts, run this and review the diff:
 //! `REWRITE=1 cargo test --test golden`
 
+mod figures;
 #[allow(dead_code)] // each test uses its part
 mod support;
 

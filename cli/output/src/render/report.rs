@@ -16,6 +16,7 @@ const COLUMNS: &[FigureColumn] = &[
     ("abandoned", |m| m.abandoned.to_string()),
     ("flowed out", |m| m.flowed_out.to_string()),
     ("service level", |m| format_share(m.service_level)),
+    ("own language", |m| format_share(m.own_language)),
     ("speed of answer", |m| format_mean(m.speed_of_answer)),
     ("handle time", |m| format_mean(m.handle_time)),
     ("csat", |m| format_survey(m.csat)),

@@ -98,6 +98,9 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
             offers: m.totals.offers,
             archive: archive::write_plan(&m.archive),
             last_event: m.last_event,
+            rejected_arrivals: (m.rejected_arrivals.iter())
+                .map(|(queue, count)| (queue.to_string(), *count))
+                .collect(),
             outbox: outbox::write_control(&m.outbox),
         }),
         Entity::Workspace(w) => Out::Workspace(w.to_proto()),
@@ -191,6 +194,9 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
                 totals,
                 archive: archive::read_plan(m.archive.unwrap_or_default()),
                 last_event: m.last_event,
+                rejected_arrivals: (m.rejected_arrivals.into_iter())
+                    .map(|(queue, count)| (queue.into(), count))
+                    .collect(),
                 outbox: outbox::read_control(m.outbox.unwrap_or_default()),
             })
         }

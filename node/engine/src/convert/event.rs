@@ -87,6 +87,9 @@ fn fact_to_api(fact: &Fact) -> api::event::Fact {
             Out::InvitationsCounted(counts_to_api(cohort, counts))
         }
         Fact::RatingFollowedUp => Out::RatingFollowedUp(api::RatingFollowedUp {}),
+        Fact::ArrivalsRejected(count) => {
+            Out::ArrivalsRejected(api::ArrivalsRejected { count: *count })
+        }
         Fact::MessageAdded(message) => Out::MessageAdded(api::MessageAdded {
             message_number: message.number,
             from_visitor: message.from_visitor,
@@ -120,6 +123,9 @@ fn start_to_api(start: &ChatStarted) -> api::ChatStarted {
         known_visitor: start.known_visitor,
         previous_chat_id: start.previous_chat.clone(),
         config_version: start.config_version,
+        vip: start.vip,
+        weight: start.weight,
+        preferred_agent_id: start.preferred_agent.clone().unwrap_or_default().into(),
     }
 }
 
@@ -136,12 +142,18 @@ fn wait_to_api(wait: &OpenWait) -> api::ChatWait {
 }
 
 fn ended_wait_to_api(wait: &OpenWait, end: &WaitEnd) -> api::ChatWait {
+    let served = end.served.as_ref();
+
     api::ChatWait {
         result: end.result as i32,
         duration: to_duration(end.duration_ms),
         open_duration: to_duration(end.open_ms),
         within_target: end.within_target,
         agent: end.agent.as_ref().map(agent_to_api),
+        served_language: served.map(|s| s.language.to_string()).unwrap_or_default(),
+        translated: served.is_some_and(|s| s.translated),
+        left_after: end.left_after_ms.and_then(to_duration),
+        own_language: served.and_then(|s| s.is_own),
         ..wait_to_api(wait)
     }
 }

@@ -93,6 +93,7 @@ export const METRICS = {
   waiting: defineCount("waiting", ""),
   serviceLevel: defineShare("serviceLevel", "MISSED_TARGET", 1),
   abandonment: defineShare("abandonment", "ABANDONED", -1),
+  ownLanguage: defineShare("ownLanguage", "OTHER_LANGUAGE", 1),
   speedOfAnswer: defineDuration("speedOfAnswer", "ANSWERED"),
   speedOfAnswerWhileOpen: defineDuration("speedOfAnswerWhileOpen", "ANSWERED"),
   firstResponse: defineDuration("firstResponse", "HANDLED"),
@@ -133,6 +134,7 @@ export const TOPICS = /** @satisfies {Record<string, MetricName[]>} */ ({
     "waiting",
     "serviceLevel",
     "abandonment",
+    "ownLanguage",
   ],
   times: [
     "speedOfAnswer",
@@ -153,6 +155,7 @@ export const METRIC_NAMES = /** @type {MetricName[]} */ (Object.keys(METRICS));
 /** Names the chats of a figure. @param {string} figure */
 export function nameFigure(figure) {
   if (figure === "MISSED_TARGET") return t("missedTarget");
+  if (figure === "OTHER_LANGUAGE") return t("otherLanguage");
   if (figure === "REVIEWED") return t("reviewed");
   const name = METRIC_NAMES.find((name) => METRICS[name].figure === figure);
   return name ? t(name) : figure;

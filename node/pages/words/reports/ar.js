@@ -93,6 +93,8 @@ export default {
   waiting: "قيد الانتظار",
   serviceLevel: "مستوى الخدمة",
   abandonment: "نسبة الترك",
+  ownLanguage: "بلغة الزائر",
+  otherLanguage: "المُجابة بلغة أخرى",
   speedOfAnswer: "سرعة الرد",
   speedOfAnswerWhileOpen: "سرعة الرد أثناء الدوام",
   firstResponse: "الرد الأول",

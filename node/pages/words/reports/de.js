@@ -94,6 +94,8 @@ export default {
   waiting: "Wartend",
   serviceLevel: "Servicelevel",
   abandonment: "Abbruchquote",
+  ownLanguage: "In der Sprache des Besuchers",
+  otherLanguage: "In einer anderen Sprache angenommen",
   speedOfAnswer: "Annahmezeit",
   speedOfAnswerWhileOpen: "Annahmezeit in der Öffnungszeit",
   firstResponse: "Erste Antwort",

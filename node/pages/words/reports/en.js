@@ -93,6 +93,8 @@ export default {
   waiting: "Still waiting",
   serviceLevel: "Service level",
   abandonment: "Abandonment",
+  ownLanguage: "In the visitor's language",
+  otherLanguage: "Answered in another language",
   speedOfAnswer: "Speed of answer",
   speedOfAnswerWhileOpen: "Speed of answer while open",
   firstResponse: "First response",

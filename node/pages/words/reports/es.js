@@ -93,6 +93,8 @@ export default {
   waiting: "En espera",
   serviceLevel: "Nivel de servicio",
   abandonment: "Abandono",
+  ownLanguage: "En el idioma del visitante",
+  otherLanguage: "Atendidos en otro idioma",
   speedOfAnswer: "Tiempo de espera",
   speedOfAnswerWhileOpen: "Espera en horario de atención",
   firstResponse: "Primera respuesta",

@@ -93,6 +93,8 @@ export default {
   waiting: "待機中",
   serviceLevel: "サービスレベル",
   abandonment: "放棄率",
+  ownLanguage: "訪問者の言語での応答率",
+  otherLanguage: "別の言語で応答",
   speedOfAnswer: "応答速度",
   speedOfAnswerWhileOpen: "応答速度（営業時間内）",
   firstResponse: "初回返信",

@@ -93,6 +93,8 @@ export default {
   waiting: "Venter",
   serviceLevel: "Servicenivå",
   abandonment: "Frafall",
+  ownLanguage: "På besøkendes språk",
+  otherLanguage: "Besvart på et annet språk",
   speedOfAnswer: "Svartid",
   speedOfAnswerWhileOpen: "Svartid i åpningstiden",
   firstResponse: "Første svar",

@@ -93,6 +93,8 @@ export default {
   waiting: "Oczekujące",
   serviceLevel: "Poziom obsługi",
   abandonment: "Odsetek porzuceń",
+  ownLanguage: "W języku odwiedzającego",
+  otherLanguage: "Odebrane w innym języku",
   speedOfAnswer: "Czas odebrania",
   speedOfAnswerWhileOpen: "Czas odebrania w godzinach pracy",
   firstResponse: "Pierwsza odpowiedź",

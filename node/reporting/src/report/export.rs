@@ -133,6 +133,10 @@ fn list_chat_columns() -> Vec<(&'static str, String)> {
             "review_score",
             "SELECT avg(score) FROM review_scores WHERE chat = fact.chat".into(),
         ),
+        (
+            "answered_in_own_language",
+            format!("SELECT sum(own_language) {waits}"),
+        ),
     ]
 }
 
@@ -296,6 +300,7 @@ fn append_metrics(line: &mut ExportLine, m: &api::ReportMetrics) {
     let shares = [
         ("service_level_percent", m.service_level),
         ("abandonment_percent", m.abandonment),
+        ("own_language_percent", m.own_language),
         ("occupancy_percent", m.occupancy),
         ("concurrency", m.concurrency),
         ("first_contact_percent", m.first_contact_resolution),

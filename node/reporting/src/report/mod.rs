@@ -75,6 +75,7 @@ pub(crate) const SCHEMA: &str = "
         in_target INTEGER NOT NULL,
         duration INTEGER NOT NULL,
         open_duration INTEGER NOT NULL,
+        own_language INTEGER, -- Null unless an agent answered a visitor with a known language.
         chat TEXT NOT NULL,
         PRIMARY KEY (at, number)
     ) WITHOUT ROWID;

@@ -166,10 +166,12 @@ fn record_wait(tx: &Transaction, event: &api::Event, wait: &api::ChatWait) -> ru
     let label = intern_chat_label(tx, event, &wait.language, &wait.region_id, agent)?;
     execute(
         tx,
-        "INSERT INTO waits (at, number, label, result, in_target, duration, open_duration, chat)
-        VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)
+        "INSERT INTO waits
+        (at, number, label, result, in_target, duration, open_duration, own_language, chat)
+        VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)
         ON CONFLICT DO UPDATE
-        SET label = ?3, result = ?4, in_target = ?5, duration = ?6, open_duration = ?7",
+        SET label = ?3, result = ?4, in_target = ?5, duration = ?6, open_duration = ?7,
+            own_language = ?8",
         params![
             at,
             number,
@@ -178,6 +180,7 @@ fn record_wait(tx: &Transaction, event: &api::Event, wait: &api::ChatWait) -> ru
             wait.within_target,
             to_column(wait.duration),
             to_column(wait.open_duration),
+            wait.own_language,
             event.chat_id
         ],
     )

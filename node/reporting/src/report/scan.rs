@@ -17,13 +17,14 @@ pub(super) struct FactTable {
 
 pub(super) const WAITS: FactTable = FactTable {
     name: "waits",
-    columns: "result, in_target, duration, open_duration",
+    columns: "result, in_target, duration, open_duration, own_language",
     read: |row| {
         Ok(ReportFact::Wait {
             result: read_enum(row, 2)?,
             in_target: row.get(3)?,
             duration: row.get(4)?,
             open_duration: row.get(5)?,
+            own_language: row.get(6)?,
         })
     },
 };

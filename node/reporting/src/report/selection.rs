@@ -109,6 +109,7 @@ fn locate_figure(figure: ReportFigure) -> Vec<(&'static str, String)> {
             format!("fact.result NOT IN ({open}, {answered}, {abandoned})"),
         ),
         Waiting => ("waits", format!("fact.result = {open}")),
+        OtherLanguage => ("waits", "NOT fact.own_language".to_owned()),
         Handled => ("handlings", "NOT labels.bot".to_owned()),
         Resolved => ("arrivals", "fact.resolution IS NOT NULL".to_owned()),
         FirstContactResolved => ("arrivals", format!("{first_contact} AND NOT {repeated}")),

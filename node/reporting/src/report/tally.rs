@@ -19,6 +19,7 @@ pub(super) enum ReportFact {
         in_target: bool,
         duration: i64,
         open_duration: i64,
+        own_language: Option<bool>,
     },
     Offer(OfferResult),
     Handling {
@@ -64,6 +65,9 @@ pub(super) struct ReportTally {
     resolution_time: DurationSamples,
     bot_time: DurationSamples,
     first_contact_resolved: u32,
+    /// The answered waits with known languages, and those of them in the visitor's own.
+    known_language: u32,
+    own_language: u32,
     busy_ms: u64,
     idle_ms: u64,
     /// The busy time, counted once for each parallel chat.
@@ -87,6 +91,7 @@ impl ReportTally {
                 in_target,
                 duration,
                 open_duration,
+                own_language,
             } => {
                 counts.received += 1;
                 match result {
@@ -95,6 +100,8 @@ impl ReportTally {
                     WaitResult::Answered => {
                         counts.answered += 1;
                         counts.answered_in_target += u32::from(in_target);
+                        self.known_language += u32::from(own_language.is_some());
+                        self.own_language += u32::from(own_language == Some(true));
                         self.speed_of_answer.add(Some(duration));
                         self.speed_of_answer_while_open.add(Some(open_duration));
                     }
@@ -173,6 +180,7 @@ impl ReportTally {
         api::ReportMetrics {
             service_level: compute_share(counts.answered_in_target, judged),
             abandonment: compute_share(counts.abandoned, counts.received),
+            own_language: compute_share(self.own_language, self.known_language),
             speed_of_answer: self.speed_of_answer.summarize(),
             speed_of_answer_while_open: self.speed_of_answer_while_open.summarize(),
             first_response: self.first_response.summarize(),

@@ -99,8 +99,7 @@ impl State {
         }
 
         let now = self.meta.now;
-        let handling = self.chats[id].tracking.handling.as_ref();
-        let ended = handling.and_then(|h| h.wrap_up_since).unwrap_or(now);
+        let ended = self.chats[id].conversation_end().unwrap_or(now);
 
         self.edit_chat(id, |c| {
             c.phase = Phase::Closed(outcome);
@@ -139,6 +138,15 @@ impl State {
 }
 
 impl Chat {
+    /// Returns the time at which the conversation ended, if that was before the close. A pending
+    /// chat ended with the staff's last word, unless the visitor still has a question.
+    fn conversation_end(&self) -> Option<Millis> {
+        if matches!(self.phase, Phase::Pending { .. }) && !self.conversation.has_open_question() {
+            return self.tracking.attended_at;
+        }
+        self.tracking.handling.as_ref()?.wrap_up_since
+    }
+
     /// Returns true if a bot passed the chat on, and no person has taken or answered it.
     fn awaits_first_person(&self) -> bool {
         let tracking = &self.tracking;

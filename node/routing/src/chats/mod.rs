@@ -190,15 +190,21 @@ impl State {
             ignored,
         } = self.admit(new)?;
         if let Some(queue) = self.queues.get(place.as_ref().unwrap_or(&new.queue)) {
-            if new.by_email {
-                self.check_backlog_full(queue)?;
-                chat.backlog_due = self.backlog_due(&chat);
-            } else if received.is_some() {
-                // A messenger cannot show that the line is full, and its visitor does not watch it.
-                self.check_backlog_full(queue)?;
+            // Email and messengers cannot show that the line is full, and their visitors do not
+            // watch it.
+            let room = if new.by_email || received.is_some() {
+                self.check_backlog_full(queue)
             } else {
-                self.check_full(queue)?;
+                self.check_full(queue)
+            };
+            if room.is_err() {
+                let counts = &mut self.meta.rejected_arrivals;
+                *counts.entry(new.queue.clone()).or_default() += 1;
             }
+            room?;
+        }
+        if new.by_email {
+            chat.backlog_due = self.backlog_due(&chat);
         }
 
         let mut eligibility_changed = false;

@@ -26,9 +26,19 @@ impl State {
             known_visitor: !chat.visitor.is_empty(),
             previous_chat: previous_chat.clone(),
             config_version: self.meta.version,
+            vip: chat.vip,
+            weight: chat.weight,
+            preferred_agent: chat.preferred_agent.clone(),
         });
 
         self.emit(&new.chat, &new.queue, fact);
+    }
+
+    /// Emits and resets the counts of rejected arrivals.
+    pub(crate) fn emit_rejected_arrivals(&mut self) {
+        for (queue, count) in std::mem::take(&mut self.meta.rejected_arrivals) {
+            self.emit(&ChatId::default(), &queue, Fact::ArrivalsRejected(count));
+        }
     }
 
     /// Emits the event of a public message, if a hook subscribes to the chat's messages.
@@ -85,7 +95,7 @@ impl State {
             outcome,
             arrived: chat.arrived,
             duration_ms: ended.abs_diff(chat.arrived),
-            bot_ms: tracking.bot_ms,
+            bot_ms: tracking.bot_ms.min(ended.abs_diff(chat.arrived)),
             first_response_ms: tracking.first_response_ms,
             agent: chat.answered_by.as_ref().map(|id| self.event_agent(id)),
             handled_by_person: tracking.handled_by_person,

@@ -57,6 +57,7 @@ impl State {
         self.emit(&chat.event_id(), &handling.queue, fact);
         self.edit_tracking(id, |tracking| {
             tracking.handled_by_person |= is_person_owner;
+            tracking.attended_at = Some(handling.since);
             if is_person_owner {
                 tracking.person_awaited_at.get_or_insert(handling.since);
             }
@@ -114,6 +115,9 @@ impl State {
         };
 
         self.edit_tracking(id, |tracking| {
+            if *author != Person::Visitor {
+                tracking.attended_at = Some(now);
+            }
             if is_by_person && tracking.first_response_ms.is_none() {
                 let open_wait = tracking.wait.as_ref().map(|wait| wait.since);
                 let since = tracking.person_awaited_at.or(open_wait).unwrap_or(arrived);

@@ -1,9 +1,12 @@
 //! Starts and ends waits, and counts them in the live statistics.
 //!
-//! A wait lasts while a present visitor expects an agent. The backlog and call-backs have none.
+//! A wait lasts while a visitor expects an agent: on a page until they leave it, and by email or
+//! messenger until the answer. A call-back has none.
 
 use crate::ids::*;
-use crate::model::event::{Fact, WaitCause, WaitEnd, WaitResult};
+use crate::model::conversation::VisitorProof;
+use crate::model::event::{Fact, ServedLanguage, WaitCause, WaitEnd, WaitResult};
+use crate::model::language::UNDETERMINED;
 use crate::model::service_level::StatsEvent;
 use crate::model::tracking::OpenWait;
 use crate::model::*;
@@ -12,18 +15,18 @@ use crate::state::{Chat, State};
 impl State {
     /// Starts a wait of a chat that has entered a line, unless one is open.
     ///
-    /// An absent visitor waits for nothing. Their first request for a person still counts as
-    /// received, and flows out at once.
+    /// A visitor who has left the page waits for nothing. Their first request for a person still
+    /// counts as received, and flows out at once.
     pub(crate) fn start_wait(&mut self, id: &ChatId, cause: WaitCause) {
         let chat = &self.chats[id];
         let is_first = matches!(cause, WaitCause::Arrival | WaitCause::BotHandover);
-        let is_expected = chat.call_back == 0 && (chat.visitor_present() || is_first);
+        let is_expected = chat.call_back == 0 && (chat.visitor_waits() || is_first);
         if chat.assist.is_some() || chat.tracking.wait.is_some() || !is_expected {
             return;
         }
 
         let queue = self.queues.get(&chat.queue);
-        let is_present = chat.visitor_present();
+        let is_waiting = chat.visitor_waits();
         let wait = OpenWait {
             start_number: self.meta.last_event + 1,
             since: self.meta.now,
@@ -31,7 +34,7 @@ impl State {
             queue: chat.queue.clone(),
             language: chat.first_language().into(),
             region: chat.region.clone().unwrap_or_default(),
-            target_ms: queue.map_or(0, |queue| queue.service_level_threshold_ms),
+            target_ms: queue.map_or(0, |queue| chat.wait_target_ms(queue)),
             closed_since: chat.is_queue_closed().then_some(self.meta.now),
             closed_ms: 0,
         };
@@ -39,7 +42,7 @@ impl State {
         self.count_event(&wait.queue, StatsEvent::Received);
         self.edit_tracking(id, |tracking| tracking.wait = Some(Box::new(wait)));
 
-        if !is_present {
+        if !is_waiting {
             self.end_wait(id, WaitResult::LeftMessage);
         }
     }
@@ -73,7 +76,7 @@ impl State {
             Phase::Closed(_) => WaitResult::Abandoned,
             _ if chat.call_back != 0 => WaitResult::CallBack,
             _ if chat.queue != wait.queue => WaitResult::Moved,
-            _ if chat.visitor_present() => return None,
+            _ if chat.visitor_waits() => return None,
             // A visitor who was told to come back later abandons nothing.
             _ if chat.is_queue_closed() && has_asked => WaitResult::LeftMessage,
             _ => WaitResult::Abandoned,
@@ -106,16 +109,22 @@ impl State {
             });
         }
 
+        let chat = &self.chats[id];
         let duration_ms = self.elapsed_ms(wait.since);
-        let closed_ms = wait.closed_ms + wait.closed_since.map_or(0, |at| self.elapsed_ms(at));
-        let open_ms = duration_ms.saturating_sub(closed_ms);
-        let agent = self.chats[id].active_agent();
+        let open_ms = self.measure_open_time(chat, &wait);
+        let agent = chat.active_agent();
+        let person = agent.filter(|_| result == WaitResult::Answered);
+        let is_timed_out = !chat.visitor_present() && chat.ended_by.is_none();
+        let grace_ms = if is_timed_out { chat.lease_ms } else { 0 };
         let end = WaitEnd {
             result,
             duration_ms,
             open_ms,
             within_target: result == WaitResult::Answered && open_ms <= u64::from(wait.target_ms),
             agent: agent.map(|agent| self.event_agent(agent)),
+            served: person.and_then(|person| self.describe_served_language(chat, person)),
+            left_after_ms: (result == WaitResult::Abandoned)
+                .then(|| duration_ms.saturating_sub(grace_ms.into())),
         };
         self.count_wait(id, &wait, &end);
 
@@ -124,11 +133,44 @@ impl State {
         Some((start_number, duration_ms))
     }
 
+    /// Returns the part of a wait that counts against its target, in ms.
+    fn measure_open_time(&self, chat: &Chat, wait: &OpenWait) -> u64 {
+        if chat.is_asynchronous()
+            && let Some(queue) = self.queues.get(&wait.queue)
+        {
+            let window = Span {
+                start: wait.since,
+                end: self.meta.now,
+            };
+            let staffed = self.staffed_spans(queue, window);
+            return staffed.iter().map(|s| s.end.abs_diff(s.start)).sum();
+        }
+
+        let closed_ms = wait.closed_ms + wait.closed_since.map_or(0, |at| self.elapsed_ms(at));
+        self.elapsed_ms(wait.since).saturating_sub(closed_ms)
+    }
+
+    /// Describes the language in which a chat's new owner serves it.
+    fn describe_served_language(&self, chat: &Chat, owner: &AgentId) -> Option<ServedLanguage> {
+        let language = chat.language.served.clone()?;
+        let mut spoken = self.agents.get(owner)?.config.languages.iter();
+        let translated = chat.language.translation.is_some()
+            || spoken.any(|s| s.language == language && s.level == Level::Translated);
+        let is_known = chat.languages.first()?.language.as_str() != UNDETERMINED;
+
+        Some(ServedLanguage {
+            is_own: is_known.then(|| !translated && self.is_first_language(chat, &language)),
+            language,
+            translated,
+        })
+    }
+
     /// Counts the end of a wait in its queue's statistics.
     fn count_wait(&mut self, id: &ChatId, wait: &OpenWait, end: &WaitEnd) {
         let chat = &self.chats[id];
-        // A deferral supersedes the estimate given at arrival.
-        let is_estimated = wait.cause == WaitCause::Arrival && chat.deferrals == 0;
+        // Only a page shows the estimate given at arrival, and a deferral supersedes it.
+        let is_estimated =
+            wait.cause == WaitCause::Arrival && chat.deferrals == 0 && !chat.is_asynchronous();
 
         let event = match end.result {
             WaitResult::Answered => StatsEvent::Answered {
@@ -150,6 +192,24 @@ impl State {
 }
 
 impl Chat {
+    /// Returns true if the chat came by email or messenger, so that its visitor watches no line.
+    fn is_asynchronous(&self) -> bool {
+        self.conversation.channel.is_some() || self.visit.proof == VisitorProof::Email
+    }
+
+    /// Returns true unless the visitor has left the chat's page.
+    fn visitor_waits(&self) -> bool {
+        self.visitor_present() || self.is_asynchronous()
+    }
+
+    /// Returns the time within which a person should answer the chat.
+    fn wait_target_ms(&self, queue: &Queue) -> u32 {
+        if self.is_asynchronous() {
+            return queue.backlog_target_ms;
+        }
+        queue.service_level_threshold_ms
+    }
+
     /// Returns true if the chat is deferred until its queue opens.
     fn is_queue_closed(&self) -> bool {
         self.deferred() == Some(DeferralReason::Closed)

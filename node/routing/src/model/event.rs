@@ -15,7 +15,7 @@ pub struct Event {
     pub number: u64,
     /// Time of the command.
     pub at: Millis,
-    /// The chat; empty for an agent's state.
+    /// The chat; empty for an agent's state and for counts.
     pub chat: ChatId,
     /// The queue; empty for an agent's state and for an erasure.
     pub queue: QueueId,
@@ -58,6 +58,8 @@ pub enum Fact {
     InvitationsCounted(InvitationCohort, InvitationCounts),
     /// A public message was stored while a hook subscribes to messages.
     MessageAdded(MessageAdded),
+    /// A full queue rejected this many arrivals within one minute.
+    ArrivalsRejected(u32),
 }
 
 /// An agent, as configured at the time of a fact.
@@ -94,6 +96,12 @@ pub struct ChatStarted {
     pub previous_chat: String,
     /// The configuration version.
     pub config_version: u64,
+    /// True for a VIP visitor.
+    pub vip: bool,
+    /// Capacity units.
+    pub weight: u32,
+    /// The agent who gets the first offer.
+    pub preferred_agent: Option<AgentId>,
 }
 
 /// The reason a chat waits. The numbers are those of the public API.
@@ -145,6 +153,21 @@ pub struct WaitEnd {
     pub within_target: bool,
     /// The agent or bot that took the chat.
     pub agent: Option<EventAgent>,
+    /// The language of the agent who answered.
+    pub served: Option<ServedLanguage>,
+    /// Time until the visitor of an abandoned wait left, without their `reconnect_timeout`.
+    pub left_after_ms: Option<u64>,
+}
+
+/// The language in which an agent answers a wait.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ServedLanguage {
+    /// The agent's tag.
+    pub language: Language,
+    /// True if the agent needs machine translation.
+    pub translated: bool,
+    /// True if the agent speaks the visitor's first language; `None` = that is unknown.
+    pub is_own: Option<bool>,
 }
 
 /// The result of an offer. The numbers are those of the public API.

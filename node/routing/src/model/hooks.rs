@@ -37,6 +37,7 @@ pub const HOOK_EVENT_NAMES: &[&str] = &[
     "chat_updated",
     "rating_followed_up",
     "invitations_counted",
+    "arrivals_rejected",
     MESSAGE_ADDED,
     CHAT_ANSWERED,
     BAD_RATING,

@@ -20,6 +20,8 @@ pub struct ChatTracking {
     pub person_awaited_at: Option<Millis>,
     /// Time from the start of the first wait for a person to a person's first message.
     pub first_response_ms: Option<u64>,
+    /// Time of the staff's latest acceptance or public message.
+    pub attended_at: Option<Millis>,
     /// Time for which bots owned the chat.
     pub bot_ms: u64,
     /// True if a person has owned the chat.
@@ -43,7 +45,7 @@ pub struct OpenWait {
     pub language: Language,
     /// The visitor's region; empty = unknown.
     pub region: RegionId,
-    /// The queue's service level threshold at the start.
+    /// The queue's target at the start. Email and messengers have that of the backlog.
     pub target_ms: u32,
     /// Start of the current deferral for a closed queue.
     pub closed_since: Option<Millis>,
@@ -84,6 +86,7 @@ impl ChatTracking {
         let mut times = vec![&mut self.offered_at];
         times.extend(&mut self.absent_since);
         times.extend(&mut self.person_awaited_at);
+        times.extend(&mut self.attended_at);
         if let Some(wait) = self.wait.as_deref_mut() {
             times.push(&mut wait.since);
             times.extend(&mut wait.closed_since);

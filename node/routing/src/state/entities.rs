@@ -1,5 +1,6 @@
 //! The durable entities of the state.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_mutants::{self as mutants, Mutant};
@@ -60,6 +61,8 @@ pub struct Meta {
     pub archive: ArchivePlan,
     /// Number of the newest event; 0 = none.
     pub last_event: u64,
+    /// The arrivals that each full queue has rejected in the current minute.
+    pub rejected_arrivals: BTreeMap<QueueId, u32>,
     /// The switches of the outbox.
     pub outbox: OutboxControl,
 }

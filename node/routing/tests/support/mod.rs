@@ -41,7 +41,7 @@ pub struct Play {
     rows: BTreeMap<(ChatId, EntryList, u32), ConversationEntry>,
     entry_checker: EntryChecker,
     /// The events since the last `events` line.
-    unread_events: Vec<Event>,
+    pub unread_events: Vec<Event>,
     /// Transforms each command before it is applied, for example by an encoding round trip.
     pub codec: Option<fn(StampedCommand) -> StampedCommand>,
     /// Called with every outcome.

@@ -166,6 +166,27 @@ fn mixed_day_has_the_defined_figures() {
 }
 
 #[test]
+fn reports_show_the_share_served_in_the_visitors_language() {
+    let mut day = EventScript::new(MIDNIGHT);
+    for language in ["de", "en", "ja", "pt-BR", "und"] {
+        let chat = day.start_chat(0, language, "support", language);
+        chat.answer(5, "ana", 60).close(Csat);
+    }
+    let chat = day.start_chat(0, "gone", "support", "de");
+    chat.wait(5, WaitResult::Abandoned, "").close(Csat);
+    let store = day.build_store(LATER);
+
+    assert_eq!(read_totals(&store, MONDAY).own_language, Some(75.0));
+    assert_eq!(
+        list_rows(&store, MONDAY, Language, |m| m.own_language),
+        "de=Some(0.0) en=Some(100.0) ja=Some(100.0) pt=Some(100.0) und=None"
+    );
+    let all = api::ReportFilter::default();
+    let others = select_chats(&store, &all, ReportFigure::OtherLanguage);
+    assert_eq!(others, "de");
+}
+
+#[test]
 fn no_service_level_leaves_out_abandoned_waits() {
     let store = script_mixed_day().build_store(LATER);
 
@@ -528,7 +549,7 @@ fn export_has_one_line_per_chat_and_no_formulas() {
     let chats = store.export(&request, ExportFormat::ChatsCsv).concat();
     assert_eq!(chats.lines().count(), 11);
     let quick = "\nquick,2026-11-02T14:45:00+05:45,answered,support,pt,eu,day,ana,chat,'=1+1,\
-        0,1,1,1,0,20.0,21.0,600.0,,620.0,5,,,80.0\n";
+        0,1,1,1,0,20.0,21.0,600.0,,620.0,5,,,80.0,1\n";
     assert!(chats.contains(quick), "{chats}");
     assert!(chats.contains(r#"," '@a ""b"";'-c","#), "{chats}");
 
@@ -548,6 +569,10 @@ fn export_has_one_line_per_chat_and_no_formulas() {
     };
     assert_eq!(read_column("queue"), ["sales", "support", ""]);
     assert_eq!(read_column("received"), ["1", "5", "6"]);
+    assert_eq!(
+        read_column("own_language_percent"),
+        ["0.0", "100.0", "66.67"]
+    );
     assert_eq!(read_column("nps"), ["", "-100.0", "-100.0"]);
 }
 

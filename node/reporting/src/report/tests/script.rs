@@ -175,6 +175,9 @@ impl ChatScript<'_> {
             duration: to_length(seconds),
             open_duration: to_length(seconds),
             within_target: result == WaitResult::Answered && seconds <= TARGET,
+            // The script's agents speak all languages but German, and `und` is unknown.
+            own_language: (result == WaitResult::Answered && self.language != "und")
+                .then_some(self.language != "de"),
             agent: (!agent.is_empty()).then(|| build_agent(agent)),
             ..start
         }));
