@@ -183,6 +183,9 @@ test-answers: setup ## measure the answer bot on banking77's train.csv and test.
 test-emails: setup ## measure the email parser; EMAILS=DIRECTORY of mikel/mail, REPORTS=DIRECTORY maildir/bsd of sisimai/set-of-emails
 	EMAILS=$(abspath $(EMAILS)) REPORTS=$(abspath $(REPORTS)) cargo test $(CARGO_FLAGS) --lib incoming::tests::collections -- --ignored --nocapture --test-threads=1
 
+test-languages: setup ## measure language detection on the files that node/language/tests/sentences.rs names; SENTENCES=DIRECTORY
+	SENTENCES=$(abspath $(SENTENCES)) cargo test $(CARGO_FLAGS) --test sentences -- --ignored --nocapture
+
 ##@ Releases
 
 # To use prebuilt binaries: make test-deploy MERIDIAN_BIN=DIRECTORY

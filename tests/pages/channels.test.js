@@ -220,6 +220,41 @@ describe("messengers", () => {
     await inspect(desk.page, "desk-whatsapp");
   });
 
+  it("follows the language of the text, unless the staff has set one", async () => {
+    const languages = ["en", "es", "de", "pt-BR"].map((language) => ({
+      language,
+      level: "native",
+    }));
+    await office.hire("languages", ["Sol"], { agent: { languages } });
+    const spanish = "Mi pedido no ha llegado todavía y quiero saber dónde está";
+
+    async function expectLanguage(sender, text, language) {
+      await deliver(whatsapp.buildWebhook({ sender, text }));
+      const chats = await office.listChats();
+      const chat = chats.find(({ contactDetails }) => contactDetails.name === `Kim ${sender}`);
+      assert.deepEqual(chat.languages, [language], text);
+      return chat.chatId;
+    }
+
+    await expectLanguage(60, spanish, "es");
+    await expectLanguage(60, "ok", "es");
+    await expectLanguage(61, "Meine Bestellung ist noch nicht angekommen, wo ist sie?", "de");
+    await expectLanguage(62, "Olá, o meu pedido ainda não chegou e quero saber onde está", "pt-BR");
+    await expectLanguage(63, "Bonjour, je n'ai toujours pas reçu ma commande de lundi", "en");
+    await expectLanguage(64, "Hola", "en");
+    await expectLanguage(64, spanish, "es");
+
+    // The contact's language holds for the open chat, and for the next one.
+    const chatId = await expectLanguage(65, "ORD-2026-0048151623", "en");
+    const change = { requestId: "language", chatId, staff: { actor: "lead" }, language: "de" };
+    await office.cluster.call("ContactService/UpdateContact", change);
+    await expectLanguage(65, spanish, "de");
+    await closeChat(chatId);
+    await deliver(whatsapp.buildWebhook({ sender: 65, text: spanish }));
+    const next = (await listOtherChats(chatId)).find((c) => c.contactDetails.name === "Kim 65");
+    assert.deepEqual(next.languages, ["de"]);
+  });
+
   const tell = (message) => office.deliver(telegram, telegram.buildWebhook(message));
   const waitForTelegram = (sender, index) =>
     eventually(() => telegram.listSent(sender)[index] ?? assert.fail(`no message ${index}`));

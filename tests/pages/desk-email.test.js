@@ -29,8 +29,8 @@ describe("email at the desk", () => {
   it("shows who wrote each email, and copies a colleague", async (test) => {
     const desk = await openDesk(test, "mail");
     const first = { From: OLA, Cc: "pia@example.com", "Message-ID": "<1@example.com>" };
-    await receive({ ...first, Subject: "Broken lamp" }, "It arrived in pieces.");
-    await desk.waitForText(/Broken lamp\s+It arrived in pieces/, desk.offer);
+    await receive({ ...first, Subject: "Broken lamp" }, "It is in pieces.");
+    await desk.waitForText(/Broken lamp\s+It is in pieces/, desk.offer);
     await desk.waitForText("Language unknown", desk.offer);
     await desk.accept("Broken lamp");
     await receive({ From: OLA, References: "<1@example.com>" }, "Forgot: order 7731");
@@ -76,6 +76,26 @@ describe("email at the desk", () => {
     // The link would show her the colleague's remark.
     const { text } = await mail.waitForEmail("nora@example.com", /Sorry, Nora/);
     assert.doesNotMatch(text, /#link=/);
+  });
+
+  it("routes an email by the language of its own text", async (test) => {
+    await openDesk(test, "languages");
+    const quote = "> My order has not arrived and I want to know where it is";
+    for (const [text, language] of [
+      ["Meine Bestellung ist noch nicht angekommen, wo ist sie?", "de"],
+      ["Olá, o meu pedido ainda não chegou e quero saber onde está", "pt-BR"],
+      ["Bonjour, je n'ai toujours pas reçu ma commande de lundi", "und"],
+      ["thanks", "und"],
+    ]) {
+      const from = `${randomUUID()}@example.com`;
+      const headers = { From: from, Subject: "#7731", "Content-Type": "text/plain; charset=utf-8" };
+      await receive(headers, text, "", quote);
+
+      const query = { queueId: "languages", consistency: "CONSISTENCY_LINEARIZABLE" };
+      const { chats } = await office.cluster.call("SupervisorService/ListChats", query);
+      const chat = chats.find(({ contactDetails }) => contactDetails.email === from);
+      assert.deepEqual(chat.languages, [language], text);
+    }
   });
 
   it("lists ignored email for a supervisor", async (test) => {

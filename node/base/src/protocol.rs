@@ -26,6 +26,8 @@ pub const TRANSCRIPT_PATH: &str = "/transcript";
 pub const SURVEY_PATH: &str = "/survey";
 /// Path at which a mail server posts email.
 pub const EMAIL_PATH: &str = "/email";
+/// The channel of the chats that an email starts.
+pub const EMAIL_CHANNEL: &str = "email";
 /// Maximum size of a received email. It fits the largest attachment in base64.
 pub const EMAIL_BYTES_MAX: usize = 30_000_000;
 

@@ -504,6 +504,7 @@ impl VisitorService for VisitorHandler {
             chat: chat.clone(),
             language: language.map_err(|r| reject_status(&r))?,
             resolved: None,
+            inferred: false,
         };
         let actor = format_actor("chat", chat.as_str());
         self.driver.write(id, actor, origin, command).await?;

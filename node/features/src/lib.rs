@@ -10,6 +10,7 @@ pub mod email;
 pub mod files;
 pub mod hooks;
 pub mod invitations;
+pub mod language;
 mod leader_jobs;
 mod outbox;
 pub mod reporting;

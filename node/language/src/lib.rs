@@ -55,6 +55,7 @@
 //! Language and region distances are simply added. Danish is therefore far from Norwegian, but
 //! Danish in Norway (da-NO) is near.
 
+mod detect;
 mod error;
 mod groups;
 mod list;
@@ -67,6 +68,7 @@ mod variety;
 #[cfg(test)]
 mod drift;
 
+pub use detect::{DetectedLanguage, detect_language};
 pub use error::LanguageError;
 pub use list::visitor_languages;
 pub use table::CLDR_VERSION;

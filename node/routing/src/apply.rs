@@ -110,7 +110,8 @@ impl State {
                 chat,
                 language,
                 resolved,
-            } => self.choose_language(chat, language, resolved.as_ref()),
+                inferred,
+            } => self.choose_language(chat, language, resolved.as_ref(), *inferred),
             Command::OpenSession {
                 agent,
                 node,

@@ -141,7 +141,7 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
             let (verb, rest) = [("say", "hi"), ("say", "hi via=email"), ("say", "hi ho seq=1"), ("say", "hi seq=3"), ("note", "psst"), ("unsay", "number=2"), ("read", "number=2")][n];
             ScriptStep::Line(format!("{verb} {by} {c} {rest}"))
         }),
-        2 => (chat.clone(), prop_oneof![Just("en"), Just("es"), Just("pt-PT"), Just("sv")]).prop_map(|(c, l)| ScriptStep::Line(format!("choose {c} {l}"))),
+        2 => (chat.clone(), prop_oneof![Just("en"), Just("es"), Just("pt-PT"), Just("sv"), Just("es inferred")]).prop_map(|(c, l)| ScriptStep::Line(format!("choose {c} {l}"))),
         1 => prop_oneof![Just("es"), Just("pt"), Just("sv")].prop_map(|l| ScriptStep::Line(format!("workspace acme default_language={l}"))),
         1 => (chat.clone(), 0..7u32).prop_map(|(c, n)| ScriptStep::Line(format!("rate {c} {n}"))),
         2 => (chat.clone(), 1..4u64, 0..7usize).prop_map(|(c, node, n)| {

@@ -439,6 +439,7 @@ impl ApplyFuzzer {
                 chat,
                 language: source.choose(&LANGUAGES).into(),
                 resolved: source.once_in(2).then(|| gen_language(source)),
+                inferred: source.once_in(2),
             },
             48 => gen_feedback(source, chat),
             49 => Command::VisitorSeen {

@@ -18,6 +18,7 @@ use meridian_engine::convert::contact::contact_to_api;
 use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_engine::prepare::prepare_command;
 use meridian_engine::rewrite::rewrite_closed_chat;
+use meridian_features::language::revise_language;
 use meridian_proto::livechat::v1::contact_service_server::{ContactService, ContactServiceServer};
 use meridian_proto::livechat::v1::*;
 use meridian_routing::command::Command;
@@ -187,6 +188,9 @@ impl ContactService for ContactHandler {
             }
             self.edit_copy(&key, &origin, &copy.id, build_command(copy))
                 .await?;
+            if change.language.is_some() {
+                revise_language(&self.driver, &origin, &copy.id, "").await;
+            }
         }
 
         Ok(Response::new(UpdateContactResponse {

@@ -228,10 +228,12 @@ fn write_command(command: &Command) -> Wire {
             chat,
             language,
             resolved,
+            inferred,
         } => Wire::ChooseLanguage(log::ChooseLanguage {
             chat: chat.to_string(),
             language: language.to_string(),
             resolved: resolved.as_ref().map(model::write_resolved_language),
+            inferred: *inferred,
         }),
         Command::OpenSession {
             agent,

@@ -31,6 +31,7 @@ use super::send::parse_button_id;
 use super::words::{ChannelWords, choose_channel_words};
 use super::{CALL_TIMEOUT, ChannelGateway, limit_time};
 use crate::attachments::FileRefusal;
+use crate::language::{infer_language, revise_language};
 
 /// Maximum duration of a download.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(30);
@@ -192,6 +193,20 @@ impl ChannelGateway {
             .state()
             .check_not_blocked(&received.new.visitor, 0);
         allowed.map_err(WriteError::Rejected)?;
+
+        // A button's label is not in the visitor's words.
+        let is_button = matches!(message.content, InboundContent::Button(_));
+        let text = if is_button { "" } else { message.text.as_str() };
+        let contact = &received.new.visitor;
+        let open = self
+            .driver
+            .state()
+            .find_channel_chat(contact)
+            .map(|c| c.id.clone());
+        match open {
+            Some(id) => revise_language(&self.driver, webhook.origin, &id, text).await,
+            None => infer_language(&self.driver, &mut received.new, text),
+        }
 
         let content = self.read_content(webhook, message, &mut received).await?;
         received.content = Some(content);

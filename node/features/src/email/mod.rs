@@ -21,6 +21,7 @@ use std::sync::Arc;
 
 use meridian_admission::registry::Registry;
 use meridian_base::env::MailServer;
+pub use meridian_base::protocol::EMAIL_CHANNEL;
 use meridian_engine::context::NodeContext;
 
 pub(crate) use self::brand::choose_words;
@@ -30,9 +31,6 @@ use self::service::EmailHandler;
 use self::smtp::SmtpRelay;
 use crate::attachments::AttachmentStore;
 use crate::outbox;
-
-/// The channel of the chats that an email starts.
-pub const EMAIL_CHANNEL: &str = "email";
 
 /// Adds the services and routes of email to a node, and the leader's deliveries.
 pub(crate) fn install(

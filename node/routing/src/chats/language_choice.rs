@@ -13,12 +13,13 @@ use crate::model::*;
 use crate::state::{Chat, State};
 
 impl State {
-    /// Makes a language the visitor's first, and lets the chat wait for it.
+    /// Makes a language the visitor's first, and lets the chat wait for it unless it is `inferred`.
     pub(crate) fn choose_language(
         &mut self,
         id: &ChatId,
         language: &Language,
         resolved: Option<&ResolvedLanguage>,
+        inferred: bool,
     ) -> Result<Answer, Reject> {
         self.check_visitor_chat(id)?;
         if matches!(
@@ -34,14 +35,20 @@ impl State {
             self.rebuild_chat_groups();
         }
         let awaited = self.plan_language_wait(&self.chats[id], &[], language);
+        let awaited = awaited.filter(|_| !inferred);
         let is_expected = awaited.is_some();
-        let detail = if is_expected {
+        let detail = if inferred {
+            format!("the visitor writes in '{language}'")
+        } else if is_expected {
             format!("the visitor chose '{language}'")
         } else {
             format!("the visitor chose '{language}', but no speaker is expected")
         };
         let event = self.new_event(EventKind::LanguageChanged, None, &detail);
         self.edit_chat(id, |c| {
+            if inferred {
+                c.languages.clear();
+            }
             c.prefer_language(language);
             // After a shift's end, a language without expected speakers does not change the wait.
             if is_expected || !c.language.shift_ended {
@@ -50,7 +57,9 @@ impl State {
             c.push_event(event);
         });
 
-        if is_expected {
+        let owner = self.chats[id].active_agent();
+        let suits_owner = owner.is_none_or(|a| self.find_spoken_form(a, language).is_some());
+        if is_expected || (inferred && suits_owner) {
             self.leave_unsuitable_agents(id, language);
         }
         if self.chats[id].active_agent().is_some() {

@@ -88,6 +88,8 @@ pub enum Command {
         language: Language,
         /// Locale data for the tag, if the proposer did not find it in the state.
         resolved: Option<ResolvedLanguage>,
+        /// True if the text or the staff told it. It replaces the others, and the owner stays.
+        inferred: bool,
     },
     /// Opens an agent session on a node. Its new epoch fences all older ones.
     ///

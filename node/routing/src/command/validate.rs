@@ -56,6 +56,7 @@ impl Command {
                 chat,
                 language,
                 resolved,
+                ..
             } => {
                 chat_id(chat)?;
                 check_length("language", language.as_str(), 2, LANGUAGE_BYTES_MAX)?;

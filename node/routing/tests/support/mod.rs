@@ -282,6 +282,7 @@ impl Play {
                 chat: args.word(1).into(),
                 language: args.word(2).into(),
                 resolved: resolve_language(args.word(2)),
+                inferred: args.words.contains(&"inferred"),
             },
             "rate" | "followup" | "review" => self.parse_feedback(&args),
             "quality" => return self.format_quality(args.word(1)),

@@ -66,6 +66,7 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             chat: id(c.chat),
             language: c.language.into(),
             resolved: c.resolved.map(model::read_resolved_language),
+            inferred: c.inferred,
         },
         Wire::OpenSession(o) => Command::OpenSession {
             agent: agent(o.agent),

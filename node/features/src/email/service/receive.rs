@@ -27,6 +27,7 @@ use crate::email::excerpt::mask_excerpt;
 use crate::email::incoming::sender::{EmailAuthor, IgnoreReason};
 use crate::email::incoming::{IncomingEmail, split_into_messages};
 use crate::email::reply_address::{ReplyClaim, ReplyThread};
+use crate::language::revise_language;
 
 /// Number of a contact's closed chats that are searched for a repeated email.
 const SEARCHED_CHATS_MAX: usize = 5;
@@ -247,6 +248,8 @@ impl EmailHandler {
         email: IncomingEmail,
         author: EmailAuthor,
     ) -> Result<ReceiveEmailResponse, Status> {
+        revise_language(&self.driver, &caller.origin, &chat.id, &email.text).await;
+
         let mut messages = self.add_files(caller, chat, messages, email.files).await?;
         for message in &mut messages {
             message.proof = VisitorProof::Email;

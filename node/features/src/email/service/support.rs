@@ -27,6 +27,7 @@ use crate::email::EMAIL_CHANNEL;
 use crate::email::excerpt::mask_excerpt;
 use crate::email::incoming::IncomingEmail;
 use crate::email::incoming::sender::EmailAuthor;
+use crate::language::infer_language;
 
 /// Maximum size of the start of an email that an offer shows.
 pub(super) const EXCERPT_BYTES_MAX: usize = 500;
@@ -117,7 +118,8 @@ impl EmailHandler {
             Some(open) => open,
             None => {
                 let id = self.driver.new_id().into();
-                let new = describe_chat(id, contact, entrance, &email, &author)?;
+                let mut new = describe_chat(id, contact, entrance, &email, &author)?;
+                infer_language(&self.driver, &mut new, &email.text);
                 // Simultaneous deliveries share the request id, and therefore the chat.
                 let key = RequestKey::from(format!("{}-{}", email.id, chats.len()));
                 self.start_chat(caller, key, new).await?

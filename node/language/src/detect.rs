@@ -1,0 +1,223 @@
+//! Detects the language of a visitor's messages.
+//!
+//! `whichlang` is accurate on short texts, but names one of its few languages for any text.
+//! `whatlang` knows many more, so it tells a Ukrainian text from a Russian one.
+
+use whatlang::{Detector, Lang};
+
+use crate::canonical;
+
+/// Minimum size of the words that can tell a language. Greetings and thanks are shorter.
+const SAMPLE_BYTES_MIN: usize = 32;
+/// Size of the words after which no paragraph is added. Legal notices and pasted texts come later.
+const SAMPLE_BYTES_ENOUGH: usize = 100;
+/// Number of bytes that are read of each message.
+const MESSAGE_BYTES_MAX: usize = 1_000;
+/// The confidence from which one language clearly fits better than another.
+const CONFIDENCE_MIN: f64 = 0.3;
+
+/// A language without its region and script, which detection cannot tell.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DetectedLanguage(String);
+
+impl DetectedLanguage {
+    /// Returns true if a canonical tag names a form of this language.
+    pub fn matches(&self, tag: &str) -> bool {
+        match tag.split('-').next() {
+            Some("no" | "nn") => self.0 == "nb",
+            primary => primary == Some(self.0.as_str()),
+        }
+    }
+}
+
+/// Detects the language in which a visitor's messages begin. Returns `None` if unsure.
+pub fn detect_language(messages: &[&str]) -> Option<DetectedLanguage> {
+    let sample = sample_words(messages);
+    if sample.len() < SAMPLE_BYTES_MIN {
+        return None;
+    }
+
+    let common = Lang::from_code(whichlang::detect_language(&sample).three_letter_code())?;
+    let rival = whatlang::detect(&sample)?;
+    let lead = Detector::with_allowlist(vec![common, rival.lang()]).detect(&sample)?;
+    let is_rare = !whichlang::LANGUAGES
+        .iter()
+        .any(|known| known.three_letter_code() == rival.lang().code());
+
+    let language = if rival.lang() == common || lead.confidence() < CONFIDENCE_MIN {
+        common
+    } else if is_rare && rival.confidence() >= CONFIDENCE_MIN {
+        rival.lang()
+    } else {
+        return None;
+    };
+    canonical(language.code()).ok().map(DetectedLanguage)
+}
+
+/// Returns the first words of the messages, without quotes, signatures, addresses and numbers.
+fn sample_words(messages: &[&str]) -> String {
+    let mut sample = String::new();
+    for text in messages {
+        let text = &text[..text.floor_char_boundary(MESSAGE_BYTES_MAX)];
+        let lines = text.lines().map(str::trim).take_while(|line| *line != "--");
+
+        // The empty line ends the message's last paragraph.
+        for line in lines.filter(|line| !line.starts_with('>')).chain([""]) {
+            if line.is_empty() && sample.len() >= SAMPLE_BYTES_ENOUGH {
+                return sample;
+            }
+            let words = line.split_whitespace().filter(|word| !is_code(word));
+            sample.extend(words.flat_map(|word| [word, " "]));
+        }
+    }
+    sample
+}
+
+/// Returns true for an address, a number or a sign. Text without spaces may contain those.
+fn is_code(word: &str) -> bool {
+    let is_marked = word.contains(|c: char| c.is_ascii_digit() || "@/_".contains(c));
+    (word.is_ascii() && is_marked) || !word.contains(char::is_alphabetic)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TEAM: [&str; 8] = ["en", "de", "es", "fr", "ja", "pl", "pt-BR", "zh-Hant"];
+    const SPANISH: &str = "Hola, mi pedido no ha llegado todavía y quiero saber dónde está";
+    const ENGLISH: &str = "This message is confidential and is intended only for the person to \
+        whom it is addressed. If you have received it by mistake, please tell the sender at once.";
+
+    fn detect(text: &str) -> Option<&'static str> {
+        choose(&[text], &TEAM)
+    }
+
+    fn choose(messages: &[&str], tags: &[&'static str]) -> Option<&'static str> {
+        let detected = detect_language(messages)?;
+        tags.iter().copied().find(|tag| detected.matches(tag))
+    }
+
+    #[test]
+    fn a_question_gets_the_teams_tag_of_its_language() {
+        for (text, tag) in [
+            (SPANISH, "es"),
+            (
+                "My order has not arrived and I want to know where it is",
+                "en",
+            ),
+            (
+                "Meine Bestellung ist noch nicht angekommen, wo ist sie?",
+                "de",
+            ),
+            (
+                "Bonjour, je n'ai toujours pas reçu ma commande de lundi",
+                "fr",
+            ),
+            (
+                "Olá, o meu pedido ainda não chegou e quero saber onde está",
+                "pt-BR",
+            ),
+            (
+                "Moje zamówienie jeszcze nie dotarło i chcę wiedzieć, gdzie jest",
+                "pl",
+            ),
+            ("注文番号12345の商品がまだ届いていません。", "ja"),
+            ("我的訂單還沒有送到，請問現在在哪裡？", "zh-Hant"),
+        ] {
+            assert_eq!(detect(text), Some(tag), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_language_matches_all_its_forms() {
+        let norwegian = DetectedLanguage("nb".to_owned());
+        for tag in ["nb", "nb-NO", "no", "nn"] {
+            assert!(norwegian.matches(tag), "{tag}");
+        }
+        assert!(!norwegian.matches("da-NO"));
+    }
+
+    #[test]
+    fn short_words_numbers_and_addresses_tell_nothing() {
+        for text in [
+            "",
+            "ok",
+            "thanks",
+            "Hola",
+            "ORD-2026-0048151623",
+            "ok thanks\n\nSent from my iPhone",
+            "#4815162342 DE89 3704 0044 0532 0130 00 1Z999AA10123456784",
+            "https://shop.example/orders/where-is-my-order the.customer@example.com",
+            "👍👍👍👍👍👍👍👍👍👍 !!!",
+        ] {
+            assert_eq!(detect(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn short_messages_add_up() {
+        let messages = [
+            "Hola",
+            "tengo un problema",
+            "con mi pedido",
+            "no ha llegado",
+        ];
+        assert_eq!(choose(&messages[..2], &TEAM), None);
+        assert_eq!(choose(&messages, &TEAM), Some("es"));
+    }
+
+    #[test]
+    fn a_later_message_does_not_outweigh_a_clear_start() {
+        let messages = [SPANISH, SPANISH, ENGLISH, ENGLISH];
+        assert_eq!(choose(&messages, &TEAM), Some("es"));
+    }
+
+    #[test]
+    fn quotes_signatures_notices_and_links_do_not_count() {
+        for text in [
+            format!("> {ENGLISH}\n{SPANISH}"),
+            format!("{SPANISH}\n-- \n{ENGLISH}"),
+            format!("{SPANISH}\n\n{SPANISH}\n\n{ENGLISH}\n{ENGLISH}"),
+            format!(
+                "https://shop.example/{} {SPANISH}",
+                ENGLISH.replace(' ', "-")
+            ),
+        ] {
+            assert_eq!(detect(&text), Some("es"), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_language_that_nobody_serves_is_not_taken_for_its_neighbour() {
+        for (text, neighbour) in [
+            (
+                "Olá, o meu pedido ainda não chegou e quero saber onde está",
+                "es",
+            ),
+            (
+                "Buongiorno, il mio ordine non è ancora arrivato e vorrei sapere dove si trova",
+                "es",
+            ),
+            (
+                "Mijn bestelling is nog niet aangekomen en ik wil weten waar het pakket is",
+                "de",
+            ),
+            (
+                "Моє замовлення ще не прийшло, і я хочу знати, де воно",
+                "ru",
+            ),
+            ("我的订单还没有送到，请问现在在哪里？", "ja"),
+            ("Η παραγγελία μου δεν έχει φτάσει ακόμα", "ru"),
+        ] {
+            assert_eq!(choose(&[text], &["en", neighbour]), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn every_detectable_language_has_its_usual_tag() {
+        for language in Lang::all() {
+            let tag = canonical(language.code()).unwrap();
+            assert!(tag.len() == 2 || tag == "fil", "{tag}");
+        }
+    }
+}
