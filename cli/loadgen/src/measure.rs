@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::ToMillis as _;
 use meridian_traffic::arrivals::Arrival;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -47,7 +48,7 @@ pub struct OutcomeCounts {
     pub timed_out: u64,
     /// Chats that an agent answered.
     pub answered: u64,
-    /// Chats answered within the queue's target.
+    /// Chats answered within the queue's target, by the cluster's clock.
     pub on_time: u64,
     /// Visitors that left before an answer.
     pub abandoned: u64,
@@ -67,6 +68,11 @@ impl OutcomeCounts {
     /// Returns the total number of rejected visitors.
     pub fn rejected_total(&self) -> u64 {
         self.rejected.values().sum()
+    }
+
+    /// Returns the number of waits that the service level is a share of, as in the reports.
+    pub fn answered_or_abandoned(&self) -> u64 {
+        self.answered + self.abandoned
     }
 
     /// Adds the counts of `other`.
@@ -375,9 +381,11 @@ impl ClientRecorder for LoadRecorder {
         state.now.rejected += 1;
     }
 
-    fn on_answered(&self, visitor: &Arrival, arrived: ArrivalTime, chat: &str) {
+    fn on_answered(&self, visitor: &Arrival, arrived: ArrivalTime, chat: &api::Chat) {
         let took = arrived.at.elapsed();
-        let on_time = self.targets.get(&visitor.queue).is_none_or(|t| took <= *t);
+        let wait_ms = chat.answered_at.to_millis() - chat.arrived_at.to_millis();
+        let target = self.targets.get(&visitor.queue);
+        let on_time = target.is_none_or(|target| wait_ms <= target.as_millis() as i64);
         let region = visitor.region.as_str();
         let mut state = self.state.lock();
         self.update_counts(&mut state, arrived.at, |counts| {
@@ -393,7 +401,7 @@ impl ClientRecorder for LoadRecorder {
             took,
         );
         let now = Instant::now();
-        let live = state.chats.get_mut(chat);
+        let live = state.chats.get_mut(&chat.chat_id);
         let clicked = live.and_then(|live| {
             live.answered = Some(now);
             live.clicked

@@ -340,7 +340,7 @@ impl LoadReport {
                     OutcomeRate::Rejected => percent(counts.rejected_total(), counts.arrived),
                     OutcomeRate::TimedOut => percent(counts.timed_out, counts.arrived),
                     OutcomeRate::Abandoned => percent(counts.abandoned, counts.admitted),
-                    OutcomeRate::OnTime => percent(counts.on_time, counts.answered),
+                    OutcomeRate::OnTime => percent(counts.on_time, counts.answered_or_abandoned()),
                 },
             };
             Verdict {
@@ -380,7 +380,16 @@ fn merge_second(own: &mut SecondStats, other: &SecondStats) {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use std::collections::HashMap;
+    use std::time::Duration;
+
+    use meridian_proto::livechat::v1::Chat;
+    use meridian_proto::time::to_timestamp;
+    use tokio::time::Instant;
+
     use super::*;
+    use crate::clients::recorder::{ArrivalTime, ClientRecorder as _};
+    use crate::measure::LoadRecorder;
 
     /// Builds a sample report of one share.
     pub(crate) fn sample_report(share: LoadShare, thresholds: &str) -> LoadReport {
@@ -431,7 +440,7 @@ pub(crate) mod tests {
 
     #[test]
     fn report_round_trips() {
-        let thresholds = "'start.p50 <= 3ms', 'rejected.percent <= 10%', 'on_time.percent >= 50%', 'rate.p99 <= 1s'";
+        let thresholds = "'start.p50 <= 3ms', 'rejected.percent <= 10%', 'on_time.percent >= 37.5%', 'rate.p99 <= 1s'";
         let report = sample_report(LoadShare::WHOLE, thresholds);
         let passed: Vec<bool> = report.verdicts.iter().map(|v| v.passed).collect();
         assert_eq!(passed, [true, false, true, false], "{:?}", report.verdicts);
@@ -448,6 +457,51 @@ pub(crate) mod tests {
         let read = read.expect("read again");
         assert_eq!(serde_json::to_string(&read).expect("written again"), text);
         assert_eq!(read.operations[&ClientOperation::Start].all.0.len(), 8);
+    }
+
+    #[test]
+    fn on_time_is_the_service_level_of_the_reports() {
+        for (on_time, answered, abandoned, deferred, level, passed) in [
+            (62, 76, 24, 0, Some(62.0), false),
+            (80, 100, 0, 0, Some(80.0), true),
+            (9, 9, 1, 40, Some(90.0), true),
+            (0, 0, 5, 0, Some(0.0), false),
+            (0, 0, 0, 5, None, false),
+        ] {
+            let mut report = sample_report(LoadShare::WHOLE, "'on_time.percent >= 80%'");
+            report.counts = OutcomeCounts {
+                on_time,
+                answered,
+                abandoned,
+                deferred,
+                ..OutcomeCounts::default()
+            };
+            report.evaluate_thresholds();
+
+            let verdict = &report.verdicts[0];
+            assert_eq!((verdict.measured, verdict.passed), (level, passed));
+        }
+    }
+
+    #[tokio::test]
+    async fn on_time_follows_the_clock_of_the_cluster() {
+        let scenario = Scenario::parse("name = 'a'\n[arrivals]\nchats = 1\n").expect("a scenario");
+        let plan = LoadPlan::new(scenario).expect("a plan");
+        let (_, visitor) = plan.arrivals().expect("arrivals").next().expect("one");
+        let at = Instant::now();
+
+        // The target is 46 s at a speed of 20.
+        for (wait_ms, on_time) in [(0, 1), (2_300, 1), (2_301, 0), (60_000, 0)] {
+            let measured = at..at + Duration::from_secs(1);
+            let recorder = LoadRecorder::new(measured, plan.service_level_thresholds(), HashMap::new());
+            let chat = Chat {
+                arrived_at: to_timestamp(1_000),
+                answered_at: to_timestamp(1_000 + wait_ms),
+                ..Chat::default()
+            };
+            recorder.on_answered(&visitor, ArrivalTime { at, ms: 0 }, &chat);
+            assert_eq!(recorder.measurements().counts.on_time, on_time, "{wait_ms}");
+        }
     }
 
     #[test]

@@ -88,7 +88,7 @@ pub enum OutcomeRate {
     TimedOut,
     /// The visitor left before an agent answered.
     Abandoned,
-    /// Answered within the queue's target, relative to all answered chats.
+    /// Answered within the queue's target, relative to answered and abandoned chats.
     OnTime,
 }
 

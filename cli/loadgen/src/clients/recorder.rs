@@ -125,7 +125,7 @@ pub trait ClientRecorder: Send + Sync + 'static {
     /// Records a visitor that got no response in time.
     fn on_timeout(&self, visitor: &Arrival, arrived: ArrivalTime);
     /// Records that a visitor saw an agent answer.
-    fn on_answered(&self, visitor: &Arrival, arrived: ArrivalTime, chat: &str);
+    fn on_answered(&self, visitor: &Arrival, arrived: ArrivalTime, chat: &api::Chat);
     /// Records that a visitor saw the chat close.
     fn on_closed(&self, _visitor: &Arrival, _arrived: ArrivalTime, _chat: &api::Chat) {}
     /// Records a chat update that a visitor or agent received.

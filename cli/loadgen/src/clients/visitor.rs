@@ -216,7 +216,7 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
             };
             if now.answered_at.is_some() && !answered {
                 answered = true;
-                self.recorder.on_answered(&self.arrival, arrived, chat);
+                self.recorder.on_answered(&self.arrival, arrived, &now);
             }
             deferred = now.phase() == api::ChatPhase::Deferred;
             ever_deferred |= deferred;

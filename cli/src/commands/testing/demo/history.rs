@@ -139,8 +139,8 @@ impl ClientRecorder for DemoHistory {
             visit.observe_chat(chat);
         }
     }
-    fn on_answered(&self, _visitor: &Arrival, arrived: ArrivalTime, chat: &str) {
-        if let Some(visit) = self.entries.lock().visits.get_mut(chat) {
+    fn on_answered(&self, _visitor: &Arrival, arrived: ArrivalTime, chat: &api::Chat) {
+        if let Some(visit) = self.entries.lock().visits.get_mut(&chat.chat_id) {
             visit.client_wait_ms.get_or_insert(now_ms() - arrived.ms);
         }
     }
