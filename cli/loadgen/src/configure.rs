@@ -95,12 +95,4 @@ fn speed_up_queue(queue: &mut api::Queue, speedup: f64) {
     shorten(&mut queue.wrap_up, speedup, 0);
     shorten(&mut queue.ageing, speedup, 0);
     shorten(&mut queue.service_level_threshold, speedup, 0);
-    shorten(&mut queue.sticky, speedup, 0);
-
-    for step in &mut queue.steps {
-        shorten(&mut step.after, speedup, 0);
-    }
-    for overflow in &mut queue.overflow {
-        shorten(&mut overflow.after, speedup, 0);
-    }
 }

@@ -43,7 +43,7 @@ fn names_the_invalid_field() {
         }),
         ("agents[0].capacity", |c| c.agents[0].capacity = 0),
         ("agents[1].id", |c| c.agents[1].id = c.agents[0].id.clone()),
-        ("queues[0].steps[0].after", |c| c.queues[0].steps.swap(0, 1)),
+        ("queues[0].max_size", |c| c.queues[0].max_size = 2_000_000),
     ];
     for (field, corrupt) in corruptions {
         let mut organisation = generate_organisation(5);

@@ -27,6 +27,7 @@ duration = '3h'
 times = 3.0
 [agents]
 count = 60
+capacity = 20
 shifts = 'always'
 ";
 

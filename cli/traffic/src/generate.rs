@@ -2,20 +2,21 @@
 //!
 //! It serves the languages with the largest online populations. Each gets agents in proportion to
 //! its population, but at least [`AGENTS_PER_LANGUAGE_MIN`]. Agents live where their language is
-//! spoken, work local shifts, and may speak other local languages.
+//! spoken, and may speak other local languages. They work a shift of their region's day, so the
+//! team follows the sun and nobody works nights.
 
-use std::collections::BTreeMap;
+use std::ops::Range;
 
 use jiff::civil::Weekday;
 use meridian_proto::livechat::v1::{
-    Agent, Configuration, LanguageFallback, LanguageLevel, Overflow, Queue, Region, RelaxationStep,
+    Agent, Configuration, LanguageFallback, LanguageLevel, Queue, Region,
     Schedule, SkillLevel, SpokenLanguage, Workspace,
 };
 use meridian_proto::time::{Duration, to_nonzero_duration};
 
 use crate::draw::Draw;
 use crate::error::{ParameterError, check_bounds};
-use crate::shifts::{SHIFTS, build_shift, select_days};
+use crate::shifts::{build_shift, select_days};
 use crate::topics::{BILLING, GENERAL, SKILLS, TECHNICAL};
 use crate::world::{Demographics, RegionId, Territory};
 
@@ -25,11 +26,7 @@ pub const WORKSPACE_NAME: &str = "Meridian Outfitters";
 pub const AGENTS_MAX: u32 = 100_000;
 /// Maximum number of served languages. With its own languages, an agent then has at most 32.
 pub const LANGUAGES_MAX: u32 = 28;
-/// Minimum agents per language: one each for the early, late, night, weekend and weekend night
-/// shift.
-///
-/// These shifts cover the whole week in one zone, except holidays. A language's agents live in
-/// several zones, so smaller languages have gaps.
+/// Minimum agents per language, so that it has speakers on both shifts and in every queue.
 pub const AGENTS_PER_LANGUAGE_MIN: u32 = 5;
 
 /// Regions from east to west. Their twelve-hour working days leave no gap in summer or winter:
@@ -39,6 +36,11 @@ const REGIONS: [(RegionId, &str); 3] = [
     (RegionId::Eu, "Europe/Berlin"),
     (RegionId::Us, "America/New_York"),
 ];
+
+/// The local hours of each region's working day.
+const WORKING_DAY: Range<u8> = 8..20;
+/// The shifts that cover a working day, in local hours. A language's agents alternate between them.
+const SHIFTS: [(&str, Range<u8>); 2] = [("early", 8..16), ("late", 12..20)];
 
 /// Languages that most readers of another also understand, or another script or variety of it.
 const FALLBACKS: [(&str, &[&str]); 13] = [
@@ -96,24 +98,13 @@ pub fn generate(
 
     let served = agents_per_language(world, agents, languages);
     let homes = world.territories();
-    let mut schedules = BTreeMap::new();
     let mut people = Vec::new();
     let mut draw = Draw::new(seed, 1);
     for (language, count) in &served {
         for nth in 0..*count {
             let weights = homes.iter().map(|t| t.online_in(language) as f64);
             let home = &homes[draw.weighted(weights)];
-            let schedule = SHIFTS[nth as usize % SHIFTS.len()].build_schedule(home);
-            people.push(generate_agent(
-                world,
-                &served,
-                language,
-                nth,
-                home,
-                &schedule.id,
-                &mut draw,
-            ));
-            schedules.insert(schedule.id.clone(), schedule);
+            people.push(generate_agent(world, &served, language, nth, home, &mut draw));
         }
     }
     people.sort_by(|a, b| a.id.cmp(&b.id));
@@ -124,15 +115,19 @@ pub fn generate(
         schedule: format!("region-{id}"),
         ..Default::default()
     });
-    let office_hours = regions.iter().map(build_region_hours);
-    for schedule in office_hours.chain([build_billing_hours()]) {
-        schedules.insert(schedule.id.clone(), schedule);
+    let mut schedules = vec![build_billing_hours()];
+    for region in &regions {
+        schedules.push(build_daily_hours(region, region.schedule.clone(), WORKING_DAY));
+        for (name, hours) in SHIFTS {
+            schedules.push(build_daily_hours(region, format!("{}-{name}", region.id), hours));
+        }
     }
+    schedules.sort_by(|a, b| a.id.cmp(&b.id));
 
     Ok(Configuration {
         workspace: Some(build_workspace()),
         regions: regions.into(),
-        schedules: schedules.into_values().collect(),
+        schedules,
         queues: build_queues(),
         agents: people,
         ..Default::default()
@@ -169,7 +164,6 @@ fn generate_agent(
     native: &str,
     nth: u32,
     home: &Territory,
-    schedule: &str,
     draw: &mut Draw,
 ) -> Agent {
     let languages = draw_languages(served, native, nth, home, draw);
@@ -191,12 +185,13 @@ fn generate_agent(
         }
     }
 
+    let (shift, _) = &SHIFTS[nth as usize % SHIFTS.len()];
     let names = &world.people(native).names;
     Agent {
         id: format!("{}-{:03}", native.to_lowercase(), nth + 1),
         name: names[draw.index(names.len())].clone(),
         region: home.region.to_string(),
-        schedule: schedule.to_owned(),
+        schedule: format!("{}-{shift}", home.region),
         languages,
         skills,
         queues,
@@ -265,11 +260,11 @@ fn build_workspace() -> Workspace {
     }
 }
 
-fn build_region_hours(region: &Region) -> Schedule {
+fn build_daily_hours(region: &Region, id: String, hours: Range<u8>) -> Schedule {
     Schedule {
-        id: region.schedule.clone(),
+        id,
         time_zone: region.time_zone.clone(),
-        week: vec![build_shift(&select_days(|_| true), 8, 20)],
+        week: vec![build_shift(&select_days(|_| true), hours.start, hours.end)],
         ..Default::default()
     }
 }
@@ -286,72 +281,24 @@ fn build_billing_hours() -> Schedule {
 }
 
 fn build_queues() -> Vec<Queue> {
-    use LanguageLevel::{Fluent, Translated, Working};
-
-    let general = Queue {
-        steps: vec![
-            build_step(0, Fluent, false, 0),
-            build_step(40, Working, true, 10),
-            build_step(90, Translated, true, 10),
-        ],
-        ..build_queue(GENERAL)
-    };
     let billing = Queue {
         schedule: "billing-hours".to_owned(),
-        steps: vec![
-            build_step(0, Fluent, false, 0),
-            build_step(45, Working, true, 2),
-            build_step(90, Working, true, 10),
-        ],
-        overflow: vec![build_overflow(90)],
         ..build_queue(BILLING)
     };
-    let technical = Queue {
-        steps: vec![
-            build_step(0, Fluent, false, 0),
-            build_step(30, Fluent, false, 2),
-            build_step(60, Working, true, 4),
-            build_step(120, Translated, true, 10),
-        ],
-        overflow: vec![build_overflow(120)],
-        sticky: seconds(1800),
-        ..build_queue(TECHNICAL)
-    };
-    vec![general, billing, technical]
+    vec![build_queue(GENERAL), billing, build_queue(TECHNICAL)]
 }
 
+/// Builds a queue with the default policy and a wrap-up. It spells out the default timers, so that
+/// a run can shorten them.
 fn build_queue(id: &str) -> Queue {
     Queue {
         id: id.to_owned(),
         offer_timeout: seconds(20),
         wrap_up: seconds(30),
-        max_wait: seconds(600),
+        max_wait: seconds(900),
         max_size: 10_000,
-        ageing: seconds(60),
+        ageing: seconds(360),
         service_level_threshold: seconds(46),
-        ..Default::default()
-    }
-}
-
-fn build_step(
-    after_seconds: u32,
-    language_level: LanguageLevel,
-    fallback_languages: bool,
-    lower_skills_by: u32,
-) -> RelaxationStep {
-    RelaxationStep {
-        after: seconds(after_seconds),
-        language_level: language_level.into(),
-        fallback_languages,
-        lower_skills_by,
-        ..Default::default()
-    }
-}
-
-fn build_overflow(after_seconds: u32) -> Overflow {
-    Overflow {
-        after: seconds(after_seconds),
-        queue: GENERAL.to_owned(),
         ..Default::default()
     }
 }

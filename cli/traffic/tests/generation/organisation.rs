@@ -90,57 +90,49 @@ fn zones_resolve_and_languages_are_canonical() {
 }
 
 #[test]
-fn generates_all_regions_and_shift_kinds() {
+fn every_region_has_agents_who_work_only_in_its_day() {
     let organisation = organisation(OrganisationParameters::default());
-    for region in RegionId::ALL {
-        assert!(
-            organisation
-                .agents
-                .iter()
-                .any(|a| a.region == region.as_str())
-        );
+    assert_eq!(organisation.regions.len(), RegionId::ALL.len());
+
+    for region in &organisation.regions {
+        let agents = organisation.agents.iter().filter(|a| a.region == region.id);
+        let shifts: BTreeSet<&str> = agents.map(|a| a.schedule.as_str()).collect();
+        let staffed: BTreeSet<i64> = shifts
+            .into_iter()
+            .flat_map(|id| list_open_hours(&organisation, id))
+            .collect();
+        assert_eq!(staffed, list_open_hours(&organisation, &region.schedule));
     }
-    for kind in [
-        "-early",
-        "-day",
-        "-late",
-        "-night",
-        "-split",
-        "-weekend",
-        "-weekend-night",
-    ] {
-        assert!(
-            organisation.schedules.iter().any(|s| s.id.ends_with(kind)),
-            "{kind}"
-        );
+}
+
+#[test]
+fn queues_use_the_default_policy() {
+    for queue in organisation(OrganisationParameters::default()).queues {
+        assert!(queue.steps.is_empty() && queue.overflow.is_empty());
+        assert_eq!((queue.strategy, queue.sticky), (0, None));
     }
-    let day = organisation
-        .schedules
-        .iter()
-        .find(|s| s.id.ends_with("-day"));
-    assert!(day.is_some_and(|s| !s.holidays.is_empty()));
-    assert!(
-        organisation
-            .schedules
-            .iter()
-            .any(|s| !s.exceptions.is_empty())
-    );
-    assert!(organisation.schedules.iter().any(|s| s.week.len() == 2));
+}
+
+/// Returns the hours of a week in which a schedule is open.
+fn list_open_hours(organisation: &Configuration, id: &str) -> BTreeSet<i64> {
+    let schedule = organisation.schedules.iter().find(|s| s.id == id);
+    let schedule = schedule.expect("a schedule");
+    let zone = TimeZoneDatabase::bundled()
+        .get(&schedule.time_zone)
+        .expect("a zone");
+
+    let hours = (0..168).filter(|hour| {
+        let at = Timestamp::from_millisecond(MONDAY_MS + hour * 3_600_000 + 1_800_000);
+        is_open(schedule, &zone, at.expect("an instant"))
+    });
+    hours.collect()
 }
 
 /// Counts the hours of a week without a speaker on shift, for each language spoken at `level`.
 fn count_gaps(organisation: &Configuration, level: LanguageLevel) -> BTreeMap<&str, usize> {
     let mut covered = BTreeMap::<&str, BTreeSet<i64>>::new();
     for schedule in &organisation.schedules {
-        let zone = TimeZoneDatabase::bundled()
-            .get(&schedule.time_zone)
-            .expect("a zone");
-        let hours = (0..168).filter(|hour| {
-            let at = Timestamp::from_millisecond(MONDAY_MS + hour * 3_600_000 + 1_800_000);
-            is_open(schedule, &zone, at.expect("an instant"))
-        });
-        let hours: Vec<i64> = hours.collect();
-
+        let hours = list_open_hours(organisation, &schedule.id);
         let agents = organisation
             .agents
             .iter()
@@ -159,7 +151,7 @@ fn count_gaps(organisation: &Configuration, level: LanguageLevel) -> BTreeMap<&s
         .collect()
 }
 
-/// Every served language is covered at some hour, and English at every hour.
+/// Every served language is covered for a shift each day, and English at every hour.
 #[test]
 fn each_served_language_is_covered_at_some_hour() {
     let organisation = organisation(OrganisationParameters::default());
@@ -167,7 +159,7 @@ fn each_served_language_is_covered_at_some_hour() {
     assert_eq!(native.len(), 24);
     for (language, gaps) in native {
         assert!(
-            gaps < 168 / 2,
+            gaps <= 168 - 7 * 8,
             "{language}: no agent in {gaps} of 168 hours"
         );
     }
