@@ -27,6 +27,7 @@ pub fn render_report(r: &DemoReport, regions: &[String]) -> String {
         );
     }
     write_hourly_chart(&mut out, r, regions);
+    write_working_hours(&mut out, r);
     write_audit(&mut out, r);
     out
 }
@@ -67,7 +68,7 @@ fn write_summary(out: &mut String, r: &DemoReport) {
     }
     let _ = writeln!(
         out,
-        "              (simulated people run at {}x speed)",
+        "              (as the simulated people feel them; they live {} times faster)",
         r.human_speed
     );
     let _ = writeln!(
@@ -79,10 +80,15 @@ fn write_summary(out: &mut String, r: &DemoReport) {
 }
 
 fn format_waits(p: &Percentiles) -> String {
-    format!(
-        "p50 {} ms, p90 {} ms, p99 {} ms, longest {} ms, of {}",
-        p.p50, p.p90, p.p99, p.max, p.count
-    )
+    let [p50, p90, p99, max] = [p.p50, p.p90, p.p99, p.max].map(|ms| ms / 1_000);
+    format!("p50 {p50} s, p90 {p90} s, p99 {p99} s, longest {max} s, of {}", p.count)
+}
+
+fn write_working_hours(out: &mut String, r: &DemoReport) {
+    let _ = writeln!(out, "\nAgents' messages written in their region's working hours");
+    for (region, share) in &r.working_hours_share {
+        let _ = writeln!(out, "  {region:<4} {:>5.1} %", share * 100.0);
+    }
 }
 
 fn write_audit(out: &mut String, r: &DemoReport) {
@@ -140,7 +146,9 @@ mod tests {
         let report = |r: &DemoReport| super::render_report(r, &["eu".to_owned()]);
         let mut day = DemoReport::default();
         day.by_hour.insert("eu".into(), vec![1; 24]);
+        day.working_hours_share.insert("eu".into(), 0.925);
         let clean = report(&day);
+        assert!(clean.contains("hours\n  eu    92.5 %"), "{clean}");
         assert!(clean.contains("lost 0, with two owners 0"), "{clean}");
         assert!(clean.contains("  eu   ████"), "{clean}");
         day.faults = (0..25).map(|i| format!("number {i}")).collect();

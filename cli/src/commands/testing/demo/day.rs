@@ -24,7 +24,7 @@ use super::history::DemoHistory;
 use super::message_audit::audit_messages;
 use super::plan::DemoPlan;
 use super::report::{DemoReport, FAILOVER_TARGET_MS};
-use super::summary::summarize_run;
+use super::summary::{measure_working_hours, summarize_run};
 use crate::error::CliError;
 use crate::time::now_ms;
 
@@ -149,6 +149,7 @@ impl DemoRun<'_> {
                 .filter(|f| f.was_leader)
                 .map(|f| f.failover_ms),
             failover,
+            working_hours_share: measure_working_hours(&entries, &self.plan.organisation, self.scale),
             ..summarize_run(&entries, &state, agents, self.scale)
         };
         let capacities = agents.iter().map(|a| (a.id.as_str(), a.capacity)).collect();

@@ -32,6 +32,8 @@ pub struct DemoHistoryEntries {
     pub visits: BTreeMap<String, Visit>,
     /// Acknowledged messages by chat, in the order of their responses.
     pub messages: BTreeMap<String, Vec<MessageAck>>,
+    /// The wall-clock times at which each agent wrote an acknowledged message.
+    pub written_at: BTreeMap<String, Vec<i64>>,
     /// The highest load reported to each agent.
     pub peak_loads: BTreeMap<String, u32>,
     /// Failures of simulated clients.
@@ -144,12 +146,16 @@ impl ClientRecorder for DemoHistory {
             visit.client_wait_ms.get_or_insert(now_ms() - arrived.ms);
         }
     }
-    fn on_acknowledged(&self, ack: OperationAck, _took: Duration) {
+    fn on_acknowledged(&self, ack: OperationAck, took: Duration) {
         let mut entries = self.entries.lock();
         if ack.operation == ClientOperation::Leave
             && let Some(visit) = entries.visits.get_mut(&ack.chat)
         {
             visit.left_ms = Some(now_ms() - visit.arrived_ms);
+        }
+        if ack.operation == ClientOperation::Send && !ack.agent.is_empty() {
+            let times = entries.written_at.entry(ack.agent).or_default();
+            times.push(now_ms() - took.as_millis() as i64);
         }
     }
     fn on_message_sent(&self, chat: &str, ack: MessageAck) {

@@ -1,4 +1,4 @@
-//! `meridian demo`: runs a day of worldwide chats in about a minute, on a cluster of local
+//! `meridian demo`: runs a day of worldwide chats in under three minutes, on a cluster of local
 //! processes.
 //!
 //! The demo kills one region at its busiest hour. It then counts lost chats, chats with two

@@ -22,13 +22,13 @@ pub struct DemoCommand {
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
     /// Agents in the organisation
-    #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u32).range(30..=5000))]
+    #[arg(long, default_value_t = 150, value_parser = clap::value_parser!(u32).range(30..=5000))]
     pub agents: u32,
     /// Chats in the day
     #[arg(long, default_value_t = 700, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     pub chats: u64,
     /// Duration of the simulated day, in seconds
-    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(20..=86_400))]
+    #[arg(long, default_value_t = 150, value_parser = clap::value_parser!(u64).range(20..=86_400))]
     pub seconds: u64,
     /// Date to simulate
     #[arg(long, default_value = "2026-11-24")]

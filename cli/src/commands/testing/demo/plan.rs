@@ -2,8 +2,8 @@
 //!
 //! The demo uses three time scales:
 //! - Shifts and arrivals compress a whole day into the duration of the run.
-//! - Talking, patience and wrap-up run [`HUMAN_SPEEDUP`] times faster than real time. Full
-//!   compression would leave no time for a conversation.
+//! - Talking, patience and wrap-up run [`HUMAN_SPEEDUP`] times faster than real time. At
+//!   the speed of the day, one round trip would outlast a visitor's patience.
 //! - The network runs in real time.
 
 use std::collections::BTreeSet;
@@ -13,12 +13,21 @@ use meridian_loadgen::clients::ClientBehavior;
 use meridian_loadgen::configure;
 use meridian_loadgen::time_scale::TimeScale;
 use meridian_proto::livechat::v1 as api;
-use meridian_traffic::arrivals::{Arrival, ArrivalParameters, Arrivals, LogNormal, TALK};
+use meridian_traffic::arrivals::{Arrival, ArrivalParameters, Arrivals, LogNormal};
 use meridian_traffic::generate;
 use meridian_traffic::world::Demographics;
 
 /// Speed of simulated people relative to real time.
-pub const HUMAN_SPEEDUP: u64 = 20;
+///
+/// Slower people's chats last far beyond a shift. Faster people give up during a failover.
+pub const HUMAN_SPEEDUP: u64 = 36;
+/// Number of languages that the team serves.
+const LANGUAGES: u32 = 8;
+/// Length of a conversation.
+const TALK: LogNormal = LogNormal {
+    median_ms: 300_000,
+    deviation: 0.5,
+};
 const DAY_MS: i64 = 86_400_000;
 /// Grace period for the chats of a disconnected session.
 const GRACE_MS: u32 = 8_000;
@@ -61,10 +70,14 @@ impl DemoPlan {
         let parameters = generate::OrganisationParameters {
             seed,
             agents,
-            ..generate::OrganisationParameters::default()
+            languages: LANGUAGES,
         };
         let organisation = generate::generate(&world, parameters).map_err(|e| e.to_string())?;
-        let arrivals = Arrivals::new(&world, ArrivalParameters::day(seed, day, chats))
+        let visitors = ArrivalParameters {
+            talk: TALK,
+            ..ArrivalParameters::day(seed, day, chats)
+        };
+        let arrivals = Arrivals::new(&world, visitors)
             .map_err(|e| e.to_string())?
             .collect();
         let holidays = world.territories().iter().flat_map(|t| &t.holidays);
@@ -98,7 +111,7 @@ impl DemoPlan {
         };
         ClientBehavior {
             speedup: HUMAN_SPEEDUP as f64,
-            accept_delay: lengths(10_000, 0.4),
+            accept_delay: lengths(4_000, 0.5),
             talk: TALK,
             wrap_up: lengths(20_000, 0.0),
             message_pause: Some(lengths(45_000, 0.5)),

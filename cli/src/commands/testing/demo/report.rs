@@ -89,8 +89,8 @@ pub struct DemoReport {
     pub failover_ms: Option<u64>,
     /// Measurements of the region outage.
     pub failover: Option<Failover>,
-    /// Time from arrival to answer by the cluster's clock, in wall-clock ms. See also
-    /// `human_speed`.
+    /// Time from arrival to answer by the cluster's clock. All waits are multiplied by
+    /// `human_speed`, as the simulated people feel them.
     #[serde(rename = "wait")]
     pub wait_ms: Percentiles,
     /// Time from arrival to answer, measured by the visitor.
@@ -107,6 +107,8 @@ pub struct DemoReport {
     pub first_language_share: f64,
     /// Chats answered in each hour of the day by the region of the agent.
     pub by_hour: BTreeMap<String, Vec<u64>>,
+    /// Share of each region's agent messages that were written in its working hours.
+    pub working_hours_share: BTreeMap<String, f64>,
     /// Chats answered once the day was over.
     pub after_midnight: u64,
     /// Speed of simulated people relative to real time.

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use meridian_loadgen::configure::find_spans;
 use meridian_loadgen::time_scale::TimeScale;
-use meridian_proto::livechat::v1::{Agent, ChatPhase, CloseReason, LanguageLevel};
+use meridian_proto::livechat::v1::{Agent, ChatPhase, CloseReason, Configuration, LanguageLevel};
 use meridian_proto::time::ToMillis as _;
 
 use super::final_state::FinalState;
@@ -70,11 +71,42 @@ pub fn summarize_run(
     DemoReport {
         language_match_share: share(matched),
         first_language_share: share(first),
-        wait_ms: Percentiles::from_samples(waits),
-        client_wait_ms: Percentiles::from_samples(client_waits),
-        abandoned_wait_ms: Percentiles::from_samples(abandoned_waits),
+        wait_ms: summarize_waits(&waits),
+        client_wait_ms: summarize_waits(&client_waits),
+        abandoned_wait_ms: summarize_waits(&abandoned_waits),
         ..report
     }
+}
+
+/// Returns the percentiles of wall-clock waits, as the simulated people feel them.
+fn summarize_waits(waits: &[i64]) -> Percentiles {
+    let felt = waits.iter().map(|ms| ms * HUMAN_SPEEDUP as i64);
+    Percentiles::from_samples(felt.collect())
+}
+
+/// Returns the share of each region's agent messages that were written in its working hours.
+pub fn measure_working_hours(
+    history: &DemoHistoryEntries,
+    organisation: &Configuration,
+    scale: &TimeScale,
+) -> BTreeMap<String, f64> {
+    let mut shares = BTreeMap::new();
+    for region in &organisation.regions {
+        let agents = organisation.agents.iter().filter(|a| a.region == region.id);
+        let written = agents.filter_map(|agent| history.written_at.get(&agent.id));
+        let times: Vec<i64> = written.flatten().copied().collect();
+        if times.is_empty() {
+            continue;
+        }
+
+        let hours = find_spans(organisation, &region.schedule, scale);
+        let within = times.iter().filter(|at| {
+            let mut spans = hours.iter();
+            spans.any(|span| (span.starts_at.to_millis()..span.ends_at.to_millis()).contains(*at))
+        });
+        shares.insert(region.id.clone(), within.count() as f64 / times.len() as f64);
+    }
+    shares
 }
 
 /// Returns the agent's best level in a language.
@@ -152,12 +184,29 @@ mod tests {
         assert_eq!(r.faults, ["a client failed"]);
         assert_eq!((r.requested, r.accepted, r.timed_out), (5, 3, 1));
         assert_eq!((r.answered, r.abandoned, r.deferred, r.open), (1, 1, 1, 0));
-        assert_eq!((r.wait_ms.max, r.client_wait_ms.max), (500, 420));
-        assert_eq!(r.abandoned_wait_ms.max, 800);
+        assert_eq!(
+            [r.wait_ms.max, r.client_wait_ms.max, r.abandoned_wait_ms.max],
+            [500, 420, 800].map(|ms| ms * HUMAN_SPEEDUP as i64)
+        );
         assert_eq!((r.language_match_share, r.first_language_share), (1.0, 0.0));
         agents[0].languages.truncate(1);
         let r = summarize_run(&history, &state, &agents, &plan.time_scale(0));
         assert_eq!(r.language_match_share, 0.0);
+    }
+
+    #[test]
+    fn counts_messages_in_the_working_hours_of_their_region() {
+        // An hour takes a second. In UTC, ap works from 0 to 12, and eu from 7 to 19.
+        let plan = DemoPlan::generate(1, 150, 1, 1_795_478_400_000, 24_000).unwrap();
+        let mut history = DemoHistoryEntries::default();
+        for (region, times) in [("ap", [0, 6_999, 11_999, 12_000]), ("eu", [0, 6_999, 7_000, 19_000])] {
+            let agent = plan.organisation.agents.iter().find(|a| a.region == region);
+            history.written_at.insert(agent.unwrap().id.clone(), times.into());
+        }
+
+        let shares = measure_working_hours(&history, &plan.organisation, &plan.time_scale(0));
+        let expected = [("ap".to_owned(), 0.75), ("eu".to_owned(), 0.25)];
+        assert_eq!(shares, BTreeMap::from(expected));
     }
 
     #[test]
