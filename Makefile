@@ -161,6 +161,10 @@ test-flood: setup ## attack real nodes beside an honest chat, and check memory a
 test-books: setup ## play 3,000 chats with transfers, bots and a killed leader, and compare the reports with the test's own books
 	cargo test $(CARGO_FLAGS) --test integration books:: -- --ignored
 
+test-plan: $(if $(MERIDIAN_BIN),,build) ## compare `meridian plan` with a real smaller team; about 13 minutes; SEEDS="1 2 3" HOURS=12; PLAN_ONLY=1 reuses the last plays
+	PATH="$(abspath $(or $(MERIDIAN_BIN),$(BIN))):$$PATH" python3 -B tests/plan/truth.py $(TARGET)/plan \
+	$(if $(SEEDS),--seeds $(SEEDS)) $(if $(HOURS),--hours $(HOURS)) $(if $(PLAN_ONLY),--plan-only)
+
 test-telegram: ## check the Telegram stub against the schema that tests/telegram_schema.py names; SCHEMA=FILE
 	@test -f "$(SCHEMA)" || { echo "give SCHEMA=FILE; tests/telegram_schema.py says which"; exit 2; }
 	rm -f $(TARGET)/telegram.jsonl

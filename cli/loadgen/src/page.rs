@@ -107,7 +107,11 @@ fn write_outcomes(page: &mut String, report: &LoadReport) {
         ("arrived", counts.arrived, 0),
         ("admitted", counts.admitted, counts.arrived),
         ("answered", counts.answered, counts.admitted),
-        ("answered on time", counts.on_time, counts.answered_or_abandoned()),
+        (
+            "answered on time",
+            counts.on_time,
+            counts.answered_or_abandoned(),
+        ),
         ("abandoned", counts.abandoned, counts.admitted),
         ("deferred", counts.deferred, counts.admitted),
         ("rejected", counts.rejected_total(), counts.arrived),

@@ -85,6 +85,13 @@ impl LoadPlan {
             agent.capacity = scenario.agents.capacity.unwrap_or(agent.capacity);
         }
 
+        // Spread the absences evenly over the ids, and thus over the languages.
+        let absent = scenario.agents.absent;
+        let mut shares = (1..).map(|nth: u32| nth * absent % 100);
+        organisation
+            .agents
+            .retain(|_| shares.next() >= Some(absent));
+
         let time = &scenario.time;
         let stream = ArrivalParameters {
             seed: scenario.seed,
@@ -167,6 +174,7 @@ impl LoadPlan {
             speedup: self.scenario.time.client_speed,
             accept_delay: agents.accept_delay.log_normal(),
             talk: agents.talk.log_normal(),
+            slowdown: f64::from(agents.slowdown) / 100.0,
             wrap_up: agents.wrap_up.log_normal(),
             message_pause: self
                 .scenario
@@ -254,6 +262,17 @@ mod tests {
         };
         assert_eq!(all_arrivals(&rush), all_arrivals(&plan_with(burst)));
         assert_eq!(all_arrivals(&rush).len() as u64, rush.arrival_count());
+    }
+
+    #[test]
+    fn absences_leave_the_other_agents_unchanged() {
+        let team = plan_with("[agents]\ncount = 24\n").organisation.agents;
+        for (absent, left) in [(0, 24), (25, 18), (50, 12), (100, 0)] {
+            let plan = plan_with(&format!("[agents]\ncount = 24\nabsent = {absent}\n"));
+            let agents = plan.organisation.agents;
+            assert_eq!(agents.len(), left);
+            assert!(agents.iter().all(|agent| team.contains(agent)));
+        }
     }
 
     #[test]

@@ -493,7 +493,8 @@ pub(crate) mod tests {
         // The target is 46 s at a speed of 20.
         for (wait_ms, on_time) in [(0, 1), (2_300, 1), (2_301, 0), (60_000, 0)] {
             let measured = at..at + Duration::from_secs(1);
-            let recorder = LoadRecorder::new(measured, plan.service_level_thresholds(), HashMap::new());
+            let recorder =
+                LoadRecorder::new(measured, plan.service_level_thresholds(), HashMap::new());
             let chat = Chat {
                 arrived_at: to_timestamp(1_000),
                 answered_at: to_timestamp(1_000 + wait_ms),

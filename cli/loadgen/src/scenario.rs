@@ -244,6 +244,9 @@ pub struct AgentsSection {
     /// The number of agents, 5 to 100,000, spread over regions and languages by population.
     /// Default: 300.
     pub count: u32,
+    /// The percentage of these agents that is left out, 0 to 100. The others stay the same.
+    /// Default: 0.
+    pub absent: u32,
     /// The number of languages served, 1 to 28. Default: 24.
     pub languages: u32,
     /// Concurrent chats of each agent, 1 to 100. Default: 3 to 5, by agent.
@@ -255,6 +258,9 @@ pub struct AgentsSection {
     pub accept_delay: DurationSpec,
     /// Length of a conversation. Default: median 9m, deviation 0.6.
     pub talk: DurationSpec,
+    /// The percentage by which each further chat of an agent lengthens all their conversations, 0
+    /// to 100. Default: 0.
+    pub slowdown: u32,
     /// Length of wrap-up. Default: median 20s, deviation 0.5.
     pub wrap_up: DurationSpec,
 }
@@ -310,11 +316,13 @@ impl Default for AgentsSection {
         };
         Self {
             count: 300,
+            absent: 0,
             languages: 24,
             capacity: None,
             shifts: Shifts::World,
             accept_delay: lengths(4, 0.5),
             talk: TALK.into(),
+            slowdown: 0,
             wrap_up: lengths(20, 0.5),
         }
     }
@@ -405,6 +413,8 @@ impl Scenario {
         let percent = |field, given: u32| check_range(field, "percent", given.into(), 0.0, 100.0);
         percent("arrivals.returning", self.arrivals.returning)?;
         percent("visitors.rate", self.visitors.rate)?;
+        percent("agents.absent", self.agents.absent)?;
+        percent("agents.slowdown", self.agents.slowdown)?;
         check_range(
             "agents.count",
             "agents",

@@ -53,7 +53,10 @@ async fn slow_region_outage_loses_no_chat() {
     }
     let matched = report["languageMatchShare"].as_f64();
     assert!(matched > Some(0.0) && matched <= Some(1.0), "{report}");
-    assert!(report["workingHoursShare"]["ap"].as_f64() > Some(0.0), "{report}");
+    assert!(
+        report["workingHoursShare"]["ap"].as_f64() > Some(0.0),
+        "{report}"
+    );
     assert_eq!(report["faults"], Value::Array(Vec::new()), "{report}");
     assert!(err(&output).contains("is killed (SIGKILL); it led the cluster"));
 }

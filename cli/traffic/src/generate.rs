@@ -9,8 +9,8 @@ use std::ops::Range;
 
 use jiff::civil::Weekday;
 use meridian_proto::livechat::v1::{
-    Agent, Configuration, LanguageFallback, LanguageLevel, Queue, Region,
-    Schedule, SkillLevel, SpokenLanguage, Workspace,
+    Agent, Configuration, LanguageFallback, LanguageLevel, Queue, Region, Schedule, SkillLevel,
+    SpokenLanguage, Workspace,
 };
 use meridian_proto::time::{Duration, to_nonzero_duration};
 
@@ -104,7 +104,9 @@ pub fn generate(
         for nth in 0..*count {
             let weights = homes.iter().map(|t| t.online_in(language) as f64);
             let home = &homes[draw.weighted(weights)];
-            people.push(generate_agent(world, &served, language, nth, home, &mut draw));
+            people.push(generate_agent(
+                world, &served, language, nth, home, &mut draw,
+            ));
         }
     }
     people.sort_by(|a, b| a.id.cmp(&b.id));
@@ -117,9 +119,17 @@ pub fn generate(
     });
     let mut schedules = vec![build_billing_hours()];
     for region in &regions {
-        schedules.push(build_daily_hours(region, region.schedule.clone(), WORKING_DAY));
+        schedules.push(build_daily_hours(
+            region,
+            region.schedule.clone(),
+            WORKING_DAY,
+        ));
         for (name, hours) in SHIFTS {
-            schedules.push(build_daily_hours(region, format!("{}-{name}", region.id), hours));
+            schedules.push(build_daily_hours(
+                region,
+                format!("{}-{name}", region.id),
+                hours,
+            ));
         }
     }
     schedules.sort_by(|a, b| a.id.cmp(&b.id));

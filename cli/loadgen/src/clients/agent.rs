@@ -18,6 +18,7 @@ use super::connection::{ClientRotation, RunEnd};
 use super::meter::ConversationMeter;
 use super::recorder::{ClientOperation, ClientRecorder, OperationAck, record_task_result};
 use super::talker::Talker;
+use super::workload::AgentWorkload;
 
 /// Separates the agents' random streams from all others.
 const STREAM: u64 = 1 << 32;
@@ -67,6 +68,7 @@ impl<N: ClientRecorder> SimulatedAgent<N> {
                 talkers: JoinSet::new(),
                 talkers_started: 0,
                 chats: BTreeMap::new(),
+                workload: AgentWorkload::new(self.behavior.slowdown),
                 in_flight: BTreeMap::new(),
                 due: BTreeMap::new(),
                 draining: false,
@@ -112,6 +114,7 @@ struct ShiftSession<N> {
     talkers: JoinSet<()>,
     talkers_started: u64,
     chats: BTreeMap<String, api::ChatPhase>,
+    workload: AgentWorkload,
     /// Requests without a response, by id, with their scheduled time.
     in_flight: BTreeMap<String, (ClientOperation, String, Instant)>,
     /// Scheduled actions, by due time.
@@ -158,12 +161,19 @@ impl<N: ClientRecorder> ShiftSession<N> {
                 .due
                 .first_key_value()
                 .map_or(self.shift_end, |(at, _)| *at);
+            let next_end = self.workload.find_next_end();
+            let (ending, ends_at) = next_end.unwrap_or((String::new(), self.shift_end));
             let mut scheduled = Instant::now();
             let actions = tokio::select! {
                 () = self.run_end.stopped() => return WorkStreamEnd::Stopped,
                 () = sleep_until(due), if !self.due.is_empty() => {
                     scheduled = due;
                     self.due.pop_first().map(|(_, actions)| actions).unwrap_or_default()
+                }
+                () = sleep_until(ends_at), if !ending.is_empty() => {
+                    scheduled = ends_at;
+                    self.workload.retain_chats(|chat| chat != ending, Instant::now());
+                    vec![Action::EndChat(api::EndChat { chat_id: ending })]
                 }
                 () = sleep_until(self.shift_end), if !self.draining => {
                     self.draining = true;
@@ -261,8 +271,9 @@ impl<N: ClientRecorder> ShiftSession<N> {
             }
             Event::Fenced(_) => {}
         }
-        self.conversations
-            .retain(|chat, _| self.chats.get(chat) == Some(&api::ChatPhase::Active));
+        let is_active = |chat: &str| self.chats.get(chat) == Some(&api::ChatPhase::Active);
+        self.conversations.retain(|chat, _| is_active(chat));
+        self.workload.retain_chats(is_active, Instant::now());
         // Any remaining actions belong to chats that are gone.
         if self.draining && self.chats.is_empty() && !self.signing_off {
             self.signing_off = true;
@@ -344,7 +355,7 @@ impl<N: ClientRecorder> ShiftSession<N> {
                     self.behavior
                         .sample_duration(&mut self.draw, self.behavior.talk)
                 });
-                self.schedule_action(talk, Action::EndChat(api::EndChat { chat_id: id }));
+                self.workload.add_chat(id, talk, Instant::now());
             }
             api::ChatPhase::WrapUp => {
                 let wrap_up = self

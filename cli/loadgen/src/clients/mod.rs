@@ -7,6 +7,7 @@ mod meter;
 pub mod recorder;
 mod talker;
 pub mod visitor;
+mod workload;
 
 use std::time::Duration;
 
@@ -22,6 +23,8 @@ pub struct ClientBehavior {
     pub accept_delay: LogNormal,
     /// Length of a conversation if the visitor specifies none, before speedup.
     pub talk: LogNormal,
+    /// The share by which each further chat of an agent lengthens all their conversations.
+    pub slowdown: f64,
     /// Length of wrap-up, before speedup.
     pub wrap_up: LogNormal,
     /// Pause between one person's messages, before speedup. `None` disables conversations.

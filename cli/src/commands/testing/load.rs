@@ -246,7 +246,10 @@ fn render_summary(report: &LoadReport, paint: Painter) -> String {
         figure("rejected", share(counts.rejected_total(), counts.arrived)),
         figure("timed out", share(counts.timed_out, counts.arrived)),
         figure("answered", share(counts.answered, counts.admitted)),
-        figure("answered on time", share(counts.on_time, counts.answered_or_abandoned())),
+        figure(
+            "answered on time",
+            share(counts.on_time, counts.answered_or_abandoned()),
+        ),
         figure("abandoned", share(counts.abandoned, counts.admitted)),
         figure("deferred", share(counts.deferred, counts.admitted)),
         figure("sessions broken", counts.sessions_broken.to_string()),

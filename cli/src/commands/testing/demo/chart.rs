@@ -81,11 +81,17 @@ fn write_summary(out: &mut String, r: &DemoReport) {
 
 fn format_waits(p: &Percentiles) -> String {
     let [p50, p90, p99, max] = [p.p50, p.p90, p.p99, p.max].map(|ms| ms / 1_000);
-    format!("p50 {p50} s, p90 {p90} s, p99 {p99} s, longest {max} s, of {}", p.count)
+    format!(
+        "p50 {p50} s, p90 {p90} s, p99 {p99} s, longest {max} s, of {}",
+        p.count
+    )
 }
 
 fn write_working_hours(out: &mut String, r: &DemoReport) {
-    let _ = writeln!(out, "\nAgents' messages written in their region's working hours");
+    let _ = writeln!(
+        out,
+        "\nAgents' messages written in their region's working hours"
+    );
     for (region, share) in &r.working_hours_share {
         let _ = writeln!(out, "  {region:<4} {:>5.1} %", share * 100.0);
     }

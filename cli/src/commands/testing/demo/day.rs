@@ -149,7 +149,11 @@ impl DemoRun<'_> {
                 .filter(|f| f.was_leader)
                 .map(|f| f.failover_ms),
             failover,
-            working_hours_share: measure_working_hours(&entries, &self.plan.organisation, self.scale),
+            working_hours_share: measure_working_hours(
+                &entries,
+                &self.plan.organisation,
+                self.scale,
+            ),
             ..summarize_run(&entries, &state, agents, self.scale)
         };
         let capacities = agents.iter().map(|a| (a.id.as_str(), a.capacity)).collect();

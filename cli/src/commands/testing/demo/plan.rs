@@ -113,6 +113,7 @@ impl DemoPlan {
             speedup: HUMAN_SPEEDUP as f64,
             accept_delay: lengths(4_000, 0.5),
             talk: TALK,
+            slowdown: 0.0,
             wrap_up: lengths(20_000, 0.0),
             message_pause: Some(lengths(45_000, 0.5)),
             is_browser: false,

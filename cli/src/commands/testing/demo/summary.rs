@@ -104,7 +104,10 @@ pub fn measure_working_hours(
             let mut spans = hours.iter();
             spans.any(|span| (span.starts_at.to_millis()..span.ends_at.to_millis()).contains(*at))
         });
-        shares.insert(region.id.clone(), within.count() as f64 / times.len() as f64);
+        shares.insert(
+            region.id.clone(),
+            within.count() as f64 / times.len() as f64,
+        );
     }
     shares
 }
@@ -199,12 +202,19 @@ mod tests {
         // An hour takes a second. In UTC, ap works from 0 to 12, and eu from 7 to 19.
         let plan = DemoPlan::generate(1, 150, 1, 1_795_478_400_000, 24_000).unwrap();
         let mut history = DemoHistoryEntries::default();
-        for (region, times) in [("ap", [0, 6_999, 11_999, 12_000]), ("eu", [0, 6_999, 7_000, 19_000])] {
+        for (region, times) in [
+            ("ap", [0, 6_999, 11_999, 12_000]),
+            ("eu", [0, 6_999, 7_000, 19_000]),
+        ] {
             let agent = plan.organisation.agents.iter().find(|a| a.region == region);
-            history.written_at.insert(agent.unwrap().id.clone(), times.into());
+            let times = times.map(|ms| plan.day + ms);
+            history
+                .written_at
+                .insert(agent.unwrap().id.clone(), times.into());
         }
 
-        let shares = measure_working_hours(&history, &plan.organisation, &plan.time_scale(0));
+        let shares =
+            measure_working_hours(&history, &plan.organisation, &plan.time_scale(plan.day));
         let expected = [("ap".to_owned(), 0.75), ("eu".to_owned(), 0.25)];
         assert_eq!(shares, BTreeMap::from(expected));
     }
