@@ -8,7 +8,7 @@ use crate::commands::cluster::{
     self, backup, bots, channels, deliveries, deploy, email, hooks, wait,
 };
 use crate::commands::command_line::{completion, context, man};
-use crate::commands::configuration::{apply, config, coverage, schedules};
+use crate::commands::configuration::{apply, config, coverage, plan, schedules};
 use crate::commands::security::{audit, certs, keys, visitors};
 use crate::commands::testing::{demo, drill, load, trial};
 use crate::commands::troubleshooting::{doctor, support};
@@ -102,6 +102,8 @@ pub enum CliCommand {
     Report(report::ReportCommand),
     /// Apply a configuration file
     Apply(apply::ApplyCommand),
+    /// Replay past days with other staff, hours or rules
+    Plan(plan::PlanCommand),
     /// Show the configuration and its history, or delete objects
     #[command(subcommand)]
     Config(config::ConfigCommand),
@@ -220,6 +222,7 @@ pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
         CliCommand::Report(command) => report::run(&connect()?, command).await,
         CliCommand::Emergency(command) => emergency_close::run(&connect()?, command).await,
         CliCommand::Apply(command) => apply::run(&connect()?, command).await,
+        CliCommand::Plan(command) => plan::run(&connect()?, command).await,
         CliCommand::Coverage(command) => coverage::run(&connect()?, &command).await,
         CliCommand::Config(command) => config::run(&connect()?, command).await,
         CliCommand::Load(command) => load::run(&connect()?, command).await,

@@ -25,7 +25,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ),
     (
         "Configuration",
-        &["apply", "config", "schedules", "coverage"],
+        &["apply", "plan", "config", "schedules", "coverage"],
     ),
     (
         "Cluster",

@@ -2,10 +2,11 @@
 //! node.
 
 use std::path::PathBuf;
+use std::process::ExitStatus;
 
 use clap::Args;
 
-use crate::error::CliError;
+use crate::error::{CliError, exit};
 
 /// The `--node-binary` option.
 #[derive(Clone, Debug, Default, Args)]
@@ -36,5 +37,15 @@ impl NodeBinary {
             return Err(invalid(format!("{} {problem}", binary.display())));
         }
         Ok(binary)
+    }
+}
+
+/// Converts the failure of the binary, given its standard error.
+pub fn exit_error(status: ExitStatus, stderr: &str) -> CliError {
+    let message = stderr.strip_prefix("error: ").unwrap_or(stderr);
+    match status.code() {
+        Some(code) if code == i32::from(exit::USAGE) => CliError::Usage(message.to_owned()),
+        Some(_) if !message.is_empty() => CliError::Failed(message.to_owned()),
+        _ => CliError::Failed(format!("meridian-node ended with {status}: {message}")),
     }
 }

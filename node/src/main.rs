@@ -13,7 +13,7 @@ use meridian_base::telemetry::Telemetry;
 use meridian_engine::RULES;
 use meridian_node::Node;
 use meridian_ops::offline::OfflineCommand;
-use meridian_planning::example;
+use meridian_planning::{example, plan};
 use rustix::process::{Resource, Rlimit};
 use sd_notify::NotifyState;
 use tokio::runtime::Runtime;
@@ -45,6 +45,8 @@ fn main() -> ExitCode {
     let done = if first_arg == "rules" {
         println!("{RULES}");
         Ok(())
+    } else if first_arg == "plan" {
+        plan::serve_command().map_err(Into::into)
     } else if OfflineCommand::NAMES.contains(&first_arg.as_str()) {
         run_offline(OfflineCommand::parse())
     } else {

@@ -33,6 +33,7 @@ service_clients! {
     api::contact_service_client::ContactServiceClient<Channel>,
     api::delivery_service_client::DeliveryServiceClient<Channel>,
     api::email_service_client::EmailServiceClient<Channel>,
+    api::event_service_client::EventServiceClient<Channel>,
     api::file_service_client::FileServiceClient<Channel>,
     api::history_service_client::HistoryServiceClient<Channel>,
     api::hook_service_client::HookServiceClient<Channel>,

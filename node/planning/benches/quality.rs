@@ -6,17 +6,16 @@
 use std::collections::VecDeque;
 
 use meridian_engine::convert::api::changes_from_api;
-use meridian_engine::language::attach_resolved_tags;
 use meridian_planning::chance::{Dice, LogNormal};
 use meridian_planning::measurement::Measurement;
 use meridian_planning::runs::{Average, run_parallel};
 use meridian_planning::simulator::{
     Act, OfferResponse, People, PresenceChange, SLOWDOWN_DEFAULT, Task, Visit, compute_stretch,
-    simulate,
+    configure_state, simulate,
 };
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::to_duration;
-use meridian_routing::command::{Command, NewChat, StampedCommand};
+use meridian_routing::command::NewChat;
 use meridian_routing::ids::Millis;
 use meridian_routing::model::{Presence, WantedLanguage};
 use meridian_routing::state::State;
@@ -346,10 +345,8 @@ fn measure(mut config: api::Configuration, people: People, days: Millis) -> [f64
         ..Default::default()
     });
     let mut state = State::default();
-    let command = Command::Configure(changes_from_api(&config, START).unwrap());
-    let command = attach_resolved_tags(&state, command);
-    let outcome = state.apply(&StampedCommand::new(1, START, "", command));
-    outcome.result.unwrap();
+    let changes = changes_from_api(&config, START).unwrap();
+    configure_state(&mut state, START, changes).unwrap();
 
     let end = START + days * DAY;
     let mut measurement = Measurement::new(START..end);

@@ -5,5 +5,6 @@
 pub mod chance;
 pub mod example;
 pub mod measurement;
+pub mod plan;
 pub mod runs;
 pub mod simulator;

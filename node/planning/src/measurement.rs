@@ -1,6 +1,6 @@
 //! Counts real and simulated events alike, with the definitions of the reports.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use meridian_engine::convert::event::event_to_api;
@@ -14,7 +14,7 @@ use meridian_routing::limits::HOUR_MS;
 use meridian_routing::model::Agent;
 use meridian_routing::model::event::Fact;
 
-use crate::simulator::{Act, Script, Task};
+use crate::simulator::{Act, Script, Task, Visit};
 
 /// The prefix of the chats that make work, but whose waits do not count.
 pub(crate) const UNCOUNTED_PREFIX: &str = "uncounted-";
@@ -112,9 +112,13 @@ impl Measurement {
 }
 
 impl Script for Measurement {
-    /// Lets each owner write at once, so that none counts as silent.
-    fn plan_tasks(&mut self, _: usize, _: &Agent, tasks: &mut VecDeque<Task>) {
-        tasks.push_front(Task::new(0, Act::Say("Hello".to_owned())));
+    /// Lets the owner of a live chat write at once, so that none counts as silent. An answer to an
+    /// absent visitor would release the chat.
+    fn plan_tasks(&mut self, _: usize, visit: &mut Visit, _: &Agent) {
+        if visit.patience.is_some() {
+            let greeting = Act::Say("Hello".to_owned());
+            visit.tasks.push_front(Task::new(0, greeting));
+        }
     }
 
     fn observe(&mut self, stamped: StampedCommand, outcome: &Outcome) {

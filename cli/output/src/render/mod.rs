@@ -13,6 +13,7 @@ mod integrations;
 mod invitations;
 mod leadership;
 mod nodes;
+mod plan;
 mod report;
 mod state;
 mod version;
@@ -27,6 +28,7 @@ pub use explanation::render_explanation;
 pub use invitations::{render_invitations, render_invitations_csv};
 pub use leadership::render_leadership;
 pub use nodes::{NodeLogFilter, NodeStatus, role_cell};
+pub use plan::{render_plan, summarize_plan};
 pub use report::{render_demand, render_demand_csv, render_report};
 pub use state::summarize_agent;
 

@@ -6,7 +6,7 @@
 
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
-use std::process::{ExitStatus, Stdio};
+use std::process::Stdio;
 
 use clap::Args;
 use meridian_tls::address::parse_address;
@@ -15,9 +15,9 @@ use serde::Serialize;
 use tokio::process::Command;
 
 use crate::commands::{confirm, stop_signal};
-use crate::error::{CliError, exit};
+use crate::error::CliError;
 use crate::json;
-use crate::node_binary::NodeBinary;
+use crate::node_binary::{NodeBinary, exit_error};
 use crate::output::Output;
 
 /// Arguments of `meridian cluster recover`.
@@ -231,14 +231,5 @@ async fn run_node_binary(program: &Path, arguments: &[OsString]) -> Result<Strin
     match done.status.success() {
         true => Ok(text(&done.stdout)),
         false => Err(exit_error(done.status, &text(&done.stderr))),
-    }
-}
-
-fn exit_error(status: ExitStatus, stderr: &str) -> CliError {
-    let message = stderr.strip_prefix("error: ").unwrap_or(stderr);
-    match status.code() {
-        Some(code) if code == i32::from(exit::USAGE) => CliError::Usage(message.to_owned()),
-        Some(_) if !message.is_empty() => CliError::Failed(message.to_owned()),
-        _ => CliError::Failed(format!("meridian-node ended with {status}: {message}")),
     }
 }

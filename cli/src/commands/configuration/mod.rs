@@ -3,4 +3,5 @@
 pub mod apply;
 pub mod config;
 pub mod coverage;
+pub mod plan;
 pub mod schedules;

@@ -100,7 +100,7 @@ fn draw_working_days(state: &State, dice: &Dice, end: Millis) -> Vec<PresenceCha
 
 impl Script for WeekScript {
     /// Plans the conversation up to its transfer or its end. A handover continues it.
-    fn plan_tasks(&mut self, index: usize, agent: &Agent, tasks: &mut VecDeque<Task>) {
+    fn plan_tasks(&mut self, index: usize, Visit { tasks, .. }: &mut Visit, agent: &Agent) {
         if !tasks.is_empty() {
             return;
         }

@@ -11,10 +11,10 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use meridian_engine::language::attach_resolved_tags;
-use meridian_routing::command::{Command, StampedCommand, TransferTo};
+use meridian_routing::command::{Command, ConfigChange, StampedCommand, TransferTo};
 use meridian_routing::ids::{AgentId, ChatId, Millis, NodeId};
 use meridian_routing::model::conversation::{EntryList, MessageBatch, Participant, Person};
-use meridian_routing::model::effect::Effect;
+use meridian_routing::model::effect::{Effect, Reject};
 use meridian_routing::model::event::{Event, Fact};
 use meridian_routing::model::{DeferralReason, Phase, Presence};
 use meridian_routing::state::State;
@@ -56,6 +56,25 @@ pub fn simulate(
     while let Some(action) = simulator.take_next_action(until) {
         simulator.perform(action);
     }
+}
+
+/// Applies configuration changes at a time.
+///
+/// # Errors
+/// The core rejects the changes.
+pub fn configure_state(
+    state: &mut State,
+    at: Millis,
+    changes: Vec<ConfigChange>,
+) -> Result<(), Reject> {
+    let stamped = stamp_command(state, at, Command::Configure(changes));
+    state.apply(&stamped).result.map(drop)
+}
+
+fn stamp_command(state: &State, at: Millis, command: Command) -> StampedCommand {
+    let meta = state.meta();
+    let command = attach_resolved_tags(state, command);
+    StampedCommand::new(meta.index + 1, meta.stamp_of(at), "simulator", command)
 }
 
 /// An entry of the agenda. Its commands depend on the state at its time.
@@ -147,12 +166,7 @@ impl Simulator<'_> {
 
     /// Applies a command, and plans how people react to it.
     fn execute(&mut self, command: Command) {
-        let stamped = StampedCommand::new(
-            self.state.meta().index + 1,
-            self.state.meta().stamp_of(self.now),
-            "simulator",
-            attach_resolved_tags(&self.state, command),
-        );
+        let stamped = stamp_command(&self.state, self.now, command);
         let outcome = self.state.apply(&stamped);
         self.script.observe(stamped, &outcome);
 
@@ -186,8 +200,8 @@ impl Simulator<'_> {
             (Fact::HandlingStarted(handling), Some(visit)) => {
                 let agent = &handling.agent.id;
                 let config = &self.state.agents()[agent].config;
-                let tasks = &mut self.visits[visit].tasks;
-                self.script.plan_tasks(visit, config, tasks);
+                self.script
+                    .plan_tasks(visit, &mut self.visits[visit], config);
 
                 self.advance_work(agent).visits.push(visit);
                 self.plan_next_finish(agent);

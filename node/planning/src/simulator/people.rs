@@ -116,8 +116,8 @@ impl PresenceChange {
 
 /// The caller's part in a simulation.
 pub trait Script {
-    /// Adjusts the remaining tasks of a visit, given by its index, when an agent takes it.
-    fn plan_tasks(&mut self, visit: usize, agent: &Agent, tasks: &mut VecDeque<Task>);
+    /// Adjusts the remaining tasks of the visit with this index when an agent takes it.
+    fn plan_tasks(&mut self, index: usize, visit: &mut Visit, agent: &Agent);
 
     /// Receives each command with its outcome.
     fn observe(&mut self, command: StampedCommand, outcome: &Outcome);

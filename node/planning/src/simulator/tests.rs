@@ -21,8 +21,8 @@ struct Notes {
 }
 
 impl Script for Notes {
-    fn plan_tasks(&mut self, visit: usize, agent: &Agent, tasks: &mut VecDeque<Task>) {
-        self.measurement.plan_tasks(visit, agent, tasks);
+    fn plan_tasks(&mut self, index: usize, visit: &mut Visit, agent: &Agent) {
+        self.measurement.plan_tasks(index, visit, agent);
     }
 
     fn observe(&mut self, command: StampedCommand, outcome: &Outcome) {
@@ -76,10 +76,8 @@ fn build_state(capacity: u32) -> State {
     });
 
     let mut state = State::default();
-    let command = Command::Configure(changes_from_api(&config, START).unwrap());
-    let command = attach_resolved_tags(&state, command);
-    let outcome = state.apply(&StampedCommand::new(1, START, "", command));
-    outcome.result.unwrap();
+    let changes = changes_from_api(&config, START).unwrap();
+    configure_state(&mut state, START, changes).unwrap();
     state
 }
 

@@ -1,0 +1,173 @@
+//! Decides when agents are at work in a replay.
+//!
+//! An agent whose hours are the same in both variants comes and goes as recorded. Any other follows
+//! their schedule in both, and misses as much of it as they really did. Otherwise a schedule would
+//! always beat the record.
+
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::ops::Range;
+
+use meridian_proto::livechat::v1 as api;
+use meridian_routing::ids::{AgentId, Millis};
+use meridian_routing::model::{Presence, Schedule};
+use meridian_routing::state::State;
+
+use super::history::History;
+use crate::chance::Dice;
+use crate::simulator::PresenceChange;
+
+/// The length of the breaks that stand for missed time.
+const BLOCK_MS: Millis = 30 * 60_000;
+
+/// An agent's status from one event to their next.
+pub(super) struct RecordedStatus {
+    at: Millis,
+    presence: Presence,
+    on_shift: bool,
+}
+
+impl RecordedStatus {
+    pub(super) fn new(at: Millis, changed: &api::AgentChanged) -> Self {
+        let presence = match changed.presence() {
+            api::Presence::Available => Presence::Available,
+            api::Presence::Offline => Presence::Offline,
+            // Unlike a break, this is never rejected.
+            _ => Presence::Draining,
+        };
+
+        Self {
+            at,
+            presence,
+            on_shift: changed.on_shift,
+        }
+    }
+}
+
+/// The working time of one agent in one variant.
+#[derive(Clone)]
+pub(super) enum Attendance {
+    /// The agent comes and goes as recorded.
+    Recorded(Vec<PresenceChange>),
+    /// The agent is available for a share of their shifts.
+    Scheduled(Vec<Range<Millis>>, f64),
+}
+
+impl Attendance {
+    /// Draws an agent's changes of presence.
+    pub(super) fn draw(&self, id: &AgentId, seed: u64) -> Vec<PresenceChange> {
+        match self {
+            Self::Recorded(changes) => changes.clone(),
+            Self::Scheduled(shifts, share) => {
+                let shifts = shifts.iter().cloned();
+                Vec::from_iter(shifts.flat_map(|shift| draw_shift(id, shift, *share, seed)))
+            }
+        }
+    }
+}
+
+/// Returns the attendance of the people of `state`, which is either `current` or `planned`.
+pub(super) fn plan_attendance(
+    history: &History,
+    state: &State,
+    current: &State,
+    planned: &State,
+) -> BTreeMap<AgentId, Attendance> {
+    let team_share = measure_attendance(history, current, history.statuses.keys());
+    let people = state.agents().iter().filter(|(_, a)| !a.config.bot);
+
+    BTreeMap::from_iter(people.map(|(id, agent)| {
+        let schedule = state.agent_schedule(&agent.config);
+        let is_known = current.agents().contains_key(id);
+        let is_unchanged = !planned.agents().contains_key(id)
+            || list_own_shifts(history, current, id) == list_own_shifts(history, planned, id);
+        if is_known && (is_unchanged || schedule.is_none()) {
+            let changes = replay_statuses(history, id, schedule);
+            return (id.clone(), Attendance::Recorded(changes));
+        }
+
+        // A new agent without a schedule works the hours of their region.
+        let region = state.regions().get(&agent.config.region);
+        let schedule = schedule.or_else(|| state.schedules().get(&region?.schedule));
+        let shifts = list_shifts(schedule, &history.period);
+        let share = measure_attendance(history, current, [id]).or(team_share);
+        (
+            id.clone(),
+            Attendance::Scheduled(shifts, share.unwrap_or(1.0)),
+        )
+    }))
+}
+
+fn list_own_shifts(history: &History, state: &State, id: &AgentId) -> Vec<Range<Millis>> {
+    let agent = state.agents().get(id);
+    let schedule = agent.and_then(|agent| state.agent_schedule(&agent.config));
+    list_shifts(schedule, &history.period)
+}
+
+/// Returns the parts of a schedule that lie in a period.
+fn list_shifts(schedule: Option<&Schedule>, period: &Range<Millis>) -> Vec<Range<Millis>> {
+    let spans = schedule.into_iter().flat_map(|schedule| &schedule.spans);
+    let shifts = spans.map(|span| span.start.max(period.start)..span.end.min(period.end));
+    shifts.filter(|shift| !shift.is_empty()).collect()
+}
+
+fn replay_statuses(
+    history: &History,
+    id: &AgentId,
+    schedule: Option<&Schedule>,
+) -> Vec<PresenceChange> {
+    let statuses = history.statuses.get(id).map_or(&[][..], Vec::as_slice);
+    let earlier = statuses.partition_point(|status| status.at <= history.period.start);
+
+    let current = statuses[earlier.saturating_sub(1)..].iter();
+    Vec::from_iter(current.map(|status| PresenceChange {
+        overtime: status.on_shift && schedule.is_some_and(|hours| !hours.contains(status.at)),
+        ..PresenceChange::new(status.at, id, status.presence)
+    }))
+}
+
+/// Returns the share of their scheduled time for which agents were available; `None` if they had
+/// no such time, or never came.
+fn measure_attendance<'a>(
+    history: &History,
+    current: &State,
+    agents: impl IntoIterator<Item = &'a AgentId>,
+) -> Option<f64> {
+    let mut scheduled = 0;
+    let mut attended = 0;
+    for id in agents {
+        let statuses = history.statuses.get(id).map_or(&[][..], Vec::as_slice);
+        let ends = statuses.iter().skip(1).map(|next| next.at);
+        let spans = statuses.iter().zip(ends.chain([history.period.end]));
+        let available = spans.filter(|(status, _)| status.presence == Presence::Available);
+
+        for shift in list_own_shifts(history, current, id) {
+            let overlaps = available
+                .clone()
+                .map(|(status, end)| (end.min(shift.end) - status.at.max(shift.start)).max(0));
+            attended += overlaps.sum::<Millis>();
+            scheduled += shift.end - shift.start;
+        }
+    }
+    (attended > 0).then(|| attended as f64 / scheduled as f64)
+}
+
+/// Draws the presence in one shift. An agent misses the same half hours in every variant.
+fn draw_shift(
+    id: &AgentId,
+    shift: Range<Millis>,
+    attendance: f64,
+    seed: u64,
+) -> impl Iterator<Item = PresenceChange> {
+    let blocks = (shift.start / BLOCK_MS..=(shift.end - 1) / BLOCK_MS).map(move |block| {
+        let luck = BuildHasherDefault::<DefaultHasher>::new().hash_one((seed, id, block));
+        let presence = if Dice::new(luck).draw_fraction() <= attendance {
+            Presence::Available
+        } else {
+            Presence::Draining
+        };
+        PresenceChange::new(shift.start.max(block * BLOCK_MS), id, presence)
+    });
+
+    blocks.chain([PresenceChange::new(shift.end, id, Presence::Offline)])
+}

@@ -1,0 +1,387 @@
+//! Turns recorded events into visits that can be replayed.
+//!
+//! Each wait for a person is one visit, at its recorded time and in its recorded queue. A transfer
+//! is thus a visit of its own, and the time with bots is left out. Work that followed no wait, such
+//! as an assist, joins the backlog and is not counted.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Range;
+
+use meridian_engine::convert::api::skills_from_api;
+use meridian_features::email::EMAIL_CHANNEL;
+use meridian_proto::livechat::v1::event::Fact;
+use meridian_proto::livechat::v1::{self as api, OfferResult, WaitResult};
+use meridian_proto::time::{Duration, ToMillis as _};
+use meridian_routing::command::NewChat;
+use meridian_routing::ids::{AgentId, Millis};
+use meridian_routing::model::conversation::VisitorProof;
+use meridian_routing::model::language::UNDETERMINED;
+use meridian_routing::model::{WantedLanguage, Workspace};
+
+use super::attendance::RecordedStatus;
+use super::fit::{Handling, PATIENCE_DEFAULT, PatienceSamples, fit_slowdown};
+use super::{CHATS_MIN, PlanError};
+use crate::chance::{Dice, LogNormal};
+use crate::measurement::{Measurement, UNCOUNTED_PREFIX};
+use crate::simulator::{Act, OfferResponse, SLOWDOWN_DEFAULT, Task, Visit};
+
+/// Number of offers of a visit whose responses are drawn, after the recorded ones.
+const DRAWN_RESPONSES: usize = 3;
+/// Maximum time between a recorded visit and an additional one that is like it.
+const COPY_SPREAD_MS: Millis = 15 * 60_000;
+
+/// The past, as far as a replay needs it.
+pub(super) struct History {
+    pub period: Range<Millis>,
+    /// The recorded figures.
+    pub was: Measurement,
+    pub visits: Vec<PastVisit>,
+    /// Each person's statuses, in order. They may begin before the period.
+    pub statuses: BTreeMap<AgentId, Vec<RecordedStatus>>,
+    /// The versions of the configuration under which the chats arrived.
+    pub config_versions: BTreeSet<u64>,
+    pub slowdown: f64,
+    pub patience: LogNormal,
+    /// All responses to offers.
+    responses: Vec<OfferResponse>,
+    /// The visits that have handlings.
+    handled: Vec<usize>,
+}
+
+/// One recorded wait with the work that followed it.
+#[derive(Clone, Default)]
+pub(super) struct PastVisit {
+    arrival: Millis,
+    pub chat: NewChat,
+    waited: Millis,
+    /// True if the visitor's patience ended the wait.
+    has_left: bool,
+    responses: Vec<OfferResponse>,
+    handlings: Vec<Handling>,
+    /// The share of the last handling that was its wrap-up.
+    wrap_up_share: f64,
+}
+
+impl History {
+    /// Draws what the record leaves open, and adds `busier` percent of visits. The same seed gives
+    /// each recorded visit the same luck.
+    pub fn draw_visits(&self, seed: u64, busier: u32) -> Vec<Visit> {
+        let dice = Dice::new(seed);
+        let visits = self.visits.iter().map(|past| self.complete(past, &dice));
+        let mut visits = Vec::from_iter(visits);
+
+        for number in 0..self.visits.len() * busier as usize / 100 {
+            let like = &self.visits[dice.draw(0..self.visits.len() as i64) as usize];
+            let arrival = like.arrival + dice.draw(-COPY_SPREAD_MS..COPY_SPREAD_MS);
+            let mut copy = PastVisit {
+                arrival: Some(arrival)
+                    .filter(|at| self.period.contains(at))
+                    .unwrap_or(like.arrival),
+                chat: like.chat.clone(),
+                handlings: like.handlings.clone(),
+                wrap_up_share: like.wrap_up_share,
+                ..PastVisit::default()
+            };
+            copy.chat.chat = format!("{}-{number}", like.chat.chat).into();
+            visits.push(self.complete(&copy, &dice));
+        }
+        visits
+    }
+
+    fn complete(&self, past: &PastVisit, dice: &Dice) -> Visit {
+        let patience = match past {
+            _ if past.chat.visit.proof == VisitorProof::Email => None,
+            _ if past.has_left => Some(past.waited),
+            _ => Some(self.patience.draw_above(dice, past.waited)),
+        };
+        let drawn = (0..DRAWN_RESPONSES).map(|_| dice.pick(&self.responses));
+
+        // A visitor who left would have made as much work as any other.
+        let worked = if past.handlings.is_empty() {
+            &self.visits[dice.pick(&self.handled)]
+        } else {
+            past
+        };
+        let handlings = worked.handlings.iter();
+        let effort: f64 = handlings.map(|h| h.compute_effort(self.slowdown)).sum();
+        let wrap_up = (effort * worked.wrap_up_share) as Millis;
+
+        Visit {
+            arrival: past.arrival,
+            chat: past.chat.clone(),
+            patience,
+            responses: past.responses.iter().copied().chain(drawn).collect(),
+            tasks: [
+                Task::new(effort as Millis - wrap_up, Act::End),
+                Task::new(wrap_up, Act::FinishWrapUp),
+            ]
+            .into(),
+        }
+    }
+}
+
+/// A chat whose close has not been read yet.
+#[derive(Default)]
+struct OpenChat {
+    start: api::ChatStarted,
+    /// The responses to the offers of its current wait.
+    responses: Vec<OfferResponse>,
+    /// Its latest visit.
+    visit: Option<usize>,
+    /// The time at which an agent last released it.
+    released_at: Millis,
+}
+
+/// An agent's open handlings by their numbers, each with its visit.
+#[derive(Default)]
+struct OpenHandlings {
+    counted_until: Millis,
+    by_number: BTreeMap<u64, (Option<usize>, Handling)>,
+}
+
+/// Reads events in order. Those before the period tell only of patience and of agents' statuses.
+pub(super) struct HistoryBuilder {
+    history: History,
+    /// The time for which a messenger's visitor counts as present, by channel.
+    messengers: BTreeMap<String, u32>,
+    patience: PatienceSamples,
+    chats: HashMap<String, OpenChat>,
+    agents: HashMap<String, OpenHandlings>,
+}
+
+impl HistoryBuilder {
+    pub fn new(period: Range<Millis>, workspace: &Workspace) -> Self {
+        let channels = workspace.channels.iter();
+
+        Self {
+            history: History {
+                was: Measurement::new(period.clone()),
+                period,
+                visits: Vec::new(),
+                statuses: BTreeMap::new(),
+                config_versions: BTreeSet::new(),
+                slowdown: SLOWDOWN_DEFAULT,
+                patience: PATIENCE_DEFAULT,
+                responses: Vec::new(),
+                handled: Vec::new(),
+            },
+            messengers: channels
+                .map(|c| (c.id.clone(), c.idle_timeout_ms))
+                .collect(),
+            patience: PatienceSamples::default(),
+            chats: HashMap::new(),
+            agents: HashMap::new(),
+        }
+    }
+
+    pub fn add(&mut self, event: &api::Event) {
+        let at = event.occurred_at.to_millis();
+        let is_in_period = self.history.period.contains(&at);
+        self.history.was.add(event);
+
+        match &event.fact {
+            Some(Fact::ChatStarted(start)) => {
+                self.open_chat(event).start = start.clone();
+                let version = is_in_period.then_some(start.config_version);
+                self.history.config_versions.extend(version);
+            }
+            Some(Fact::ChatClosed(_)) => drop(self.chats.remove(&event.chat_id)),
+            Some(Fact::ArrivalsRejected(rejected)) if is_in_period => {
+                self.history.was.turned_away += rejected.count;
+            }
+            Some(Fact::OfferEnded(offer)) if is_person(&offer.agent) => {
+                self.add_offer(event, offer)
+            }
+            Some(Fact::WaitEnded(wait)) => self.add_wait(event, wait),
+            Some(Fact::HandlingStarted(handling)) if is_person(&handling.agent) => {
+                self.start_handling(event, handling);
+            }
+            Some(Fact::HandlingEnded(handling)) if is_person(&handling.agent) => {
+                self.end_handling(event, handling);
+            }
+            Some(Fact::AgentChanged(changed)) if is_person(&changed.agent) => {
+                let statuses = self.history.statuses.entry(get_id(&changed.agent).into());
+                statuses.or_default().push(RecordedStatus::new(at, changed));
+            }
+            _ => {}
+        }
+    }
+
+    /// Estimates the people's behaviour.
+    pub fn finish(self) -> Result<History, PlanError> {
+        let mut history = self.history;
+        let chats = history.was.tally_all().received as usize;
+        if chats < CHATS_MIN {
+            return Err(PlanError::ShortHistory(chats));
+        }
+
+        let visits = &history.visits;
+        history.handled =
+            Vec::from_iter((0..visits.len()).filter(|i| !visits[*i].handlings.is_empty()));
+        if history.handled.is_empty() {
+            return Err(PlanError::NoWork);
+        }
+        history.slowdown = fit_slowdown(&Vec::from_iter(visits.iter().flat_map(|v| &v.handlings)));
+        history.patience = self.patience.fit();
+
+        history.responses = visits.iter().flat_map(|v| v.responses.clone()).collect();
+        if history.responses.is_empty() {
+            history.responses.push(OfferResponse::Accept(0));
+        }
+        Ok(history)
+    }
+
+    fn open_chat(&mut self, event: &api::Event) -> &mut OpenChat {
+        self.chats.entry(event.chat_id.clone()).or_default()
+    }
+
+    fn add_offer(&mut self, event: &api::Event, offer: &api::OfferEnded) {
+        let response = match offer.result() {
+            OfferResult::Accepted => OfferResponse::Accept(to_span(offer.duration)),
+            OfferResult::Declined => OfferResponse::Decline(to_span(offer.duration)),
+            OfferResult::Missed => OfferResponse::Miss,
+            _ => return,
+        };
+        self.open_chat(event).responses.push(response);
+    }
+
+    fn add_wait(&mut self, event: &api::Event, wait: &api::ChatWait) {
+        let responses = std::mem::take(&mut self.open_chat(event).responses);
+        let waited = match wait.result() {
+            WaitResult::Answered => to_span(wait.open_duration),
+            WaitResult::Abandoned => to_span(wait.left_after),
+            WaitResult::LeftMessage => 0,
+            _ => return,
+        };
+        let mut visit = PastVisit {
+            arrival: wait.started_at.to_millis(),
+            chat: self.build_chat(event, &wait.language, ""),
+            waited,
+            has_left: wait.result() == WaitResult::Abandoned,
+            responses,
+            ..PastVisit::default()
+        };
+
+        if let Some(presence_ms) = self.messengers.get(&visit.chat.channel) {
+            make_asynchronous(&mut visit.chat, *presence_ms);
+        } else if visit.chat.channel == EMAIL_CHANNEL {
+            make_asynchronous(&mut visit.chat, 0);
+        } else if wait.result() != WaitResult::LeftMessage {
+            self.patience.add(waited, visit.has_left);
+        }
+        self.open_chat(event).visit = self.push_visit(visit);
+    }
+
+    /// Builds the request of a chat's next visit. `language` is the visitor's first by now.
+    fn build_chat(&mut self, event: &api::Event, language: &str, prefix: &str) -> NewChat {
+        let chat = format!("{prefix}{}", self.history.visits.len()).into();
+        let start = &self.open_chat(event).start;
+        let first = Some(language).filter(|tag| !tag.is_empty());
+        let others = start.languages.iter().filter(|tag| *tag != language);
+        let tags = [first.unwrap_or(UNDETERMINED)].into_iter();
+        let tags = tags.chain(others.map(String::as_str)).zip((3..=10).rev());
+
+        NewChat {
+            chat,
+            queue: event.queue_id.as_str().into(),
+            languages: Vec::from_iter(tags.map(|(tag, tenths)| WantedLanguage {
+                language: tag.into(),
+                weight: 100 * tenths,
+            })),
+            region: parse_optional_id(&start.region_id),
+            skills: skills_from_api(&start.skills),
+            priority: start.priority,
+            vip: start.vip,
+            channel: start.channel.clone(),
+            kind: start.kind.clone(),
+            weight: start.weight,
+            preferred_agent: parse_optional_id(&start.preferred_agent_id),
+            ..NewChat::default()
+        }
+    }
+
+    /// Keeps a visit if it lies in the period, and returns its index.
+    fn push_visit(&mut self, visit: PastVisit) -> Option<usize> {
+        self.history.period.contains(&visit.arrival).then(|| {
+            self.history.visits.push(visit);
+            self.history.visits.len() - 1
+        })
+    }
+
+    fn start_handling(&mut self, event: &api::Event, handling: &api::ChatHandling) {
+        let at = event.occurred_at.to_millis();
+        let chat = self.open_chat(event);
+        let is_handover = chat.released_at == at;
+
+        let visit = if handling.wait_number != 0 || is_handover {
+            chat.visit
+        } else {
+            let mut chat = self.build_chat(event, &handling.language, UNCOUNTED_PREFIX);
+            make_asynchronous(&mut chat, 0);
+            self.push_visit(PastVisit {
+                arrival: at,
+                chat,
+                ..PastVisit::default()
+            })
+        };
+        if !handling.assist {
+            self.open_chat(event).visit = visit;
+        }
+
+        let open = self.advance_agent(&handling.agent, at);
+        open.insert(handling.start_number, (visit, Handling::default()));
+    }
+
+    fn end_handling(&mut self, event: &api::Event, handling: &api::ChatHandling) {
+        let at = event.occurred_at.to_millis();
+        self.open_chat(event).released_at = at;
+
+        let open = self.advance_agent(&handling.agent, at);
+        if let Some((Some(visit), times)) = open.remove(&handling.start_number) {
+            let visit = &mut self.history.visits[visit];
+            visit.handlings.push(times);
+            visit.wrap_up_share =
+                to_span(handling.wrap_up) as f64 / to_span(handling.duration).max(1) as f64;
+        }
+    }
+
+    /// Adds the time since an agent's last change to their open handlings, and returns those.
+    fn advance_agent(
+        &mut self,
+        agent: &Option<api::EventAgent>,
+        at: Millis,
+    ) -> &mut BTreeMap<u64, (Option<usize>, Handling)> {
+        let open = self.agents.entry(get_id(agent).to_owned()).or_default();
+        let chats = open.by_number.len();
+
+        for (_, handling) in open.by_number.values_mut() {
+            handling.add_time(chats, (at - open.counted_until).max(0));
+        }
+        open.counted_until = at;
+        &mut open.by_number
+    }
+}
+
+/// Lets a chat wait like an email, once its visitor has been present for `presence_ms`.
+fn make_asynchronous(chat: &mut NewChat, presence_ms: u32) {
+    chat.visit.proof = VisitorProof::Email;
+    chat.by_email = presence_ms == 0;
+    chat.lease_ms = presence_ms;
+    chat.topic = "Hello".to_owned();
+}
+
+fn is_person(agent: &Option<api::EventAgent>) -> bool {
+    agent.as_ref().is_some_and(|agent| !agent.bot)
+}
+
+fn get_id(agent: &Option<api::EventAgent>) -> &str {
+    agent.as_ref().map_or("", |agent| &agent.agent_id)
+}
+
+fn parse_optional_id<'a, T: From<&'a str>>(id: &'a str) -> Option<T> {
+    (!id.is_empty()).then(|| id.into())
+}
+
+fn to_span(duration: Option<Duration>) -> Millis {
+    duration.to_millis().cast_signed()
+}

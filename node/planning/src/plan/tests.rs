@@ -1,0 +1,270 @@
+//! Plans on simulated histories, whose people are known.
+
+use std::collections::VecDeque;
+
+use meridian_engine::convert::event::event_to_api;
+use meridian_proto::time::to_timestamp;
+use meridian_routing::apply::Outcome;
+use meridian_routing::command::{NewChat, StampedCommand};
+use meridian_routing::ids::Millis;
+use meridian_routing::model::{Agent, Presence, WantedLanguage};
+
+use super::*;
+use crate::chance::{Dice, LogNormal};
+use crate::measurement::Measurement;
+use crate::simulator::{Act, OfferResponse, People, PresenceChange, Script, Task, Visit, simulate};
+
+const START: Millis = 1_767_571_200_000;
+const HOUR: Millis = 3_600_000;
+const END: Millis = START + 12 * HOUR;
+const TEAM: [&str; 6] = ["aiko", "ana", "ben", "cem", "dee", "eli"];
+
+/// Returns a team whose shift is the whole period. Only Aiko speaks Japanese.
+fn build_config(team: &[&str]) -> api::Configuration {
+    let agents = team.iter().map(|id| api::Agent {
+        id: (*id).into(),
+        name: (*id).into(),
+        region: "eu".into(),
+        schedule: "day".into(),
+        team: if *id < "c" { "early" } else { "late" }.into(),
+        languages: vec![api::SpokenLanguage {
+            language: if *id == "aiko" { "ja" } else { "en" }.into(),
+            level: api::LanguageLevel::Native.into(),
+        }],
+        queues: vec!["q".into()],
+        capacity: 3,
+        ..Default::default()
+    });
+
+    api::Configuration {
+        workspace: Some(api::Workspace {
+            name: "Shop".into(),
+            ..Default::default()
+        }),
+        schedules: vec![build_schedule(END + HOUR)],
+        regions: vec![api::Region {
+            id: "eu".into(),
+            time_zone: "UTC".into(),
+            schedule: "day".into(),
+            ..Default::default()
+        }],
+        queues: vec![api::Queue {
+            id: "q".into(),
+            ..Default::default()
+        }],
+        agents: agents.collect(),
+        ..Default::default()
+    }
+}
+
+fn build_schedule(end: Millis) -> api::Schedule {
+    api::Schedule {
+        id: "day".into(),
+        spans: vec![api::UtcSpan::from_millis(START, end)],
+        ..Default::default()
+    }
+}
+
+fn build_setup(team: &[&str]) -> api::PlanSetup {
+    api::PlanSetup {
+        starts_at: to_timestamp(START),
+        ends_at: to_timestamp(END),
+        current: Some(build_config(team)),
+        ..Default::default()
+    }
+}
+
+/// Keeps all events of a simulation.
+struct Recorder {
+    measurement: Measurement,
+    events: Vec<api::Event>,
+}
+
+impl Script for Recorder {
+    fn plan_tasks(&mut self, index: usize, visit: &mut Visit, agent: &Agent) {
+        self.measurement.plan_tasks(index, visit, agent);
+    }
+
+    fn observe(&mut self, command: StampedCommand, outcome: &Outcome) {
+        self.events.extend(outcome.events.iter().map(event_to_api));
+        self.measurement.observe(command, outcome);
+    }
+}
+
+/// Plays the period with agents whom a second chat slows by half. Each misses one hour. Japanese
+/// visitors come in the first half. Every 20th English visitor writes an email.
+fn record(team: &[&str], chats: usize) -> Recorder {
+    let dice = Dice::new(7);
+    let draw = |median, sigma| LogNormal { median, sigma }.draw(&dice);
+    let visits = (0..chats).map(|number| {
+        let (language, hours) = if number % 7 == 0 {
+            ("ja", 6)
+        } else {
+            ("en", 12)
+        };
+        let by_email = language == "en" && number % 20 == 0;
+        Visit {
+            arrival: START + dice.draw(0..hours * HOUR),
+            chat: NewChat {
+                chat: number.to_string().into(),
+                queue: "q".into(),
+                languages: vec![WantedLanguage {
+                    language: language.into(),
+                    weight: 1_000,
+                }],
+                channel: if by_email { "email" } else { "chat" }.into(),
+                topic: "Hello".into(),
+                by_email,
+                ..NewChat::default()
+            },
+            patience: (!by_email).then(|| draw(90_000.0, 0.8)),
+            responses: VecDeque::from([OfferResponse::Accept(draw(4_000.0, 0.5))]),
+            tasks: [Task::new(draw(300_000.0, 0.4), Act::End)].into(),
+        }
+    });
+    let presence = TEAM
+        .into_iter()
+        .zip(3..)
+        .filter(|(id, _)| team.contains(id));
+    let presence = presence.flat_map(|(id, pause)| {
+        let hours = [0, pause, pause + 1].map(|hour| START + hour * HOUR);
+        let chosen = [Presence::Available, Presence::Break, Presence::Available];
+        [0, 1, 2].map(|i| PresenceChange::new(hours[i], &id.into(), chosen[i]))
+    });
+    let people = People {
+        visits: visits.collect(),
+        presence: presence.collect(),
+        slowdown: 0.5,
+    };
+
+    let (state, _) = build_states(&build_setup(team)).unwrap();
+    let mut recorder = Recorder {
+        measurement: Measurement::new(START..END),
+        events: Vec::new(),
+    };
+    simulate(state, 1, people, END + HOUR, &mut recorder);
+    recorder
+}
+
+fn run_plan(setup: api::PlanSetup, chats: usize) -> Result<api::Plan, PlanError> {
+    let mut planner = Planner::new(setup)?;
+    for event in record(&TEAM, chats).events {
+        planner.history.add(&event);
+    }
+
+    let mut last = api::Plan::default();
+    planner.run(2, |plan| last = plan)?;
+    Ok(last)
+}
+
+fn assert_near(value: f64, expected: f64, tolerance: f64) {
+    assert!(
+        (value - expected).abs() <= tolerance,
+        "{value}, not {expected}"
+    );
+}
+
+#[test]
+fn predicts_a_smaller_team() {
+    let smaller = &TEAM[..5];
+    let setup = api::PlanSetup {
+        change: Some(api::ApplyRequest {
+            put: Some(build_config(smaller)),
+            prune: true,
+            ..Default::default()
+        }),
+        ..build_setup(&TEAM)
+    };
+    let plan = run_plan(setup, 700).unwrap();
+    let level = plan.service_level.unwrap();
+    let truth = record(smaller, 700).measurement.tally_all().service_level();
+
+    assert_near(plan.slowdown, 50.0, 8.0);
+    assert_near(plan.patience.to_millis() as f64, 90_000.0, 25_000.0);
+    assert_near(level.replayed(), level.was(), 2.0);
+    assert_near(level.planned(), truth, 4.0);
+    assert!(level.change() < -6.0, "{level:?}");
+    assert_eq!(plan.staff_hours.unwrap().change, Some(-11.0));
+}
+
+#[test]
+fn no_change_changes_nothing_and_names_the_missing_speaker() {
+    let plan = run_plan(build_setup(&TEAM), 700).unwrap();
+    let speaker = plan.extra_speaker.unwrap();
+
+    assert_eq!(plan.service_level.unwrap().change, Some(0.0));
+    assert_eq!(plan.progress, 100);
+    assert_eq!(plan.languages[0].language, "ja");
+    assert!(
+        plan.worst_hours
+            .iter()
+            .any(|h| h.language == "ja" && h.hour() == 3)
+    );
+    assert_eq!(speaker.language, "ja");
+    assert!(speaker.from_hour() <= 3, "{speaker:?}");
+    assert!(speaker.language_gain() > 20.0, "{speaker:?}");
+}
+
+#[test]
+fn more_chats_or_fewer_people_lower_the_service_level() {
+    for (busier, without) in [(60, None), (0, Some("team=late")), (0, Some("agent=aiko"))] {
+        let setup = api::PlanSetup {
+            busier,
+            without: without.into_iter().map(Into::into).collect(),
+            ..build_setup(&TEAM)
+        };
+        let level = run_plan(setup, 450).unwrap().service_level.unwrap();
+        assert!(level.change() < -4.0, "{busier} {without:?}: {level:?}");
+    }
+}
+
+#[test]
+fn a_new_schedule_is_missed_as_much_as_the_old_one() {
+    let setup = api::PlanSetup {
+        change: Some(api::ApplyRequest {
+            put: Some(api::Configuration {
+                schedules: vec![build_schedule(END - 60_000)],
+                ..Default::default()
+            }),
+            ..Default::default()
+        }),
+        ..build_setup(&TEAM)
+    };
+    let hours = run_plan(setup, 250).unwrap().staff_hours.unwrap();
+
+    assert_eq!(hours.was(), 66.0);
+    assert_near(hours.replayed(), 66.0, 3.0);
+    assert_near(hours.change(), -0.1, 0.05);
+}
+
+#[test]
+fn gives_no_verdict_if_the_replay_misses_the_record() {
+    let plan = run_plan(build_setup(&TEAM[..3]), 500).unwrap();
+
+    assert!(
+        plan.mismatch.contains("agents and schedules differ"),
+        "{plan:?}"
+    );
+    assert_eq!(plan.service_level.unwrap().planned, None);
+    assert!(plan.worst_hours.is_empty() && plan.extra_speaker.is_none());
+}
+
+#[test]
+fn says_what_is_missing() {
+    let short = run_plan(build_setup(&TEAM), 50).unwrap_err().to_string();
+    assert!(
+        short.contains("these days have 50") && short.contains("150 more"),
+        "{short}"
+    );
+
+    for group in ["region=mars", "team=", "eu"] {
+        let setup = api::PlanSetup {
+            without: vec![group.into()],
+            ..build_setup(&TEAM)
+        };
+        assert!(matches!(
+            run_plan(setup, 0),
+            Err(PlanError::NobodyMatches(_))
+        ));
+    }
+}
