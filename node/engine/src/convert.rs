@@ -27,6 +27,7 @@ pub mod outbox;
 pub mod quality;
 mod reply;
 mod roster;
+pub(crate) mod stored;
 pub mod time_fields;
 mod timeline;
 mod tracking;

@@ -15,7 +15,8 @@ use meridian_routing::model::outbox::DeliveryId;
 use meridian_routing::state::{Chat, State};
 use prost::Message as _;
 
-use crate::convert::conversation::{read_attachment, write_attachment, write_person};
+use crate::convert::conversation::write_person;
+use crate::convert::stored::Stored as _;
 
 /// The longest lifetime of a transcript link: seven days.
 pub const LINK_LIFETIME_MS: u32 = 604_800_000;
@@ -36,7 +37,8 @@ pub struct UploadScope<'a> {
 impl UploadScope<'_> {
     /// Signs the receipt of a completed upload. It never expires, so a late retry still succeeds.
     pub fn sign_receipt(self, state: &State, file: &Attachment) -> Option<String> {
-        let file = BASE64.encode(write_attachment(file).encode_to_vec());
+        let file: log::Attachment = file.to_stored();
+        let file = BASE64.encode(file.encode_to_vec());
         // Receipts are always verified for the time 0.
         sign_value(RECEIPT_PREFIX, &(self.to_claim(), file), state, 1)
     }
@@ -45,7 +47,7 @@ impl UploadScope<'_> {
     pub fn verify_receipt(self, state: &State, receipt: &str) -> Option<Attachment> {
         let (scope, file): (String, String) = verify_value(RECEIPT_PREFIX, receipt, state, 0)?;
         let file = log::Attachment::decode(&BASE64.decode(file).ok()?[..]).ok()?;
-        read_attachment(file)
+        Attachment::from_stored(file, "attachment")
             .ok()
             .filter(|_| scope == self.to_claim())
     }

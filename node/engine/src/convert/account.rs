@@ -3,56 +3,20 @@
 use meridian_proto::log::v1 as log;
 use meridian_proto::log::v1::change_account::{Change, Empty, Invite, SignIn};
 use meridian_routing::command::Command;
-use meridian_routing::model::account::{Account, AccountChange, AccountRole, SignInLink, Sponsor};
-use meridian_routing::state::Entity;
+use meridian_routing::model::account::{Account, AccountChange, SignInLink, Sponsor};
 
 use super::CodecError;
 use super::model::CodecResult;
+use super::stored::*;
 
-fn read_role(stored: Option<u32>) -> CodecResult<Option<AccountRole>> {
-    let role = stored.map(|number| AccountRole::from_repr(number as usize));
-    let role = role.map(|known| known.ok_or(CodecError::Missing("account.role")));
-    role.transpose()
-}
+convert_record! { Sponsor as log::account::Sponsor { actor, until } }
 
-pub(super) fn write_account(name: &str, account: &Account) -> log::Account {
-    log::Account {
-        name: name.to_owned(),
-        role: account.role.map(|role| role as u32),
-        email: account.email.clone(),
-        sponsor: account.sponsor.as_ref().map(|by| log::account::Sponsor {
-            actor: by.actor.clone(),
-            until: by.until,
-        }),
-        link: account.link.map(|link| log::account::Link {
-            index: link.index,
-            until: link.until,
-            emails: link.emails,
-            emailed_at: link.emailed_at,
-        }),
-        sessions: account.sessions.clone(),
-        signed_in_at: account.signed_in_at,
-    }
-}
+convert_record! { SignInLink as log::account::Link { index, until, emails, emailed_at } }
 
-pub(super) fn read_account(stored: log::Account) -> CodecResult<Entity> {
-    let account = Account {
-        role: read_role(stored.role)?,
-        email: stored.email,
-        sponsor: stored.sponsor.map(|by| Sponsor {
-            actor: by.actor,
-            until: by.until,
-        }),
-        link: stored.link.map(|link| SignInLink {
-            index: link.index,
-            until: link.until,
-            emails: link.emails,
-            emailed_at: link.emailed_at,
-        }),
-        sessions: stored.sessions,
-        signed_in_at: stored.signed_in_at,
-    };
-    Ok(Entity::Account(stored.name, account))
+convert_record! {
+    Account as log::Account { role, email, sponsor, link, sessions, signed_in_at }
+    write(account) { name: String::new() }
+    read(stored) {}
 }
 
 pub(super) fn write_change(name: &str, change: &AccountChange) -> log::ChangeAccount {
@@ -62,7 +26,7 @@ pub(super) fn write_change(name: &str, change: &AccountChange) -> log::ChangeAcc
             email,
             by_operator,
         } => Change::Invite(Invite {
-            role: role.map(|role| role as u32),
+            role: role.to_stored(),
             email,
             by_operator,
         }),
@@ -81,7 +45,7 @@ pub(super) fn read_change(stored: log::ChangeAccount) -> CodecResult<Command> {
     let missing = CodecError::Missing("change_account.change");
     let change = match stored.change.ok_or(missing)? {
         Change::Invite(invite) => AccountChange::Invite {
-            role: read_role(invite.role)?,
+            role: Stored::from_stored(invite.role, "account.role")?,
             email: invite.email,
             by_operator: invite.by_operator,
         },

@@ -7,6 +7,8 @@ use meridian_routing::model::retention::{ArchivePlan, QueueRetention};
 use meridian_routing::state::Chat;
 use sha2::{Digest as _, Sha256};
 
+use super::stored::*;
+
 /// Key prefix of tombstones, which mark erased chats.
 pub const TOMBSTONE_PREFIX: u8 = b'x';
 /// Key prefix of the rows that list unpacked chats by contact and by address.
@@ -86,40 +88,17 @@ pub fn chat_of_key(key: &[u8]) -> Option<ChatId> {
     Some(parse_chat_id(id))
 }
 
-pub(super) fn write_plan(plan: &ArchivePlan) -> Option<log::ArchivePlan> {
-    let queues = plan
-        .queues
-        .iter()
-        .map(|(id, &QueueRetention { days, first_day })| {
-            (id.to_string(), log::QueueRetention { days, first_day })
-        });
-    (*plan != ArchivePlan::default()).then(|| log::ArchivePlan {
-        index: plan.index,
-        pack_before: plan.pack_before,
-        expiry_day: plan.expiry_day,
-        queues: queues.collect(),
-        log_days: plan.log_days.clone(),
-        erased_chats: plan.erased_chats,
-        last_event: plan.last_event,
-        first_event_day: plan.first_event_day,
-    })
-}
+convert_record! { QueueRetention as log::QueueRetention { days, first_day } }
 
-pub(super) fn read_plan(plan: log::ArchivePlan) -> ArchivePlan {
-    let queues = plan
-        .queues
-        .into_iter()
-        .map(|(id, log::QueueRetention { days, first_day })| {
-            (id.into(), QueueRetention { days, first_day })
-        });
-    ArchivePlan {
-        index: plan.index,
-        pack_before: plan.pack_before,
-        expiry_day: plan.expiry_day,
-        queues: queues.collect(),
-        log_days: plan.log_days,
-        erased_chats: plan.erased_chats,
-        last_event: plan.last_event,
-        first_event_day: plan.first_event_day,
+convert_record! {
+    ArchivePlan as log::ArchivePlan {
+        index,
+        pack_before,
+        expiry_day,
+        queues,
+        log_days,
+        erased_chats,
+        last_event,
+        first_event_day,
     }
 }

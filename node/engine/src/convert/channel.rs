@@ -8,7 +8,8 @@ use meridian_routing::model::channel::*;
 use meridian_routing::model::retention::{ArchivePlan, day_of};
 use meridian_routing::state::{Chat, State};
 
-use super::model::{CodecResult, require_field, require_known};
+use super::model::{CodecResult, require_known};
+use super::stored::*;
 
 /// Key prefix of the digests of received messages.
 pub const DIGEST_PREFIX: u8 = b'd';
@@ -73,37 +74,23 @@ pub(super) fn marks_to_api(marks: ChannelMarks) -> api::ChannelMarks {
     }
 }
 
-pub(super) fn write_channel_marks(marks: &ChannelMarks) -> log::ChannelMarks {
-    log::ChannelMarks {
-        sent_at: marks.sent_at,
-        placeholder: marks.placeholder.clone(),
-        edited: marks.edited,
-        template: marks.template.clone(),
+convert_record! { ChannelMarks as log::ChannelMarks { sent_at, placeholder, edited, template } }
+
+impl Stored<log::ChannelItem> for ChannelItem {
+    fn to_stored(&self) -> log::ChannelItem {
+        match *self {
+            Self::Message(number) => log::ChannelItem { number, notice: 0 },
+            Self::Notice(notice) => log::ChannelItem {
+                number: 0,
+                notice: notice as u32,
+            },
+        }
     }
-}
 
-pub(super) fn read_channel_marks(marks: log::ChannelMarks) -> Box<ChannelMarks> {
-    Box::new(ChannelMarks {
-        sent_at: marks.sent_at,
-        placeholder: marks.placeholder,
-        edited: marks.edited,
-        template: marks.template,
-    })
-}
-
-pub(super) fn write_item(item: ChannelItem) -> log::ChannelItem {
-    match item {
-        ChannelItem::Message(number) => log::ChannelItem { number, notice: 0 },
-        ChannelItem::Notice(notice) => log::ChannelItem {
-            number: 0,
-            notice: notice as u32,
-        },
+    fn from_stored(item: log::ChannelItem, _: &'static str) -> CodecResult<Self> {
+        let notice = read_notice(item.notice)?;
+        Ok(notice.map_or(Self::Message(item.number), Self::Notice))
     }
-}
-
-pub(super) fn read_item(item: log::ChannelItem) -> CodecResult<ChannelItem> {
-    let notice = read_notice(item.notice)?;
-    Ok(notice.map_or(ChannelItem::Message(item.number), ChannelItem::Notice))
 }
 
 fn read_notice(number: u32) -> CodecResult<Option<ChannelNotice>> {
@@ -111,58 +98,23 @@ fn read_notice(number: u32) -> CodecResult<Option<ChannelNotice>> {
     require_known(notice, number, "channel.notice")
 }
 
-pub(super) fn write_link(link: &ChannelLink) -> log::ChannelLink {
-    log::ChannelLink {
-        recipient: link.recipient.clone(),
-        visitor_wrote_at: link.visitor_wrote_at,
-        waiting: link.waiting.iter().copied().map(write_item).collect(),
-        sent_number: link.sent_number,
-        delivered_number: link.delivered_number,
-        failures: link.failures.clone(),
-        last_notice: link.last_notice.map_or(0, |notice| notice as u32),
-        numbers: link.numbers.clone(),
-        reactions: link.reactions.clone(),
+convert_record! {
+    ChannelLink as log::ChannelLink {
+        recipient,
+        visitor_wrote_at,
+        waiting,
+        sent_number,
+        delivered_number,
+        failures,
+        numbers,
+        reactions,
     }
+    write(link) { last_notice: link.last_notice.map_or(0, |notice| notice as u32) }
+    read(stored) { last_notice: read_notice(stored.last_notice)? }
 }
 
-pub(super) fn read_link(link: log::ChannelLink) -> CodecResult<Box<ChannelLink>> {
-    let waiting = link.waiting.into_iter().map(read_item);
-
-    Ok(Box::new(ChannelLink {
-        recipient: link.recipient,
-        visitor_wrote_at: link.visitor_wrote_at,
-        waiting: waiting.collect::<CodecResult<_>>()?,
-        sent_number: link.sent_number,
-        delivered_number: link.delivered_number,
-        failures: link.failures,
-        last_notice: read_notice(link.last_notice)?,
-        numbers: link.numbers,
-        reactions: link.reactions,
-    }))
-}
-
-pub(super) fn write_receipt(receipt: &ChannelReceipt) -> log::RecordChannelReceipt {
-    log::RecordChannelReceipt {
-        chat: receipt.chat.to_string(),
-        channel: receipt.channel.clone(),
-        number: receipt.number,
-        progress: receipt.progress as u32,
-        reason: receipt.reason.clone(),
-        keys: receipt.keys.clone(),
-    }
-}
-
-pub(super) fn read_receipt(receipt: log::RecordChannelReceipt) -> CodecResult<ChannelReceipt> {
-    let progress = ChannelProgress::from_repr(receipt.progress as usize);
-
-    Ok(ChannelReceipt {
-        chat: receipt.chat.into(),
-        channel: receipt.channel,
-        number: receipt.number,
-        progress: require_field(progress, "receipt.progress")?,
-        reason: receipt.reason,
-        keys: receipt.keys,
-    })
+convert_record! {
+    ChannelReceipt as log::RecordChannelReceipt { chat, channel, number, progress, reason, keys }
 }
 
 #[cfg(test)]

@@ -8,16 +8,14 @@ use meridian_routing::model::service_level::{MinuteStats, QueueStats};
 use meridian_routing::model::*;
 use meridian_routing::state::Chat;
 
-use super::contact::{read_details, read_profile, write_details, write_profile};
-use super::conversation::{read_conversation, read_visit, write_conversation, write_visit};
+use super::conversation::{read_conversation, write_conversation};
 use super::model::{
-    CodecResult, read_skills, read_wanted_languages, require_field, require_known, write_skills,
-    write_wanted_languages,
+    CodecResult, read_wanted_languages, require_field, require_known, write_wanted_languages,
 };
 use super::quality::{read_quality, write_quality};
+use super::stored::*;
 use super::timeline::{read_event, write_event};
 use super::tracking::{read_tracking, write_tracking};
-use super::translation::{read_languages, write_languages};
 
 pub(super) fn write_phase(p: &Phase) -> log::Phase {
     use log::phase::{Deferred, Escalated, Held, Pending, Phase as Out, Waiting};
@@ -133,12 +131,12 @@ pub(super) fn write_chat(c: &Chat) -> log::Chat {
         awaited_language: awaited.map(|a| a.language.to_string()),
         awaited_until: awaited.map_or(0, |a| a.until),
         shift_ended: c.language.shift_ended,
-        translation: c.language.translation.as_deref().map(write_languages),
+        translation: c.language.translation.to_stored(),
         region: c.region.as_ref().map(|r| r.to_string()),
         visitor: c.visitor.clone(),
-        details: write_details(&c.details),
-        profile: write_profile(&c.profile),
-        skills: write_skills(&c.skills),
+        details: write_unless_default(&*c.details),
+        profile: write_unless_default(&*c.profile),
+        skills: c.skills.to_stored(),
         priority: c.priority,
         weight: c.weight,
         topic: c.topic.clone(),
@@ -166,9 +164,9 @@ pub(super) fn write_chat(c: &Chat) -> log::Chat {
         preferred_agent: c.preferred_agent.as_ref().map(|a| a.to_string()),
         estimate_ms: c.estimate_ms,
         last: c.last_agent.as_ref().map(|a| a.to_string()),
-        target_region: c.region_hold.as_ref().map(write_target_region),
+        target_region: c.region_hold.to_stored(),
         people_only: c.people_only,
-        bot: super::bot::write_bot_state(&c.bot),
+        bot: write_unless_default(&c.bot),
         assist_of: c.assist.as_ref().map(|(of, _)| of.to_string()),
         purpose: c.assist.as_ref().map_or(0, |(_, purpose)| *purpose as u32),
         patience_ms: c.patience_ms,
@@ -186,7 +184,7 @@ pub(super) fn write_chat(c: &Chat) -> log::Chat {
         returning: c.returning,
         ended_by: c.ended_by.map_or(0, |party| party as u32),
         tags: c.tags.clone(),
-        visit: Some(write_visit(&c.visit)),
+        visit: Some(c.visit.to_stored()),
         conversation: Some(write_conversation(&c.conversation)),
         call_back: c.call_back,
     }
@@ -207,7 +205,7 @@ pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
         languages: read_wanted_languages(c.languages, &c.language_weights),
         language: ChatLanguage {
             served: c.served_language.map(Language::from),
-            translation: c.translation.map(read_languages).map(Box::new),
+            translation: read_record(c.translation)?,
             awaited: c.awaited_language.map(|language| AwaitedLanguage {
                 language: language.into(),
                 until: c.awaited_until,
@@ -216,9 +214,9 @@ pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
         },
         region: c.region.map(RegionId::from),
         visitor: c.visitor,
-        details: Box::new(read_details(c.details)),
-        profile: Box::new(read_profile(c.profile)),
-        skills: read_skills(c.skills),
+        details: read_or_default(c.details)?,
+        profile: read_or_default(c.profile)?,
+        skills: read_record(c.skills)?,
         priority: c.priority,
         weight: c.weight,
         topic: c.topic,
@@ -252,9 +250,9 @@ pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
         preferred_agent: c.preferred_agent.map(AgentId::from),
         estimate_ms: c.estimate_ms,
         last_agent: c.last.map(AgentId::from),
-        region_hold: c.target_region.map(read_target_region),
+        region_hold: read_record(c.target_region)?,
         people_only: c.people_only,
-        bot: super::bot::read_bot_state(c.bot),
+        bot: read_or_default(c.bot)?,
         assist: assist.transpose()?,
         patience_ms: c.patience_ms,
         assist_count: c.assists_requested,
@@ -278,25 +276,14 @@ pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
         returning: c.returning,
         ended_by: read_party(c.ended_by)?,
         tags: c.tags,
-        visit: read_visit(c.visit)?,
+        visit: read_or_default(c.visit)?,
         tracking: read_tracking(c.tracking)?,
         conversation: read_conversation(c.conversation.unwrap_or_default())?,
         call_back: c.call_back,
     })
 }
 
-pub(super) fn write_target_region(t: &RegionHold) -> log::TargetRegion {
-    log::TargetRegion {
-        region: t.region.to_string(),
-        hold_ms: t.hold_ms,
-    }
-}
-pub(super) fn read_target_region(t: log::TargetRegion) -> RegionHold {
-    RegionHold {
-        region: RegionId::from(t.region),
-        hold_ms: t.hold_ms,
-    }
-}
+convert_record! { RegionHold as log::TargetRegion { region, hold_ms } }
 
 fn read_party(number: u32) -> CodecResult<Option<Party>> {
     require_known(Party::from_repr(number as usize), number, "chat.ended_by")
@@ -311,43 +298,25 @@ pub(super) fn read_watch(number: u32) -> CodecResult<Option<SupervisionMode>> {
     require_known(SupervisionMode::from_repr(number as usize), number, "watch")
 }
 
-pub(super) fn write_stats(queue: &QueueId, s: &QueueStats) -> log::QueueStats {
-    let minute = |m: &MinuteStats| log::MinuteStats {
-        minute: m.minute,
-        received: m.received,
-        answered: m.answered,
-        in_target: m.in_target,
-        abandoned: m.abandoned,
-        wait_ms: m.wait_ms,
-        handled: m.handled,
-        handle_ms: m.handle_ms,
-        estimated: m.estimated,
-        error_ms: m.error_ms,
-    };
-    log::QueueStats {
-        queue: queue.to_string(),
-        minutes: s.minutes.iter().map(minute).collect(),
-        pass: s.pass,
+convert_record! {
+    MinuteStats as log::MinuteStats {
+        minute,
+        received,
+        answered,
+        in_target,
+        abandoned,
+        wait_ms,
+        handled,
+        handle_ms,
+        estimated,
+        error_ms,
     }
 }
-pub(super) fn read_stats(s: log::QueueStats) -> (QueueId, QueueStats) {
-    let minute = |m: log::MinuteStats| MinuteStats {
-        minute: m.minute,
-        received: m.received,
-        answered: m.answered,
-        in_target: m.in_target,
-        abandoned: m.abandoned,
-        wait_ms: m.wait_ms,
-        handled: m.handled,
-        handle_ms: m.handle_ms,
-        estimated: m.estimated,
-        error_ms: m.error_ms,
-    };
-    let stats = QueueStats {
-        minutes: s.minutes.into_iter().map(minute).collect(),
-        pass: s.pass,
-    };
-    (QueueId::from(s.queue), stats)
+
+convert_record! {
+    QueueStats as log::QueueStats { minutes, pass }
+    write(stats) { queue: String::new() }
+    read(stored) {}
 }
 
 pub(super) fn write_emergency_close(what: &CloseTarget, c: &EmergencyClose) -> log::EmergencyClose {

@@ -1,5 +1,8 @@
 //! Encodes and decodes commands and replies for the network and the log.
 
+#[macro_use]
+mod table;
+
 mod read;
 
 use meridian_proto::log::v1 as log;
@@ -15,10 +18,8 @@ use self::read::read_command;
 use super::config::{ConfigValue as _, read_stored};
 use super::invitation::{read_counts, write_counts};
 pub use super::reply::{decode_reply, encode_reply};
-use super::{
-    CodecError, access, account, block, bot, channel, chat, contact, conversation, model, nodes,
-    outbox, quality,
-};
+use super::stored::*;
+use super::{CodecError, access, account, block, chat, conversation, model, quality};
 
 /// Newest command format this program writes and reads.
 pub const VERSION: u32 = 1;
@@ -174,10 +175,10 @@ fn write_new_chat(new: &NewChat) -> log::NewChat {
         languages,
         region: new.region.as_ref().map(|r| r.to_string()),
         visitor: new.visitor.clone(),
-        details: contact::write_details(&new.details),
-        profile: contact::write_profile(&new.profile),
+        details: write_unless_default(&*new.details),
+        profile: write_unless_default(&*new.profile),
         last_agent: new.last_agent.as_ref().map(|a| a.to_string()),
-        skills: model::write_skills(&new.skills),
+        skills: new.skills.to_stored(),
         priority: new.priority,
         weight: new.weight,
         topic: new.topic.clone(),
@@ -191,22 +192,18 @@ fn write_new_chat(new: &NewChat) -> log::NewChat {
         lease_ms: new.lease_ms,
         by_email: new.by_email,
         source_waiting_max: new.source_waiting_max,
-        visit: Some(conversation::write_visit(&new.visit)),
-        resolved: new
-            .resolved
-            .iter()
-            .map(model::write_resolved_language)
-            .collect(),
+        visit: Some(new.visit.to_stored()),
+        resolved: new.resolved.to_stored(),
     }
 }
 
 fn write_command(command: &Command) -> Wire {
-    let of_agent = |agent: &AgentId, epoch: &Epoch, chat: Option<&ChatId>| log::SessionRef {
+    let of_agent = |agent: &AgentId, epoch: &Epoch| log::SessionRef {
         agent: agent.to_string(),
         epoch: *epoch,
-        chat: chat.map(|c| c.to_string()).unwrap_or_default(),
+        chat: String::new(),
     };
-    match command {
+    match_command!(write command {
         Command::Configure(changes) => Wire::Configure(log::Configure {
             changes: changes.iter().map(write_change).collect(),
         }),
@@ -215,51 +212,12 @@ fn write_command(command: &Command) -> Wire {
             new: Some(write_new_chat(&received.new)),
             recipient: received.recipient.clone(),
             digest: received.digest.to_vec(),
-            content: received.content.as_ref().map(conversation::write_content),
+            content: received.content.to_stored(),
         }),
-        Command::RecordChannelReceipt(receipt) => {
-            Wire::RecordChannelReceipt(channel::write_receipt(receipt))
-        }
-        Command::LeaveChat { chat } => Wire::LeaveChat(log::ChatRef {
-            chat: chat.to_string(),
-        }),
+        Command::RecordChannelReceipt(receipt) => Wire::RecordChannelReceipt(receipt.to_stored()),
         Command::RecordFeedback(new) => Wire::RecordFeedback(quality::write_feedback(new)),
-        Command::ChooseLanguage {
-            chat,
-            language,
-            resolved,
-            inferred,
-        } => Wire::ChooseLanguage(log::ChooseLanguage {
-            chat: chat.to_string(),
-            language: language.to_string(),
-            resolved: resolved.as_ref().map(model::write_resolved_language),
-            inferred: *inferred,
-        }),
-        Command::OpenSession {
-            agent,
-            node,
-            resume,
-            grace_ms,
-        } => Wire::OpenSession(log::OpenSession {
-            agent: agent.to_string(),
-            node: *node,
-            resume: *resume,
-            grace_ms: *grace_ms,
-        }),
-        Command::LoseSession { agent, epoch } => Wire::LoseSession(of_agent(agent, epoch, None)),
-        Command::CloseSession { agent, epoch } => Wire::CloseSession(of_agent(agent, epoch, None)),
-        Command::NodeLost { node } => Wire::NodeLost(log::NodeLost { node: *node }),
-        Command::SetPresence {
-            agent,
-            epoch,
-            presence,
-            overtime,
-        } => Wire::SetPresence(log::SetPresence {
-            agent: agent.to_string(),
-            epoch: *epoch,
-            presence: *presence as i32,
-            overtime: *overtime,
-        }),
+        Command::LoseSession { agent, epoch } => Wire::LoseSession(of_agent(agent, epoch)),
+        Command::CloseSession { agent, epoch } => Wire::CloseSession(of_agent(agent, epoch)),
         Command::AcceptOffer {
             agent,
             epoch,
@@ -272,25 +230,6 @@ fn write_command(command: &Command) -> Wire {
             assignment: *assignment,
             reason: String::new(),
         }),
-        Command::DeclineOffer {
-            agent,
-            epoch,
-            chat,
-            assignment,
-            reason,
-        } => Wire::DeclineOffer(log::AnswerOffer {
-            agent: agent.to_string(),
-            epoch: *epoch,
-            chat: chat.to_string(),
-            assignment: *assignment,
-            reason: reason.clone(),
-        }),
-        Command::EndChat { agent, epoch, chat } => {
-            Wire::EndChat(of_agent(agent, epoch, Some(chat)))
-        }
-        Command::FinishWrapUp { agent, epoch, chat } => {
-            Wire::FinishWrapUp(of_agent(agent, epoch, Some(chat)))
-        }
         Command::TransferChat {
             agent,
             epoch,
@@ -328,47 +267,6 @@ fn write_command(command: &Command) -> Wire {
         Command::MoveChat { chat, to, note } => Wire::MoveChat(log::MoveChat {
             to: Some(write_transfer(chat, to, note)),
         }),
-        Command::VisitorSeen { chat, node } => Wire::VisitorSeen(log::VisitorRef {
-            chat: chat.to_string(),
-            node: *node,
-        }),
-        Command::VisitorGone { chat, node } => Wire::VisitorGone(log::VisitorRef {
-            chat: chat.to_string(),
-            node: *node,
-        }),
-        Command::RequestCallBack { chat, at } => Wire::RequestCallBack(log::RequestCallBack {
-            chat: chat.to_string(),
-            at: *at,
-        }),
-        Command::SetPending {
-            agent,
-            epoch,
-            chat,
-            snooze_until,
-        } => Wire::SetPending(log::SetPending {
-            agent: agent.to_string(),
-            epoch: *epoch,
-            chat: chat.to_string(),
-            snooze_until: *snooze_until,
-        }),
-        Command::ResumeChat { agent, epoch, chat } => {
-            Wire::ResumeChat(of_agent(agent, epoch, Some(chat)))
-        }
-        Command::SetTags {
-            agent,
-            epoch,
-            chat,
-            tags,
-        } => Wire::SetTags(log::SetTags {
-            agent: agent.to_string(),
-            epoch: *epoch,
-            chat: chat.to_string(),
-            tags: tags.clone(),
-        }),
-        Command::CloseChat { chat, reason } => Wire::CloseChat(log::CloseChat {
-            chat: chat.to_string(),
-            reason: reason.clone(),
-        }),
         Command::Escalate {
             agent,
             epoch,
@@ -405,103 +303,38 @@ fn write_command(command: &Command) -> Wire {
             until: *until,
             reason: why.clone(),
         }),
-        Command::SendMessages(batch) => Wire::SendMessages(conversation::write_batch(batch)),
+        Command::SendMessages(batch) => Wire::SendMessages(batch.to_stored()),
         Command::RemoveMessage { by, row } => {
             Wire::RemoveMessage(conversation::write_removal(by, row))
         }
-        Command::AnswerTurn(answer) => Wire::AnswerTurn(bot::write_turn_answer(answer)),
-        Command::FailTurn { chat, turn, reason } => Wire::FailTurn(log::FailTurn {
-            chat: chat.to_string(),
-            turn: *turn,
-            reason: reason.clone(),
-        }),
-        Command::RequestPerson { chat } => Wire::RequestPerson(log::ChatRef {
-            chat: chat.to_string(),
-        }),
-        Command::RestoreBot { agent } => Wire::RestoreBot(log::RestoreBot {
-            agent: agent.to_string(),
-        }),
-        Command::SendVerificationCode { chat } => {
-            let chat = chat.to_string();
-            Wire::SendVerificationCode(log::SendVerificationCode { chat })
-        }
-        Command::VerifyEmail {
-            chat,
-            index,
-            is_correct,
-        } => Wire::VerifyEmail(log::VerifyEmail {
-            chat: chat.to_string(),
-            index: *index,
-            is_correct: *is_correct,
-        }),
-        Command::BounceEmail { chat } => Wire::BounceEmail(log::BounceEmail {
-            chat: chat.to_string(),
-        }),
+        Command::AnswerTurn(answer) => Wire::AnswerTurn(answer.to_stored()),
         Command::SetIgnoredEmail { id, email } => {
             Wire::SetIgnoredEmail(super::email::write_ignored_email(id, email.as_deref()))
         }
-        Command::EmailTranscript { chat, address } => Wire::EmailTranscript(log::EmailTranscript {
-            chat: chat.to_string(),
-            address: address.clone(),
-        }),
         Command::ClaimDeliveries(ids) => Wire::ClaimDeliveries(log::ClaimDeliveries {
-            ids: ids.iter().map(outbox::write_delivery_id).collect(),
+            ids: ids.to_stored(),
         }),
         Command::ReportAttempts(reports) => Wire::ReportAttempts(log::ReportAttempts {
-            reports: reports.iter().map(outbox::write_report).collect(),
+            reports: reports.to_stored(),
         }),
-        Command::ClaimHook { hook } => Wire::ClaimHook(log::ClaimHook { hook: hook.clone() }),
-        Command::ReportHookRound(round) => Wire::ReportHookRound(super::hooks::write_round(round)),
-        Command::ReplayHook { hook, from } => Wire::ReplayHook(log::ReplayHook {
-            hook: hook.clone(),
-            from: *from,
-        }),
-        Command::PauseDeliveries { paused } => {
-            Wire::PauseDeliveries(log::PauseDeliveries { paused: *paused })
-        }
-        Command::SetEmailNode { node, sends } => Wire::SetEmailNode(log::SetEmailNode {
-            node: *node,
-            sends: *sends,
-        }),
-        Command::RecordTranslations(batch) => {
-            Wire::RecordTranslations(conversation::write_translations(batch))
-        }
-        Command::MarkRead(marks) => Wire::MarkRead(conversation::write_marks(marks)),
-        Command::ArchiveChats { before } => {
-            Wire::ArchiveChats(log::ArchiveChats { before: *before })
-        }
-        Command::EraseChats { chats, visitors } => Wire::EraseChats(log::EraseChats {
-            chats: chats.iter().map(ChatId::to_string).collect(),
-            visitors: visitors.clone(),
+        Command::ReportHookRound(round) => Wire::ReportHookRound(round.to_stored()),
+        Command::RecordTranslations(batch) => Wire::RecordTranslations(batch.to_stored()),
+        Command::MarkRead(marks) => Wire::MarkRead(log::MarkRead {
+            marks: marks.to_stored(),
         }),
         Command::UpdateContact {
             chat,
             change,
             all_chats,
-        } => Wire::UpdateContact(contact::write_update(chat, change, *all_chats)),
+        } => Wire::UpdateContact(log::UpdateContact {
+            chat: chat.to_string(),
+            all_chats: *all_chats,
+            ..change.to_stored()
+        }),
         Command::BlockVisitor(new) => Wire::BlockVisitor(block::write_new_block(new)),
-        Command::UnblockVisitor { chat } => Wire::UnblockVisitor(log::ChatRef {
-            chat: chat.to_string(),
-        }),
-        Command::AdoptChat(adoption) => Wire::AdoptChat(contact::write_adoption(adoption)),
-        Command::RevokeBrowser { browser } => Wire::RevokeBrowser(log::RevokeBrowser {
-            browser: browser.clone(),
-        }),
-        Command::RewriteClosedChat {
-            chat,
-            queue,
-            record,
-        } => Wire::RewriteClosedChat(log::RewriteClosedChat {
-            queue: queue.to_string(),
-            chat: chat.to_string(),
-            record: record.clone(),
-        }),
+        Command::AdoptChat(adoption) => Wire::AdoptChat(adoption.to_stored()),
         Command::Tick => Wire::Tick(log::Tick {}),
-        Command::PinLeader { region } => Wire::PinLeader(log::PinLeader {
-            region: region.as_ref().map(ToString::to_string),
-        }),
-        Command::PutApiKey(key) => Wire::PutApiKey(access::write_api_key(key)),
-        Command::RemoveApiKey { id } => Wire::RemoveApiKey(log::RemoveApiKey { id: id.clone() }),
+        Command::PutApiKey(key) => Wire::PutApiKey(key.to_stored()),
         Command::SignTokens { secret, replace } => Wire::SetTokenSecret(log::SetTokenSecret {
             secret: secret.0.to_vec(),
             replace: *replace,
@@ -510,32 +343,18 @@ fn write_command(command: &Command) -> Wire {
             Wire::ChangeAccount(account::write_change(name, change))
         }
         Command::CountInvitations(entries) => Wire::CountInvitations(write_counts(entries)),
-        Command::MarkExample { until } => Wire::MarkExample(log::MarkExample { until: *until }),
-        Command::RevokeSessions { name, session } => Wire::RevokeSessions(log::RevokeSessions {
-            name: name.clone(),
-            session: session.clone(),
-        }),
         Command::Record { what } => Wire::RecordAudit(log::RecordAudit {
             action: what.clone(),
         }),
-        Command::DrainNodes { nodes, within_ms } => Wire::DrainNodes(log::DrainNodes {
-            nodes: nodes.clone(),
-            within_ms: *within_ms,
-        }),
-        Command::SetNodeUrl { node, url } => Wire::SetNodeUrl(log::SetNodeUrl {
-            node: *node,
-            url: url.clone(),
-        }),
         Command::InviteNode { node, join_token } => Wire::InviteNode(log::InviteNode {
             node: *node,
-            join_token: Some(nodes::write_join_token(join_token)),
+            join_token: Some(join_token.to_stored()),
         }),
         Command::DeleteJoinToken { node, why } => Wire::DeleteJoinToken(log::DeleteJoinToken {
             node: *node,
             reason: why.clone(),
         }),
-        Command::SetTime { to } => Wire::SetTime(log::SetTime { to: *to }),
-    }
+    })
 }
 
 /// Builds a transfer message with the session fields unset.
@@ -550,9 +369,9 @@ fn write_transfer(chat: &ChatId, to: &TransferTo, note: &str) -> log::TransferCh
             TransferTo::Queue(queue) => To::Queue(queue.to_string()),
             TransferTo::Agent(other) => To::Other(other.to_string()),
             TransferTo::Skills(skills) => To::Skills(log::Skills {
-                skills: model::write_skills(skills),
+                skills: skills.to_stored(),
             }),
-            TransferTo::Region(region) => To::Region(chat::write_target_region(region)),
+            TransferTo::Region(region) => To::Region(region.to_stored()),
         }),
         take_back: false,
     }
@@ -565,7 +384,7 @@ pub(super) fn write_change(change: &ConfigChange) -> log::ConfigChange {
         ConfigChange::PutRegion(r) => Out::PutRegion(r.to_proto()),
         ConfigChange::PutSchedule(s) => Out::PutSchedule(model::write_schedule(s)),
         ConfigChange::ExtendSchedule(s) => Out::ExtendSchedule(model::write_schedule(s)),
-        ConfigChange::LearnLanguage(r) => Out::LearnLanguage(model::write_resolved_language(r)),
+        ConfigChange::LearnLanguage(r) => Out::LearnLanguage(r.to_stored()),
         ConfigChange::IfVersion(version) => Out::IfVersion(*version),
         ConfigChange::PutQueue(q) => Out::PutQueue(q.to_proto()),
         ConfigChange::PutAgent(a) => Out::PutAgent(a.to_proto()),
@@ -590,7 +409,7 @@ pub(super) fn read_change(change: log::ConfigChange) -> Result<ConfigChange, Cod
             In::PutRegion(r) => ConfigChange::PutRegion(read_stored(&r, "region")?),
             In::PutSchedule(s) => ConfigChange::PutSchedule(model::read_schedule(s)?),
             In::ExtendSchedule(s) => ConfigChange::ExtendSchedule(model::read_schedule(s)?),
-            In::LearnLanguage(r) => ConfigChange::LearnLanguage(model::read_resolved_language(r)),
+            In::LearnLanguage(r) => ConfigChange::LearnLanguage(read_record(r)?),
             In::IfVersion(version) => ConfigChange::IfVersion(version),
             In::PutQueue(q) => ConfigChange::PutQueue(read_stored(&q, "queue")?),
             In::PutAgent(a) => ConfigChange::PutAgent(read_stored(&a, "agent")?),

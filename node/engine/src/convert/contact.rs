@@ -3,10 +3,10 @@
 use meridian_base::identity::split_contact_id;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
-use meridian_routing::command::Command;
-use meridian_routing::ids::ChatId;
 use meridian_routing::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
 use meridian_routing::state::Chat;
+
+use super::stored::*;
 
 /// The namespace in which the API lists a verified address.
 const EMAIL_NAMESPACE: &str = "email";
@@ -46,99 +46,38 @@ pub fn contact_to_api(chat: &Chat) -> api::Contact {
     }
 }
 
-pub(super) fn write_details(details: &ContactDetails) -> Option<log::ContactDetails> {
-    (*details != ContactDetails::default()).then(|| log::ContactDetails {
-        name: details.name.clone(),
-        email: details.email.clone(),
-        email_verified: details.email_verified,
-        phone: details.phone.clone(),
-    })
+convert_record! { ContactDetails as log::ContactDetails { name, email, email_verified, phone } }
+
+convert_record! {
+    ContactProfile as log::ContactProfile { language, attributes, claims_digest, nps_asked_at }
 }
 
-pub(super) fn read_details(details: Option<log::ContactDetails>) -> ContactDetails {
-    let details = details.unwrap_or_default();
-    ContactDetails {
-        name: details.name,
-        email: details.email,
-        email_verified: details.email_verified,
-        phone: details.phone,
+convert_record! {
+    ContactChange as log::UpdateContact {
+        name,
+        email,
+        email_verified,
+        phone,
+        language,
+        set_attributes,
+        remove_attributes,
+        claims_digest,
     }
-}
-
-pub(super) fn write_profile(profile: &ContactProfile) -> Option<log::ContactProfile> {
-    (*profile != ContactProfile::default()).then(|| log::ContactProfile {
-        language: profile.language.clone(),
-        attributes: profile.attributes.clone(),
-        claims_digest: profile.claims_digest,
-        nps_asked_at: profile.nps_asked_at,
-    })
-}
-
-pub(super) fn read_profile(profile: Option<log::ContactProfile>) -> ContactProfile {
-    let profile = profile.unwrap_or_default();
-    ContactProfile {
-        language: profile.language,
-        attributes: profile.attributes,
-        claims_digest: profile.claims_digest,
-        nps_asked_at: profile.nps_asked_at,
+    write(change) {
+        chat: String::new(),
+        all_chats: false,
     }
+    read(stored) {}
 }
 
-pub(super) fn write_update(
-    chat: &ChatId,
-    change: &ContactChange,
-    all_chats: bool,
-) -> log::UpdateContact {
-    let change = change.clone();
-    log::UpdateContact {
-        chat: chat.to_string(),
-        all_chats,
-        name: change.name,
-        email: change.email,
-        email_verified: change.email_verified,
-        phone: change.phone,
-        language: change.language,
-        set_attributes: change.set_attributes,
-        remove_attributes: change.remove_attributes,
-        claims_digest: change.claims_digest,
+convert_record! {
+    Adoption as log::AdoptChat { chat, browser, visitor, previous_chat }
+    write(adoption) {
+        details: write_unless_default(&adoption.details),
+        profile: write_unless_default(&adoption.profile),
     }
-}
-
-pub(super) fn read_update(update: log::UpdateContact) -> Command {
-    Command::UpdateContact {
-        chat: update.chat.into(),
-        all_chats: update.all_chats,
-        change: Box::new(ContactChange {
-            name: update.name,
-            email: update.email,
-            email_verified: update.email_verified,
-            phone: update.phone,
-            language: update.language,
-            set_attributes: update.set_attributes,
-            remove_attributes: update.remove_attributes,
-            claims_digest: update.claims_digest,
-        }),
+    read(stored) {
+        details: read_or_default(stored.details)?,
+        profile: read_or_default(stored.profile)?,
     }
-}
-
-pub(super) fn write_adoption(adoption: &Adoption) -> log::AdoptChat {
-    log::AdoptChat {
-        chat: adoption.chat.to_string(),
-        browser: adoption.browser.clone(),
-        visitor: adoption.visitor.clone(),
-        details: write_details(&adoption.details),
-        profile: write_profile(&adoption.profile),
-        previous_chat: adoption.previous_chat.clone(),
-    }
-}
-
-pub(super) fn read_adoption(adoption: log::AdoptChat) -> Command {
-    Command::AdoptChat(Box::new(Adoption {
-        chat: adoption.chat.into(),
-        browser: adoption.browser,
-        visitor: adoption.visitor,
-        details: read_details(adoption.details),
-        profile: read_profile(adoption.profile),
-        previous_chat: adoption.previous_chat,
-    }))
 }

@@ -7,14 +7,13 @@ use meridian_routing::ids::*;
 use meridian_routing::model::CloseTarget;
 use meridian_routing::model::access::Secret;
 use meridian_routing::model::audit::AuditChain;
-use meridian_routing::model::nodes::LeadershipPin;
+use meridian_routing::model::nodes::{JoinToken, NodeDrain};
 use meridian_routing::state::{CachedRequest, Entity, EntityKey, LastAgent, Meta, Totals};
 use prost::Message as _;
 
 use super::config::{ConfigValue as _, read_stored};
-use super::{
-    CodecError, access, account, archive, block, chat, command, email, model, nodes, outbox, reply,
-};
+use super::stored::*;
+use super::{CodecError, access, archive, block, chat, command, email, model, outbox, reply};
 
 /// Returns an entity's storage key: one letter for its kind, then its id. Numbers are big-endian,
 /// so keys sort numerically.
@@ -70,25 +69,15 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
             request_next: m.request_next,
             epoch_floor: m.epoch_floor,
             version: m.version,
-            pin: m.pin.as_ref().map(|pin| log::Pin {
-                region: pin.region.to_string(),
-                by: pin.by.clone(),
-                at: pin.at,
-            }),
+            pin: m.pin.to_stored(),
             audit_records: m.audit.records,
             audit_digest: match m.audit.records {
                 0 => Vec::new(),
                 _ => m.audit.digest.to_vec(),
             },
-            drains: (m.drains.iter())
-                .map(|(node, drain)| (*node, nodes::write_drain(drain)))
-                .collect(),
-            node_urls: (m.node_urls.iter())
-                .map(|(node, url)| (*node, url.clone()))
-                .collect(),
-            join_tokens: (m.join_tokens.iter())
-                .map(|(node, join_token)| (*node, nodes::write_join_token(join_token)))
-                .collect(),
+            drains: (*m.drains).to_stored(),
+            node_urls: (*m.node_urls).clone(),
+            join_tokens: (*m.join_tokens).to_stored(),
             received: m.totals.received,
             answered: m.totals.answered,
             abandoned: m.totals.abandoned,
@@ -96,12 +85,12 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
             dismissed: m.totals.dismissed,
             deferrals: m.totals.deferrals,
             offers: m.totals.offers,
-            archive: archive::write_plan(&m.archive),
+            archive: write_unless_default(&m.archive),
             last_event: m.last_event,
             rejected_arrivals: (m.rejected_arrivals.iter())
                 .map(|(queue, count)| (queue.to_string(), *count))
                 .collect(),
-            outbox: outbox::write_control(&m.outbox),
+            outbox: write_unless_default(&m.outbox),
         }),
         Entity::Workspace(w) => Out::Workspace(w.to_proto()),
         Entity::Region(r) => Out::Region(r.to_proto()),
@@ -110,7 +99,10 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
         Entity::Roster(entry) => Out::Roster(super::roster::write_entry(entry)),
         Entity::Agent(a) => Out::Agent(model::write_agent_state(a)),
         Entity::Chat(c) => Out::Chat(Box::new(chat::write_chat(c))),
-        Entity::Stats(queue, stats) => Out::Stats(chat::write_stats(queue, stats)),
+        Entity::Stats(queue, stats) => Out::Stats(log::QueueStats {
+            queue: queue.to_string(),
+            ..stats.to_stored()
+        }),
         Entity::EmergencyClose(what, c) => {
             Out::EmergencyClose(chat::write_emergency_close(what, c))
         }
@@ -118,16 +110,22 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
         Entity::IgnoredEmail(id, stored) => {
             Out::IgnoredEmail(email::write_ignored_email(id, Some(stored)))
         }
-        Entity::Language(r) => Out::Language(model::write_resolved_language(r)),
-        Entity::HookCursor(id, cursor) => Out::HookCursor(super::hooks::write_cursor(id, cursor)),
+        Entity::Language(r) => Out::Language(r.to_stored()),
+        Entity::HookCursor(id, cursor) => Out::HookCursor(log::HookCursor {
+            hook: id.clone(),
+            ..cursor.to_stored()
+        }),
         Entity::Delivery(id, delivery) => Out::Delivery(outbox::write_delivery(id, delivery)),
-        Entity::ApiKey(key) => Out::ApiKey(access::write_api_key(key)),
+        Entity::ApiKey(key) => Out::ApiKey(key.to_stored()),
         Entity::TokenSecret(secret) => Out::TokenSecret(secret.0.to_vec()),
         Entity::RestoredKey(key) => Out::RestoredKey(key.to_vec()),
         Entity::RevokedSessions(name, revoked) => {
             Out::RevokedSessions(access::write_revoked_sessions(name, revoked))
         }
-        Entity::Account(name, stored) => Out::Account(account::write_account(name, stored)),
+        Entity::Account(name, stored) => Out::Account(log::Account {
+            name: name.clone(),
+            ..stored.to_stored()
+        }),
         Entity::Visitor(visitor, last) => Out::Visitor(log::LastAgent {
             visitor: visitor.clone(),
             agent: last.agent.to_string(),
@@ -172,11 +170,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
                 request_next: m.request_next,
                 epoch_floor: m.epoch_floor,
                 version: m.version,
-                pin: m.pin.map(|pin| LeadershipPin {
-                    region: RegionId::from(pin.region),
-                    by: pin.by,
-                    at: pin.at,
-                }),
+                pin: read_record(m.pin)?,
                 audit: match m.audit_records {
                     0 => AuditChain::default(),
                     records => AuditChain {
@@ -185,19 +179,19 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
                     },
                 },
                 drains: (m.drains.into_iter())
-                    .map(|(node, drain)| (node, nodes::read_drain(drain)))
-                    .collect(),
+                    .map(|(node, drain)| Ok((node, NodeDrain::from_stored(drain, "drain")?)))
+                    .collect::<Result<_, CodecError>>()?,
                 node_urls: m.node_urls.into_iter().collect(),
                 join_tokens: (m.join_tokens.into_iter())
-                    .map(|(node, join_token)| Ok((node, nodes::read_join_token(join_token)?)))
+                    .map(|(node, token)| Ok((node, JoinToken::from_stored(token, "token")?)))
                     .collect::<Result<_, CodecError>>()?,
                 totals,
-                archive: archive::read_plan(m.archive.unwrap_or_default()),
+                archive: read_or_default(m.archive)?,
                 last_event: m.last_event,
                 rejected_arrivals: (m.rejected_arrivals.into_iter())
                     .map(|(queue, count)| (queue.into(), count))
                     .collect(),
-                outbox: outbox::read_control(m.outbox.unwrap_or_default()),
+                outbox: read_or_default(m.outbox)?,
             })
         }
         In::Workspace(w) => Entity::Workspace(read_stored(&w, "workspace")?),
@@ -207,10 +201,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
         In::Queue(q) => Entity::Queue(read_stored(&q, "queue")?),
         In::Agent(a) => Entity::Agent(Arc::new(model::read_agent_state(a)?)),
         In::Chat(c) => Entity::Chat(Arc::new(chat::read_chat(*c)?)),
-        In::Stats(s) => {
-            let (queue, stats) = chat::read_stats(s);
-            Entity::Stats(queue, stats)
-        }
+        In::Stats(s) => Entity::Stats(s.queue.as_str().into(), read_record(s)?),
         In::EmergencyClose(c) => {
             let (what, closure) = chat::read_emergency_close(c)?;
             Entity::EmergencyClose(what, closure)
@@ -220,10 +211,10 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
             let stored = model::require_field(record.email, "ignored_email.email")?;
             Entity::IgnoredEmail(record.id, email::read_ignored_email(stored))
         }
-        In::Language(r) => Entity::Language(model::read_resolved_language(r)),
-        In::HookCursor(cursor) => super::hooks::read_cursor(cursor),
+        In::Language(r) => Entity::Language(read_record(r)?),
+        In::HookCursor(cursor) => Entity::HookCursor(cursor.hook.clone(), read_record(cursor)?),
         In::Delivery(delivery) => outbox::read_delivery(delivery)?,
-        In::ApiKey(key) => Entity::ApiKey(access::read_api_key(key)?),
+        In::ApiKey(key) => Entity::ApiKey(read_record(key)?),
         In::RestoredKey(key) => {
             Entity::RestoredKey(access::read_exact_digest(&key, "restored_key")?)
         }
@@ -231,7 +222,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
             let (name, revoked) = access::read_revoked_sessions(stored);
             Entity::RevokedSessions(name, revoked)
         }
-        In::Account(stored) => account::read_account(stored)?,
+        In::Account(stored) => Entity::Account(stored.name.clone(), read_record(stored)?),
         In::TokenSecret(secret) => {
             Entity::TokenSecret(Secret(access::read_exact_digest(&secret, "token_secret")?))
         }

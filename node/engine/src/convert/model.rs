@@ -1,6 +1,7 @@
 //! Converts the routing model to and from the storage format.
 
 use meridian_proto::log::v1 as log;
+use meridian_proto::log::v1::resolved_language::{GroupDistance, KeyDistance};
 use meridian_routing::ids::*;
 use meridian_routing::limits::LANGUAGE_WEIGHT_MAX;
 use meridian_routing::model::language::ResolvedLanguage;
@@ -9,6 +10,7 @@ use meridian_routing::state::{AgentCounters, AgentState};
 
 use super::CodecError;
 use super::config::{ConfigValue as _, read_stored};
+use super::stored::*;
 use super::tracking::{read_status, write_status};
 
 pub(super) type CodecResult<T> = Result<T, CodecError>;
@@ -59,24 +61,7 @@ pub(super) fn read_presence(presence: i32) -> CodecResult<Presence> {
     require_field(Presence::from_repr(presence as usize), "presence")
 }
 
-pub(super) fn write_skills(skills: &[SkillLevel]) -> Vec<log::SkillLevel> {
-    skills
-        .iter()
-        .map(|s| log::SkillLevel {
-            skill: s.skill.to_string(),
-            level: s.level,
-        })
-        .collect()
-}
-pub(super) fn read_skills(skills: Vec<log::SkillLevel>) -> Vec<SkillLevel> {
-    skills
-        .into_iter()
-        .map(|s| SkillLevel {
-            skill: SkillId::from(s.skill),
-            level: s.level,
-        })
-        .collect()
-}
+convert_record! { SkillLevel as log::SkillLevel { skill, level } }
 
 /// Returns language tags and their weights. Omits the weights if all are at the maximum.
 pub(super) fn write_wanted_languages(languages: &[WantedLanguage]) -> (Vec<String>, Vec<u32>) {
@@ -97,44 +82,32 @@ pub(super) fn read_wanted_languages(tags: Vec<String>, weights: &[u32]) -> Vec<W
     .collect()
 }
 
-pub(super) fn write_resolved_language(r: &ResolvedLanguage) -> log::ResolvedLanguage {
-    let near = r
-        .near
-        .iter()
-        .map(|(key, distance)| log::resolved_language::KeyDistance {
-            key: key.clone(),
-            distance: *distance,
-        });
-    let regions = r.regions.iter();
-    let regions = regions.map(|(group, distance)| log::resolved_language::GroupDistance {
-        group: *group,
-        distance: *distance,
-    });
-    log::ResolvedLanguage {
-        language: r.language.to_string(),
-        data: r.data.clone(),
-        key: r.key.clone(),
-        region: r.region.clone(),
-        group: r.group,
-        paradigm: r.paradigm,
-        near: near.collect(),
-        regions: regions.collect(),
-        elsewhere: r.elsewhere,
+convert_record! {
+    ResolvedLanguage as log::ResolvedLanguage {
+        language,
+        data,
+        key,
+        region,
+        group,
+        paradigm,
+        elsewhere,
+    }
+    write(resolved) {
+        near: (resolved.near.iter().cloned())
+            .map(|(key, distance)| KeyDistance { key, distance })
+            .collect(),
+        regions: (resolved.regions.iter().copied())
+            .map(|(group, distance)| GroupDistance { group, distance })
+            .collect(),
+    }
+    read(stored) {
+        near: stored.near.into_iter().map(|near| (near.key, near.distance)).collect(),
+        regions: stored.regions.into_iter().map(|near| (near.group, near.distance)).collect(),
     }
 }
-pub(super) fn read_resolved_language(r: log::ResolvedLanguage) -> ResolvedLanguage {
-    let regions = r.regions.into_iter();
-    ResolvedLanguage {
-        language: Language::from(r.language),
-        data: r.data,
-        key: r.key,
-        region: r.region,
-        group: r.group,
-        paradigm: r.paradigm,
-        near: r.near.into_iter().map(|a| (a.key, a.distance)).collect(),
-        regions: regions.map(|g| (g.group, g.distance)).collect(),
-        elsewhere: r.elsewhere,
-    }
+
+convert_record! {
+    AgentCounters as log::AgentStats { offers, accepted, declined, missed, handled, handle_ms }
 }
 
 pub(super) fn write_schedule(s: &Schedule) -> log::Schedule {
@@ -191,7 +164,6 @@ pub(super) fn read_schedule(s: log::Schedule) -> CodecResult<Schedule> {
 }
 
 pub(super) fn write_agent_state(a: &AgentState) -> log::AgentState {
-    let t = a.tally;
     log::AgentState {
         config: Some(a.config.to_proto()),
         reported: a.reported.map(write_status),
@@ -208,14 +180,7 @@ pub(super) fn write_agent_state(a: &AgentState) -> log::AgentState {
         overtime: a.overtime,
         turn: a.turn,
         pass: a.pass,
-        stats: (t != AgentCounters::default()).then_some(log::AgentStats {
-            offers: t.offers,
-            accepted: t.accepted,
-            declined: t.declined,
-            missed: t.missed,
-            handled: t.handled,
-            handle_ms: t.handle_ms,
-        }),
+        stats: write_unless_default(&a.tally),
         working_since: a.working_since,
         stopped_at: a.stopped_at,
         break_due: a.break_due,
@@ -225,7 +190,6 @@ pub(super) fn write_agent_state(a: &AgentState) -> log::AgentState {
     }
 }
 pub(super) fn read_agent_state(a: log::AgentState) -> CodecResult<AgentState> {
-    let t = a.stats.unwrap_or_default();
     Ok(AgentState {
         config: read_stored(&require_field(a.config, "agent.config")?, "agent")?,
         presence: read_presence(a.presence)?,
@@ -242,14 +206,7 @@ pub(super) fn read_agent_state(a: log::AgentState) -> CodecResult<AgentState> {
         overtime: a.overtime,
         turn: a.turn,
         pass: a.pass,
-        tally: AgentCounters {
-            offers: t.offers,
-            accepted: t.accepted,
-            declined: t.declined,
-            missed: t.missed,
-            handled: t.handled,
-            handle_ms: t.handle_ms,
-        },
+        tally: read_or_default(a.stats)?,
         working_since: a.working_since,
         stopped_at: a.stopped_at,
         break_due: a.break_due,

@@ -1,43 +1,12 @@
-//! Converts node drains and join tokens to and from the storage format.
+//! Converts node drains, join tokens and the leadership pin to and from the storage format.
 
 use meridian_proto::log::v1 as log;
-use meridian_routing::model::nodes::{JoinToken, NodeDrain};
+use meridian_routing::model::nodes::{JoinToken, LeadershipPin, NodeDrain};
 
-use super::access::read_exact_digest;
-use super::model::CodecResult;
+use super::stored::*;
 
-pub(super) fn write_drain(drain: &NodeDrain) -> log::Drain {
-    log::Drain {
-        until: drain.until,
-        by: drain.by.clone(),
-        at: drain.at,
-    }
-}
+convert_record! { NodeDrain as log::Drain { until, by, at } }
 
-pub(super) fn read_drain(drain: log::Drain) -> NodeDrain {
-    NodeDrain {
-        until: drain.until,
-        by: drain.by,
-        at: drain.at,
-    }
-}
+convert_record! { JoinToken as log::JoinToken { secret, until, replaces, by, at } }
 
-pub(super) fn write_join_token(join_token: &JoinToken) -> log::JoinToken {
-    log::JoinToken {
-        secret: join_token.secret.to_vec(),
-        until: join_token.until,
-        replaces: join_token.replaces,
-        by: join_token.by.clone(),
-        at: join_token.at,
-    }
-}
-
-pub(super) fn read_join_token(join_token: log::JoinToken) -> CodecResult<JoinToken> {
-    Ok(JoinToken {
-        secret: read_exact_digest(&join_token.secret, "join_token.secret")?,
-        until: join_token.until,
-        replaces: join_token.replaces,
-        by: join_token.by,
-        at: join_token.at,
-    })
-}
+convert_record! { LeadershipPin as log::Pin { region, by, at } }

@@ -6,8 +6,8 @@ use meridian_routing::model::outbox::*;
 use meridian_routing::state::{Chat, Entity, State};
 
 use super::CodecError;
-use super::channel::{read_item, write_item};
 use super::model::require_field;
+use super::stored::*;
 
 /// Returns the fate of the staff's last answer.
 pub fn answer_delivery_to_api(state: &State, chat: &Chat) -> api::AnswerDelivery {
@@ -23,30 +23,17 @@ pub fn answer_delivery_to_api(state: &State, chat: &Chat) -> api::AnswerDelivery
     }
 }
 
-pub(super) fn write_delivery_id(id: &DeliveryId) -> log::DeliveryId {
-    log::DeliveryId {
-        chat: id.chat.to_string(),
-        index: id.index,
-    }
-}
+convert_record! { DeliveryId as log::DeliveryId { chat, index } }
 
-pub(super) fn read_delivery_id(id: log::DeliveryId) -> DeliveryId {
-    DeliveryId {
-        chat: id.chat.into(),
-        index: id.index,
-    }
-}
+convert_record! { Email as log::delivery::Email { kind, address } }
 
 pub(super) fn write_delivery(id: &DeliveryId, delivery: &Delivery) -> log::Delivery {
     let destination = match &delivery.destination {
-        Destination::Channel(item) => log::delivery::Destination::Channel(write_item(*item)),
-        Destination::Email(email) => log::delivery::Destination::Email(log::delivery::Email {
-            kind: email.kind as u32,
-            address: email.address.clone(),
-        }),
+        Destination::Channel(item) => log::delivery::Destination::Channel(item.to_stored()),
+        Destination::Email(email) => log::delivery::Destination::Email(email.to_stored()),
     };
     log::Delivery {
-        id: Some(write_delivery_id(id)),
+        id: Some(id.to_stored()),
         destination: Some(destination),
         first_number: delivery.first_number,
         last_number: delivery.last_number,
@@ -59,16 +46,10 @@ pub(super) fn write_delivery(id: &DeliveryId, delivery: &Delivery) -> log::Deliv
 }
 
 pub(super) fn read_delivery(stored: log::Delivery) -> Result<Entity, CodecError> {
-    let id = read_delivery_id(require_field(stored.id, "delivery.id")?);
+    let id: DeliveryId = read_required(stored.id, "delivery.id")?;
     let destination = match require_field(stored.destination, "delivery.destination")? {
-        log::delivery::Destination::Channel(item) => Destination::Channel(read_item(item)?),
-        log::delivery::Destination::Email(email) => {
-            let kind = EmailKind::from_repr(email.kind as usize);
-            Destination::Email(Email {
-                kind: require_field(kind, "delivery.email.kind")?,
-                address: email.address,
-            })
-        }
+        log::delivery::Destination::Channel(item) => Destination::Channel(read_record(item)?),
+        log::delivery::Destination::Email(email) => Destination::Email(read_record(email)?),
     };
 
     let delivery = Delivery {
@@ -84,39 +65,10 @@ pub(super) fn read_delivery(stored: log::Delivery) -> Result<Entity, CodecError>
     Ok(Entity::Delivery(id, delivery))
 }
 
-pub(super) fn write_report(report: &AttemptReport) -> log::report_attempts::Report {
-    log::report_attempts::Report {
-        id: Some(write_delivery_id(&report.id)),
-        claim: report.claim,
-        result: report.result as u32,
-        retry_after_ms: report.retry_after_ms,
-        reason: report.reason.clone(),
-    }
+convert_record! {
+    AttemptReport as log::report_attempts::Report { claim, result, retry_after_ms, reason }
+    write(report) { id: Some(report.id.to_stored()) }
+    read(stored) { id: read_required(stored.id, "report.id")? }
 }
 
-pub(super) fn read_report(
-    report: log::report_attempts::Report,
-) -> Result<AttemptReport, CodecError> {
-    let result = AttemptResult::from_repr(report.result as usize);
-    Ok(AttemptReport {
-        id: read_delivery_id(require_field(report.id, "report.id")?),
-        claim: report.claim,
-        result: require_field(result, "report.result")?,
-        retry_after_ms: report.retry_after_ms,
-        reason: report.reason,
-    })
-}
-
-pub(super) fn write_control(control: &OutboxControl) -> Option<log::OutboxControl> {
-    (*control != OutboxControl::default()).then(|| log::OutboxControl {
-        paused: control.paused,
-        email_nodes: control.email_nodes.iter().copied().collect(),
-    })
-}
-
-pub(super) fn read_control(control: log::OutboxControl) -> OutboxControl {
-    OutboxControl {
-        paused: control.paused,
-        email_nodes: control.email_nodes.into_iter().collect(),
-    }
-}
+convert_record! { OutboxControl as log::OutboxControl { paused, email_nodes } }

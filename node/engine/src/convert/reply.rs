@@ -7,6 +7,7 @@ use meridian_routing::model::effect::{Answer, MessageError, Reject, UnmetPrefere
 use prost::Message as _;
 
 use super::model::decode_message;
+use super::stored::*;
 use super::{CodecError, chat};
 
 /// Encodes the result of a command.
@@ -27,11 +28,7 @@ pub(super) fn write_reply(result: &Result<Answer, Reject>) -> log::Reply {
     use log::reply::Result as Out;
     let out = match result {
         Ok(Answer::Done) => Out::Done(log::Done {}),
-        Ok(Answer::Sent(r)) => Out::Sent(log::SendReceipt {
-            last_sequence: r.last_sequence,
-            last_number: r.last_number,
-            newest_number: r.newest_number,
-        }),
+        Ok(Answer::Sent(r)) => Out::Sent(r.to_stored()),
         Ok(Answer::Session { epoch }) => Out::SessionEpoch(*epoch),
         Ok(Answer::Chat {
             chat,
@@ -40,7 +37,7 @@ pub(super) fn write_reply(result: &Result<Answer, Reject>) -> log::Reply {
         }) => Out::Chat(log::ChatStatus {
             chat: chat.to_string(),
             phase: Some(chat::write_phase(phase)),
-            ignored: ignored.iter().map(write_ignored).collect(),
+            ignored: ignored.to_stored(),
         }),
         Err(reject) => {
             let reason = match reject.clone() {
@@ -93,37 +90,21 @@ pub(super) fn write_reply(result: &Result<Answer, Reject>) -> log::Reply {
     log::Reply { result: Some(out) }
 }
 
-fn write_ignored(ignored: &UnmetPreference) -> log::IgnoredPreference {
-    log::IgnoredPreference {
-        field: ignored.field.clone(),
-        value: ignored.value.clone(),
-        reason: ignored.reason.clone(),
-    }
-}
+convert_record! { SendReceipt as log::SendReceipt { last_sequence, last_number, newest_number } }
 
-fn read_ignored(ignored: log::IgnoredPreference) -> UnmetPreference {
-    UnmetPreference {
-        field: ignored.field,
-        value: ignored.value,
-        reason: ignored.reason,
-    }
-}
+convert_record! { UnmetPreference as log::IgnoredPreference { field, value, reason } }
 
 pub(super) fn read_reply(reply: log::Reply) -> Result<Result<Answer, Reject>, CodecError> {
     use log::reject::Reason;
     use log::reply::Result as In;
     Ok(match reply.result.ok_or(CodecError::Missing("reply"))? {
         In::Done(_) => Ok(Answer::Done),
-        In::Sent(r) => Ok(Answer::Sent(SendReceipt {
-            last_sequence: r.last_sequence,
-            last_number: r.last_number,
-            newest_number: r.newest_number,
-        })),
+        In::Sent(r) => Ok(Answer::Sent(read_record(r)?)),
         In::SessionEpoch(epoch) => Ok(Answer::Session { epoch }),
         In::Chat(at) => Ok(Answer::Chat {
             chat: ChatId::from(at.chat),
             phase: chat::read_phase(at.phase)?,
-            ignored: at.ignored.into_iter().map(read_ignored).collect(),
+            ignored: read_record(at.ignored)?,
         }),
         In::Reject(reject) => Err(
             match reject.reason.ok_or(CodecError::Missing("reply.reject"))? {

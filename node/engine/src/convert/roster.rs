@@ -7,18 +7,16 @@ use meridian_routing::model::roster::{DeskEdit, RosterEntry, RosterKey, RosterKi
 
 use super::CodecError;
 use super::config::{ConfigValue as _, read_stored};
+use super::stored::*;
+
+convert_record! { DeskEdit as log::DeskEdit { object, fields, by, at } }
 
 pub(super) fn write_entry(entry: &RosterEntry) -> log::RosterEntry {
     let entry = match entry {
         RosterEntry::Team(team) => Entry::Team(team.to_proto()),
         RosterEntry::Absence(absence) => Entry::Absence(absence.to_proto()),
         RosterEntry::SavedReply(reply) => Entry::SavedReply(reply.to_proto()),
-        RosterEntry::DeskEdit(edit) => Entry::DeskEdit(log::DeskEdit {
-            object: edit.object.clone(),
-            fields: edit.fields.clone(),
-            by: edit.by.clone(),
-            at: edit.at,
-        }),
+        RosterEntry::DeskEdit(edit) => Entry::DeskEdit(edit.to_stored()),
     };
     log::RosterEntry { entry: Some(entry) }
 }
@@ -31,12 +29,7 @@ pub(super) fn read_entry(entry: log::RosterEntry) -> Result<RosterEntry, CodecEr
             Entry::SavedReply(reply) => {
                 RosterEntry::SavedReply(read_stored(&reply, "saved reply")?)
             }
-            Entry::DeskEdit(edit) => RosterEntry::DeskEdit(DeskEdit {
-                object: edit.object,
-                fields: edit.fields,
-                by: edit.by,
-                at: edit.at,
-            }),
+            Entry::DeskEdit(edit) => RosterEntry::DeskEdit(read_record(edit)?),
         },
     )
 }

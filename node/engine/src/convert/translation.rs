@@ -4,32 +4,25 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
 use meridian_routing::model::translation::{LanguagePair, Translation};
 
-pub(super) fn write_languages(languages: &LanguagePair) -> log::LanguagePair {
-    log::LanguagePair {
-        source: languages.source.to_string(),
-        target: languages.target.to_string(),
-    }
-}
+use super::model::CodecResult;
+use super::stored::*;
 
-pub(super) fn read_languages(languages: log::LanguagePair) -> LanguagePair {
-    LanguagePair {
-        source: languages.source.into(),
-        target: languages.target.into(),
-    }
-}
+convert_record! { LanguagePair as log::LanguagePair { source, target } }
 
-pub(super) fn write_translation(translation: &Translation) -> log::Translation {
-    log::Translation {
-        languages: Some(write_languages(&translation.languages)),
-        text: translation.text.clone().unwrap_or_default(),
+impl Stored<log::Translation> for Translation {
+    fn to_stored(&self) -> log::Translation {
+        log::Translation {
+            languages: Some(self.languages.to_stored()),
+            text: self.text.clone().unwrap_or_default(),
+        }
     }
-}
 
-pub(super) fn read_translation(translation: log::Translation) -> Box<Translation> {
-    Box::new(Translation {
-        languages: read_languages(translation.languages.unwrap_or_default()),
-        text: Some(translation.text).filter(|text| !text.is_empty()),
-    })
+    fn from_stored(stored: log::Translation, _: &'static str) -> CodecResult<Self> {
+        Ok(Self {
+            languages: read_or_default(stored.languages)?,
+            text: Some(stored.text).filter(|text| !text.is_empty()),
+        })
+    }
 }
 
 /// Converts a translation for any reader.
