@@ -60,9 +60,42 @@ impl LeadershipPin {
     }
 }
 
-/// The drained nodes. Reads like a map; only commands change it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Drains(BTreeMap<NodeId, NodeDrain>);
+/// One record for each of some nodes. Reads like a map; only commands change it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeMap<T>(BTreeMap<NodeId, T>);
+
+impl<T> NodeMap<T> {
+    fn check_room(&self, field: &str, more: &[NodeId]) -> Result<(), Reject> {
+        let all: BTreeSet<_> = self.0.keys().chain(more).collect();
+        if all.len() <= NODES_MAX {
+            return Ok(());
+        }
+        Err(Reject::full(field, NODES_MAX as u64, 0))
+    }
+}
+
+impl<T> Default for NodeMap<T> {
+    fn default() -> Self {
+        Self(BTreeMap::new())
+    }
+}
+
+impl<T> Deref for NodeMap<T> {
+    type Target = BTreeMap<NodeId, T>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
+}
+
+impl<T> FromIterator<(NodeId, T)> for NodeMap<T> {
+    fn from_iter<I: IntoIterator<Item = (NodeId, T)>>(entries: I) -> Self {
+        Self(entries.into_iter().collect())
+    }
+}
+
+/// The drained nodes.
+pub type Drains = NodeMap<NodeDrain>;
 
 impl Drains {
     /// Drains nodes within `within_ms`, replacing their previous drains.
@@ -73,7 +106,7 @@ impl Drains {
         by: &str,
         now: Millis,
     ) -> Result<(), Reject> {
-        check_node_limit("nodes", &self.0, nodes)?;
+        self.check_room("nodes", nodes)?;
 
         let drain = NodeDrain {
             until: now + Millis::from(within_ms),
@@ -98,23 +131,8 @@ impl Drains {
     }
 }
 
-impl Deref for Drains {
-    type Target = BTreeMap<NodeId, NodeDrain>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.0
-    }
-}
-
-impl FromIterator<(NodeId, NodeDrain)> for Drains {
-    fn from_iter<I: IntoIterator<Item = (NodeId, NodeDrain)>>(entries: I) -> Self {
-        Self(entries.into_iter().collect())
-    }
-}
-
-/// The join tokens of invited nodes. Reads like a map; only commands change it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct JoinTokens(BTreeMap<NodeId, JoinToken>);
+/// The join tokens of invited nodes.
+pub type JoinTokens = NodeMap<JoinToken>;
 
 impl JoinTokens {
     /// Invites a node, replacing any previous join token.
@@ -126,7 +144,7 @@ impl JoinTokens {
         now: Millis,
     ) -> Result<(), Reject> {
         check_not_expired(token.until, now)?;
-        check_node_limit("join_tokens", &self.0, &[node])?;
+        self.check_room("join_tokens", &[node])?;
 
         let token = JoinToken {
             until: token.until.min(TIME_MAX),
@@ -153,23 +171,8 @@ impl JoinTokens {
     }
 }
 
-impl Deref for JoinTokens {
-    type Target = BTreeMap<NodeId, JoinToken>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.0
-    }
-}
-
-impl FromIterator<(NodeId, JoinToken)> for JoinTokens {
-    fn from_iter<I: IntoIterator<Item = (NodeId, JoinToken)>>(entries: I) -> Self {
-        Self(entries.into_iter().collect())
-    }
-}
-
-/// The origins at which browsers reach single nodes. Reads like a map; only commands change it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct NodeUrls(BTreeMap<NodeId, String>);
+/// The origins at which browsers reach single nodes.
+pub type NodeUrls = NodeMap<String>;
 
 impl NodeUrls {
     /// Records a node's URL, or deletes it.
@@ -179,36 +182,10 @@ impl NodeUrls {
             return Ok(());
         };
 
-        check_node_limit("node_urls", &self.0, &[node])?;
+        self.check_room("node_urls", &[node])?;
         self.0.insert(node, url.to_owned());
         Ok(())
     }
-}
-
-impl Deref for NodeUrls {
-    type Target = BTreeMap<NodeId, String>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.0
-    }
-}
-
-impl FromIterator<(NodeId, String)> for NodeUrls {
-    fn from_iter<I: IntoIterator<Item = (NodeId, String)>>(entries: I) -> Self {
-        Self(entries.into_iter().collect())
-    }
-}
-
-fn check_node_limit<T>(
-    field: &str,
-    existing: &BTreeMap<NodeId, T>,
-    more: &[NodeId],
-) -> Result<(), Reject> {
-    let all: BTreeSet<_> = existing.keys().chain(more).collect();
-    if all.len() <= NODES_MAX {
-        return Ok(());
-    }
-    Err(Reject::full(field, NODES_MAX as u64, 0))
 }
 
 #[cfg(test)]
