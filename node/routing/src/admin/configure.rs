@@ -172,12 +172,7 @@ impl State {
             places[kind] += 1;
         }
         // An unchanged queue may overflow into a changed one.
-        for queue in view
-            .all_queues()
-            .filter(|q| !view.queues.contains_key(&q.id))
-        {
-            view.check_overflow(queue, &format!("queue '{}'", queue.id))?;
-        }
+        view.check_unchanged_queues()?;
         view.check_removals()?;
         view.check_roster()
     }

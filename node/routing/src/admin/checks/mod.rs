@@ -9,8 +9,9 @@ mod responders;
 mod roster;
 mod translators;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::sync::Arc;
 
 use meridian_duration::format_millis;
 
@@ -21,7 +22,7 @@ use crate::model::effect::Reject;
 use crate::model::roster::{RosterEntry, RosterKey};
 use crate::model::validate::*;
 use crate::model::*;
-use crate::state::State;
+use crate::state::{AgentState, State};
 
 /// The current configuration with pending changes overlaid.
 pub(crate) struct PendingConfig<'a> {
@@ -29,43 +30,90 @@ pub(crate) struct PendingConfig<'a> {
     workspace: &'a Workspace,
     regions: Overlay<'a, RegionId, Region>,
     schedules: Overlay<'a, ScheduleId, Schedule>,
-    pub(crate) queues: Overlay<'a, QueueId, Queue>,
-    agents: Overlay<'a, AgentId, Agent>,
+    queues: Overlay<'a, QueueId, Queue>,
+    agents: Overlay<'a, AgentId, Agent, Arc<AgentState>>,
     roster: BTreeMap<RosterKey, Option<&'a RosterEntry>>,
 }
 
-/// The changes to one kind of object, by id; `None` = removed.
-type Overlay<'a, K, V> = BTreeMap<&'a K, Option<&'a V>>;
+/// The changes to one kind of object. The state holds the current ones as `S`.
+struct Overlay<'a, K, V, S = V> {
+    /// The kind's name in errors.
+    kind: &'static str,
+    current: &'a BTreeMap<K, S>,
+    /// By id; `None` = removed.
+    changes: BTreeMap<&'a K, Option<&'a V>>,
+}
 
-/// Adds a change. Rejects it if its object has one already.
-fn overlay<'a, K: Ord + Display, V>(
-    changes: &mut Overlay<'a, K, V>,
-    field: &str,
-    id: &'a K,
-    put: Option<&'a V>,
-) -> CheckResult {
-    if changes.insert(id, put).is_some() {
-        let problem = format!("'{id}' is named twice");
-        return Err(invalid(field, problem, "remove one"));
+impl<'a, K: Ord + Display, V, S> Overlay<'a, K, V, S> {
+    fn new(kind: &'static str, current: &'a BTreeMap<K, S>) -> Self {
+        Self {
+            kind,
+            current,
+            changes: BTreeMap::new(),
+        }
     }
-    Ok(())
-}
 
-fn list_removed<'a, K, V>(changes: &Overlay<'a, K, V>) -> impl Iterator<Item = &'a K> {
-    let removed = changes.iter().filter(|(_, put)| put.is_none());
-    removed.map(|(id, _)| *id)
-}
-
-fn will_exist<K: Ord, V, S>(changes: &Overlay<K, V>, current: &BTreeMap<K, S>, id: &K) -> bool {
-    let change = changes.get(id);
-    change.map_or_else(|| current.contains_key(id), Option::is_some)
-}
-
-fn require_known(is_known: bool, field: &str, kind: &'static str, id: &str) -> CheckResult {
-    if is_known {
-        return Ok(());
+    /// Adds a change. Rejects a second change of an object, and the removal of an unknown one.
+    fn add(&mut self, id: &'a K, put: Option<&'a V>) -> CheckResult {
+        let kind = self.kind;
+        if put.is_none() && !self.current.contains_key(id) {
+            let field = format!("remove_{kind}s");
+            return Err(unknown_object(&field, kind, &id.to_string()));
+        }
+        if self.changes.insert(id, put).is_some() {
+            let problem = format!("'{id}' is named twice");
+            return Err(invalid(format!("{kind}s"), problem, "remove one"));
+        }
+        Ok(())
     }
-    Err(unknown_object(field, kind, id))
+
+    fn list_removed(&self) -> impl Iterator<Item = &'a K> {
+        let removed = self.changes.iter().filter(|(_, put)| put.is_none());
+        removed.map(|(id, _)| *id)
+    }
+
+    fn removes_any(&self) -> bool {
+        self.changes.values().any(Option::is_none)
+    }
+
+    /// Lists the objects that will exist. `read` finds an object in the state's record of it.
+    fn list_all(&self, read: fn(&S) -> &V) -> impl Iterator<Item = &'a V> {
+        let current = self.current.iter();
+        let unchanged = current.filter(|(id, _)| !self.changes.contains_key(*id));
+        let changed = self.changes.values().copied().flatten();
+        unchanged
+            .map(move |(_, stored)| read(stored))
+            .chain(changed)
+    }
+
+    /// Rejects an id unless its object will exist.
+    fn require(&self, field: &str, id: &K) -> CheckResult {
+        let change = self.changes.get(id);
+        if change.map_or_else(|| self.current.contains_key(id), Option::is_some) {
+            return Ok(());
+        }
+        Err(unknown_object(field, self.kind, &id.to_string()))
+    }
+
+    /// Rejects the removal of any object that `user` still names.
+    fn check_kept<'k>(
+        &self,
+        used: impl IntoIterator<Item = &'k K>,
+        user: impl Display,
+    ) -> CheckResult
+    where
+        K: 'k,
+    {
+        let mut used = used.into_iter();
+        let Some(id) = used.find(|id| matches!(self.changes.get(*id), Some(None))) else {
+            return Ok(());
+        };
+        Err(invalid(
+            format!("remove_{}s", self.kind),
+            format!("{} '{id}' is still used by {user}", self.kind),
+            "change or remove that first",
+        ))
+    }
 }
 
 fn check_timestamp(field: &str, time: Millis) -> CheckResult {
@@ -110,45 +158,25 @@ impl<'a> PendingConfig<'a> {
         let mut view = PendingConfig {
             state,
             workspace: &state.workspace,
-            regions: BTreeMap::new(),
-            schedules: BTreeMap::new(),
-            queues: BTreeMap::new(),
-            agents: BTreeMap::new(),
+            regions: Overlay::new("region", &state.regions),
+            schedules: Overlay::new("schedule", &state.schedules),
+            queues: Overlay::new("queue", &state.queues),
+            agents: Overlay::new("agent", &state.agents),
             roster: BTreeMap::new(),
         };
         for change in changes {
             match change {
                 ConfigChange::PutWorkspace(workspace) => view.workspace = workspace,
-                ConfigChange::PutRegion(r) => {
-                    overlay(&mut view.regions, "regions", &r.id, Some(r))?
-                }
-                ConfigChange::PutSchedule(s) => {
-                    overlay(&mut view.schedules, "schedules", &s.id, Some(s))?
-                }
-                ConfigChange::PutQueue(q) => overlay(&mut view.queues, "queues", &q.id, Some(q))?,
-                ConfigChange::PutAgent(a) => overlay(&mut view.agents, "agents", &a.id, Some(a))?,
+                ConfigChange::PutRegion(r) => view.regions.add(&r.id, Some(r))?,
+                ConfigChange::PutSchedule(s) => view.schedules.add(&s.id, Some(s))?,
+                ConfigChange::PutQueue(q) => view.queues.add(&q.id, Some(q))?,
+                ConfigChange::PutAgent(a) => view.agents.add(&a.id, Some(a))?,
                 ConfigChange::PutRoster(entry) => view.overlay_roster(entry.key(), Some(entry))?,
                 ConfigChange::RemoveRoster(key) => view.overlay_roster(key.clone(), None)?,
-                ConfigChange::RemoveRegion(id) => {
-                    let is_known = state.regions.contains_key(id);
-                    require_known(is_known, "remove_regions", "region", id.as_str())?;
-                    overlay(&mut view.regions, "regions", id, None)?;
-                }
-                ConfigChange::RemoveSchedule(id) => {
-                    let is_known = state.schedules.contains_key(id);
-                    require_known(is_known, "remove_schedules", "schedule", id.as_str())?;
-                    overlay(&mut view.schedules, "schedules", id, None)?;
-                }
-                ConfigChange::RemoveQueue(id) => {
-                    let is_known = state.queues.contains_key(id);
-                    require_known(is_known, "remove_queues", "queue", id.as_str())?;
-                    overlay(&mut view.queues, "queues", id, None)?;
-                }
-                ConfigChange::RemoveAgent(id) => {
-                    let is_known = state.agents.contains_key(id);
-                    require_known(is_known, "remove_agents", "agent", id.as_str())?;
-                    overlay(&mut view.agents, "agents", id, None)?;
-                }
+                ConfigChange::RemoveRegion(id) => view.regions.add(id, None)?,
+                ConfigChange::RemoveSchedule(id) => view.schedules.add(id, None)?,
+                ConfigChange::RemoveQueue(id) => view.queues.add(id, None)?,
+                ConfigChange::RemoveAgent(id) => view.agents.add(id, None)?,
                 // These changes never add or remove an object.
                 ConfigChange::ExtendSchedule(_)
                 | ConfigChange::LearnLanguage(_)
@@ -159,51 +187,20 @@ impl<'a> PendingConfig<'a> {
     }
 
     fn require_region(&self, field: &str, id: &RegionId) -> CheckResult {
-        let is_known = will_exist(&self.regions, &self.state.regions, id);
-        require_known(is_known, field, "region", id.as_str())
+        self.regions.require(field, id)
     }
     fn require_schedule(&self, field: &str, id: &ScheduleId) -> CheckResult {
-        let is_known = will_exist(&self.schedules, &self.state.schedules, id);
-        require_known(is_known, field, "schedule", id.as_str())
+        self.schedules.require(field, id)
     }
     fn require_queue(&self, field: &str, id: &QueueId) -> CheckResult {
-        let is_known = will_exist(&self.queues, &self.state.queues, id);
-        require_known(is_known, field, "queue", id.as_str())
+        self.queues.require(field, id)
     }
     fn require_agent(&self, field: &str, id: &AgentId) -> CheckResult {
-        let is_known = will_exist(&self.agents, &self.state.agents, id);
-        require_known(is_known, field, "agent", id.as_str())
+        self.agents.require(field, id)
     }
     fn queue(&self, id: &QueueId) -> Option<&'a Queue> {
-        self.queues
-            .get(id)
-            .copied()
-            .unwrap_or_else(|| self.state.queues.get(id))
-    }
-    fn all_regions(&self) -> impl Iterator<Item = &'a Region> {
-        let unchanged = self
-            .state
-            .regions
-            .values()
-            .filter(|r| !self.regions.contains_key(&r.id));
-        unchanged.chain(self.regions.values().copied().flatten())
-    }
-    pub(crate) fn all_queues(&self) -> impl Iterator<Item = &'a Queue> {
-        let unchanged = self
-            .state
-            .queues
-            .values()
-            .filter(|q| !self.queues.contains_key(&q.id));
-        unchanged.chain(self.queues.values().copied().flatten())
-    }
-    fn all_agents(&self) -> impl Iterator<Item = &'a Agent> {
-        let unchanged = self
-            .state
-            .agents
-            .values()
-            .map(|a| &a.config)
-            .filter(|a| !self.agents.contains_key(&a.id));
-        unchanged.chain(self.agents.values().copied().flatten())
+        let change = self.queues.changes.get(id).copied();
+        change.unwrap_or_else(|| self.state.queues.get(id))
     }
 
     pub(crate) fn check_put(&self, change: &ConfigChange, place: usize) -> CheckResult {
@@ -235,6 +232,16 @@ impl<'a> PendingConfig<'a> {
         }
     }
 
+    /// Checks the overflow of the unchanged queues, which a change to another queue may break.
+    pub(crate) fn check_unchanged_queues(&self) -> CheckResult {
+        for queue in self.state.queues.values() {
+            if !self.queues.changes.contains_key(&queue.id) {
+                self.check_overflow(queue, &format!("queue '{}'", queue.id))?;
+            }
+        }
+        Ok(())
+    }
+
     /// Rejects changes that were made from another version of the configuration.
     fn check_version(&self, made_from: u64) -> CheckResult {
         let now = self.state.meta.version;
@@ -248,99 +255,59 @@ impl<'a> PendingConfig<'a> {
 
     /// Rejects the removal of an object that is still in use, and checks the region limit.
     pub(crate) fn check_removals(&self) -> CheckResult {
-        let gone = |kind: &str, id: &dyn Display, by: String| {
-            invalid(
-                format!("remove_{kind}s"),
-                format!("{kind} '{id}' is still used by {by}"),
-                "change or remove that first",
-            )
-        };
-        let regions: BTreeSet<_> = list_removed(&self.regions).collect();
-        let schedules: BTreeSet<_> = list_removed(&self.schedules).collect();
-        let queues: BTreeSet<_> = list_removed(&self.queues).collect();
-        for region in self.all_regions() {
-            if let Some(near) = region.neighbours.iter().find(|n| regions.contains(n)) {
-                let by = format!("region '{}' as a neighbour", region.id);
-                return Err(gone("region", near, by));
-            }
+        for region in self.regions.list_all(|region| region) {
+            let user = format_args!("region '{}' as a neighbour", region.id);
+            self.regions.check_kept(&region.neighbours, user)?;
         }
-        if let Some(region) = self.all_regions().find(|r| schedules.contains(&r.schedule)) {
-            return Err(gone(
-                "schedule",
-                &region.schedule,
-                format!("region '{}'", region.id),
-            ));
+        for region in self.regions.list_all(|region| region) {
+            let user = format_args!("region '{}'", region.id);
+            self.schedules.check_kept([&region.schedule], user)?;
         }
-        for queue in self.all_queues() {
-            let by = || format!("queue '{}'", queue.id);
-            if let Some(schedule) = queue.schedule.as_ref().filter(|s| schedules.contains(s)) {
-                return Err(gone("schedule", schedule, by()));
+        for queue in self.queues.list_all(|queue| queue) {
+            let user = format_args!("queue '{}'", queue.id);
+            self.schedules.check_kept(&queue.schedule, user)?;
+            for step in &queue.steps {
+                self.regions.check_kept(&step.regions, user)?;
+                self.regions.check_kept(&step.prefer_regions, user)?;
             }
-            if let Some(region) = queue
-                .steps
-                .iter()
-                .flat_map(|s| s.regions.iter().chain(&s.prefer_regions))
-                .find(|r| regions.contains(r))
-            {
-                return Err(gone("region", region, by()));
-            }
-            if let Some(other) = queue.overflow.iter().find(|o| queues.contains(&o.queue)) {
-                return Err(gone("queue", &other.queue, by()));
-            }
+            let targets = queue.overflow.iter().map(|overflow| &overflow.queue);
+            self.queues.check_kept(targets, user)?;
         }
-        if !(regions.is_empty() && schedules.is_empty() && queues.is_empty()) {
-            for agent in self.all_agents() {
-                let by = || format!("agent '{}'", agent.id);
-                if regions.contains(&agent.region) {
-                    return Err(gone("region", &agent.region, by()));
-                }
-                if let Some(schedule) = agent.schedule.as_ref().filter(|s| schedules.contains(s)) {
-                    return Err(gone("schedule", schedule, by()));
-                }
-                if let Some(queue) = agent.queues.iter().find(|s| queues.contains(&s.queue)) {
-                    return Err(gone("queue", &queue.queue, by()));
-                }
+        if self.regions.removes_any() || self.schedules.removes_any() || self.queues.removes_any() {
+            for agent in self.agents.list_all(|agent| &agent.config) {
+                let user = format_args!("agent '{}'", agent.id);
+                self.regions.check_kept([&agent.region], user)?;
+                self.schedules.check_kept(&agent.schedule, user)?;
+                let served = agent.queues.iter().map(|served| &served.queue);
+                self.queues.check_kept(served, user)?;
             }
         }
         for hook in &self.workspace.hooks {
-            if let Some(queue) = hook.queues.iter().find(|queue| queues.contains(queue)) {
-                return Err(gone("queue", queue, format!("hook '{}'", hook.id)));
-            }
+            let user = format_args!("hook '{}'", hook.id);
+            self.queues.check_kept(&hook.queues, user)?;
         }
         for translator in &self.workspace.translators {
-            if let Some(queue) = translator
-                .queues
-                .iter()
-                .find(|queue| queues.contains(queue))
-            {
-                let by = format!("translator '{}'", translator.id);
-                return Err(gone("queue", queue, by));
-            }
+            let user = format_args!("translator '{}'", translator.id);
+            self.queues.check_kept(&translator.queues, user)?;
         }
         for lookup in &self.workspace.lookups {
-            if let Some(queue) = lookup.queues.iter().find(|queue| queues.contains(queue)) {
-                return Err(gone("queue", queue, format!("lookup '{}'", lookup.id)));
-            }
+            let user = format_args!("lookup '{}'", lookup.id);
+            self.queues.check_kept(&lookup.queues, user)?;
         }
         for support in &self.workspace.support_addresses {
-            if queues.contains(&support.queue) {
-                let by = format!("support address '{}'", support.address);
-                return Err(gone("queue", &support.queue, by));
-            }
+            let user = format_args!("support address '{}'", support.address);
+            self.queues.check_kept([&support.queue], user)?;
         }
         self.check_responder_agents()?;
         for channel in &self.workspace.channels {
-            if queues.contains(&channel.queue) {
-                let user = format!("channel '{}'", channel.id);
-                return Err(gone("queue", &channel.queue, user));
-            }
+            let user = format_args!("channel '{}'", channel.id);
+            self.queues.check_kept([&channel.queue], user)?;
         }
         for widget in &self.workspace.widgets {
-            if let Some(queue) = widget.queues.iter().find(|queue| queues.contains(queue)) {
-                return Err(gone("queue", queue, format!("widget '{}'", widget.id)));
-            }
+            let user = format_args!("widget '{}'", widget.id);
+            self.queues.check_kept(&widget.queues, user)?;
         }
-        for queue in queues {
+        for queue in self.queues.list_removed() {
             let open = self.state.queue_counts(queue);
             if open != Default::default() {
                 return Err(invalid(
@@ -350,7 +317,7 @@ impl<'a> PendingConfig<'a> {
                 ));
             }
         }
-        for agent in list_removed(&self.agents) {
+        for agent in self.agents.list_removed() {
             if self.state.load(agent) > 0 {
                 return Err(invalid(
                     "remove_agents",
@@ -359,7 +326,12 @@ impl<'a> PendingConfig<'a> {
                 ));
             }
         }
-        check_count("regions", self.all_regions().count(), 0, REGIONS_MAX)
+        check_count(
+            "regions",
+            self.regions.list_all(|region| region).count(),
+            0,
+            REGIONS_MAX,
+        )
     }
 }
 

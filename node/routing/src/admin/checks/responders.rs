@@ -54,7 +54,7 @@ impl PendingConfig<'_> {
     /// Rejects a responder whose agent is removed, or is a person.
     pub(super) fn check_responder_agents(&self) -> CheckResult {
         for (i, bot) in self.workspace.bots.iter().enumerate() {
-            let agent = match self.agents.get(&bot.agent) {
+            let agent = match self.agents.changes.get(&bot.agent) {
                 Some(changed) => *changed,
                 None => self.state.agents.get(&bot.agent).map(|agent| &agent.config),
             };

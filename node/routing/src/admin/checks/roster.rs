@@ -1,7 +1,6 @@
 //! Validates teams, absences and saved replies.
 
-use super::{PendingConfig, check_timestamp, list_removed};
-use crate::ids::*;
+use super::{PendingConfig, check_timestamp};
 use crate::limits::*;
 use crate::model::reply_variable::{UnknownVariable, fill_variables};
 use crate::model::roster::{RosterEntry, RosterKey, RosterKind};
@@ -78,31 +77,28 @@ impl<'a> PendingConfig<'a> {
             SAVED_REPLIES_MAX,
         )?;
 
+        // A changed entry is checked with its own fields.
         for (id, team) in stored.teams() {
             let user = RosterKind::Team.key(id);
-            if let Some(region) = team
-                .region
-                .as_ref()
-                .filter(|id| self.regions.get(id) == Some(&None))
-            {
-                self.reject_unchanged(&user, "region", region.as_str())?;
+            if !self.roster.contains_key(&user) {
+                self.regions.check_kept(&team.region, &user)?;
+                self.schedules.check_kept(&team.schedule, &user)?;
+                let served = team.queues.iter().map(|served| &served.queue);
+                self.queues.check_kept(served, &user)?;
             }
-            if let Some(schedule) = team
-                .schedule
-                .as_ref()
-                .filter(|id| self.schedules.get(id) == Some(&None))
-            {
-                self.reject_unchanged(&user, "schedule", schedule.as_str())?;
-            }
-            self.check_queues_stay(&user, team.queues.iter().map(|served| &served.queue))?;
         }
         for (id, reply) in stored.saved_replies() {
-            self.check_queues_stay(&RosterKind::SavedReply.key(id), reply.queues.iter())?;
+            let user = RosterKind::SavedReply.key(id);
+            if !self.roster.contains_key(&user) {
+                self.queues.check_kept(&reply.queues, &user)?;
+            }
         }
-        for agent in list_removed(&self.agents) {
+        for agent in self.agents.list_removed() {
             for absence in stored.absences_of(agent) {
                 let user = RosterKind::Absence.key(&absence.id);
-                self.reject_unchanged(&user, "agent", agent.as_str())?;
+                if !self.roster.contains_key(&user) {
+                    self.agents.check_kept([agent], &user)?;
+                }
             }
         }
         Ok(())
@@ -115,30 +111,6 @@ impl<'a> PendingConfig<'a> {
             count -= usize::from(self.state.roster.get(key).is_some());
         }
         check_count(kind.plural(), count, 0, max)
-    }
-
-    fn check_queues_stay<'q>(
-        &self,
-        user: &RosterKey,
-        mut queues: impl Iterator<Item = &'q QueueId>,
-    ) -> CheckResult {
-        match queues.find(|id| self.queue(id).is_none()) {
-            Some(queue) => self.reject_unchanged(user, "queue", queue.as_str()),
-            None => Ok(()),
-        }
-    }
-
-    /// Rejects the removal of the object `id`, unless its `user` changes too.
-    fn reject_unchanged(&self, user: &RosterKey, kind: &str, id: &str) -> CheckResult {
-        if self.roster.contains_key(user) {
-            return Ok(());
-        }
-        let problem = format!("{kind} '{id}' is still used by {user}");
-        Err(invalid(
-            format!("remove_{kind}s"),
-            problem,
-            "change or remove that first",
-        ))
     }
 }
 
