@@ -29,7 +29,7 @@ impl State {
         }
 
         if replace {
-            let ended = self.keyring.take_restored_keys().into_iter();
+            let ended = std::mem::take(&mut self.keyring.restored_keys).into_iter();
             self.work.dirty.extend(ended.map(EntityKey::RestoredKey));
         }
     }

@@ -246,7 +246,7 @@ impl State {
             ConfigChange::RemoveQueue(id) => {
                 self.queues.remove(id);
                 self.remove_emergency_close(&CloseTarget::Queue(id.clone()));
-                if self.statistics.remove(id) {
+                if self.statistics.by_queue.remove(id).is_some() {
                     self.work.dirty.push(EntityKey::Stats(id.clone()));
                 }
                 self.schedule_window_slide(id);

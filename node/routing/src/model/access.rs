@@ -66,10 +66,10 @@ pub struct RevokedSessions {
 /// The cluster's API keys and its signing key for visitor tokens.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Keyring {
-    api_keys: BTreeMap<String, ApiKey>,
+    pub(crate) api_keys: BTreeMap<String, ApiKey>,
     token_secret: Option<Secret>,
-    restored_keys: BTreeSet<PublicKey>,
-    revoked_sessions: BTreeMap<String, RevokedSessions>,
+    pub(crate) restored_keys: BTreeSet<PublicKey>,
+    pub(crate) revoked_sessions: BTreeMap<String, RevokedSessions>,
 }
 
 impl Keyring {
@@ -91,14 +91,6 @@ impl Keyring {
     /// Returns the revoked sessions by the person's name.
     pub fn revoked_sessions(&self) -> &BTreeMap<String, RevokedSessions> {
         &self.revoked_sessions
-    }
-
-    pub(crate) fn insert_restored_key(&mut self, key: PublicKey) {
-        self.restored_keys.insert(key);
-    }
-
-    pub(crate) fn insert_revoked_sessions(&mut self, name: String, revoked: RevokedSessions) {
-        self.revoked_sessions.insert(name, revoked);
     }
 
     /// Adds a key, idempotently, and returns true if it is new. Rejects a different key of the same
@@ -135,13 +127,8 @@ impl Keyring {
             return Err(Reject::full("api_keys", API_KEYS_MAX as u64, 0));
         }
 
-        self.insert_api_key(key);
-        Ok(true)
-    }
-
-    /// Stores a key as it is, without checks.
-    pub(crate) fn insert_api_key(&mut self, key: ApiKey) {
         self.api_keys.insert(key.id.clone(), key);
+        Ok(true)
     }
 
     /// Revokes a key.
@@ -163,11 +150,6 @@ impl Keyring {
 
         self.token_secret = Some(secret);
         true
-    }
-
-    /// Removes the public keys from before a restore, and returns them.
-    pub(crate) fn take_restored_keys(&mut self) -> BTreeSet<PublicKey> {
-        std::mem::take(&mut self.restored_keys)
     }
 
     /// Revokes one session of a person, or all that began before the log `index`.

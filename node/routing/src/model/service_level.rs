@@ -68,23 +68,10 @@ pub(crate) enum StatsEvent {
 /// The recent statistics of all queues.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Statistics {
-    by_queue: BTreeMap<QueueId, QueueStats>,
+    pub(crate) by_queue: BTreeMap<QueueId, QueueStats>,
 }
 
 impl Statistics {
-    pub(crate) fn by_queue(&self) -> &BTreeMap<QueueId, QueueStats> {
-        &self.by_queue
-    }
-
-    pub(crate) fn insert(&mut self, queue: QueueId, stats: QueueStats) {
-        self.by_queue.insert(queue, stats);
-    }
-
-    /// Removes a queue's statistics. Returns true if it had any.
-    pub(crate) fn remove(&mut self, queue: &QueueId) -> bool {
-        self.by_queue.remove(queue).is_some()
-    }
-
     /// Sums a queue's minutes in the window that ends at `now`.
     pub(crate) fn window_total(&self, queue: &QueueId, now: Millis) -> MinuteStats {
         let stats = self.by_queue.get(queue);

@@ -144,13 +144,13 @@ impl State {
                 Entity::EmergencyClose(what, c) => drop(state.emergency_closes.insert(what, c)),
                 Entity::Block(chat, block) => drop(state.blocks.by_chat.insert(chat, block)),
                 Entity::IgnoredEmail(id, email) => drop(state.ignored_emails.insert(id, email)),
-                Entity::Stats(queue, stats) => state.statistics.insert(queue, stats),
+                Entity::Stats(queue, stats) => drop(state.statistics.by_queue.insert(queue, stats)),
                 Entity::Delivery(id, delivery) => state.outbox.insert(id, delivery),
                 Entity::HookCursor(id, cursor) => drop(state.hooks.by_id.insert(id, cursor)),
-                Entity::ApiKey(key) => state.keyring.insert_api_key(key),
-                Entity::RestoredKey(key) => state.keyring.insert_restored_key(key),
+                Entity::ApiKey(key) => drop(state.keyring.api_keys.insert(key.id.clone(), key)),
+                Entity::RestoredKey(key) => state.keyring.restored_keys.extend([key]),
                 Entity::RevokedSessions(name, revoked) => {
-                    state.keyring.insert_revoked_sessions(name, revoked);
+                    state.keyring.revoked_sessions.insert(name, revoked);
                 }
                 Entity::Account(name, account) => {
                     drop(state.accounts.by_name.insert(name, account))
@@ -188,7 +188,7 @@ impl State {
                 Entity::IgnoredEmail(id.clone(), self.ignored_emails.get(id)?.clone())
             }
             EntityKey::Stats(id) => {
-                Entity::Stats(id.clone(), self.statistics.by_queue().get(id)?.clone())
+                Entity::Stats(id.clone(), self.statistics.by_queue.get(id)?.clone())
             }
             EntityKey::HookCursor(id) => {
                 Entity::HookCursor(id.clone(), self.hooks.by_id.get(id)?.clone())
@@ -231,7 +231,7 @@ impl State {
         keys.extend(self.languages.keys().cloned().map(EntityKey::Language));
         keys.extend(
             self.statistics
-                .by_queue()
+                .by_queue
                 .keys()
                 .cloned()
                 .map(EntityKey::Stats),
