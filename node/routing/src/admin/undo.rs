@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use crate::command::ConfigChange;
 use crate::command::version::{ConfigVersion, EditKind, UndoEntry};
-use crate::ids::*;
 use crate::model::roster::{RosterEntry, RosterKind};
 use crate::state::{AgentState, State};
 
@@ -12,52 +11,39 @@ impl State {
     /// Returns the undo entry for a pending change; `None` if it changes no versioned object.
     pub(crate) fn undo_entry(&self, change: &ConfigChange) -> Option<UndoEntry> {
         use ConfigChange::*;
-        let put = |undo: Option<ConfigChange>, gone: ConfigChange| match undo {
-            Some(undo) if undo == *change => None,
-            Some(undo) => Some((EditKind::Replaced, undo)),
-            None => Some((EditKind::Added, gone)),
+        let removal = match change {
+            PutRoster(RosterEntry::DeskEdit(_)) => return None,
+            RemoveRoster(key) if key.kind == RosterKind::DeskEdit => return None,
+            PutRegion(region) => Some(RemoveRegion(region.id.clone())),
+            PutSchedule(schedule) => Some(RemoveSchedule(schedule.id.clone())),
+            PutQueue(queue) => Some(RemoveQueue(queue.id.clone())),
+            PutAgent(agent) => Some(RemoveAgent(agent.id.clone())),
+            PutRoster(entry) => Some(RemoveRoster(entry.key())),
+            _ => None,
         };
-        let (how, undo) = match change {
-            PutWorkspace(w) if *w == self.workspace => None,
-            PutWorkspace(_) => Some((EditKind::Replaced, PutWorkspace(self.workspace.clone()))),
-            PutRegion(r) => put(self.region_as_put(&r.id), RemoveRegion(r.id.clone())),
-            PutSchedule(s) => put(self.schedule_as_put(&s.id), RemoveSchedule(s.id.clone())),
-            PutQueue(q) => put(self.queue_as_put(&q.id), RemoveQueue(q.id.clone())),
-            PutAgent(a) => put(self.agent_as_put(&a.id), RemoveAgent(a.id.clone())),
-            RemoveRegion(id) => self.region_as_put(id).map(|undo| (EditKind::Removed, undo)),
-            RemoveSchedule(id) => self
-                .schedule_as_put(id)
-                .map(|undo| (EditKind::Removed, undo)),
-            RemoveQueue(id) => self.queue_as_put(id).map(|undo| (EditKind::Removed, undo)),
-            RemoveAgent(id) => self.agent_as_put(id).map(|undo| (EditKind::Removed, undo)),
-            PutRoster(RosterEntry::DeskEdit(_)) => None,
-            RemoveRoster(key) if key.kind == RosterKind::DeskEdit => None,
-            PutRoster(entry) => {
-                let key = entry.key();
-                put(self.roster.get(&key).map(PutRoster), RemoveRoster(key))
-            }
-            RemoveRoster(key) => self
-                .roster
-                .get(key)
-                .map(|old| (EditKind::Removed, PutRoster(old))),
-            ExtendSchedule(_) | LearnLanguage(_) | IfVersion(_) => None,
-        }?;
-        Some(UndoEntry { kind: how, undo })
+
+        let is_put = removal.is_some() || matches!(change, PutWorkspace(_));
+        let (kind, undo) = match self.find_current(removal.as_ref().unwrap_or(change)) {
+            Some(current) if current == *change => return None,
+            Some(current) if is_put => (EditKind::Replaced, current),
+            Some(current) => (EditKind::Removed, current),
+            None => (EditKind::Added, removal?),
+        };
+        Some(UndoEntry { kind, undo })
     }
 
-    fn region_as_put(&self, id: &RegionId) -> Option<ConfigChange> {
-        self.regions.get(id).cloned().map(ConfigChange::PutRegion)
-    }
-    fn schedule_as_put(&self, id: &ScheduleId) -> Option<ConfigChange> {
-        let schedule = self.schedules.get(id).cloned();
-        schedule.map(ConfigChange::PutSchedule)
-    }
-    fn queue_as_put(&self, id: &QueueId) -> Option<ConfigChange> {
-        self.queues.get(id).cloned().map(ConfigChange::PutQueue)
-    }
-    fn agent_as_put(&self, id: &AgentId) -> Option<ConfigChange> {
-        let agent = self.agents.get(id).map(|a| a.config.clone());
-        agent.map(ConfigChange::PutAgent)
+    /// Returns the change that restores the workspace, or the object that a removal names.
+    fn find_current(&self, change: &ConfigChange) -> Option<ConfigChange> {
+        use ConfigChange::*;
+        Some(match change {
+            PutWorkspace(_) => PutWorkspace(self.workspace.clone()),
+            RemoveRegion(id) => PutRegion(self.regions.get(id)?.clone()),
+            RemoveSchedule(id) => PutSchedule(self.schedules.get(id)?.clone()),
+            RemoveQueue(id) => PutQueue(self.queues.get(id)?.clone()),
+            RemoveAgent(id) => PutAgent(self.agents.get(id)?.config.clone()),
+            RemoveRoster(key) => PutRoster(self.roster.get(key)?),
+            _ => return None,
+        })
     }
 
     /// Copies the configuration, without chats or indexes, for use with [`Self::undo`].

@@ -104,7 +104,7 @@ impl Command {
             } => {
                 id("agent_id", agent.as_str())?;
                 chat_id(chat)?;
-                to.validate("to")?;
+                to.validate()?;
                 check_length("note", note, 0, TEXT_BYTES_MAX)
             }
             Self::RequestAssist {
@@ -122,7 +122,7 @@ impl Command {
                     let problem = "this handover is automatic";
                     return Err(invalid("purpose", problem, "request a handover"));
                 }
-                to.validate("to")?;
+                to.validate()?;
                 if *patience_ms != 0 {
                     check_bounds("max_wait", *patience_ms, PATIENCE_MS)?;
                 }
@@ -140,7 +140,7 @@ impl Command {
                 check_count("tags", tags.len(), 0, TAGS_MAX)?;
                 check_tags("tags", tags)
             }
-            Self::CloseChat { chat, reason } => {
+            Self::CloseChat { chat, reason } | Self::FailTurn { chat, reason, .. } => {
                 chat_id(chat)?;
                 check_length("reason", reason, 0, REASON_BYTES_MAX)
             }
@@ -180,10 +180,6 @@ impl Command {
                 row.validate_removed()
             }
             Self::AnswerTurn(answer) => answer.validate(),
-            Self::FailTurn { chat, reason, .. } => {
-                chat_id(chat)?;
-                check_length("reason", reason, 0, REASON_BYTES_MAX)
-            }
             Self::RequestPerson { chat } => chat_id(chat),
             Self::RestoreBot { agent } => id("agent_id", agent.as_str()),
             Self::SendVerificationCode { chat }
@@ -230,7 +226,7 @@ impl Command {
             Self::Supervise { chat, .. } => chat_id(chat),
             Self::MoveChat { chat, to, note } => {
                 chat_id(chat)?;
-                to.validate("to")?;
+                to.validate()?;
                 check_length("note", note, 0, TEXT_BYTES_MAX)
             }
             Self::Configure(changes) => check_range(
@@ -342,28 +338,17 @@ impl NewChat {
 }
 
 impl TransferTo {
-    fn validate(&self, at: &str) -> Result<(), Reject> {
+    fn validate(&self) -> Result<(), Reject> {
         match self {
-            Self::Queue(queue) => {
-                check_length(&format!("{at}.queue_id"), queue.as_str(), 1, ID_BYTES_MAX)
-            }
-            Self::Agent(other) => {
-                check_length(&format!("{at}.agent_id"), other.as_str(), 1, ID_BYTES_MAX)
-            }
+            Self::Queue(queue) => check_length("to.queue_id", queue.as_str(), 1, ID_BYTES_MAX),
+            Self::Agent(other) => check_length("to.agent_id", other.as_str(), 1, ID_BYTES_MAX),
             Self::Skills(skills) => {
-                let field = format!("{at}.skills");
-                check_count(&field, skills.len(), 1, CHAT_SKILLS_MAX)?;
-                check_skills(&field, skills, CHAT_SKILLS_MAX)
+                check_count("to.skills", skills.len(), 1, CHAT_SKILLS_MAX)?;
+                check_skills("to.skills", skills, CHAT_SKILLS_MAX)
             }
             Self::Region(to) => {
-                check_length(
-                    &format!("{at}.region_id"),
-                    to.region.as_str(),
-                    1,
-                    ID_BYTES_MAX,
-                )?;
-                let hold = to.hold_ms.into();
-                check_range(&format!("{at}.hold_time"), hold, 1, DAY_MS.into())
+                check_length("to.region_id", to.region.as_str(), 1, ID_BYTES_MAX)?;
+                check_bounds("to.hold_time", to.hold_ms, (1, DAY_MS))
             }
         }
     }

@@ -237,7 +237,6 @@ impl State {
             };
 
             let known = &chat.conversation;
-            let closed = chat.is_closed();
             let number = mark.number.min(known.public_count);
             match &mark.by.person {
                 Person::Visitor if number > known.visitor_read => {
@@ -254,10 +253,7 @@ impl State {
                 _ => continue,
             }
 
-            if closed {
-                let chat = self.chats[&mark.chat].clone();
-                self.work.history.insert(mark.chat.clone(), chat);
-            }
+            self.store_if_closed(&mark.chat);
         }
         Ok(Answer::Done)
     }

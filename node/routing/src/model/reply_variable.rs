@@ -1,7 +1,8 @@
 //! The variables in the texts of saved replies.
 
 /// A value that a saved reply names as `{{name}}` or `{{name|substitute}}`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumString)]
+#[strum(serialize_all = "snake_case")]
 pub enum ReplyVariable {
     /// The name in the visitor's contact details.
     VisitorName,
@@ -9,17 +10,6 @@ pub enum ReplyVariable {
     AgentName,
     /// The organisation's display name.
     WorkspaceName,
-}
-
-impl ReplyVariable {
-    fn parse(name: &str) -> Option<Self> {
-        match name.trim() {
-            "visitor_name" => Some(Self::VisitorName),
-            "agent_name" => Some(Self::AgentName),
-            "workspace_name" => Some(Self::WorkspaceName),
-            _ => None,
-        }
-    }
 }
 
 /// The name of a variable that does not exist.
@@ -43,7 +33,8 @@ pub fn fill_variables<'a>(
         && let Some((inside, after)) = opened.split_once("}}")
     {
         let (name, substitute) = inside.split_once('|').unwrap_or((inside, ""));
-        let variable = ReplyVariable::parse(name).ok_or_else(|| UnknownVariable(name.into()))?;
+        let variable = name.trim().parse::<ReplyVariable>();
+        let variable = variable.map_err(|_| UnknownVariable(name.into()))?;
 
         match [look_up(variable), substitute.trim()] {
             ["", ""] => filled += before.trim_end_matches(' '),
