@@ -193,7 +193,7 @@ fn render_value_check(setting: &Setting) -> Option<String> {
                 "value.check_fields(&field, config)?;".to_owned()
             }
             (_, kind, _) if is_reference(setting) => {
-                format!("config.require_{kind:?}(&field, value)?;").to_lowercase()
+                format!("config.{kind:?}s.require(&field, value)?;").to_lowercase()
             }
             (_, ValueFormat::Id, _) if may_be_empty => {
                 "if !value.is_empty() { check_id(&field, value)?; }".to_owned()

@@ -186,18 +186,6 @@ impl<'a> PendingConfig<'a> {
         Ok(view)
     }
 
-    fn require_region(&self, field: &str, id: &RegionId) -> CheckResult {
-        self.regions.require(field, id)
-    }
-    fn require_schedule(&self, field: &str, id: &ScheduleId) -> CheckResult {
-        self.schedules.require(field, id)
-    }
-    fn require_queue(&self, field: &str, id: &QueueId) -> CheckResult {
-        self.queues.require(field, id)
-    }
-    fn require_agent(&self, field: &str, id: &AgentId) -> CheckResult {
-        self.agents.require(field, id)
-    }
     fn queue(&self, id: &QueueId) -> Option<&'a Queue> {
         let change = self.queues.changes.get(id).copied();
         change.unwrap_or_else(|| self.state.queues.get(id))
@@ -326,12 +314,8 @@ impl<'a> PendingConfig<'a> {
                 ));
             }
         }
-        check_count(
-            "regions",
-            self.regions.list_all(|region| region).count(),
-            0,
-            REGIONS_MAX,
-        )
+        let regions = self.regions.list_all(|region| region);
+        check_count("regions", regions.count(), 0, REGIONS_MAX)
     }
 }
 
