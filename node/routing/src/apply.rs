@@ -255,8 +255,11 @@ impl State {
             } => self.rewrite_closed_chat(chat, queue, record),
             Command::Tick => Ok(Answer::Done),
             Command::PinLeader { region } => {
-                let region = region.clone();
-                self.meta.pin = region.map(|region| LeadershipPin::new(region, actor, now));
+                self.meta.pin = region.clone().map(|region| LeadershipPin {
+                    region,
+                    by: actor.to_owned(),
+                    at: now,
+                });
                 Ok(Answer::Done)
             }
             Command::PutApiKey(key) => {

@@ -45,6 +45,21 @@ struct ChatSnapshot {
     turn: Option<WaitPosition>,
 }
 
+impl ChatSnapshot {
+    fn from_chat(state: &State, chat: &Chat) -> Self {
+        Self {
+            arrival: ArrivalSnapshot::from_chat(chat),
+            bot: BotSnapshot::from_chat(state, chat),
+            assignment: chat.assignment,
+            closed: chat.is_closed().then(|| chat.phase.clone()),
+            assist: chat.assist.as_ref().map(|(of, _)| of.clone()),
+            holders: chat.holders().to_vec(),
+            parked_by: chat.parked_by().cloned(),
+            turn: WaitPosition::from_chat(state, chat),
+        }
+    }
+}
+
 impl TransitionChecker {
     /// Creates a checker that starts from `state`.
     pub fn from_state(state: &State) -> Self {
@@ -121,31 +136,9 @@ impl TransitionChecker {
         self.correction = state.meta.correction;
         self.version = state.meta.version;
         self.erased_chats = state.meta.archive.erased_chats;
-        self.chats.retain(|id, _| state.chats.contains_key(id));
-        for (id, chat) in &state.chats {
-            let known = self
-                .chats
-                .entry(id.clone())
-                .or_insert_with(|| ChatSnapshot {
-                    arrival: ArrivalSnapshot::from_chat(chat),
-                    bot: BotSnapshot::from_chat(state, chat),
-                    assignment: 0,
-                    closed: None,
-                    assist: chat.assist.as_ref().map(|(of, _)| of.clone()),
-                    holders: Vec::new(),
-                    parked_by: None,
-                    turn: None,
-                });
-            known.arrival = ArrivalSnapshot::from_chat(chat);
-            known.bot = BotSnapshot::from_chat(state, chat);
-            known.turn = WaitPosition::from_chat(state, chat);
-            known.holders = chat.holders().to_vec();
-            known.parked_by = chat.parked_by().cloned();
-            known.assignment = chat.assignment;
-            if known.closed.is_none() && chat.is_closed() {
-                known.closed = Some(chat.phase.clone());
-            }
-        }
+        let chats = state.chats.iter();
+        let chats = chats.map(|(id, chat)| (id.clone(), ChatSnapshot::from_chat(state, chat)));
+        self.chats = chats.collect();
         let sessions = state.agents.iter();
         let sessions = sessions.map(|(id, agent)| (id.clone(), SessionSnapshot::from_agent(agent)));
         self.sessions = sessions.collect();

@@ -50,16 +50,6 @@ pub struct LeadershipPin {
     pub at: Millis,
 }
 
-impl LeadershipPin {
-    pub(crate) fn new(region: RegionId, by: &str, at: Millis) -> Self {
-        Self {
-            region,
-            by: by.to_owned(),
-            at,
-        }
-    }
-}
-
 /// One record for each of some nodes. Reads like a map; only commands change it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeMap<T>(BTreeMap<NodeId, T>);

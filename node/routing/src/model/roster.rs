@@ -69,6 +69,10 @@ impl RosterKind {
         }
     }
 
+    fn keys<T>(self, entries: &BTreeMap<String, T>) -> impl Iterator<Item = RosterKey> {
+        entries.keys().map(move |id| self.key(id))
+    }
+
     /// Returns the key of the entry of this kind with `id`.
     pub fn key(self, id: &str) -> RosterKey {
         RosterKey {
@@ -158,19 +162,11 @@ impl Roster {
 
     /// Returns the keys of all entries, in order.
     pub(crate) fn keys(&self) -> impl Iterator<Item = RosterKey> {
-        let teams = self.teams.keys().map(|id| RosterKind::Team.key(id));
-        teams
-            .chain(self.absences.keys().map(|id| RosterKind::Absence.key(id)))
-            .chain(
-                self.saved_replies
-                    .keys()
-                    .map(|id| RosterKind::SavedReply.key(id)),
-            )
-            .chain(
-                self.desk_edits
-                    .keys()
-                    .map(|id| RosterKind::DeskEdit.key(id)),
-            )
+        RosterKind::Team
+            .keys(&self.teams)
+            .chain(RosterKind::Absence.keys(&self.absences))
+            .chain(RosterKind::SavedReply.keys(&self.saved_replies))
+            .chain(RosterKind::DeskEdit.keys(&self.desk_edits))
     }
 
     pub(crate) fn insert(&mut self, entry: RosterEntry) {
