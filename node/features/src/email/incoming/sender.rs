@@ -21,8 +21,9 @@ const NO_REPLY_PREFIXES: [&str; 5] = [
     "do-not-reply",
 ];
 
-/// The reason that an email reaches no chat.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The reason that an email reaches no chat. The public API shows its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub(crate) enum IgnoreReason {
     /// An absence notice or another program's email.
     Automatic,
@@ -34,19 +35,6 @@ pub(crate) enum IgnoreReason {
     Own,
     /// The mail server was told to bounce it.
     Refused,
-}
-
-impl IgnoreReason {
-    /// Returns its name in the public API.
-    pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            Self::Automatic => "automatic",
-            Self::List => "list",
-            Self::Report => "report",
-            Self::Own => "own",
-            Self::Refused => "refused",
-        }
-    }
 }
 
 /// The person behind an email.

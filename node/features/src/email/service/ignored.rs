@@ -52,8 +52,9 @@ impl EmailHandler {
             return Ok(());
         }
 
-        tracing::info!(reason = reason.as_str(), queue = %record.queue, "an email reached no chat");
-        record.reason = reason.as_str().to_owned();
+        let reason: &str = reason.into();
+        tracing::info!(reason, queue = %record.queue, "an email reached no chat");
+        record.reason = reason.to_owned();
         let email = Some(Box::new(record));
         let command = Command::SetIgnoredEmail { id, email };
         self.write(caller, RequestKey::default(), command)
