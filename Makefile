@@ -182,7 +182,7 @@ test-whatsapp: ## check the WhatsApp stub against Meta's schema, which tests/wha
 	$(TARGET)/tools/clients/python/bin/python tests/whatsapp_schema.py "$(SCHEMA)" $(TARGET)/whatsapp.jsonl
 
 test-answers: setup ## measure the answer bot on banking77's train.csv and test.csv; BANKING77=DIRECTORY
-	BANKING77=$(abspath $(BANKING77)) cargo test $(CARGO_FLAGS) --lib answers::banking77 -- --ignored --nocapture
+	BANKING77=$(abspath $(BANKING77)) cargo test $(CARGO_FLAGS) --lib answers::banking77_tests -- --ignored --nocapture
 
 test-emails: setup ## measure the email parser; EMAILS=DIRECTORY of mikel/mail, REPORTS=DIRECTORY maildir/bsd of sisimai/set-of-emails
 	EMAILS=$(abspath $(EMAILS)) REPORTS=$(abspath $(REPORTS)) cargo test $(CARGO_FLAGS) --lib incoming::tests::collections -- --ignored --nocapture --test-threads=1

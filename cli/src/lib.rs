@@ -10,7 +10,7 @@ pub mod credentials;
 mod help;
 pub mod node_binary;
 #[cfg(test)]
-mod reference;
+mod reference_tests;
 pub mod settings;
 mod suggest;
 

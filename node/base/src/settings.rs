@@ -6,7 +6,7 @@ pub mod backup;
 pub mod files;
 pub mod join;
 #[cfg(test)]
-mod reference;
+mod reference_tests;
 pub mod web;
 
 use std::collections::BTreeMap;

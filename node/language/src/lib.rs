@@ -66,7 +66,7 @@ mod tag;
 mod variety;
 
 #[cfg(test)]
-mod drift;
+mod drift_tests;
 
 pub use detect::{DetectedLanguage, detect_language};
 pub use error::LanguageError;

@@ -19,7 +19,7 @@ mod pages;
 mod polling;
 mod readiness;
 #[cfg(test)]
-mod reference;
+mod reference_tests;
 pub mod server;
 mod sign_in;
 mod tickets;

@@ -1,7 +1,7 @@
 //! Finds the saved replies that fit a question, for the answer bot, other bots and the desk.
 
 #[cfg(test)]
-mod banking77;
+mod banking77_tests;
 mod bot;
 mod library;
 mod matcher;
