@@ -16,25 +16,8 @@ convert_record! {
     ApiKey as log::ApiKey { id, role, subject, namespace, queues, secret, until, by, at }
 }
 
-pub(super) fn write_revoked_sessions(
-    name: &str,
-    revoked: &RevokedSessions,
-) -> log::RevokedSessions {
-    log::RevokedSessions {
-        name: name.to_owned(),
-        before_index: revoked.before_index,
-        before: revoked.before,
-        signed_out: revoked.signed_out.iter().cloned().collect(),
-        changed: revoked.changed,
-    }
-}
-
-pub(super) fn read_revoked_sessions(stored: log::RevokedSessions) -> (String, RevokedSessions) {
-    let revoked = RevokedSessions {
-        before_index: stored.before_index,
-        before: stored.before,
-        signed_out: stored.signed_out.into_iter().collect(),
-        changed: stored.changed,
-    };
-    (stored.name, revoked)
+convert_record! {
+    RevokedSessions as log::RevokedSessions { before_index, before, signed_out, changed }
+    write(revoked) { name: String::new() }
+    read(stored) {}
 }

@@ -8,7 +8,9 @@ use meridian_routing::model::CloseTarget;
 use meridian_routing::model::access::Secret;
 use meridian_routing::model::audit::AuditChain;
 use meridian_routing::model::nodes::{JoinToken, NodeDrain};
-use meridian_routing::state::{CachedRequest, Entity, EntityKey, LastAgent, Meta, Totals};
+use meridian_routing::state::{
+    AgentState, CachedRequest, Entity, EntityKey, LastAgent, Meta, Totals,
+};
 use prost::Message as _;
 
 use super::config::{ConfigValue as _, read_stored};
@@ -97,7 +99,7 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
         Entity::Schedule(s) => Out::Schedule(model::write_schedule(s)),
         Entity::Queue(q) => Out::Queue(q.to_proto()),
         Entity::Roster(entry) => Out::Roster(super::roster::write_entry(entry)),
-        Entity::Agent(a) => Out::Agent(model::write_agent_state(a)),
+        Entity::Agent(a) => Out::Agent(AgentState::to_stored(a)),
         Entity::Chat(c) => Out::Chat(Box::new(chat::write_chat(c))),
         Entity::Stats(queue, stats) => Out::Stats(log::QueueStats {
             queue: queue.to_string(),
@@ -119,9 +121,10 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
         Entity::ApiKey(key) => Out::ApiKey(key.to_stored()),
         Entity::TokenSecret(secret) => Out::TokenSecret(secret.0.to_vec()),
         Entity::RestoredKey(key) => Out::RestoredKey(key.to_vec()),
-        Entity::RevokedSessions(name, revoked) => {
-            Out::RevokedSessions(access::write_revoked_sessions(name, revoked))
-        }
+        Entity::RevokedSessions(name, revoked) => Out::RevokedSessions(log::RevokedSessions {
+            name: name.clone(),
+            ..revoked.to_stored()
+        }),
         Entity::Account(name, stored) => Out::Account(log::Account {
             name: name.clone(),
             ..stored.to_stored()
@@ -199,7 +202,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
         In::Schedule(s) => Entity::Schedule(model::read_schedule(s)?),
         In::Roster(entry) => Entity::Roster(super::roster::read_entry(entry)?),
         In::Queue(q) => Entity::Queue(read_stored(&q, "queue")?),
-        In::Agent(a) => Entity::Agent(Arc::new(model::read_agent_state(a)?)),
+        In::Agent(a) => Entity::Agent(Arc::new(read_record(a)?)),
         In::Chat(c) => Entity::Chat(Arc::new(chat::read_chat(*c)?)),
         In::Stats(s) => Entity::Stats(s.queue.as_str().into(), read_record(s)?),
         In::EmergencyClose(c) => {
@@ -219,8 +222,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
             Entity::RestoredKey(access::read_exact_digest(&key, "restored_key")?)
         }
         In::RevokedSessions(stored) => {
-            let (name, revoked) = access::read_revoked_sessions(stored);
-            Entity::RevokedSessions(name, revoked)
+            Entity::RevokedSessions(stored.name.clone(), read_record(stored)?)
         }
         In::Account(stored) => Entity::Account(stored.name.clone(), read_record(stored)?),
         In::TokenSecret(secret) => {

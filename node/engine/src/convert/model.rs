@@ -163,55 +163,36 @@ pub(super) fn read_schedule(s: log::Schedule) -> CodecResult<Schedule> {
     })
 }
 
-pub(super) fn write_agent_state(a: &AgentState) -> log::AgentState {
-    log::AgentState {
-        config: Some(a.config.to_proto()),
-        reported: a.reported.map(write_status),
-        presence: a.presence as i32,
-        presence_before: a.presence_before as i32,
-        epoch: a.epoch,
-        node: a.node,
-        grace_ms: a.grace_ms,
-        grace_until: a.grace_until,
-        missed: a.missed,
-        idle_since: a.idle_since,
-        excess: a.excess,
-        missed_at: a.missed_at,
-        overtime: a.overtime,
-        turn: a.turn,
-        pass: a.pass,
-        stats: write_unless_default(&a.tally),
-        working_since: a.working_since,
-        stopped_at: a.stopped_at,
-        break_due: a.break_due,
-        called: a.called,
-        failed_turns: a.failed_turns,
-        epoch_first: a.epoch_first,
+convert_record! {
+    AgentState as log::AgentState {
+        presence,
+        presence_before,
+        epoch,
+        node,
+        grace_ms,
+        grace_until,
+        missed,
+        idle_since,
+        excess,
+        missed_at,
+        overtime,
+        turn,
+        pass,
+        working_since,
+        stopped_at,
+        break_due,
+        called,
+        failed_turns,
+        epoch_first,
     }
-}
-pub(super) fn read_agent_state(a: log::AgentState) -> CodecResult<AgentState> {
-    Ok(AgentState {
-        config: read_stored(&require_field(a.config, "agent.config")?, "agent")?,
-        presence: read_presence(a.presence)?,
-        reported: a.reported.map(read_status).transpose()?,
-        presence_before: read_presence(a.presence_before)?,
-        epoch: a.epoch,
-        node: a.node,
-        grace_ms: a.grace_ms,
-        grace_until: a.grace_until,
-        missed: a.missed,
-        idle_since: a.idle_since,
-        excess: a.excess,
-        missed_at: a.missed_at,
-        overtime: a.overtime,
-        turn: a.turn,
-        pass: a.pass,
-        tally: read_or_default(a.stats)?,
-        working_since: a.working_since,
-        stopped_at: a.stopped_at,
-        break_due: a.break_due,
-        called: a.called,
-        failed_turns: a.failed_turns,
-        epoch_first: a.epoch_first,
-    })
+    write(agent) {
+        config: Some(agent.config.to_proto()),
+        reported: agent.reported.map(write_status),
+        stats: write_unless_default(&agent.tally),
+    }
+    read(stored) {
+        config: read_stored(&require_field(stored.config, "agent.config")?, "agent")?,
+        reported: stored.reported.map(read_status).transpose()?,
+        tally: read_or_default(stored.stats)?,
+    }
 }
