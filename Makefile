@@ -240,6 +240,9 @@ bench: bench-build ## benchmark against etcd, RabbitMQ and PostgreSQL; over an h
 bench-quick: bench-build ## run each benchmark briefly, as a smoke test
 	$(TARGET)/release/bench --out target/bench --quick $(BENCH)
 
+bench-routing: setup ## compare the default policy with round robin on simulated visitors, and update docs/internals/routing-quality.md
+	bash tests/scripts/routing-quality.sh $(CARGO_FLAGS)
+
 bench-history: ## time search and reports over a year of chats; HISTORY_CHATS=1000000
 	cargo bench -p meridian-reporting --bench history
 

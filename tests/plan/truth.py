@@ -183,14 +183,12 @@ def predict(whole, smaller):
 def compare(seed, whole, smaller):
     """Prints a seed's service levels, and returns the prediction's error in points."""
     plan = predict(whole, smaller)
-    was, replayed, predicted = (
-        100 * plan[column]["service_level"] if plan.get(column) else math.inf
-        for column in ("was", "replayed", "planned")
-    )
+    level = plan["serviceLevel"]
+    was, replayed, predicted = (level.get(key, math.inf) for key in ("was", "replayed", "planned"))
     truth = smaller.read_json("report.json")["totals"]["serviceLevel"]
 
     levels = "".join(f"{level:11.1f}" for level in (was, replayed, predicted, truth))
-    print(f"{seed:4}{levels}{'' if plan['verdict'] else '  no verdict'}", flush=True)
+    print(f"{seed:4}{levels}  {plan.get('mismatch', '')}", flush=True)
     return abs(predicted - truth)
 
 

@@ -359,7 +359,7 @@ fn measure(mut config: api::Configuration, people: People, days: Millis) -> [f64
         all.service_level(),
         worst.fold(100.0, f64::min),
         all.abandonment(),
-        0.0, // OWN
+        all.own_language(),
     ]
 }
 

@@ -26,7 +26,7 @@ const PAGE_EVENTS: u32 = 1_000;
 /// Arguments of `meridian plan`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-The replay runs on this machine, and changes nothing. docs/guides/planning.md explains it.")]
+The replay runs on this machine, and changes nothing. docs/guides/replay.md explains it.")]
 pub struct PlanCommand {
     /// Configuration file to try, as for `meridian apply`; - reads standard input
     #[arg(short, long, value_name = "PATH")]

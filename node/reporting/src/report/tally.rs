@@ -214,6 +214,7 @@ pub fn tally_waits<'a>(waits: impl IntoIterator<Item = &'a api::ChatWait>) -> ap
             in_target: wait.within_target,
             duration: wait.duration.to_millis().cast_signed(),
             open_duration: wait.open_duration.to_millis().cast_signed(),
+            own_language: wait.own_language,
         };
         tally.add(fact, false, 0);
     }

@@ -61,15 +61,16 @@ impl Queue {
     /// Returns the waiting time at which one of the [`Self::effective_steps`] starts.
     ///
     /// The second default step starts at two thirds of the service level threshold, in whole
-    /// seconds. That leaves time to accept its offer. The later ones keep their proportions.
+    /// seconds if it can. That leaves time to accept its offer. The later ones keep in proportion.
     fn step_start(&self, step: &RelaxationStep) -> Millis {
         let after = Millis::from(step.after_ms);
         if !self.steps.is_empty() {
             return after;
         }
 
-        let seconds = Millis::from(self.service_level_threshold_ms) * 2 / 3 / 1000;
-        after * seconds.max(1) * 1000 / Millis::from(DEFAULT_STEPS[1].after_ms)
+        let exact = (Millis::from(self.service_level_threshold_ms) * 2 / 3).max(1);
+        let unit = if exact < 1_000 { 1 } else { 1_000 };
+        after * (exact - exact % unit) / Millis::from(DEFAULT_STEPS[1].after_ms)
     }
 
     /// Returns the step that never ends.
