@@ -285,13 +285,11 @@ fn draw_visit(dice: &Dice, number: usize, arrival: Millis, language: &str) -> Vi
     }
 }
 
-/// Returns a queue with the default policy. The work includes the visitors' pauses.
+/// Returns a queue with the default policy.
 fn build_default_queue(target_s: u64) -> api::Queue {
     api::Queue {
         id: "support".into(),
         service_level_threshold: to_duration(target_s * 1_000),
-        idle_warning: to_duration(0),
-        idle_close: to_duration(0),
         ..Default::default()
     }
 }

@@ -11,10 +11,9 @@ use meridian_routing::apply::Outcome;
 use meridian_routing::command::{Command, StampedCommand};
 use meridian_routing::ids::Millis;
 use meridian_routing::limits::HOUR_MS;
-use meridian_routing::model::Agent;
 use meridian_routing::model::event::Fact;
 
-use crate::simulator::{Act, Script, Task, Visit};
+use crate::simulator::Script;
 
 /// The prefix of the chats that make work, but whose waits do not count.
 pub(crate) const UNCOUNTED_PREFIX: &str = "uncounted-";
@@ -22,8 +21,8 @@ pub(crate) const UNCOUNTED_PREFIX: &str = "uncounted-";
 /// The waits and the staffed time of a period.
 pub struct Measurement {
     period: Range<Millis>,
-    /// The ended waits for a person that began in the period.
-    waits: Vec<api::ChatWait>,
+    /// The waits for a person that began in the period, by their numbers.
+    waits: BTreeMap<u64, api::ChatWait>,
     /// The time since which each agent is available and on shift.
     staffed_since: BTreeMap<String, Millis>,
     staffed_ms: Millis,
@@ -36,7 +35,7 @@ impl Measurement {
     pub fn new(period: Range<Millis>) -> Self {
         Self {
             period,
-            waits: Vec::new(),
+            waits: BTreeMap::new(),
             staffed_since: BTreeMap::new(),
             staffed_ms: 0,
             turned_away: 0,
@@ -46,11 +45,13 @@ impl Measurement {
     /// Adds the next event.
     pub fn add(&mut self, event: &api::Event) {
         match &event.fact {
-            Some(api::event::Fact::WaitEnded(wait))
-                if wait.result() != api::WaitResult::Bot
-                    && self.period.contains(&wait.started_at.to_millis()) =>
+            Some(api::event::Fact::WaitEnded(wait)) if wait.result() == api::WaitResult::Bot => {
+                self.waits.remove(&wait.start_number);
+            }
+            Some(api::event::Fact::WaitStarted(wait) | api::event::Fact::WaitEnded(wait))
+                if self.period.contains(&wait.started_at.to_millis()) =>
             {
-                self.waits.push(wait.clone());
+                self.waits.insert(wait.start_number, wait.clone());
             }
             Some(api::event::Fact::AgentChanged(changed)) => {
                 self.count_staffed_time(event.occurred_at.to_millis(), changed);
@@ -81,7 +82,7 @@ impl Measurement {
 
     /// Returns the figures of all waits.
     pub fn tally_all(&self) -> api::ReportMetrics {
-        tally_waits(&self.waits)
+        tally_waits(self.waits.values())
     }
 
     /// Returns the figures of the waits of each language.
@@ -102,7 +103,7 @@ impl Measurement {
         key: impl Fn(&api::ChatWait) -> K,
     ) -> BTreeMap<K, api::ReportMetrics> {
         let mut groups = BTreeMap::<K, Vec<_>>::new();
-        for wait in &self.waits {
+        for wait in self.waits.values() {
             groups.entry(key(wait)).or_default().push(wait);
         }
 
@@ -112,23 +113,16 @@ impl Measurement {
 }
 
 impl Script for Measurement {
-    /// Lets the owner of a live chat write at once, so that none counts as silent. An answer to an
-    /// absent visitor would release the chat.
-    fn plan_tasks(&mut self, _: usize, visit: &mut Visit, _: &Agent) {
-        if visit.patience.is_some() {
-            let greeting = Act::Say("Hello".to_owned());
-            visit.tasks.push_front(Task::new(0, greeting));
-        }
-    }
-
     fn observe(&mut self, stamped: StampedCommand, outcome: &Outcome) {
         if let (Command::StartChat(new), Err(_)) = (&stamped.command, &outcome.result) {
             self.turned_away += u32::from(!new.chat.as_str().starts_with(UNCOUNTED_PREFIX));
         }
 
         for event in &outcome.events {
-            if matches!(event.fact, Fact::WaitEnded(..) | Fact::AgentChanged(_))
-                && !event.chat.as_str().starts_with(UNCOUNTED_PREFIX)
+            if matches!(
+                event.fact,
+                Fact::WaitStarted(_) | Fact::WaitEnded(..) | Fact::AgentChanged(_)
+            ) && !event.chat.as_str().starts_with(UNCOUNTED_PREFIX)
             {
                 self.add(&event_to_api(event));
             }

@@ -47,6 +47,7 @@ fn render_figures(plan: &api::Plan, output: &Output) -> String {
     let mut rows = vec![
         build_row("answered in time", plan.service_level, " %"),
         build_row("abandoned", plan.abandonment, " %"),
+        build_row("left for later", plan.unanswered, " %"),
         build_row("in own language", plan.own_language, " %"),
     ];
 

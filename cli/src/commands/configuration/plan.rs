@@ -4,6 +4,7 @@ use std::process::Stdio;
 
 use clap::Args;
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::event_service_client::EventServiceClient;
 use meridian_proto::time::{ToMillis as _, to_timestamp};
 use meridian_routing::limits::DAY_MS;
@@ -12,7 +13,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{ChildStdin, ChildStdout, Command};
 
 use super::config;
-use crate::commands::{Context, read_input};
+use crate::commands::{Context, new_request_id, read_input};
 use crate::config_file::ConfigFile;
 use crate::error::CliError;
 use crate::node_binary::{NodeBinary, exit_error};
@@ -59,6 +60,7 @@ fn parse_percent(text: &str) -> Result<u32, &'static str> {
 /// Fails if the file is invalid, a request fails, or the history is too short.
 pub async fn run(context: &Context, command: PlanCommand) -> Result<(), CliError> {
     let program = command.program.resolve_path()?;
+    check_operator(context).await?;
     let (current, _) = config::fetch_latest_config(context).await?;
     let change = read_change(&command, &current)?;
 
@@ -68,7 +70,7 @@ pub async fn run(context: &Context, command: PlanCommand) -> Result<(), CliError
     let after = find_events_before(context, end - days * i64::from(DAY_MS), last).await?;
     let start = end - command.days * i64::from(DAY_MS);
     let setup = api::PlanSetup {
-        starts_at: to_timestamp(start.max(fetch_time(context, after).await?)),
+        starts_at: to_timestamp(start.max(fetch_time(context, after).await?).min(end)),
         ends_at: to_timestamp(end),
         current: Some(current),
         change,
@@ -96,6 +98,17 @@ pub async fn run(context: &Context, command: PlanCommand) -> Result<(), CliError
     }
     let output = &context.output;
     output.print_document(&plan, || render_plan(&plan, output))
+}
+
+/// Fails for other roles. They see only a part of the configuration, or of the events.
+async fn check_operator(context: &Context) -> Result<(), CliError> {
+    let nothing = api::ApplyRequest {
+        request_id: new_request_id(),
+        dry_run: true,
+        ..Default::default()
+    };
+    context.call(nothing, AdminServiceClient::apply).await?;
+    Ok(())
 }
 
 fn read_change(

@@ -194,9 +194,11 @@ impl ChannelGateway {
             .check_not_blocked(&received.new.visitor, 0);
         allowed.map_err(WriteError::Rejected)?;
 
-        // A button's label is not in the visitor's words.
-        let is_button = matches!(message.content, InboundContent::Button(_));
-        let text = if is_button { "" } else { message.text.as_str() };
+        let text = match message.content {
+            // Neither is in the visitor's words.
+            InboundContent::Button(_) | InboundContent::Placeholder(_) => "",
+            _ => message.text.as_str(),
+        };
         let contact = &received.new.visitor;
         let open = self
             .driver

@@ -10,7 +10,7 @@ use std::ops::Range;
 
 use meridian_proto::livechat::v1 as api;
 use meridian_routing::ids::{AgentId, Millis};
-use meridian_routing::model::{Presence, Schedule};
+use meridian_routing::model::Presence;
 use meridian_routing::state::State;
 
 use super::history::History;
@@ -76,51 +76,45 @@ pub(super) fn plan_attendance(
     let team_share = measure_attendance(history, current, history.statuses.keys());
     let people = state.agents().iter().filter(|(_, a)| !a.config.bot);
 
-    BTreeMap::from_iter(people.map(|(id, agent)| {
-        let schedule = state.agent_schedule(&agent.config);
-        let is_known = current.agents().contains_key(id);
-        let is_unchanged = !planned.agents().contains_key(id)
-            || list_own_shifts(history, current, id) == list_own_shifts(history, planned, id);
-        if is_known && (is_unchanged || schedule.is_none()) {
-            let changes = replay_statuses(history, id, schedule);
-            return (id.clone(), Attendance::Recorded(changes));
-        }
+    BTreeMap::from_iter(people.map(|(id, _)| {
+        let [before, after] = [current, planned].map(|state| {
+            let has_schedule = state.agents().get(id)?.config.schedule.is_some();
+            Some(has_schedule.then(|| list_own_shifts(history, state, id)))
+        });
 
-        // A new agent without a schedule works the hours of their region.
-        let region = state.regions().get(&agent.config.region);
-        let schedule = schedule.or_else(|| state.schedules().get(&region?.schedule));
-        let shifts = list_shifts(schedule, &history.period);
-        let share = measure_attendance(history, current, [id]).or(team_share);
-        (
-            id.clone(),
-            Attendance::Scheduled(shifts, share.unwrap_or(1.0)),
-        )
+        let attendance = if after.is_none() || before == after {
+            Attendance::Recorded(replay_statuses(history, current, id))
+        } else {
+            let share = measure_attendance(history, current, [id]).or(team_share);
+            Attendance::Scheduled(list_own_shifts(history, state, id), share.unwrap_or(1.0))
+        };
+        (id.clone(), attendance)
     }))
 }
 
+/// Returns an agent's shifts in the period. One without a schedule has those of their region.
 fn list_own_shifts(history: &History, state: &State, id: &AgentId) -> Vec<Range<Millis>> {
-    let agent = state.agents().get(id);
-    let schedule = agent.and_then(|agent| state.agent_schedule(&agent.config));
-    list_shifts(schedule, &history.period)
-}
+    let schedule = state.agents().get(id).and_then(|agent| {
+        if agent.config.schedule.is_some() {
+            return state.agent_schedule(&agent.config);
+        }
+        let region = state.regions().get(&agent.config.region)?;
+        state.schedules().get(&region.schedule)
+    });
 
-/// Returns the parts of a schedule that lie in a period.
-fn list_shifts(schedule: Option<&Schedule>, period: &Range<Millis>) -> Vec<Range<Millis>> {
+    let period = &history.period;
     let spans = schedule.into_iter().flat_map(|schedule| &schedule.spans);
     let shifts = spans.map(|span| span.start.max(period.start)..span.end.min(period.end));
     shifts.filter(|shift| !shift.is_empty()).collect()
 }
 
-fn replay_statuses(
-    history: &History,
-    id: &AgentId,
-    schedule: Option<&Schedule>,
-) -> Vec<PresenceChange> {
+fn replay_statuses(history: &History, current: &State, id: &AgentId) -> Vec<PresenceChange> {
+    let schedule = current.agent_schedule(&current.agents()[id].config);
     let statuses = history.statuses.get(id).map_or(&[][..], Vec::as_slice);
     let earlier = statuses.partition_point(|status| status.at <= history.period.start);
 
-    let current = statuses[earlier.saturating_sub(1)..].iter();
-    Vec::from_iter(current.map(|status| PresenceChange {
+    let relevant = statuses[earlier.saturating_sub(1)..].iter();
+    Vec::from_iter(relevant.map(|status| PresenceChange {
         overtime: status.on_shift && schedule.is_some_and(|hours| !hours.contains(status.at)),
         ..PresenceChange::new(status.at, id, status.presence)
     }))

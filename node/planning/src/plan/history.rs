@@ -44,8 +44,8 @@ pub(super) struct History {
     pub patience: LogNormal,
     /// All responses to offers.
     responses: Vec<OfferResponse>,
-    /// The visits that have handlings.
-    handled: Vec<usize>,
+    /// The live visits that have handlings; without any, the other ones.
+    typical: Vec<usize>,
 }
 
 /// One recorded wait with the work that followed it.
@@ -60,6 +60,12 @@ pub(super) struct PastVisit {
     handlings: Vec<Handling>,
     /// The share of the last handling that was its wrap-up.
     wrap_up_share: f64,
+}
+
+impl PastVisit {
+    fn is_asynchronous(&self) -> bool {
+        self.chat.visit.proof == VisitorProof::Email
+    }
 }
 
 impl History {
@@ -90,7 +96,7 @@ impl History {
 
     fn complete(&self, past: &PastVisit, dice: &Dice) -> Visit {
         let patience = match past {
-            _ if past.chat.visit.proof == VisitorProof::Email => None,
+            _ if past.is_asynchronous() => None,
             _ if past.has_left => Some(past.waited),
             _ => Some(self.patience.draw_above(dice, past.waited)),
         };
@@ -98,7 +104,7 @@ impl History {
 
         // A visitor who left would have made as much work as any other.
         let worked = if past.handlings.is_empty() {
-            &self.visits[dice.pick(&self.handled)]
+            &self.visits[dice.pick(&self.typical)]
         } else {
             past
         };
@@ -124,6 +130,8 @@ impl History {
 #[derive(Default)]
 struct OpenChat {
     start: api::ChatStarted,
+    /// The queue that it asked for. It may have overflowed at once.
+    first_queue: String,
     /// The responses to the offers of its current wait.
     responses: Vec<OfferResponse>,
     /// Its latest visit.
@@ -163,7 +171,7 @@ impl HistoryBuilder {
                 slowdown: SLOWDOWN_DEFAULT,
                 patience: PATIENCE_DEFAULT,
                 responses: Vec::new(),
-                handled: Vec::new(),
+                typical: Vec::new(),
             },
             messengers: channels
                 .map(|c| (c.id.clone(), c.idle_timeout_ms))
@@ -181,7 +189,9 @@ impl HistoryBuilder {
 
         match &event.fact {
             Some(Fact::ChatStarted(start)) => {
-                self.open_chat(event).start = start.clone();
+                let chat = self.open_chat(event);
+                chat.start = start.clone();
+                chat.first_queue.clone_from(&event.queue_id);
                 let version = is_in_period.then_some(start.config_version);
                 self.history.config_versions.extend(version);
             }
@@ -216,12 +226,15 @@ impl HistoryBuilder {
         }
 
         let visits = &history.visits;
-        history.handled =
-            Vec::from_iter((0..visits.len()).filter(|i| !visits[*i].handlings.is_empty()));
-        if history.handled.is_empty() {
+        let handled = (0..visits.len()).filter(|i| !visits[*i].handlings.is_empty());
+        let (emails, live): (Vec<_>, Vec<_>) = handled.partition(|i| visits[*i].is_asynchronous());
+        history.typical = if live.is_empty() { emails } else { live };
+        if history.typical.is_empty() {
             return Err(PlanError::NoWork);
         }
-        history.slowdown = fit_slowdown(&Vec::from_iter(visits.iter().flat_map(|v| &v.handlings)));
+
+        let handlings = history.typical.iter().flat_map(|i| &visits[*i].handlings);
+        history.slowdown = fit_slowdown(&Vec::from_iter(handlings));
         history.patience = self.patience.fit();
 
         history.responses = visits.iter().flat_map(|v| v.responses.clone()).collect();
@@ -239,8 +252,8 @@ impl HistoryBuilder {
         let response = match offer.result() {
             OfferResult::Accepted => OfferResponse::Accept(to_span(offer.duration)),
             OfferResult::Declined => OfferResponse::Decline(to_span(offer.duration)),
-            OfferResult::Missed => OfferResponse::Miss,
-            _ => return,
+            OfferResult::Withdrawn => OfferResponse::Accept(to_span(offer.duration) + 1),
+            _ => OfferResponse::Miss,
         };
         self.open_chat(event).responses.push(response);
     }
@@ -262,6 +275,10 @@ impl HistoryBuilder {
             ..PastVisit::default()
         };
 
+        let asked = parse_optional_id(&self.open_chat(event).first_queue);
+        if let Some(queue) = asked.filter(|_| wait.cause() == api::WaitCause::Arrival) {
+            visit.chat.queue = queue;
+        }
         if let Some(presence_ms) = self.messengers.get(&visit.chat.channel) {
             make_asynchronous(&mut visit.chat, *presence_ms);
         } else if visit.chat.channel == EMAIL_CHANNEL {
@@ -313,7 +330,7 @@ impl HistoryBuilder {
         let chat = self.open_chat(event);
         let is_handover = chat.released_at == at;
 
-        let visit = if handling.wait_number != 0 || is_handover {
+        let visit = if chat.visit.is_some() && (handling.wait_number != 0 || is_handover) {
             chat.visit
         } else {
             let mut chat = self.build_chat(event, &handling.language, UNCOUNTED_PREFIX);

@@ -94,6 +94,12 @@ impl Summary {
             service_level: self.compare(|run| run.all.service_level),
             abandonment: self.compare(|run| run.all.abandonment),
             own_language: self.compare(|run| run.all.own_language),
+            unanswered: self.compare(|RunFigures { all, .. }| {
+                Some(
+                    100.0 * f64::from(all.flowed_out + all.waiting)
+                        / f64::from(all.received.max(1)),
+                )
+            }),
             staff_hours: self.compare(|run| Some(run.staff_hours)),
             turned_away: self.compare(|run| Some(run.turned_away.into())),
             languages: self.list_languages(),

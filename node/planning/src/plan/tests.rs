@@ -7,7 +7,7 @@ use meridian_proto::time::to_timestamp;
 use meridian_routing::apply::Outcome;
 use meridian_routing::command::{NewChat, StampedCommand};
 use meridian_routing::ids::Millis;
-use meridian_routing::model::{Agent, Presence, WantedLanguage};
+use meridian_routing::model::{Presence, WantedLanguage};
 
 use super::*;
 use crate::chance::{Dice, LogNormal};
@@ -81,10 +81,6 @@ struct Recorder {
 }
 
 impl Script for Recorder {
-    fn plan_tasks(&mut self, index: usize, visit: &mut Visit, agent: &Agent) {
-        self.measurement.plan_tasks(index, visit, agent);
-    }
-
     fn observe(&mut self, command: StampedCommand, outcome: &Outcome) {
         self.events.extend(outcome.events.iter().map(event_to_api));
         self.measurement.observe(command, outcome);
@@ -113,7 +109,7 @@ fn record(team: &[&str], chats: usize) -> Recorder {
                     weight: 1_000,
                 }],
                 channel: if by_email { "email" } else { "chat" }.into(),
-                topic: "Hello".into(),
+                topic: if by_email { "Hello" } else { "" }.into(),
                 by_email,
                 ..NewChat::default()
             },
@@ -267,4 +263,40 @@ fn says_what_is_missing() {
             Err(PlanError::NobodyMatches(_))
         ));
     }
+}
+
+#[test]
+fn an_absence_outside_the_period_changes_nothing() {
+    let mut setup = build_setup(&TEAM);
+    for agent in &mut setup.current.as_mut().unwrap().agents {
+        agent.schedule.clear();
+    }
+    let absence = api::Absence {
+        id: "holiday".into(),
+        agent: "ana".into(),
+        starts_at: to_timestamp(END + 100 * HOUR),
+        ends_at: to_timestamp(END + 200 * HOUR),
+        ..Default::default()
+    };
+    setup.change = Some(api::ApplyRequest {
+        put: Some(api::Configuration {
+            absences: vec![absence],
+            ..Default::default()
+        }),
+        ..Default::default()
+    });
+
+    let plan = run_plan(setup, 250).unwrap();
+    assert_eq!(plan.staff_hours.unwrap().change, Some(0.0));
+}
+
+#[test]
+fn emails_that_nobody_answers_are_left_for_later() {
+    let setup = api::PlanSetup {
+        without: vec!["region=eu".into()],
+        ..build_setup(&TEAM)
+    };
+
+    let unanswered = run_plan(setup, 250).unwrap().unanswered.unwrap();
+    assert_eq!((unanswered.replayed(), unanswered.planned()), (0.0, 4.4));
 }

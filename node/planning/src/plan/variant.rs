@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_admin::plan::ApplyPlan;
-use meridian_engine::convert::api::changes_from_api;
+use meridian_engine::convert::api::{changes_from_api, resolve_schedule};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
 use meridian_reporting::report::strip_subtags;
@@ -11,7 +11,7 @@ use meridian_routing::command::ConfigChange;
 use meridian_routing::ids::{AgentId, Millis};
 use meridian_routing::limits::{DAY_MS, HOUR_MS};
 use meridian_routing::model::language::UNDETERMINED;
-use meridian_routing::model::{Agent, Level, Queue, QueueAssignment, SpokenLanguage, Workspace};
+use meridian_routing::model::{Agent, Level, Presence, QueueAssignment, SpokenLanguage};
 use meridian_routing::state::State;
 
 use super::PlanError;
@@ -19,10 +19,13 @@ use super::attendance::{Attendance, plan_attendance};
 use super::history::History;
 use super::summary::{RunFigures, SHIFT_HOURS};
 use crate::measurement::Measurement;
-use crate::simulator::{People, configure_state, simulate};
+use crate::simulator::{People, PresenceChange, configure_state, simulate};
 
 /// The time after the period in which its last visitors are served.
 const RUN_OUT_MS: Millis = HOUR_MS as Millis;
+
+/// The id of the extra speaker, and of their schedule.
+const SPEAKER_ID: &str = "plan.extra-speaker";
 
 /// One answer to "what if": a configuration with its people.
 #[derive(Clone)]
@@ -60,28 +63,14 @@ pub(super) fn build_states(setup: &api::PlanSetup) -> Result<(State, State), Pla
         }
     }
 
+    // A called bot would take the chats that the record shows it has handed over.
     for state in [&mut current, &mut planned] {
-        let changes = omit_recorded_features(state);
-        configure_state(state, start, changes)?;
+        let mut workspace = state.workspace().clone();
+        if !std::mem::take(&mut workspace.bots).is_empty() {
+            configure_state(state, start, vec![ConfigChange::PutWorkspace(workspace)])?;
+        }
     }
     Ok((current, planned))
-}
-
-/// Switches off the bots and the timers for idle visitors. The record includes their effects.
-fn omit_recorded_features(state: &State) -> Vec<ConfigChange> {
-    let queues = state.queues().values().map(|queue| Queue {
-        idle_warning_ms: 0,
-        idle_close_ms: 0,
-        ..queue.clone()
-    });
-    let workspace = Some(state.workspace()).filter(|workspace| !workspace.bots.is_empty());
-    let workspace = workspace.map(|workspace| Workspace {
-        bots: Vec::new(),
-        ..workspace.clone()
-    });
-
-    let changes = queues.map(ConfigChange::PutQueue);
-    Vec::from_iter(changes.chain(workspace.map(ConfigChange::PutWorkspace)))
 }
 
 /// Returns the variants without and with the changes.
@@ -155,12 +144,20 @@ impl Variant<'_> {
         let (day, hour) = (Millis::from(DAY_MS), Millis::from(HOUR_MS));
         let days = period.start / day - 1..=period.end / day;
         let starts = days.map(|number| number * day + Millis::from(speaker.from_hour()) * hour);
-        let shifts = starts.map(|at| at.max(period.start)..at + Millis::from(SHIFT_HOURS) * hour);
-        let shifts = shifts.filter(|shift| !shift.is_empty()).collect();
-        let attendance = Attendance::Scheduled(shifts, 1.0);
-        helped.attendance.insert(agent.id.clone(), attendance);
+        let length = Millis::from(SHIFT_HOURS) * hour;
+        let schedule = api::Schedule {
+            id: SPEAKER_ID.to_owned(),
+            spans: Vec::from_iter(starts.map(|at| api::UtcSpan::from_millis(at, at + length))),
+            ..api::Schedule::default()
+        };
 
-        let changes = vec![ConfigChange::PutAgent(agent)];
+        let presence = PresenceChange::new(period.start, &agent.id, Presence::Available);
+        let attendance = Attendance::Recorded(vec![presence]);
+        helped.attendance.insert(agent.id.clone(), attendance);
+        let changes = vec![
+            ConfigChange::PutSchedule(resolve_schedule("speaker", &schedule, period.start)?),
+            ConfigChange::PutAgent(agent),
+        ];
         configure_state(&mut helped.state, period.start, changes)?;
         Ok(helped)
     }
@@ -181,8 +178,8 @@ impl Variant<'_> {
         queues.retain(|queue| self.state.queues().contains_key(queue));
 
         let mut agent = Agent {
-            id: "plan.extra-speaker".into(),
-            schedule: None,
+            id: SPEAKER_ID.into(),
+            schedule: Some(SPEAKER_ID.into()),
             queues: Vec::from_iter(queues.iter().map(|q| QueueAssignment::from(q.as_str()))),
             ramp_up: Vec::new(),
             ..model.clone()

@@ -117,7 +117,7 @@ impl PresenceChange {
 /// The caller's part in a simulation.
 pub trait Script {
     /// Adjusts the remaining tasks of the visit with this index when an agent takes it.
-    fn plan_tasks(&mut self, index: usize, visit: &mut Visit, agent: &Agent);
+    fn plan_tasks(&mut self, _index: usize, _visit: &mut Visit, _agent: &Agent) {}
 
     /// Receives each command with its outcome.
     fn observe(&mut self, command: StampedCommand, outcome: &Outcome);

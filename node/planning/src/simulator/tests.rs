@@ -6,7 +6,7 @@ use meridian_engine::convert::api::changes_from_api;
 use meridian_proto::livechat::v1 as api;
 use meridian_routing::apply::Outcome;
 use meridian_routing::command::NewChat;
-use meridian_routing::model::{Agent, WantedLanguage};
+use meridian_routing::model::WantedLanguage;
 
 use super::*;
 use crate::measurement::Measurement;
@@ -21,10 +21,6 @@ struct Notes {
 }
 
 impl Script for Notes {
-    fn plan_tasks(&mut self, index: usize, visit: &mut Visit, agent: &Agent) {
-        self.measurement.plan_tasks(index, visit, agent);
-    }
-
     fn observe(&mut self, command: StampedCommand, outcome: &Outcome) {
         for event in &outcome.events {
             let result = match &event.fact {

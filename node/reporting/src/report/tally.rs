@@ -205,7 +205,7 @@ impl ReportTally {
     }
 }
 
-/// Returns the figures of ended waits for a person, as a report would count them.
+/// Returns the figures of waits for a person, as a report would count them.
 pub fn tally_waits<'a>(waits: impl IntoIterator<Item = &'a api::ChatWait>) -> api::ReportMetrics {
     let mut tally = ReportTally::default();
     for wait in waits {

@@ -14,16 +14,12 @@ use crate::state::{Chat, State};
 impl State {
     /// Moves a chat whose visitor became absent to the backlog. A call-back keeps its time.
     pub(crate) fn join_backlog(&mut self, id: &ChatId) {
-        let chat = &self.chats[id];
-        let is_first_wait = chat.answered == 0;
-        let deferral = chat.deferred();
-
+        let deferral = self.chats[id].deferred();
         let backlog_due = self.backlog_due(&self.chats[id]);
         self.edit_chat(id, |c| {
             if deferral.is_some_and(|why| why != DeferralReason::CallBack) {
                 c.phase = Phase::Waiting;
             }
-            c.left_line |= is_first_wait;
             c.leave_backlog();
             c.backlog_due = backlog_due;
             c.handling_since = 0;

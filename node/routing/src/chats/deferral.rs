@@ -88,6 +88,7 @@ impl State {
         self.edit_chat(id, |c| {
             // Only the staff may pass a person's chat to a bot.
             c.people_only |= c.tracking.handled_by_person && cause != WaitCause::Transfer;
+            c.exclude_silent_owner();
             c.phase = Phase::Waiting;
             c.since = now;
             if mutants::is(Mutant::ArrivalLost) {

@@ -118,7 +118,6 @@ impl State {
                 0 => PageState::Unknown,
                 lease => PageState::Disconnected(now + Millis::from(lease)),
             },
-            left_line: new.by_email,
             backlog_due: 0,
             overdue_since: 0,
             call_back: 0,

@@ -144,7 +144,8 @@ impl State {
         self.reset_idle_time(Some(agent));
         // The agent came back unasked, so the visitor expects no message.
         if !self.chats[id].conversation.has_open_question() {
-            self.end_silence(id);
+            self.break_silence(id, Some(&Person::Agent(agent.clone())));
+            self.restart_idle_time(id);
         }
 
         Ok(self.chat_answer(id))

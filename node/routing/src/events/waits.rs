@@ -193,7 +193,7 @@ impl State {
 
 impl Chat {
     /// Returns true if the chat came by email or messenger, so that its visitor watches no line.
-    fn is_asynchronous(&self) -> bool {
+    pub(crate) fn is_asynchronous(&self) -> bool {
         self.conversation.channel.is_some() || self.visit.proof == VisitorProof::Email
     }
 

@@ -154,7 +154,7 @@ impl State {
             EntryList::Public => {
                 let response = self.edit_conversation(id, |c| c.count_staff_message(now, arrived));
                 self.work.response = self.work.response.or(response);
-                self.end_silence(id);
+                self.break_silence(id, author.as_ref());
                 self.restart_idle_time(id);
                 self.mail_unread_answers(id);
                 self.send_to_channel(id, ChannelItem::Message(number));

@@ -11,7 +11,7 @@ use crate::ids::*;
 use crate::limits::{CHANNEL_DEFAULT, PATIENCE_MS, SILENCE_MS};
 use crate::matching::staffing::add_staffed_time;
 use crate::model::Purpose;
-use crate::model::conversation::OwnerSilence;
+use crate::model::conversation::{OwnerSilence, Person};
 use crate::state::{Chat, State};
 
 impl State {
@@ -28,13 +28,25 @@ impl State {
         }
     }
 
-    /// Stops the time for the owner's first message, and withdraws the offer to others.
-    pub(crate) fn end_silence(&mut self, id: &ChatId) {
-        if self.chats[id].conversation.silence != OwnerSilence::None {
-            self.edit_conversation(id, |c| c.silence = OwnerSilence::None);
-            self.end_silence_handover(id, "the visitor got a reply");
-            self.restart_idle_time(id);
+    /// Withdraws the offer to others after a message of the staff. The owner's ends their silence,
+    /// and any other restarts it.
+    pub(crate) fn break_silence(&mut self, id: &ChatId, author: Option<&Person>) {
+        let chat = &self.chats[id];
+        let Some(owner) = chat.active_agent().cloned() else {
+            return;
+        };
+        if chat.conversation.silence == OwnerSilence::None {
+            return;
         }
+
+        self.edit_conversation(id, |c| {
+            c.silence = OwnerSilence::Started;
+            if matches!(author, Some(Person::Agent(agent)) if *agent == owner) {
+                c.silence = OwnerSilence::None;
+                c.silent_owners.retain(|silent| *silent != owner);
+            }
+        });
+        self.end_silence_handover(id, "the visitor got a reply");
     }
 
     /// Ends the handover that a silent owner caused, if there is one.
@@ -131,11 +143,13 @@ impl State {
 }
 
 impl Chat {
-    /// Returns true if the visitor waits for the owner's first message. A call-back needs none.
+    /// Returns true if the visitor waits for the owner's first message. A call-back needs none, nor
+    /// does a chat without a page and without messages: its conversation runs elsewhere.
     pub(crate) fn awaits_owner(&self) -> bool {
+        let is_here = self.lease_ms > 0 || self.conversation.last_visitor_number > 0;
         self.conversation.silence != OwnerSilence::None
             && self.call_back == 0
-            && (self.is_live() || self.conversation.has_open_question())
+            && (self.is_live() && is_here || self.conversation.has_open_question())
     }
 
     /// Keeps the chat from its owner in the future, if their time for a first message is up.
@@ -154,7 +168,7 @@ impl Chat {
 
     /// Returns true if the chat came by email, by messenger or by another channel without a page.
     fn is_remote(&self) -> bool {
-        self.channel != CHANNEL_DEFAULT || self.conversation.channel.is_some()
+        self.is_asynchronous() || (self.channel != CHANNEL_DEFAULT && self.lease_ms == 0)
     }
 
     /// Returns true if the visitor watches the chat's page.

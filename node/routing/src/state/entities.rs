@@ -224,8 +224,6 @@ pub struct Chat {
     pub lease_ms: u32,
     /// The connection state of the visitor's page.
     pub page: PageState,
-    /// True if the visitor was absent before the first answer. The live figures then ignore it.
-    pub left_line: bool,
     /// Time until which the chat yields to those of present visitors; 0 = it does not.
     pub backlog_due: Millis,
     /// Time at which the chat passed the backlog's target; 0 = it has not.

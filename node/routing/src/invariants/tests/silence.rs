@@ -14,6 +14,7 @@ fn detects_a_silent_owner_without_a_timer_or_a_handover() {
             state.edit_conversation(&"first".into(), |c| {
                 c.silence = silence;
                 c.idle_due = 0;
+                c.last_visitor_number = c.public_count;
             });
         };
         assert_violation(InvariantFixture::with_active_chat(), forget_timer, "26:");

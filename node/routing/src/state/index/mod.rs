@@ -254,7 +254,7 @@ impl Index {
     }
     /// Returns the waiting chats of the chat's queue whose visitors are as present as its own.
     pub(crate) fn arrivals_mut(&mut self, chat: &Chat) -> &mut BTreeSet<(Millis, ChatId)> {
-        let queues = if chat.visitor_present() {
+        let queues = if chat.visitor_present() && chat.overdue_since == 0 {
             &mut self.arrivals
         } else {
             &mut self.backlog
