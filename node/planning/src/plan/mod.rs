@@ -74,12 +74,8 @@ pub fn serve_command() -> Result<(), PlanError> {
         page.events.iter().for_each(|e| planner.history.add(e));
     }
 
-    planner.run(RUNS, |plan| {
-        if write_message(&plan).is_err() {
-            // The command has ended, so nobody reads the result.
-            std::process::exit(1);
-        }
-    })
+    // A write fails only if the command has ended, and nobody reads an error either.
+    planner.run(RUNS, |plan| drop(write_message(&plan)))
 }
 
 fn read_message<M: Message + Default>(input: &mut impl BufRead) -> io::Result<Option<M>> {

@@ -11,7 +11,7 @@ use meridian_routing::command::ConfigChange;
 use meridian_routing::ids::{AgentId, Millis};
 use meridian_routing::limits::{DAY_MS, HOUR_MS};
 use meridian_routing::model::language::UNDETERMINED;
-use meridian_routing::model::{Agent, Level, Presence, QueueAssignment, SpokenLanguage};
+use meridian_routing::model::{Agent, LanguageLevel, Level, Presence, QueueAssignment};
 use meridian_routing::state::State;
 
 use super::PlanError;
@@ -188,7 +188,7 @@ impl Variant<'_> {
             agent
                 .languages
                 .retain(|own| !is_wanted(own.language.as_str()));
-            agent.languages.push(SpokenLanguage {
+            agent.languages.push(LanguageLevel {
                 language: language.into(),
                 level: Level::Native,
             });

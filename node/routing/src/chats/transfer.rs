@@ -8,7 +8,7 @@ use crate::limits::*;
 use crate::matching::AgentRank;
 use crate::model::conversation::{EntryKind, Person};
 use crate::model::effect::{Answer, Reject};
-use crate::model::eligibility::{AgentGroup, Fit};
+use crate::model::eligibility::AgentGroup;
 use crate::model::reason::Candidate;
 use crate::model::timeline::EventKind;
 use crate::model::validate::{check_count, unknown_object};
@@ -137,13 +137,9 @@ impl State {
                 self.edit_chat(id, |_| {});
                 let named = Candidate::named_by(&agent, by);
                 let to = AgentRank {
-                    sticky: 0,
-                    fit: Fit::default(),
-                    sun: 0,
-                    strategy_key: 0,
-                    idle_since: 0,
                     agent,
                     via: self.chats[id].queue.clone(),
+                    ..AgentRank::default()
                 };
                 self.make_offer(id, &[to], "", vec![named]);
             }

@@ -35,7 +35,7 @@ use crate::state::index::{AgentGroupId, ChatGroupId, ChatGroupRows, EligibleGrou
 use crate::state::{Chat, State};
 
 /// The rank of an eligible agent for a chat. Compared field by field; smaller is better.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct AgentRank {
     /// 0 = the agent the chat belongs to.
     pub sticky: u8,
