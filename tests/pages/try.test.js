@@ -67,6 +67,20 @@ describe("meridian try", () => {
     await inspect(page, "reports-example");
   });
 
+  it("plans the example week without one of its offices", () => {
+    const [, endpoint, token] = printed.match(/MERIDIAN_ENDPOINTS=(\S+) MERIDIAN_TOKEN=(\S+)/);
+    const env = { ...process.env, MERIDIAN_ENDPOINTS: endpoint, MERIDIAN_TOKEN: token };
+    const plan = (...options) =>
+      spawnSync(join(BINARIES, "meridian"), ["plan", ...options], { env, encoding: "utf8" });
+
+    const { stdout, stderr } = plan("--without", "region=eu", "-o", "json");
+    assert.match(stderr, /^first run: /);
+    const { serviceLevel, mismatch } = JSON.parse(stdout);
+    assert.equal(mismatch, undefined);
+    assert.ok(serviceLevel.change < -10, stdout);
+    assert.match(plan("--days", "1").stderr, /a plan needs 200 chats/);
+  });
+
   it("shows the visitor's email, and takes replies", async (test) => {
     const [, endpoint, token] = printed.match(/MERIDIAN_ENDPOINTS=(\S+) MERIDIAN_TOKEN=(\S+)/);
     const call = async (method, request) => {

@@ -68,7 +68,7 @@ const isMessage = (entry) => entry.kind === "ENTRY_KIND_MESSAGE" && !entry.remov
 export const isFromVisitor = (entry) => entry.author?.role === "AUTHOR_ROLE_VISITOR";
 
 /** True if the owner is late with their first message. @param {Api.Chat} chat */
-export const hasSilentOwner = ({ ownerSilence = "" }) => /WARNED|OVERDUE/.test(ownerSilence);
+export const hasSilentOwner = ({ ownerSilence }) => /WARNED|OVERDUE/.test(ownerSilence ?? "");
 
 /** A chat that this person owns, follows up, assists in or supervises. */
 export class DeskChat {

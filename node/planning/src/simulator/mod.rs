@@ -131,13 +131,12 @@ impl Simulator<'_> {
         self.plan(at, Action::Execute(Box::new(command)));
     }
 
-    /// Advances the time to the next action, or to an earlier deadline while a visitor waits.
+    /// Advances the time to the next action, or to an earlier deadline.
     fn take_next_action(&mut self, until: Millis) -> Option<Action> {
         let next = self.agenda.first_entry().filter(|e| e.key().0 <= until)?;
         let (at, _) = *next.key();
 
-        let deadline = self.state.next_deadline().filter(|deadline| *deadline < at);
-        if let Some(deadline) = deadline.filter(|_| !self.open_waits.is_empty()) {
+        if let Some(deadline) = self.state.next_deadline().filter(|due| *due <= at) {
             self.now = deadline.max(self.now);
             return Some(Action::Execute(Box::new(Command::Tick)));
         }
@@ -346,10 +345,7 @@ impl Simulator<'_> {
             return;
         };
 
-        // An overdue deadline may take the chat away, and the next owner then needs the task.
-        if self.state.next_deadline().is_some_and(|at| at <= self.now) {
-            self.execute(Command::Tick);
-        } else if let Some(task) = self.visits[visit].tasks.pop_front() {
+        if let Some(task) = self.visits[visit].tasks.pop_front() {
             self.act(agent.clone(), visit, task.act);
         }
         self.plan_next_finish(&agent);
