@@ -73,7 +73,7 @@ describe("meridian try", () => {
     const plan = (...options) =>
       spawnSync(join(BINARIES, "meridian"), ["plan", ...options], { env, encoding: "utf8" });
 
-    const { stdout, stderr } = plan("--without", "region=eu", "-o", "json");
+    const { stdout, stderr } = plan("--without", "region=dublin", "-o", "json");
     assert.match(stderr, /^first run: /);
     const { serviceLevel, mismatch } = JSON.parse(stdout);
     assert.equal(mismatch, undefined);

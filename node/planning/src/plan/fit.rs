@@ -92,7 +92,7 @@ pub(super) fn fit_slowdown(handlings: &[&Handling]) -> f64 {
 
 /// Returns the log-likelihood of the handlings' durations, with the best median and deviation.
 fn score_slowdown(handlings: &[&Handling], slowdown: f64) -> f64 {
-    let count = handlings.len() as f64;
+    let count = handlings.len().max(1) as f64;
     let mut logs = 0.0;
     let mut squares = 0.0;
     let mut stretches = 0.0;

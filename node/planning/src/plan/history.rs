@@ -10,7 +10,7 @@ use std::ops::Range;
 use meridian_engine::convert::api::skills_from_api;
 use meridian_features::email::EMAIL_CHANNEL;
 use meridian_proto::livechat::v1::event::Fact;
-use meridian_proto::livechat::v1::{self as api, OfferResult, WaitResult};
+use meridian_proto::livechat::v1::{self as api, HandlingResult, OfferResult, WaitResult};
 use meridian_proto::time::{Duration, ToMillis as _};
 use meridian_routing::command::NewChat;
 use meridian_routing::ids::{AgentId, Millis};
@@ -58,6 +58,8 @@ pub(super) struct PastVisit {
     has_left: bool,
     responses: Vec<OfferResponse>,
     handlings: Vec<Handling>,
+    /// True if an agent passed the chat on, so that its handlings are not whole chats.
+    is_split: bool,
     /// The share of the last handling that was its wrap-up.
     wrap_up_share: f64,
 }
@@ -233,7 +235,8 @@ impl HistoryBuilder {
             return Err(PlanError::NoWork);
         }
 
-        let handlings = history.typical.iter().flat_map(|i| &visits[*i].handlings);
+        let whole = history.typical.iter().filter(|i| !visits[**i].is_split);
+        let handlings = whole.flat_map(|i| &visits[*i].handlings);
         history.slowdown = fit_slowdown(&Vec::from_iter(handlings));
         history.patience = self.patience.fit();
 
@@ -357,6 +360,10 @@ impl HistoryBuilder {
         if let Some((Some(visit), times)) = open.remove(&handling.start_number) {
             let visit = &mut self.history.visits[visit];
             visit.handlings.push(times);
+            visit.is_split |= matches!(
+                handling.result(),
+                HandlingResult::Transferred | HandlingResult::Requeued
+            );
             visit.wrap_up_share =
                 to_span(handling.wrap_up) as f64 / to_span(handling.duration).max(1) as f64;
         }
