@@ -191,7 +191,8 @@ fn no_change_changes_nothing_and_names_the_missing_speaker() {
     assert_eq!(plan.service_level.unwrap().change, Some(0.0));
     assert_eq!(plan.progress, 100);
     assert_eq!(plan.languages[0].language, "ja");
-    assert_eq!(plan.worst_hours[0].language, "ja");
+    assert!(plan.worst_hours.is_sorted_by(|a, b| a.late >= b.late));
+    assert_eq!(plan.worst_hours.len(), 5);
     assert_eq!(speaker.language, "ja");
     assert!(speaker.from_hour() <= 3, "{speaker:?}");
     assert!(speaker.language_gain() > 20.0, "{speaker:?}");

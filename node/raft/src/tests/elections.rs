@@ -135,7 +135,9 @@ async fn voters_agree_on_the_next_leader() {
 
 #[tokio::test]
 async fn leadership_moves_on_request_and_nothing_is_lost() {
-    let cluster = RaftTestCluster::new(3).await;
+    // With short timeouts, a pause of the machine would let the third node win.
+    let cluster = RaftTestCluster::uninitialized(3, Timing::derive(600, 50).unwrap(), None).await;
+    cluster.initialize().await;
     for _ in 0..20 {
         cluster.propose(&add_command("a", 1)).await;
     }
