@@ -1,6 +1,6 @@
 //! Simulates people on the real routing core, in virtual time.
 //!
-//! The one [`simulator`] serves [`plan`], the [`example`] week and the benchmark of routing quality.
+//! One [`simulator`] serves [`plan`], the [`example`] week and the benchmark of routing.
 
 pub mod chance;
 pub mod example;
