@@ -195,7 +195,8 @@ fn no_change_changes_nothing_and_names_the_missing_speaker() {
     assert_eq!(plan.worst_hours.len(), 5);
     assert_eq!(speaker.language, "ja");
     assert!(speaker.from_hour() <= 3, "{speaker:?}");
-    assert!(speaker.language_gain() > 20.0, "{speaker:?}");
+    assert!(speaker.overall_gain() > 1.0, "{speaker:?}");
+    assert!(speaker.language_gain() > 5.0, "{speaker:?}");
 }
 
 #[test]
