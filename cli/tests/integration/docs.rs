@@ -66,6 +66,7 @@ const COMMANDS_TESTED_ELSEWHERE: &[(&str, &str)] = &[
     ("apt-get install", "make test-deploy"),
     ("meridian deploy", "make test-deploy"),
     ("meridian try", "cli/tests/integration/trial.rs"),
+    ("meridian plan", "tests/pages/try.test.js"),
     ("meridian drill node", "cli/tests/integration/drill.rs"),
     ("meridian drill region", "cli/tests/integration/drill.rs"),
     (
