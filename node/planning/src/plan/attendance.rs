@@ -10,7 +10,7 @@ use std::ops::Range;
 
 use meridian_proto::livechat::v1 as api;
 use meridian_routing::ids::{AgentId, Millis};
-use meridian_routing::model::Presence;
+use meridian_routing::model::{Presence, Span};
 use meridian_routing::state::State;
 
 use super::history::History;
@@ -102,10 +102,9 @@ fn list_own_shifts(history: &History, state: &State, id: &AgentId) -> Vec<Range<
         state.schedules().get(&region.schedule)
     });
 
-    let period = &history.period;
-    let spans = schedule.into_iter().flat_map(|schedule| &schedule.spans);
-    let shifts = spans.map(|span| span.start.max(period.start)..span.end.min(period.end));
-    shifts.filter(|shift| !shift.is_empty()).collect()
+    let Range { start, end } = history.period;
+    let spans = schedule.map(|schedule| schedule.clip_spans(Span { start, end }, 0));
+    Vec::from_iter(spans.iter().flatten().map(|span| span.start..span.end))
 }
 
 fn replay_statuses(history: &History, current: &State, id: &AgentId) -> Vec<PresenceChange> {

@@ -97,10 +97,12 @@ impl History {
     }
 
     fn complete(&self, past: &PastVisit, dice: &Dice) -> Visit {
-        let patience = match past {
-            _ if past.is_asynchronous() => None,
-            _ if past.has_left => Some(past.waited),
-            _ => Some(self.patience.draw_above(dice, past.waited)),
+        let patience = if past.is_asynchronous() {
+            None
+        } else if past.has_left {
+            Some(past.waited)
+        } else {
+            Some(self.patience.draw_above(dice, past.waited))
         };
         let drawn = (0..DRAWN_RESPONSES).map(|_| dice.pick(&self.responses));
 

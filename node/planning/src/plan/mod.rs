@@ -1,8 +1,8 @@
 //! `meridian plan`: replays past days under the current configuration, and with changes.
 //!
 //! The command starts `meridian-node plan` on its own machine, so that no node does the work. It
-//! writes a [`api::PlanSetup`] and pages of events to that program, and reads ever better
-//! [`api::Plan`]s. A big-endian length of four bytes precedes each message.
+//! writes a [`api::PlanSetup`] and pages of events to that program, and reads an updated
+//! [`api::Plan`] after each run. A big-endian length of four bytes precedes each message.
 
 mod attendance;
 mod fit;
@@ -74,7 +74,7 @@ pub fn serve_command() -> Result<(), PlanError> {
         page.events.iter().for_each(|e| planner.history.add(e));
     }
 
-    // A write fails only if the command has ended, and nobody reads an error either.
+    // A write fails only after `meridian plan` has exited, so the error has no reader.
     planner.run(RUNS, |plan| drop(write_message(&plan)))
 }
 

@@ -289,7 +289,7 @@ fn an_absence_outside_the_period_changes_nothing() {
 }
 
 #[test]
-fn emails_that_nobody_answers_are_left_for_later() {
+fn unanswered_emails_count_as_left_for_later() {
     let setup = api::PlanSetup {
         without: vec!["region=eu".into()],
         ..build_setup(&TEAM)
