@@ -310,6 +310,10 @@ impl StateMachine for RoutingStateMachine {
         command::decode_name(bytes)
     }
 
+    fn count_changes(&self) -> usize {
+        self.changed.len()
+    }
+
     fn take_changes(&mut self) -> WriteSet {
         let shared = self.shared.clone();
         let state = shared.read();

@@ -40,6 +40,11 @@ pub trait StateMachine: Send + 'static {
         "a command"
     }
 
+    /// Returns the number of keys that [`StateMachine::take_changes`] would return.
+    fn count_changes(&self) -> usize {
+        0
+    }
+
     /// Returns the current value of each state key that changed since the last call or restore.
     fn take_changes(&mut self) -> WriteSet;
 

@@ -40,10 +40,10 @@ use crate::types::{
     Config, Entry, LogId, Reply, RulesId, SnapshotMeta, StoredMembership, StoredSnapshot,
 };
 
-/// Limits on the lag of the state on disk, in entries and in bytes of commands and history. A key
-/// that changes repeatedly within them is written once. A restart reapplies the unflushed entries.
-/// No entry is applied during a flush, so a larger one would delay messages.
-const UNFLUSHED_ENTRIES_MAX: usize = 128;
+/// Limits on the lag of the state on disk. A key that changes repeatedly within them is written
+/// once. No entry is applied during a flush, so more records would delay messages.
+const UNFLUSHED_RECORDS_MAX: usize = 2_048;
+/// Counts commands and history. A restart reapplies the unflushed entries.
 const UNFLUSHED_BYTES_MAX: usize = 1 << 20;
 
 /// Approximate size limit of an apply batch. The thread may do other work between batches.
@@ -67,19 +67,23 @@ struct LiveState {
 #[derive(Default)]
 struct FlushBacklog {
     entries: usize,
+    history_records: usize,
     bytes: usize,
     members: bool,
     barrier: bool,
 }
 
-impl FlushBacklog {
+impl LiveState {
     /// True if a flush is due. Membership is flushed at once, because offline commands read it from
     /// the directory. So is a barrier, because the next build cannot apply what precedes it.
     fn needs_flush(&self) -> bool {
-        self.members
-            || self.barrier
-            || self.entries >= UNFLUSHED_ENTRIES_MAX
-            || self.bytes >= UNFLUSHED_BYTES_MAX
+        let unflushed = &self.unflushed;
+        let records = unflushed.history_records + self.machine.count_changes();
+
+        unflushed.members
+            || unflushed.barrier
+            || records >= UNFLUSHED_RECORDS_MAX
+            || unflushed.bytes >= UNFLUSHED_BYTES_MAX
     }
 }
 
@@ -226,7 +230,7 @@ impl StateMachineStore {
             if let Some(responder) = responder {
                 answers.push((responder, reply));
             }
-            if live.unflushed.needs_flush() {
+            if live.needs_flush() {
                 shared.flush_state(&mut live)?;
             }
         }
@@ -272,6 +276,7 @@ impl StoreInner {
                 key.len() + value
             });
             live.unflushed.bytes += bytes.sum::<usize>();
+            live.unflushed.history_records += applied.history.len();
             self.history.lock().add_changes(applied.history);
         }
         Ok(Some(applied.reply))

@@ -146,21 +146,21 @@ async fn state_is_not_flushed_after_a_panic() {
 async fn unflushed_entries_are_reapplied() {
     let dir = TempDir::new().unwrap();
     let (db, mut machine) = open_store(dir.path());
-    append_and_apply(&db, &mut machine, 0..2_000, "a").await;
+    append_and_apply(&db, &mut machine, 0..3_000, "a").await;
     let reader = machine.reader();
     let hash = reader.state_hash();
-    let all: Vec<_> = (1..2_000).map(|index| history_at(&reader, index)).collect();
+    let all: Vec<_> = (1..3_000).map(|index| history_at(&reader, index)).collect();
     drop((machine, reader, db));
 
     let (db, mut machine) = open_store(dir.path());
     let (applied, _) = machine.applied_state().await.unwrap();
     let from = applied.unwrap().index + 1;
-    assert!((1_000..2_000).contains(&from), "some is behind: {from}");
+    assert!((2_000..3_000).contains(&from), "some is behind: {from}");
     assert_ne!(machine.reader().state_hash(), hash);
-    assert_eq!(history_at(&machine.reader(), 1_999), None);
+    assert_eq!(history_at(&machine.reader(), 2_999), None);
     let log = LogStore::new(db.clone(), 1);
     let mut entries = Vec::new();
-    log.visit_entries(from, 1_999, &mut |entry, _| {
+    log.visit_entries(from, 2_999, &mut |entry, _| {
         entries.push(Ok((entry, None)));
         true
     })
@@ -168,7 +168,7 @@ async fn unflushed_entries_are_reapplied() {
     machine.apply(futures::stream::iter(entries)).await.unwrap();
     let reader = machine.reader();
     assert_eq!(reader.state_hash(), hash);
-    let again: Vec<_> = (1..2_000).map(|index| history_at(&reader, index)).collect();
+    let again: Vec<_> = (1..3_000).map(|index| history_at(&reader, index)).collect();
     assert_eq!(again, all);
     assert!(all.iter().all(Option::is_some));
 }
