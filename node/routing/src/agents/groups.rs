@@ -9,6 +9,7 @@ use crate::state::State;
 use crate::state::index::available_agents::AvailableAgents;
 use crate::state::index::{
     AgentGroupId, AgentGroupRows, AgentRow, ChatGroupId, Deadline, EligibleGroup, move_deadline,
+    remove_member,
 };
 
 impl State {
@@ -34,13 +35,8 @@ impl State {
                     agent_group.schedules.remove(&row.schedule);
                 }
             }
-            if let Some(schedule) = &row.schedule
-                && let Some(agents) = self.index.by_schedule.get_mut(schedule)
-            {
-                agents.remove(id);
-                if agents.is_empty() {
-                    self.index.by_schedule.remove(schedule);
-                }
+            if let Some(schedule) = &row.schedule {
+                remove_member(&mut self.index.by_schedule, schedule, id);
             }
         }
         self.index_personal_schedule(id);
@@ -49,7 +45,7 @@ impl State {
             if let Some(row) = old {
                 let due = &mut self.index.deadlines;
                 move_deadline(due, row.grace, None, || Deadline::Grace(id.clone()));
-                self.index.leave_node(row.node, id);
+                remove_member(&mut self.index.nodes, &row.node, id);
             }
             return;
         };

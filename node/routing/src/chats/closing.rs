@@ -67,7 +67,7 @@ impl State {
             _ => self.unserved_event(id, EventKind::Ended, detail),
         };
 
-        self.edit_chat(id, |c| {
+        self.edit_unindexed(id, |c| {
             c.ended_by = by;
             c.push_event(event);
         });

@@ -234,7 +234,7 @@ impl State {
         let chat = &self.chats[&new.chat];
         if chat.phase == Phase::Waiting {
             let wait = self.estimated_wait(chat);
-            self.edit_chat(&new.chat, |c| c.estimate_ms = wait.map(|w| w.mean));
+            self.edit_unindexed(&new.chat, |c| c.estimate_ms = wait.map(|w| w.mean));
         }
 
         Ok(Answer::Chat {

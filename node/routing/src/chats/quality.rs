@@ -16,7 +16,7 @@ impl State {
             return;
         };
 
-        self.edit_chat(id, |chat| {
+        self.edit_unindexed(id, |chat| {
             chat.quality.survey = Some(kind);
             if kind == SurveyKind::Nps {
                 chat.profile.nps_asked_at = now;

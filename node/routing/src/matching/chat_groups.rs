@@ -9,7 +9,9 @@ use crate::ids::*;
 use crate::limits::CHAT_GROUPS_MAX;
 use crate::model::Phase;
 use crate::model::eligibility::{AgentGroup, ChatGroup, HoldScope, HoldTarget, ResolvedStep};
-use crate::state::index::{AgentGroupId, ChatGroupId, ChatGroupRows, Deadline, EligibleGroup};
+use crate::state::index::{
+    AgentGroupId, ChatGroupId, ChatGroupRows, Deadline, EligibleGroup, remove_member,
+};
 use crate::state::{Chat, State};
 
 /// Chats of a queue that wait for one language.
@@ -193,14 +195,7 @@ impl State {
         }
         for row in &rows.fits[step] {
             match rows.held_for(step, row) {
-                Some(agent) => {
-                    if let Some(held) = index.held.get_mut(agent) {
-                        held.remove(&(chat_group, step));
-                        if held.is_empty() {
-                            index.held.remove(agent);
-                        }
-                    }
-                }
+                Some(agent) => remove_member(&mut index.held, agent, &(chat_group, step)),
                 None => {
                     index.agent_groups[row.agent_group]
                         .chat_groups

@@ -114,17 +114,13 @@ impl State {
     /// Visits the chats of all affected groups in serving order. Each gets the best of all
     /// available agents.
     pub(crate) fn match_waiting_chats(&mut self) {
-        if self.work.agent_groups.is_empty() && self.work.chat_groups.is_empty() {
-            return;
-        }
-
-        let sun = self.sun_order();
         loop {
             let mut heads = self.take_affected_heads();
             if heads.is_empty() {
                 return;
             }
 
+            let sun = self.sun_order();
             while let Some(head) = pop_next_head(&mut heads) {
                 heads.extend(self.match_head(&head, &sun));
             }

@@ -283,6 +283,20 @@ impl Index {
     }
 }
 
+/// Removes a member from a key's set, and drops the set if it is then empty.
+pub(crate) fn remove_member<K: Ord, V: Ord>(
+    sets: &mut BTreeMap<K, BTreeSet<V>>,
+    key: &K,
+    member: &V,
+) {
+    if let Some(set) = sets.get_mut(key) {
+        set.remove(member);
+        if set.is_empty() {
+            sets.remove(key);
+        }
+    }
+}
+
 /// Adds, moves or removes a deadline.
 pub(crate) fn move_deadline(
     deadlines: &mut Deadlines,
@@ -327,17 +341,6 @@ impl Deadline {
             | Self::Reopen(_)
             | Self::Block(_)
             | Self::Break(_) => false,
-        }
-    }
-}
-
-impl Index {
-    pub(crate) fn leave_node(&mut self, node: NodeId, agent: &AgentId) {
-        if let Some(agents) = self.nodes.get_mut(&node) {
-            agents.remove(agent);
-            if agents.is_empty() {
-                self.nodes.remove(&node);
-            }
         }
     }
 }

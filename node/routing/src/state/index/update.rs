@@ -8,7 +8,7 @@ use crate::ids::*;
 use crate::limits::SHIFT_ENDING_MS;
 use crate::model::*;
 use crate::state::index::available_agents::{AgentOrderings, ReadyRow};
-use crate::state::index::{ChatGroupId, Deadline, Index, move_deadline};
+use crate::state::index::{ChatGroupId, Deadline, Index, move_deadline, remove_member};
 use crate::state::{EntityKey, State};
 
 impl State {
@@ -127,7 +127,7 @@ impl State {
         move_deadline(due, before, break_reminder, || Deadline::Break(id.clone()));
         if row.node != node {
             let before = std::mem::replace(&mut row.node, node);
-            index.leave_node(before, id);
+            remove_member(&mut index.nodes, &before, id);
             if node != 0 {
                 index.nodes.entry(node).or_default().insert(id.clone());
             }

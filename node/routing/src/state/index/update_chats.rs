@@ -8,7 +8,7 @@ use crate::ids::*;
 use crate::model::service_level::MINUTE_MS;
 use crate::model::timeline::TimelineEvent;
 use crate::model::*;
-use crate::state::index::{ChatRow, Deadline, Index};
+use crate::state::index::{ChatRow, Deadline, Index, remove_member};
 use crate::state::{Chat, EntityKey, State};
 
 impl Index {
@@ -84,13 +84,18 @@ impl State {
         self.track_chat(id);
     }
 
-    /// Appends an event to a chat's timeline. No index depends on the timeline.
+    /// Appends an event to a chat's timeline.
     pub(crate) fn append_chat_event(&mut self, id: &ChatId, event: TimelineEvent) {
+        self.edit_unindexed(id, |chat| chat.push_event(event));
+    }
+
+    /// Changes fields of a chat that no index depends on, and leaves its rows alone.
+    pub(crate) fn edit_unindexed(&mut self, id: &ChatId, change: impl FnOnce(&mut Chat)) {
         let index = self.meta.index;
         let Some(chat) = self.chats.get_mut(id).map(Arc::make_mut) else {
             return;
         };
-        chat.push_event(event);
+        change(chat);
         chat.index = index;
         self.work.touched.extend_from_slice(chat.holders());
         self.work.dirty.push(EntityKey::Chat(id.clone()));
@@ -110,37 +115,17 @@ impl State {
         if let Some(due) = chat.conversation.idle_deadline() {
             index.deadlines.remove(&(due, Deadline::Idle(id.clone())));
         }
-        if let Some(node) = page_node(chat)
-            && let Some(pages) = index.pages.get_mut(&node)
-        {
-            pages.remove(id);
-            if pages.is_empty() {
-                index.pages.remove(&node);
-            }
+        if let Some(node) = page_node(chat) {
+            remove_member(&mut index.pages, &node, id);
         }
-        if let Some((of, _)) = &chat.assist
-            && let Some(assists) = index.assists.get_mut(of)
-        {
-            assists.remove(&(assist_number(id), id.clone()));
-            if assists.is_empty() {
-                index.assists.remove(of);
-            }
+        if let Some((of, _)) = &chat.assist {
+            remove_member(&mut index.assists, of, &(assist_number(id), id.clone()));
         }
-        if let Some(agent) = chat.parked_by()
-            && let Some(parked) = index.parked.get_mut(agent)
-        {
-            parked.remove(id);
-            if parked.is_empty() {
-                index.parked.remove(agent);
-            }
+        if let Some(agent) = chat.parked_by() {
+            remove_member(&mut index.parked, agent, id);
         }
-        if let Some((bot, turn)) = chat.active_agent().zip(chat.bot.turn)
-            && let Some(turns) = index.turns.get_mut(bot)
-        {
-            turns.remove(&(turn.due, id.clone()));
-            if turns.is_empty() {
-                index.turns.remove(bot);
-            }
+        if let Some((bot, turn)) = chat.active_agent().zip(chat.bot.turn) {
+            remove_member(&mut index.turns, bot, &(turn.due, id.clone()));
         }
         index.transferred.remove(id);
         index.untranslated.remove(id);
@@ -161,12 +146,15 @@ impl State {
             }
             let arrival = (chat.waiting_since, id.clone());
             index.arrivals_mut(chat).remove(&arrival);
-            let (queue, length) = (chat.queue.clone(), index.line_length(&chat.queue));
+            let queue = chat.queue.clone();
             self.leave_chat_group(chat_group, step, &key);
-            self.recheck_reservations(|step| {
-                step.conditions()
-                    .any(|c| c.waiting_min == length + 1 && c.queue == queue)
-            });
+            if !self.index.heavy.is_empty() {
+                let length = self.index.line_length(&queue);
+                self.recheck_reservations(|step| {
+                    step.conditions()
+                        .any(|c| c.waiting_min == length + 1 && c.queue == queue)
+                });
+            }
         }
         holders
     }
@@ -235,8 +223,7 @@ impl State {
             index.untranslated.insert(id.clone());
         }
         let sizes = index.overflow_thresholds.get(&chat.queue);
-        let length = index.line_length(&chat.queue);
-        let grown = waits && sizes.is_some_and(|s| s.contains(&length));
+        let grown = waits && sizes.is_some_and(|s| s.contains(&index.line_length(&chat.queue)));
         if let Some((of, _)) = &chat.assist {
             let assists = index.assists.entry(of.clone()).or_default();
             assists.insert((assist_number(id), id.clone()));
