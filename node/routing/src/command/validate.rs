@@ -10,7 +10,7 @@ use crate::model::outbox::DELIVERY_BATCH_MAX;
 use crate::model::retention::ERASED_CHATS_MAX;
 use crate::model::validate::{
     check_bounds, check_count, check_id, check_length, check_range, check_resolved, check_skills,
-    check_tags, invalid,
+    check_tags, invalid, prefix_field,
 };
 use crate::model::*;
 
@@ -299,10 +299,9 @@ impl NewChat {
         check_length("queue_id", self.queue.as_str(), 1, ID_BYTES_MAX)?;
         check_count("languages", self.languages.len(), 1, CHAT_LANGUAGES_MAX)?;
         for (i, language) in self.languages.iter().enumerate() {
-            let field = format!("languages[{i}]");
-            check_length(&field, language.language.as_str(), 2, LANGUAGE_BYTES_MAX)?;
-            let field = format!("{field}.weight");
-            check_bounds(&field, language.weight, (1, LANGUAGE_WEIGHT_MAX))?;
+            check_length("", language.language.as_str(), 2, LANGUAGE_BYTES_MAX)
+                .and_then(|()| check_bounds(".weight", language.weight, (1, LANGUAGE_WEIGHT_MAX)))
+                .map_err(|reject| prefix_field(&format!("languages[{i}]"), reject))?;
         }
         check_count("resolved", self.resolved.len(), 0, CHAT_LANGUAGES_MAX)?;
         for (i, resolved) in self.resolved.iter().enumerate() {

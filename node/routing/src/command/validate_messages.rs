@@ -5,7 +5,7 @@ use crate::model::bot::check_choices;
 use crate::model::conversation::*;
 use crate::model::effect::Reject;
 use crate::model::invitation::INVITATION_BYTES_MAX;
-use crate::model::validate::{check_count, check_length, check_range, invalid};
+use crate::model::validate::{check_count, check_length, check_range, invalid, prefix_field};
 
 impl MessageBatch {
     pub(crate) fn validate(&self) -> Result<(), Reject> {
@@ -19,12 +19,9 @@ impl MessageBatch {
         )?;
         check_count("messages", self.messages.len(), 1, BATCH_MESSAGES_MAX)?;
         for (i, message) in self.messages.iter().enumerate() {
-            message.validate().map_err(|mut reject| {
-                if let Reject::Invalid { field, .. } = &mut reject {
-                    *field = format!("messages[{i}].{field}");
-                }
-                reject
-            })?;
+            message
+                .validate()
+                .map_err(|reject| prefix_field(&format!("messages[{i}]."), reject))?;
         }
         Ok(())
     }

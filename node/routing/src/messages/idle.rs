@@ -46,16 +46,17 @@ impl State {
 
     /// Returns the times of the warning and the timeout, in ms. An absent visitor gets no warning.
     fn idle_limits(&self, id: &ChatId) -> (u32, u32) {
-        if !self.chats[id].visitor_present() {
+        let chat = &self.chats[id];
+        if !chat.visitor_present() {
             return (0, ABSENT_GRACE_MS);
         }
 
         // A messenger's visitor has no page to show a warning. They become absent by themselves.
-        if self.chats[id].conversation.channel.is_some() {
+        if chat.conversation.channel.is_some() {
             return (0, 0);
         }
 
-        let queue = self.queues.get(&self.chats[id].queue);
+        let queue = self.queues.get(&chat.queue);
         queue.map_or((0, 0), |q| (q.idle_warning_ms, q.idle_close_ms))
     }
 

@@ -138,16 +138,18 @@ impl State {
     fn append_message(&mut self, id: &ChatId, list: EntryList, entry: ConversationEntry) -> u32 {
         let author = entry.author.as_ref().map(|author| author.person.clone());
         let by_visitor = author == Some(Person::Visitor);
-        let times = self.chats[id].conversation.times;
+        let chat = &self.chats[id];
+        let times = chat.conversation.times;
+        let arrived = chat.arrived;
         let number = self.append_entry(id, list, entry);
 
         let now = self.meta.now;
-        let arrived = self.chats[id].arrived;
         match list {
             EntryList::Internal => {}
             EntryList::Public if by_visitor => {
                 self.edit_conversation(id, |c| c.count_visitor_message(now));
-                if self.chats[id].awaits_owner() && self.chats[id].conversation.idle_due == 0 {
+                let chat = &self.chats[id];
+                if chat.awaits_owner() && chat.conversation.idle_due == 0 {
                     self.restart_silence_time(id);
                 }
             }

@@ -30,6 +30,14 @@ pub(crate) fn unknown_object(field: &str, kind: &'static str, id: &str) -> Rejec
     }
 }
 
+/// Prepends a path to the field of a rejection. Valid values thus need no formatted path.
+pub(crate) fn prefix_field(path: &str, mut reject: Reject) -> Reject {
+    if let Reject::Invalid { field, .. } = &mut reject {
+        field.insert_str(0, path);
+    }
+    reject
+}
+
 /// Rejects a string whose length in bytes is out of range.
 pub(crate) fn check_length(field: &str, text: &str, min: usize, max: usize) -> CheckResult {
     if (min..=max).contains(&text.len()) {
@@ -104,9 +112,9 @@ pub(crate) fn check_unique<T: Ord + std::fmt::Display>(
 pub(crate) fn check_skills(field: &str, skills: &[SkillLevel], most: usize) -> CheckResult {
     check_count(field, skills.len(), 0, most)?;
     for (i, skill) in skills.iter().enumerate() {
-        check_id(&format!("{field}[{i}].skill"), skill.skill.as_str())?;
-        let level = format!("{field}[{i}].level");
-        check_range(&level, skill.level.into(), 1, SKILL_LEVEL_MAX.into())?;
+        check_id(".skill", skill.skill.as_str())
+            .and_then(|()| check_range(".level", skill.level.into(), 1, SKILL_LEVEL_MAX.into()))
+            .map_err(|reject| prefix_field(&format!("{field}[{i}]"), reject))?;
     }
     check_unique(field, ".skill", skills.iter().map(|s| &s.skill))
 }

@@ -81,6 +81,13 @@ impl RequestCache {
         self.by_number.get(number).map(Arc::as_ref)
     }
 
+    /// Returns true if a request of any caller has this id, even an erased one.
+    pub(crate) fn has_id(&self, id: &str) -> bool {
+        let first = (Name::from(id), Name::default());
+        let next = self.numbers.range(&first..).next();
+        next.is_some_and(|(key, _)| key.0 == first.0)
+    }
+
     /// Returns all requests by number.
     pub(crate) fn by_number(&self) -> &BTreeMap<u64, Arc<CachedRequest>> {
         &self.by_number
