@@ -108,8 +108,9 @@ async fn sync_presence(
     chat: ChatId,
     mut count: watch::Receiver<usize>,
 ) {
-    // Subscribe before the first read, so that no change is missed.
-    let wake = driver.subscriptions().subscribe_chat(chat.clone());
+    // Subscribe before the first read, so that no change is missed. A close needs no signal,
+    // because it ends the pages' streams.
+    let wake = driver.subscriptions().subscribe_page(chat.clone());
     let node = driver.node_id();
     loop {
         let present = *count.borrow_and_update() > 0;

@@ -18,9 +18,9 @@ use crate::typing::{TypingNotice, TypingTable};
 #[derive(Default)]
 pub struct Subscriptions {
     chats: Mutex<HashMap<ChatId, Vec<Weak<Notify>>>>,
+    pages: Mutex<HashMap<ChatId, Vec<Weak<Notify>>>>,
     agents: Mutex<HashMap<AgentId, Vec<Weak<Notify>>>>,
-    /// Counts batches of changes, for subscribers to all changes.
-    changes: watch::Sender<u64>,
+    changes: watch::Sender<()>,
     /// The deadline for streams to end, while this node is drained.
     drained: watch::Sender<Option<Millis>>,
     turns: watch::Sender<()>,
@@ -90,13 +90,18 @@ impl Subscriptions {
         })
     }
 
+    /// Watches the state of a visitor's page. The chat's other changes give no signal.
+    pub fn subscribe_page(&self, id: ChatId) -> ChangeSignal {
+        register(&self.pages, id, ChangeSignal::default())
+    }
+
     /// Watches one agent: presence, load, offers and chats held.
     pub fn subscribe_agent(&self, id: AgentId) -> ChangeSignal {
         register(&self.agents, id, ChangeSignal::default())
     }
 
     /// Watches everything.
-    pub fn subscribe_all(&self) -> watch::Receiver<u64> {
+    pub fn subscribe_all(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
     }
 
@@ -192,6 +197,7 @@ impl Subscriptions {
         for effect in effects {
             match effect {
                 Effect::ChatChanged { chat } => notify_key(&mut chats, chat),
+                Effect::PageChanged { chat } => notify_key(&mut self.pages.lock(), chat),
                 Effect::TurnChanged { chat } => {
                     notify_key(&mut chats, chat);
                     self.turns.send_replace(());
@@ -205,7 +211,8 @@ impl Subscriptions {
         }
         drop((chats, agents));
 
-        self.changes.send_modify(|n| *n += 1);
+        // Without a subscriber, this fails before it takes any lock.
+        let _ = self.changes.send(());
     }
 
     /// Wakes all subscribers after the whole state was replaced.
@@ -215,14 +222,49 @@ impl Subscriptions {
         self.notify_outbox();
         self.notify_translations();
         notify_every_key(&self.chats.lock());
+        notify_every_key(&self.pages.lock());
         notify_every_key(&self.agents.lock());
-        self.changes.send_modify(|n| *n += 1);
+        self.changes.send_replace(());
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt as _;
+    use meridian_routing::command::{Command, StampedCommand};
+
     use super::*;
+    use crate::convert::tests::support::Play;
+
+    #[test]
+    fn a_page_is_signalled_only_by_its_own_changes_or_a_new_state() {
+        let mut play = Play::default();
+        for line in [
+            "schedule always spans=0s-900h",
+            "region eu always",
+            "workspace acme",
+            "queue q",
+            "chat c1 q langs=en",
+        ] {
+            play.line(line);
+        }
+        let subscriptions = Subscriptions::default();
+        let wake = subscriptions.subscribe_page("c1".into());
+
+        for (node, is_new) in [(1, true), (1, false), (2, true)] {
+            let chat = ChatId::from("c1");
+            let seen = Command::VisitorSeen { chat, node };
+            play.index += 1;
+            let stamped = StampedCommand::new(play.index, play.now, "", seen);
+            subscriptions.notify_effects(&play.state.apply(&stamped).effects);
+            assert_eq!(wake.notified().now_or_never().is_some(), is_new);
+        }
+
+        subscriptions.notify_effects(&[Effect::ChatChanged { chat: "c1".into() }]);
+        assert!(wake.notified().now_or_never().is_none());
+        subscriptions.notify_all();
+        assert!(wake.notified().now_or_never().is_some());
+    }
 
     #[tokio::test]
     async fn keeps_early_signals_and_removes_dropped_subscribers() {

@@ -177,9 +177,9 @@ impl ChatFollower {
         }
         let (reader, conversation) = (&caller.participant.person, &chat.conversation);
         let is_visitor = *reader == Person::Visitor;
-        let is_polled = is_visitor && chat.phase == Phase::Waiting;
-        let mut expiry =
-            is_polled.then(|| Instant::now() + choose_poll_interval(state.position(chat)));
+        let shown = is_visitor.then(|| view::visitor_chat_to_api(state, chat));
+        let polled = shown.as_ref().filter(|_| chat.phase == Phase::Waiting);
+        let mut expiry = polled.map(|c| Instant::now() + choose_poll_interval(Some(c.position)));
 
         let (mut typing, mut typing_notes) = (Vec::new(), Vec::new());
         for (notice, until) in driver.subscriptions().typing().notices_of(&chat.id) {
@@ -207,7 +207,7 @@ impl ChatFollower {
                 channel: channel_activity_to_api(state, chat).filter(|_| !is_visitor),
             },
             typing_notes,
-            chat: is_visitor.then(|| view::visitor_chat_to_api(state, chat)),
+            chat: shown,
             closed: chat.is_closed(),
         };
         Ok((view, expiry))

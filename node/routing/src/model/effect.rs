@@ -12,6 +12,11 @@ pub enum Effect {
         /// The chat.
         chat: ChatId,
     },
+    /// The page of a chat's visitor connected or disconnected, or its lease restarted or ended.
+    PageChanged {
+        /// The chat.
+        chat: ChatId,
+    },
     /// An agent was offered a chat.
     OfferMade {
         /// The agent.

@@ -740,6 +740,7 @@ fn format_outcome(outcome: &Outcome) -> Vec<String> {
                 lines.push(format!("  session {epoch} of {agent} is fenced"))
             }
             Effect::ChatChanged { .. }
+            | Effect::PageChanged { .. }
             | Effect::TurnChanged { .. }
             | Effect::AgentChanged { .. }
             | Effect::ConfigChanged => {}

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use meridian_mutants::{self as mutants, Mutant};
 
 use crate::ids::*;
+use crate::model::effect::Effect;
 use crate::model::service_level::MINUTE_MS;
 use crate::model::timeline::TimelineEvent;
 use crate::model::*;
@@ -58,8 +59,13 @@ impl State {
         let mut after = Vec::new();
         if let Some(chat) = self.chats.get_mut(id).map(Arc::make_mut) {
             let agent = chat.active_agent().cloned();
+            let page = chat.page;
             change(chat);
             chat.index = index;
+            if chat.page != page {
+                let effect = Effect::PageChanged { chat: id.clone() };
+                self.work.effects.push(effect);
+            }
             let agent_changed = chat.assist.is_none() && chat.active_agent() != agent.as_ref();
             if agent_changed {
                 self.update_served_language(id);
