@@ -108,8 +108,7 @@ async fn sync_presence(
     chat: ChatId,
     mut count: watch::Receiver<usize>,
 ) {
-    // Subscribe before the first read, so that no change is missed. A close needs no signal,
-    // because it ends the pages' streams.
+    // Subscribe first, so that no change is missed. A close ends the streams, and lowers `count`.
     let wake = driver.subscriptions().subscribe_page(chat.clone());
     let node = driver.node_id();
     loop {

@@ -198,10 +198,7 @@ impl Subscriptions {
             match effect {
                 Effect::ChatChanged { chat } => notify_key(&mut chats, chat),
                 Effect::PageChanged { chat } => notify_key(&mut self.pages.lock(), chat),
-                Effect::TurnChanged { chat } => {
-                    notify_key(&mut chats, chat);
-                    self.turns.send_replace(());
-                }
+                Effect::TurnChanged { .. } => self.turns.send_replace(()),
                 Effect::OfferMade { agent, .. }
                 | Effect::OfferWithdrawn { agent, .. }
                 | Effect::AgentChanged { agent }
@@ -209,7 +206,6 @@ impl Subscriptions {
                 Effect::ConfigChanged => notify_every_key(&agents),
             }
         }
-        drop((chats, agents));
 
         // Without a subscriber, this fails before it takes any lock.
         let _ = self.changes.send(());

@@ -383,8 +383,7 @@ impl State {
     /// Returns the cached answer to a repeated request. Rejects a request id reused with different
     /// content.
     fn cached_answer(&self, stamped: &StampedCommand) -> Option<Result<Answer, Reject>> {
-        let is_known = !stamped.request_id.is_empty() && self.requests.has_id(&stamped.request_id);
-        if !is_known || mutants::is(Mutant::RequestsRepeat) {
+        if !self.requests.has_id(&stamped.request_id) || mutants::is(Mutant::RequestsRepeat) {
             return None;
         }
 

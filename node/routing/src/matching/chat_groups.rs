@@ -216,9 +216,8 @@ impl State {
         let rows = &mut index.chat_groups[chat_group];
         index.chat_group_ids.remove(&rows.key);
         for condition in rows.steps.iter().flat_map(ResolvedStep::conditions) {
-            if let Some(chat_groups) = index.overflow_dependents.get_mut(&condition.queue) {
-                chat_groups.remove(&chat_group);
-            }
+            let dependents = &mut index.overflow_dependents;
+            remove_member(dependents, &condition.queue, &chat_group);
         }
         if let Some(HoldTarget::Agent(agent)) = &rows.key.held
             && let Some(count) = index.held_group_counts.get_mut(agent)

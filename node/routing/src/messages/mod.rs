@@ -148,8 +148,7 @@ impl State {
             EntryList::Internal => {}
             EntryList::Public if by_visitor => {
                 self.edit_conversation(id, |c| c.count_visitor_message(now));
-                let chat = &self.chats[id];
-                if chat.awaits_owner() && chat.conversation.idle_due == 0 {
+                if self.chats[id].awaits_owner() && self.chats[id].conversation.idle_due == 0 {
                     self.restart_silence_time(id);
                 }
             }

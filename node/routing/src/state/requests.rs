@@ -83,9 +83,9 @@ impl RequestCache {
 
     /// Returns true if a request of any caller has this id, even an erased one.
     pub(crate) fn has_id(&self, id: &str) -> bool {
-        let first = (Name::from(id), Name::default());
-        let next = self.numbers.range(&first..).next();
-        next.is_some_and(|(key, _)| key.0 == first.0)
+        let id = Name::from(id);
+        let next = self.numbers.range((id.clone(), Name::default())..).next();
+        next.is_some_and(|((found, _), _)| *found == id)
     }
 
     /// Returns all requests by number.

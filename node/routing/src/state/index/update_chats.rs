@@ -55,13 +55,12 @@ impl State {
     /// Changes a chat and its rows together. A change of agent becomes a conversation entry.
     pub(crate) fn edit_chat(&mut self, id: &ChatId, change: impl FnOnce(&mut Chat)) {
         let before = self.unindex_chat(id);
-        let index = self.meta.index;
         let mut after = Vec::new();
         if let Some(chat) = self.chats.get_mut(id).map(Arc::make_mut) {
             let agent = chat.active_agent().cloned();
             let page = chat.page;
             change(chat);
-            chat.index = index;
+            chat.index = self.meta.index;
             if chat.page != page {
                 let effect = Effect::PageChanged { chat: id.clone() };
                 self.work.effects.push(effect);
@@ -97,12 +96,11 @@ impl State {
 
     /// Changes fields of a chat that no index depends on, and leaves its rows alone.
     pub(crate) fn edit_unindexed(&mut self, id: &ChatId, change: impl FnOnce(&mut Chat)) {
-        let index = self.meta.index;
         let Some(chat) = self.chats.get_mut(id).map(Arc::make_mut) else {
             return;
         };
         change(chat);
-        chat.index = index;
+        chat.index = self.meta.index;
         self.work.touched.extend_from_slice(chat.holders());
         self.work.dirty.push(EntityKey::Chat(id.clone()));
     }
