@@ -174,7 +174,7 @@ impl Node {
 
         let port = ClientPort {
             connections: clients,
-            router: parts.router,
+            routes: parts.routes,
             access,
             code_flow,
         };

@@ -1,9 +1,9 @@
 //! Collects the services, routes and tasks of a starting node.
 
+use std::collections::HashMap;
 use std::convert::Infallible;
 use std::sync::{Arc, LazyLock};
 
-use axum::Router;
 use axum::routing::MethodRouter;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -14,10 +14,11 @@ use meridian_proto::server::GrpcServer;
 use tokio_util::task::TaskTracker;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
+use tonic::server::NamedService;
 use tonic::service::Routes;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
-use tower::Service;
+use tower::{Service, ServiceExt as _};
 
 /// The name under which the health service reports the node as a whole.
 const WHOLE_NODE: &str = "";
@@ -25,12 +26,46 @@ const WHOLE_NODE: &str = "";
 /// Reflection (v1 and v1alpha) of the public API and health.
 ///
 /// Built once per process: parsing descriptors dominates startup, and simulated nodes start often.
-static REFLECTION: LazyLock<Routes> =
+static REFLECTION: LazyLock<RouteTable> =
     LazyLock::new(|| build_reflection().expect("the built-in descriptors are valid"));
+
+/// The future of every generated gRPC server.
+type ResponseFuture = BoxFuture<'static, Result<Response<Body>, Infallible>>;
+type ServiceCall = dyn Fn(Request<Body>) -> ResponseFuture + Send + Sync;
+
+/// The handlers of the client port.
+#[derive(Clone, Default)]
+pub struct RouteTable {
+    /// The gRPC services by name. A router would box their bodies and futures once more.
+    services: HashMap<&'static str, Arc<ServiceCall>>,
+    /// The routes of plain HTTP. Other paths get UNIMPLEMENTED.
+    plain: Routes,
+}
+
+impl RouteTable {
+    fn add_service<S>(&mut self, server: S)
+    where
+        S: Service<Request<Body>, Future = ResponseFuture>,
+        S: NamedService + Clone + Send + Sync + 'static,
+    {
+        // Generated servers are always ready.
+        let call = move |request: Request<Body>| server.clone().call(request);
+        self.services.insert(S::NAME, Arc::new(call));
+    }
+
+    /// Passes a request to the handler of its path.
+    pub(crate) fn call_route(&self, request: Request<Body>) -> ResponseFuture {
+        let name = request.uri().path().split('/').nth(1).unwrap_or_default();
+        match self.services.get(name) {
+            Some(call) => call(request),
+            None => Box::pin(self.plain.clone().oneshot(request)),
+        }
+    }
+}
 
 /// The services, routes and tasks of a node. Nothing runs until Raft has started.
 pub struct Registry {
-    routes: Routes,
+    routes: RouteTable,
     /// The services whose health the node reports.
     names: Vec<&'static str>,
     tasks: Vec<BoxFuture<'static, ()>>,
@@ -39,8 +74,8 @@ pub struct Registry {
 
 /// The content of a complete [`Registry`].
 pub struct NodeParts {
-    /// The routes of the client port, without their middleware.
-    pub router: Router,
+    /// The handlers of the client port.
+    pub routes: RouteTable,
     /// The tasks to spawn.
     pub tasks: Vec<BoxFuture<'static, ()>>,
     /// Tracks the tasks that finish their work after the node has begun to stop.
@@ -62,18 +97,17 @@ impl Registry {
     /// Serves a gRPC service, limits the size of its requests, and reports its health.
     pub fn add_service<S>(&mut self, server: S)
     where
-        S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
+        S: Service<Request<Body>, Future = ResponseFuture>,
         S: GrpcServer + Clone + Send + Sync + 'static,
-        S::Future: Send + 'static,
     {
         let server = server.limit_requests(request_bytes_max(S::NAME));
-        self.routes = std::mem::take(&mut self.routes).add_service(server);
+        self.routes.add_service(server);
         self.names.push(S::NAME);
     }
 
     /// Serves a path by plain HTTP.
     pub fn add_route(&mut self, path: &str, handler: MethodRouter) {
-        let router = self.routes.axum_router_mut();
+        let router = self.routes.plain.axum_router_mut();
         *router = std::mem::take(router).route(path, handler);
     }
 
@@ -93,18 +127,22 @@ impl Registry {
         let reports = report_health(driver, reporter, self.names);
         self.tasks.insert(0, reports.boxed());
         self.finishing.close();
+        self.routes.add_service(health);
+        self.routes.plain = self.routes.plain.prepare();
 
         NodeParts {
-            router: self.routes.add_service(health).prepare().into_axum_router(),
+            routes: self.routes,
             tasks: self.tasks,
             finishing: self.finishing,
         }
     }
 }
 
-fn build_reflection() -> Result<Routes, tonic_reflection::server::Error> {
-    let v1 = describe_services().build_v1()?;
-    Ok(Routes::new(v1).add_service(describe_services().build_v1alpha()?))
+fn build_reflection() -> Result<RouteTable, tonic_reflection::server::Error> {
+    let mut routes = RouteTable::default();
+    routes.add_service(describe_services().build_v1()?);
+    routes.add_service(describe_services().build_v1alpha()?);
+    Ok(routes)
 }
 
 fn describe_services() -> tonic_reflection::server::Builder<'static> {
@@ -141,5 +179,36 @@ async fn report_health(driver: Arc<Driver>, health: HealthReporter, names: Vec<&
         health
             .set_service_status(name, ServingStatus::NotServing)
             .await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tonic::{Code, Status};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn routes_by_service_then_by_path() {
+        let mut registry = Registry::default();
+        registry.add_route("/plain", axum::routing::any(|| async { "text" }));
+        let (_reporter, health) = tonic_health::server::health_reporter();
+        registry.routes.add_service(health);
+
+        for (path, expected) in [
+            ("/plain", None),
+            // The service misses the request's message.
+            ("/grpc.health.v1.Health/Check", Some(Code::Internal)),
+            ("/grpc.health.v1.Health/Nothing", Some(Code::Unimplemented)),
+            ("/grpc.health.v1.Health", Some(Code::Unimplemented)),
+            ("/nothing/Check", Some(Code::Unimplemented)),
+            ("/", Some(Code::Unimplemented)),
+        ] {
+            let request = Request::post(path).body(Body::empty()).unwrap();
+            let Ok(response) = registry.routes.call_route(request).await;
+
+            let status = Status::from_header_map(response.headers());
+            assert_eq!(status.map(|status| status.code()), expected, "{path}");
+        }
     }
 }

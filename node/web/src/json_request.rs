@@ -107,7 +107,7 @@ fn parse_query(request: Request<Body>) -> Result<Request<Body>, Status> {
             }
         }
     }
-    // Strip the query, so that inner layers cannot log it.
+    // Strip the query, so that services cannot log it.
     if let Ok(bare) = parts.uri.path().parse() {
         parts.uri = bare;
     }

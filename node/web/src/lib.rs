@@ -25,7 +25,6 @@ mod sign_in;
 mod tickets;
 
 use std::sync::Arc;
-use std::task::{Context, Poll};
 
 use futures::future::Either;
 use meridian_base::env::Network;
@@ -34,10 +33,9 @@ use meridian_base::settings::web::WebSettings;
 use tokio::time::timeout;
 use tonic::Status;
 use tonic::body::Body;
-use tonic::codegen::BoxFuture;
 use tonic::codegen::http::{Method, Request, Response, Version, header};
 use tonic_web::GrpcWebLayer;
-use tower::{Layer, Service, ServiceExt as _, service_fn};
+use tower::{Layer as _, Service, ServiceExt as _, service_fn};
 use tower_http::cors::CorsLayer;
 
 use self::alive::{AlivePace, EventStream};
@@ -51,70 +49,44 @@ pub use self::json_request::transcode_request;
 /// Path of the OpenAPI document.
 const OPENAPI: &str = "/openapi.json";
 
-/// A layer that makes gRPC services callable from the web.
-#[derive(Clone)]
-pub struct WebLayer(Arc<WebPolicy>);
-
-struct WebPolicy {
+/// Makes gRPC services callable from the web.
+pub struct WebGateway {
     origins: OriginPolicy,
     cors: CorsLayer,
     parked: ParkedStreams,
 }
 
-impl WebLayer {
-    /// Creates the layer. Pass `private_network` if authentication is off: only its private hosts
+impl WebGateway {
+    /// Creates the gateway. Pass `private_network` if authentication is off: only its private hosts
     /// may then be addressed.
-    pub fn new(settings: &WebSettings, private_network: Option<Arc<dyn Network>>) -> Self {
+    pub fn new(settings: &WebSettings, private_network: Option<Arc<dyn Network>>) -> Arc<Self> {
         let origins = OriginPolicy::new(settings.web_origins.clone(), private_network);
-        let cors = origins.cors_layer();
-        Self(Arc::new(WebPolicy {
+        Arc::new(Self {
+            cors: origins.cors_layer(),
             origins,
-            cors,
             parked: ParkedStreams::default(),
-        }))
-    }
-}
-
-impl<S> Layer<S> for WebLayer {
-    type Service = WebService<S>;
-
-    fn layer(&self, grpc: S) -> WebService<S> {
-        WebService {
-            grpc,
-            web: self.clone(),
-        }
-    }
-}
-
-/// The service that [`WebLayer`] produces.
-#[derive(Clone)]
-pub struct WebService<S> {
-    grpc: S,
-    web: WebLayer,
-}
-
-impl<S> Service<Request<Body>> for WebService<S>
-where
-    S: Service<Request<Body>, Response = Response<Body>> + Clone + Send + 'static,
-    S::Future: Send + 'static,
-    S::Error: Send + 'static,
-{
-    type Response = Response<Body>;
-    type Error = S::Error;
-    type Future = Either<S::Future, BoxFuture<Response<Body>, S::Error>>;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
-        self.grpc.poll_ready(context)
+        })
     }
 
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
+    /// Passes a request of any protocol to `grpc`, and responds in that protocol.
+    pub fn serve_request<S>(
+        self: &Arc<Self>,
+        grpc: S,
+        request: Request<Body>,
+    ) -> impl Future<Output = Result<Response<Body>, S::Error>> + Send + use<S>
+    where
+        S: Service<Request<Body>, Response = Response<Body>> + Clone + Send + 'static,
+        S::Future: Send + 'static,
+        S::Error: Send + 'static,
+    {
         if is_grpc(&request) {
-            return Either::Left(self.grpc.call(request));
+            return Either::Left(grpc.oneshot(request));
         }
-        let (web, grpc) = (self.web.clone(), self.grpc.clone());
+
+        let web = Arc::clone(self);
         let handler =
             service_fn(move |request| handle_web_request(web.clone(), grpc.clone(), request));
-        Either::Right(Box::pin(self.web.0.cors.layer(handler).oneshot(request)))
+        Either::Right(Box::pin(self.cors.layer(handler).oneshot(request)))
     }
 }
 
@@ -136,7 +108,7 @@ fn is_grpc_web(request: &Request<Body>) -> bool {
 }
 
 async fn handle_web_request<S>(
-    web: WebLayer,
+    web: Arc<WebGateway>,
     grpc: S,
     request: Request<Body>,
 ) -> Result<Response<Body>, S::Error>
@@ -147,7 +119,7 @@ where
     // Neither do webhooks, which may come through a tunnel with a public name.
     if !matches!(request.uri().path(), TRANSCRIPT_PATH | SURVEY_PATH)
         && !request.uri().path().starts_with(CHANNELS_PATH)
-        && let Err(status) = web.0.origins.check_origin(&request)
+        && let Err(status) = web.origins.check_origin(&request)
     {
         return Ok(errors::error_response(&status));
     }
@@ -176,7 +148,7 @@ where
         Err(status) => return Ok(errors::error_response(&status)),
     };
     let respond = async {
-        let poll = StreamPoll::from_request(&web.0.parked, &request);
+        let poll = StreamPoll::from_request(&web.parked, &request);
         let parked = poll.as_ref().and_then(StreamPoll::take_parked);
 
         match (poll, parked) {

@@ -1,18 +1,19 @@
 //! Routes the requests of the web pages.
 //!
-//! This layer runs before the origin check, because any website may link to a page. It turns a
-//! page's cookie into a bearer token or a visit, so the inner layers never read cookies.
+//! Pages are served before the origin check, because any website may link to one. A page's cookie
+//! becomes a bearer token or a visit here, so later checks never read cookies.
 
+use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue, Method, Uri, header};
-use axum::middleware::Next;
 use axum::response::{IntoResponse as _, NoContent, Redirect, Response};
 use meridian_admission::access::oidc::code_flow::{CALLBACK_PATH, CodeFlow};
+use meridian_admission::access::parse_bearer;
 use meridian_admission::access::widget::{WidgetCredentials, WidgetVisit, find_widget};
-use meridian_admission::access::{AccessControl, parse_bearer};
+use meridian_admission::call::Admission;
 use meridian_admission::ingress::find_client_address;
 use meridian_base::credentials::widget_tokens::{
     BROWSER_TOKEN_PREFIX, BrowserToken, LINK_TOKEN_PREFIX,
@@ -28,7 +29,10 @@ use meridian_runtime::blocking::block_in_place;
 use parking_lot::RwLock;
 use tokio::time::timeout;
 use tonic::Status;
+use tonic::body::Body;
+use tower::service_fn;
 
+use crate::WebGateway;
 use crate::assets::{Assets, DocumentOptions, read_page_files};
 use crate::branding::{has_remote_pictures, serve_image, serve_launcher};
 use crate::cookies::{WebPage, is_same_origin};
@@ -44,9 +48,11 @@ const VISITOR_HEADER: &str = "meridian-visitor";
 /// Response header with the version of this node's pages.
 const VERSION_HEADER: &str = "meridian-pages";
 
-/// Serves the desk, the wallboard and the widget.
+/// Serves the desk, the wallboard and the widget, and passes other requests to the API.
 pub struct PageServer {
     driver: Arc<Driver>,
+    web: Arc<WebGateway>,
+    admission: Arc<Admission>,
     sign_in: SignIn,
     failover: Failover,
     inviter: Arc<Inviter>,
@@ -60,7 +66,7 @@ impl PageServer {
     pub fn new(
         context: &NodeContext,
         features: &Features,
-        access: Arc<AccessControl>,
+        admission: Admission,
         code_flow: Option<CodeFlow>,
     ) -> Self {
         let driver = context.driver.clone();
@@ -70,20 +76,68 @@ impl PageServer {
             Some(directory) => read_page_files(directory).ok(),
             None => settings.embedded_pages.map(|load| load()),
         };
+        let private_network = (!context.requires_auth()).then(|| context.env.network.clone());
+
         Self {
             sign_in: SignIn {
                 driver: driver.clone(),
-                access,
+                access: admission.access.clone(),
                 code_flow,
                 link_requests: LinkRequestLimit::new(),
                 link_lookups: LinkRequestLimit::new(),
             },
+            web: WebGateway::new(settings, private_network),
+            admission: Arc::new(admission),
             failover: Failover::new(driver.clone(), settings),
             inviter: features.inviter.clone(),
             driver,
             assets: RwLock::new(Arc::new(Assets::new(files.unwrap_or_default()))),
             directory: settings.pages_dir.clone(),
         }
+    }
+
+    /// Serves any request of the client port.
+    pub async fn serve_request(
+        self: Arc<Self>,
+        request: Request<Body>,
+    ) -> Result<Response<Body>, Infallible> {
+        if let Some(response) = answer_readiness(&self.driver, &request) {
+            return Ok(response.map(Body::new));
+        }
+        if !is_page_request(&request) {
+            return self.call_api(request).await;
+        }
+
+        // Boxed, so that gRPC calls do not allocate this large future.
+        let response = Box::pin(self.answer_page(request.map(axum::body::Body::new))).await;
+        Ok(response.map(Body::new))
+    }
+
+    fn call_api(
+        &self,
+        request: Request<Body>,
+    ) -> impl Future<Output = Result<Response<Body>, Infallible>> + Send + use<> {
+        let admission = self.admission.clone();
+        let grpc = service_fn(move |request: Request<Body>| admission.clone().serve_call(request));
+        self.web.serve_request(grpc, request)
+    }
+
+    async fn answer_page(&self, mut request: Request) -> Response {
+        let is_head = request.method() == Method::HEAD;
+        let caller = self.failover.admit_page(&mut request);
+        let routed = self.route_request(request).await;
+        let mut response = routed.unwrap_or_else(|status| error_response(&status).into_response());
+
+        if let Some(caller) = caller {
+            self.failover.finish_response(caller, &mut response);
+        }
+        // A shared cache does not know that a cookie makes a response private.
+        let caching = response.headers_mut().entry(header::CACHE_CONTROL);
+        caching.or_insert(HeaderValue::from_static("no-store"));
+        if is_head {
+            *response.body_mut() = Default::default();
+        }
+        response
     }
 
     fn reload_assets(&self) -> Result<Arc<Assets>, Status> {
@@ -95,7 +149,7 @@ impl PageServer {
         Ok(self.assets.read().clone())
     }
 
-    async fn route_request(&self, request: Request, next: Next) -> Result<Response, Status> {
+    async fn route_request(&self, request: Request) -> Result<Response, Status> {
         let uri = request.uri().clone();
         let (path, headers) = (uri.path(), request.headers());
         let missing = || not_found("path", "page", path);
@@ -125,7 +179,7 @@ impl PageServer {
             .strip_prefix("/api")
             .filter(|call| call.starts_with('/'))
         {
-            return self.forward_call(page, call, request, next).await;
+            return self.forward_call(page, call, request).await;
         }
         if !reads && !is_same_origin(headers) {
             return Err(permission_denied(
@@ -201,15 +255,14 @@ impl PageServer {
         Ok(assets.serve_document(page.folder(), &options, request))
     }
 
-    /// Passes an API call to the inner layers, with the page's credential.
+    /// Passes a call to the API, with the page's credential.
     async fn forward_call(
         &self,
         page: WebPage<'_>,
         path: &str,
         mut request: Request,
-        next: Next,
     ) -> Result<Response, Status> {
-        let uri = replace_path(request.uri(), path);
+        let uri = shorten_path(request.uri(), path);
         *request.uri_mut() = uri.ok_or_else(|| invalid("path", "is malformed"))?;
         let visit = match page {
             WebPage::Embed(widget) => Some(self.attach_visit(widget, &mut request)?),
@@ -219,7 +272,7 @@ impl PageServer {
             }
         };
 
-        let response = next.run(request).await;
+        let Ok(response) = self.call_api(request.map(Body::new)).await;
         let token = visit.as_ref().and_then(|visit| visit.new_cookie.get());
         let cookie = token.map(|token| match token {
             Some(token) => page.store_token(token, THREAD_KEPT_MS),
@@ -288,17 +341,17 @@ fn read_credentials<'a>(widget: &str, request: &'a HeaderMap) -> WidgetCredentia
     }
 }
 
-fn replace_path(uri: &Uri, path: &str) -> Option<Uri> {
-    let query = uri
-        .query()
-        .map(|query| format!("?{query}"))
-        .unwrap_or_default();
+/// Shortens the path of a URI to `end`, and keeps the query.
+fn shorten_path(uri: &Uri, end: &str) -> Option<Uri> {
+    let start = uri.path().strip_suffix(end)?;
+    let rest = uri.path_and_query()?.as_str().strip_prefix(start)?;
+
     let mut parts = uri.clone().into_parts();
-    parts.path_and_query = Some(format!("{path}{query}").parse().ok()?);
+    parts.path_and_query = Some(rest.parse().ok()?);
     Uri::from_parts(parts).ok()
 }
 
-fn is_page_request(request: &Request) -> bool {
+fn is_page_request(request: &Request<Body>) -> bool {
     let path = request.uri().path();
     let is_shared = matches!(path, "/" | "/favicon.ico" | "/widget.js" | CALLBACK_PATH)
         || path.starts_with("/assets/")
@@ -306,31 +359,18 @@ fn is_page_request(request: &Request) -> bool {
     is_shared && request.method().is_safe() || WebPage::split_path(path).is_some()
 }
 
-/// Middleware that serves the pages, their calls and `/readyz`. Other requests pass unchanged.
-pub async fn serve_pages(
-    State(pages): State<Arc<PageServer>>,
-    mut request: Request,
-    next: Next,
-) -> Response {
-    if let Some(response) = answer_readiness(&pages.driver, &request) {
-        return response;
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shortened_path_keeps_its_host_and_query() {
+        for (given, expected) in [
+            ("/desk/api/a/b", "/a/b"),
+            ("https://h/embed/a/api/a/b?c=/a/b", "https://h/a/b?c=/a/b"),
+        ] {
+            let shortened = shorten_path(&given.parse().unwrap(), "/a/b");
+            assert_eq!(shortened.unwrap().to_string(), expected);
+        }
     }
-    if !is_page_request(&request) {
-        return next.run(request).await;
-    }
-    let is_head = request.method() == Method::HEAD;
-    let caller = pages.failover.admit_page(&mut request);
-    // Boxed, so that gRPC calls do not allocate this large future.
-    let routed = Box::pin(pages.route_request(request, next)).await;
-    let mut response = routed.unwrap_or_else(|status| error_response(&status).into_response());
-    if let Some(caller) = caller {
-        pages.failover.finish_response(caller, &mut response);
-    }
-    // A shared cache does not know that a cookie makes a response private.
-    let caching = response.headers_mut().entry(header::CACHE_CONTROL);
-    caching.or_insert(HeaderValue::from_static("no-store"));
-    if is_head {
-        *response.body_mut() = Default::default();
-    }
-    response
 }

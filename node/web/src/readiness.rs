@@ -1,12 +1,11 @@
 //! Serves `/readyz` on the client port, so that a proxy checks the port that it forwards to.
 
-use axum::extract::Request;
-use axum::http::{Method, StatusCode, header};
+use axum::http::{Method, Request, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use meridian_engine::driver::Driver;
 
 /// Answers a readiness check. The port is public, so the response gives no reason.
-pub(crate) fn answer_readiness(driver: &Driver, request: &Request) -> Option<Response> {
+pub(crate) fn answer_readiness<B>(driver: &Driver, request: &Request<B>) -> Option<Response> {
     if request.uri().path() != "/readyz" || !request.method().is_safe() {
         return None;
     }

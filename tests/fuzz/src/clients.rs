@@ -9,14 +9,14 @@ use std::task::{Context, Poll};
 
 use futures::FutureExt as _;
 use http_body::{Body as _, Frame};
-use meridian_admission::ingress::calls::CallLimitLayer;
+use meridian_admission::ingress::calls::CallLimits;
 use meridian_base::settings::web::WebSettings;
 use meridian_base::telemetry;
 use meridian_engine::pagination::{self, Paginator};
 use meridian_proto::livechat::v1::{ApplyRequest, StartChatRequest, WatchChatRequest};
 use meridian_routing::model::{Region, Workspace};
 use meridian_routing::state::{Entity, State};
-use meridian_web::{WebLayer, transcode_request};
+use meridian_web::{WebGateway, transcode_request};
 use opentelemetry::trace::TracerProvider as _;
 use opentelemetry_sdk::trace::SdkTracerProvider;
 use prost::Message;
@@ -25,7 +25,7 @@ use tonic::body::Body;
 use tonic::codegen::Bytes;
 use tonic::codegen::http::{HeaderValue, Request, Response};
 use tonic::{Code, Status};
-use tower::{Layer as _, Service as _, service_fn};
+use tower::service_fn;
 use tracing::Dispatch;
 use tracing_subscriber::layer::SubscriberExt as _;
 
@@ -201,9 +201,9 @@ async fn collect_body(mut body: Body) -> Result<Vec<u8>, Status> {
 
 thread_local! {
     /// Allows one call at a time, so that a leaked permit fails the next call.
-    static GATE: (CallLimitLayer, Runtime) = {
+    static GATE: (CallLimits, Runtime) = {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
-        (CallLimitLayer::new(1), runtime.expect("a runtime"))
+        (CallLimits::new(1), runtime.expect("a runtime"))
     };
 }
 
@@ -241,22 +241,12 @@ pub fn frames(data: &[u8]) {
         true => "/livechat.v1.VisitorService/StartChat",
         false => "/livechat.v1.AgentService/Work",
     };
-    let passed = GATE.with(|(guard, runtime)| {
+    let request = Request::post(method).body(Body::new(FragmentedBody(pieces)));
+    let passed = GATE.with(|(limits, runtime)| {
         runtime.block_on(async {
-            let mut inner = guard.layer(service_fn(|request: Request<Body>| async move {
-                let read = collect_body(request.into_body()).await;
-                Ok::<_, Infallible>(match read {
-                    Ok(read) => Response::new(Body::new(FragmentedBody([read.into()].into()))),
-                    Err(status) => status.into_http(),
-                })
-            }));
-            let request = Request::post(method).body(Body::new(FragmentedBody(pieces)));
-            let answer = inner.call(request.expect("a request")).await;
-            let Ok(answer) = answer;
-            match Status::from_header_map(answer.headers()) {
-                Some(refusal) => Err(refusal),
-                None => collect_body(answer.into_body()).await,
-            }
+            let admitted = limits.admit_call(request.expect("a request"));
+            let (request, _permit) = admitted.expect("no other call is open");
+            collect_body(request.into_body()).await
         })
     });
     match passed {
@@ -313,8 +303,8 @@ pub fn address(data: &[u8]) {
             Status::aborted("it came so far").into_http(),
         ))
     });
-    let mut web = WebLayer::new(&WebSettings::default(), None).layer(behind);
-    let answer = web.call(asked).now_or_never();
+    let web = WebGateway::new(&WebSettings::default(), None);
+    let answer = web.serve_request(behind, asked).now_or_never();
     let Ok(answer) = answer.expect("the future is ready");
     let status = answer.status();
     assert!(matches!(status.as_u16(), 400 | 409), "{status}");

@@ -1,6 +1,6 @@
 //! Authentication and authorization.
 //!
-//! One layer checks every call against the table in [`methods`], before any service sees it.
+//! Every call is checked against the table in [`methods`], before any service sees it.
 //! Services check the scope of the [`Principal`].
 //!
 //! Calls are rejected before any lookup, so an error does not reveal which objects exist.
@@ -10,8 +10,8 @@ pub mod chats;
 pub mod methods;
 pub mod oidc;
 pub mod redaction;
-mod revocation;
-pub mod visitor_calls;
+pub(crate) mod revocation;
+pub(crate) mod visitor_calls;
 pub mod widget;
 
 use std::hash::Hash;
@@ -19,9 +19,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{Request, State};
-use axum::middleware::Next;
-use axum::response::Response;
 use meridian_base::credentials::AccessRole;
 use meridian_base::credentials::sessions::SESSION_ROLE_MAX;
 use meridian_base::credentials::tokens::{self, Credential};
@@ -39,11 +36,10 @@ use meridian_routing::limits::REVOCATION_KEPT_MS;
 use meridian_runtime::log_throttle::LogThrottle;
 use meridian_tls::Identity;
 use tonic::Status;
-use tonic::codegen::http::{HeaderValue, header};
+use tonic::codegen::http::{HeaderValue, Request, header};
 
 use self::methods::{AccessRule, AccessRules, is_about_nodes, is_public};
 use self::oidc::{OidcError, OidcProvider};
-use self::revocation::StreamGuard;
 use self::visitor_calls::VisitorCallLimits;
 use self::widget::{VisitorAccess, WidgetVisit};
 use crate::registry::Registry;
@@ -242,11 +238,11 @@ pub struct AccessControl {
     /// The OIDC provider, if one is configured.
     oidc: Option<Arc<OidcProvider>>,
     /// Rate limits for individuals (0), and for operators and gateways (1).
-    call_limits: [RateLimiter<String>; 2],
+    call_limits: [RateLimiter<(&'static str, String)>; 2],
     /// Limits the chats that anonymous visitors start, per address.
     anonymous_chat_limit: RateLimiter<Option<IpAddr>>,
     /// The limits that apply after a call is authorized.
-    pub visitor_calls: Arc<VisitorCallLimits>,
+    pub(crate) visitor_calls: VisitorCallLimits,
     log_throttle: LogThrottle,
 }
 
@@ -285,7 +281,7 @@ impl AccessControl {
     }
 
     /// Authorizes a call and returns its principal, or `None` if it needs no authentication.
-    fn authorize(&self, request: &Request) -> Result<Option<Principal>, Status> {
+    pub(crate) fn authorize<B>(&self, request: &Request<B>) -> Result<Option<Principal>, Status> {
         let path = request.uri().path();
         // Diagnostics and cluster administration go on, so that an operator can rebuild the node.
         if self.driver.lifecycle().is_diverged() && !is_about_nodes(path) {
@@ -351,7 +347,7 @@ impl AccessControl {
     }
 
     /// Returns the principal that a request's credentials prove.
-    pub fn authenticate(&self, request: &Request) -> Result<Principal, Status> {
+    pub fn authenticate<B>(&self, request: &Request<B>) -> Result<Principal, Status> {
         if let Some(value) = request.headers().get(header::AUTHORIZATION) {
             let Some(token) = parse_bearer(value) else {
                 return Err(unauthenticated("authorization must be `Bearer TOKEN`"));
@@ -459,7 +455,7 @@ impl AccessControl {
         let many = principal.scope == Scope::Any || principal.role == AccessRole::Operator;
         check_rate(
             &self.call_limits[usize::from(many)],
-            format!("{} {}", principal.role.as_str(), principal.name),
+            (principal.role.as_str(), principal.name.clone()),
             "rate limit exceeded; retry shortly (--calls-per-second)",
         )
     }
@@ -493,27 +489,4 @@ fn missing_credentials() -> Status {
         "authentication required: use a client certificate (meridian certs client), or send \
          `authorization: Bearer` with an API key (meridian keys create)",
     )
-}
-
-/// Middleware that rejects unauthorized calls, and attaches the [`Principal`] to the others.
-pub async fn check_access(
-    State(access): State<Arc<AccessControl>>,
-    mut request: Request,
-    next: Next,
-) -> Response {
-    let principal = match access.authorize(&request) {
-        Ok(principal) => principal,
-        Err(status) => return status.into_http(),
-    };
-    if let Some(principal) = principal {
-        request.extensions_mut().insert(Arc::new(principal));
-    }
-
-    let Some(guard) = StreamGuard::from_request(&access.driver, &request) else {
-        return next.run(request).await;
-    };
-
-    // Guard both directions: an agent could stop reading, and still send actions.
-    let request = request.map(|body| guard.clone().guard_body(body));
-    next.run(request).await.map(|body| guard.guard_body(body))
 }

@@ -8,9 +8,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use axum::body::{Body, Bytes};
-use axum::extract::Request;
-use axum::http::{HeaderMap, header};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use http_body::Frame;
@@ -21,6 +18,9 @@ use meridian_routing::ids::Millis;
 use meridian_routing::model::access::Secret;
 use tokio::time::sleep;
 use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::Bytes;
+use tonic::codegen::http::{HeaderMap, Request, header};
 
 use super::methods::{is_about_nodes, is_stream};
 use super::widget::WidgetVisit;
@@ -28,7 +28,7 @@ use super::{Principal, parse_bearer};
 
 /// Ends a stream that may no longer stay open.
 #[derive(Clone)]
-pub(super) struct StreamGuard {
+pub(crate) struct StreamGuard {
     driver: Arc<Driver>,
     /// `None` if the cluster cannot revoke the caller's credentials.
     proof: Option<StreamProof>,
@@ -50,7 +50,7 @@ enum StreamProof {
 
 impl StreamGuard {
     /// Returns `None` unless the request opens a stream.
-    pub(super) fn from_request(driver: &Arc<Driver>, request: &Request) -> Option<Self> {
+    pub(crate) fn from_request(driver: &Arc<Driver>, request: &Request<Body>) -> Option<Self> {
         let path = request.uri().path();
         is_stream(path).then(|| Self {
             driver: driver.clone(),
@@ -60,7 +60,7 @@ impl StreamGuard {
     }
 
     /// Wraps a gRPC body, so that it ends with a status after a revocation or a divergence.
-    pub(super) fn guard_body(self, body: Body) -> Body {
+    pub(crate) fn guard_body(self, body: Body) -> Body {
         Body::new(RevocableBody(Some((body, self.wait_end().boxed()))))
     }
 
@@ -94,7 +94,7 @@ impl StreamGuard {
 
 impl StreamProof {
     /// Returns `None` unless the caller has proved itself with a token that the cluster can revoke.
-    fn from_request(driver: &Driver, request: &Request) -> Option<Self> {
+    fn from_request(driver: &Driver, request: &Request<Body>) -> Option<Self> {
         let principal = request.extensions().get::<Arc<Principal>>()?;
         let secret = driver.state().keyring().token_secret();
         let header = request.headers().get(header::AUTHORIZATION);
@@ -155,12 +155,12 @@ struct RevocableBody(Option<(Body, BoxFuture<'static, Status>)>);
 
 impl http_body::Body for RevocableBody {
     type Data = Bytes;
-    type Error = axum::Error;
+    type Error = Status;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let Some((body, revoked)) = &mut self.0 else {
             return Poll::Ready(None);
         };
@@ -169,7 +169,7 @@ impl http_body::Body for RevocableBody {
         };
         self.0 = None;
         let mut trailers = HeaderMap::new();
-        status.add_header(&mut trailers).map_err(axum::Error::new)?;
+        status.add_header(&mut trailers)?;
         Poll::Ready(Some(Ok(Frame::trailers(trailers))))
     }
 

@@ -5,19 +5,14 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::Body;
-use axum::extract::{Request, State};
-use axum::middleware::Next;
-use axum::response::Response;
 use meridian_base::metrics;
 use meridian_base::rate_limit::RateLimiter;
 use meridian_base::settings::access::AccessSettings;
 use meridian_base::status::overloaded;
 use meridian_engine::driver::CallSource;
-use tonic::Status;
+use tonic::{Extensions, Status};
 
 use super::{Principal, Scope, check_rate};
-use crate::ingress::serve::hold_until_sent;
 use crate::ingress::{PerAddressLimit, Permit};
 
 /// Multiplies the rate limit for an address, which a whole office may share.
@@ -31,21 +26,21 @@ pub struct VisitorCallLimits {
 
 impl VisitorCallLimits {
     /// Creates the limits.
-    pub fn new(settings: &AccessSettings) -> Arc<Self> {
+    pub fn new(settings: &AccessSettings) -> Self {
         let rate = settings
             .calls_per_second
             .saturating_mul(ADDRESS_RATE_FACTOR);
 
-        Arc::new(Self {
+        Self {
             anonymous_rate: RateLimiter::per_period(rate, Duration::from_secs(1)),
             open_calls: PerAddressLimit::without_total(settings.visitor_calls_max as usize),
-        })
+        }
     }
 
-    /// Counts a call. Returns no permit for the staff and for gateways.
-    fn admit_call(&self, request: &Request) -> Result<Option<Permit>, Status> {
-        let principal = request.extensions().get::<Arc<Principal>>();
-        let source = request.extensions().get::<CallSource>();
+    /// Counts an authorized call. Returns no permit for the staff and for gateways.
+    pub fn admit_call(&self, extensions: &Extensions) -> Result<Option<Permit>, Status> {
+        let principal = extensions.get::<Arc<Principal>>();
+        let source = extensions.get::<CallSource>();
         let address = source.and_then(|source| source.address);
 
         match principal.map(|principal| &principal.scope) {
@@ -64,25 +59,5 @@ impl VisitorCallLimits {
                 "too many calls are open from your address; close some (--visitor-calls-max)",
             )
         })
-    }
-}
-
-/// Middleware that enforces the [`VisitorCallLimits`] on authorized calls.
-pub async fn limit_visitor_calls(
-    State(limits): State<Arc<VisitorCallLimits>>,
-    request: Request,
-    next: Next,
-) -> Response {
-    let permit = match limits.admit_call(&request) {
-        Ok(permit) => permit,
-        Err(status) => return status.into_http(),
-    };
-
-    let response = next.run(request).await;
-    match permit {
-        Some(permit) => {
-            response.map(|body| Body::new(hold_until_sent(permit, tonic::body::Body::new(body))))
-        }
-        None => response,
     }
 }

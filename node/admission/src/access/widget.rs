@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
+use data_encoding::HEXLOWER;
 use meridian_base::credentials::visitor_jwt::{VisitorClaims, verify_visitor};
 use meridian_base::credentials::widget_tokens::{
     BrowserToken, LINK_TOKEN_PREFIX, LINK_WIDGET, LinkToken,
@@ -117,8 +118,7 @@ impl VisitorAccess {
             Self::Browser(token) => &token.browser,
             Self::Link(link) => &link.chat,
         };
-        let digest = Sha256::digest(name);
-        digest[..8].iter().map(|b| format!("{b:02x}")).collect()
+        HEXLOWER.encode(&Sha256::digest(name)[..8])
     }
 }
 

@@ -13,19 +13,15 @@ use http_body::{Body as _, Frame, SizeHint};
 use meridian_base::metrics;
 use meridian_base::protocol::{ADMIN_BYTES_MAX, ATTACHMENTS_PATH, is_file_path, is_json};
 use meridian_base::status::overloaded;
-use meridian_engine::driver::write_queue::FairWriteQueue;
 use parking_lot::Mutex;
 use tokio::time::{Instant, Sleep, sleep};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Bytes;
-use tonic::codegen::http::{HeaderMap, Request, Response};
-use tower::{Layer, Service};
+use tonic::codegen::http::{HeaderMap, Request};
 
 use super::connection_limiter::limit_label;
-use super::overload::reject_new_chat;
-use super::serve::hold_until_sent;
-use super::{Caller, LimitExceeded, PerAddressLimit};
+use super::{Caller, LimitExceeded, PerAddressLimit, Permit};
 
 /// Client-streaming methods. All others start only when the request has ended, so it must end soon.
 const STREAMING: [&str; 3] = [
@@ -51,116 +47,54 @@ const HEADER_OVERHEAD_BYTES: usize = 200;
 /// "Length-Prefixed-Message".
 pub(super) const PREFIX_BYTES: usize = 5;
 
-/// A layer that enforces the limits on calls and requests.
-#[derive(Clone)]
-pub struct CallLimitLayer {
+/// The limits on calls and requests.
+pub struct CallLimits {
     limit: PerAddressLimit,
-    writes: Option<FairWriteQueue>,
     unfinished: Arc<Mutex<ReceiveBudget>>,
 }
 
-impl CallLimitLayer {
-    /// Creates a layer that allows `calls_max` concurrent calls.
+impl CallLimits {
+    /// Creates limits that allow `calls_max` concurrent calls.
     pub fn new(calls_max: usize) -> Self {
         Self {
             limit: PerAddressLimit::new(calls_max),
-            writes: None,
             unfinished: Arc::default(),
         }
     }
 
-    /// Also rejects new chats for which `writes` has no room. This covers the web protocols.
-    #[must_use]
-    pub fn with_write_queue(mut self, writes: FairWriteQueue) -> Self {
-        self.writes = Some(writes);
-        self
-    }
-}
-
-impl<S> Layer<S> for CallLimitLayer {
-    type Service = CallLimitService<S>;
-
-    fn layer(&self, inner: S) -> CallLimitService<S> {
-        CallLimitService {
-            inner,
-            layer: self.clone(),
-        }
-    }
-}
-
-/// The service that [`CallLimitLayer`] produces.
-#[derive(Clone)]
-pub struct CallLimitService<S> {
-    inner: S,
-    layer: CallLimitLayer,
-}
-
-impl<S> Service<Request<Body>> for CallLimitService<S>
-where
-    S: Service<Request<Body>, Response = Response<Body>>,
-    S::Future: Send + 'static,
-    S::Error: Send + 'static,
-{
-    type Response = Response<Body>;
-    type Error = S::Error;
-    type Future = Pin<Box<dyn Future<Output = Result<Response<Body>, S::Error>> + Send>>;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
-        self.inner.poll_ready(context)
-    }
-
-    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
+    /// Counts a call, and limits the time and memory of its body.
+    pub fn admit_call(
+        &self,
+        mut request: Request<Body>,
+    ) -> Result<(Request<Body>, Permit), Status> {
         let caller = request.extensions_mut().remove::<Caller>();
-        if let Some(caller) = &caller
-            && let Some(writes) = &self.layer.writes
-            && let Some(response) = reject_new_chat(writes, caller, request.uri().path())
-        {
-            return Box::pin(std::future::ready(Ok(response)));
+        let address = caller.as_ref().and_then(|caller| caller.source.address);
+        let permit = self.limit.try_acquire(address).map_err(reject_over_limit)?;
+
+        let (mut head, body) = request.into_parts();
+        if let Some(caller) = caller {
+            head.extensions.insert(caller.source);
+            if let Some(identity) = caller.identity {
+                head.extensions.insert(identity);
+            }
         }
 
-        let source = caller.as_ref().map(|caller| caller.source);
-        if let Some(Caller {
-            source, identity, ..
-        }) = caller
-        {
-            request.extensions_mut().insert(source);
-            if let Some(identity) = identity {
-                request.extensions_mut().insert(identity);
-            }
+        let path = head.uri.path();
+        let unary = !STREAMING.contains(&path);
+        let mut limited = LimitedBody::new(body, unary, address, self.unfinished.clone());
+        if limited.charge_headers(header_bytes(&head.headers)) {
+            return Err(reject_over_budget());
         }
-        let address = source.and_then(|source| source.address);
-        let permit = match self.layer.limit.try_acquire(address) {
-            Ok(permit) => permit,
-            Err(full) => {
-                metrics::observe_rejection("call", limit_label(full));
-                let response = too_many_calls(full).into_http();
-                return Box::pin(std::future::ready(Ok(response)));
-            }
-        };
-        let unfinished = self.layer.unfinished.clone();
-        let unary = !STREAMING.contains(&request.uri().path());
-        let spooled = request.uri().path() == ATTACHMENTS_PATH;
-        let framed = !is_file_path(request.uri().path()) && !is_json(request.headers());
-        let head = header_bytes(request.headers());
-        let (parts, body) = request.into_parts();
-        let mut limited = LimitedBody::new(body, unary, address, unfinished);
-        if limited.charge_headers(head) {
-            return Box::pin(std::future::ready(Ok(reject_over_budget().into_http())));
-        }
-        limited.spooled = spooled;
-        if !framed {
+        limited.spooled = path == ATTACHMENTS_PATH;
+        if is_file_path(path) || is_json(&head.headers) {
             limited = limited.unframed();
         }
-        let request = Request::from_parts(parts, Body::new(limited));
-        let future = self.inner.call(request);
-        Box::pin(async move {
-            let response = future.await?;
-            Ok(response.map(|body| hold_until_sent(permit, body)))
-        })
+        Ok((Request::from_parts(head, Body::new(limited)), permit))
     }
 }
 
-fn too_many_calls(full: LimitExceeded) -> Status {
+fn reject_over_limit(full: LimitExceeded) -> Status {
+    metrics::observe_rejection("call", limit_label(full));
     match full {
         LimitExceeded::Address(max) => overloaded(format!(
             "limit reached: {max} calls are open from your address; close some, or spread them \

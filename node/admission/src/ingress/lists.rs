@@ -7,8 +7,6 @@ use std::pin::Pin;
 use std::sync::LazyLock;
 use std::task::{Context, Poll, ready};
 
-use axum::body::Body;
-use axum::extract::Request;
 use http_body::Frame;
 use meridian_base::protocol::request_bytes_max;
 use meridian_base::status::invalid;
@@ -16,6 +14,8 @@ use meridian_schema::{Setting, find_message, list_settings};
 use prost::bytes::{Bytes, BytesMut};
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::http::Request;
 
 use super::calls::PREFIX_BYTES;
 
@@ -136,7 +136,7 @@ fn read_field<'a>(message: &mut &'a [u8]) -> Option<(u32, &'a [u8])> {
 }
 
 /// Makes the body of a gRPC request fail at a message with too many entries in a list.
-pub fn limit_lists(request: Request) -> Request {
+pub fn limit_lists(request: Request<Body>) -> Request<Body> {
     let Some(rules) = METHODS.get(request.uri().path()) else {
         return request;
     };
@@ -192,13 +192,10 @@ impl http_body::Body for CheckedBody {
                 return Poll::Ready(Some(message.map(Frame::data)));
             }
 
-            match ready!(Pin::new(&mut self.body).poll_frame(cx)) {
-                Some(Ok(frame)) => {
+            match ready!(Pin::new(&mut self.body).poll_frame(cx)).transpose()? {
+                Some(frame) => {
                     let data = frame.into_data().unwrap_or_default();
                     self.received.extend_from_slice(&data);
-                }
-                Some(Err(error)) => {
-                    return Poll::Ready(Some(Err(Status::from_error(error.into_inner()))));
                 }
                 None if self.received.is_empty() => return Poll::Ready(None),
                 // The service reports the truncated message.
@@ -254,10 +251,11 @@ mod tests {
         let length = (message.len() as u32).to_be_bytes();
         let sent = [&[0][..], &length, &message].concat().repeat(2);
         let pieces: Vec<Result<_, Status>> = sent.chunks(7).map(|p| Ok(p.to_vec())).collect();
-        let body = Body::from_stream(futures::stream::iter(pieces));
+        let body = Body::new(axum::body::Body::from_stream(futures::stream::iter(pieces)));
         let request = Request::post(path).body(body).unwrap();
 
-        let received = axum::body::to_bytes(limit_lists(request).into_body(), usize::MAX).await;
+        let checked = axum::body::Body::new(limit_lists(request).into_body());
+        let received = axum::body::to_bytes(checked, usize::MAX).await;
         let received = received.map_err(|e| Status::from_error(e.into()).message().to_owned())?;
         assert_eq!(received, sent);
         Ok(())

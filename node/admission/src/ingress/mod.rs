@@ -30,16 +30,18 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use meridian_engine::driver::CallSource;
+use meridian_engine::driver::write_queue::FairWriteQueue;
 use meridian_tls::Identity;
 use parking_lot::Mutex;
-use tonic::codegen::http::HeaderMap;
+use tonic::body::Body;
+use tonic::codegen::http::{HeaderMap, Request, Response};
 
-use self::overload::PauseSignal;
+use self::overload::{PauseSignal, reject_new_chat};
 use self::proxies::TrustedProxies;
 
 /// The source and identity of a caller.
 ///
-/// [`calls::CallLimitLayer`] splits it into request extensions: a [`CallSource`], and an
+/// [`calls::CallLimits`] split it into request extensions: a [`CallSource`], and an
 /// `Arc<Identity>` if a certificate was presented.
 #[derive(Clone, Debug)]
 pub struct Caller {
@@ -63,10 +65,19 @@ impl Caller {
     }
 }
 
-/// Returns the client's address, for a request that has not passed [`calls::CallLimitLayer`].
+/// Returns the client's address, for a request that has not passed the [`calls::CallLimits`].
 pub fn find_client_address(request: &axum::extract::Request) -> Option<IpAddr> {
     let caller = request.extensions().get::<Caller>()?;
     caller.for_request(request.headers()).source.address
+}
+
+/// Returns the rejection of a new chat for which `writes` has no room, in any protocol.
+pub(crate) fn reject_excess_chat(
+    writes: &FairWriteQueue,
+    request: &Request<Body>,
+) -> Option<Response<Body>> {
+    let caller = request.extensions().get::<Caller>()?;
+    reject_new_chat(writes, caller, request.uri().path())
 }
 
 /// A concurrency limit of which one address gets only a share.

@@ -2,53 +2,69 @@
 
 use std::time::Instant;
 
-use axum::extract::Request;
-use axum::middleware::Next;
-use axum::response::Response;
 use tonic::Code;
-use tonic::codegen::http::HeaderMap;
-use tracing::{Instrument as _, Span, field};
+use tonic::codegen::http::{HeaderMap, Request, Uri};
+use tracing::{Span, field};
 
 use super::observe_call;
 use crate::protocol::{CHANNELS_PATH, is_file_path};
 use crate::telemetry;
 
-/// Middleware that records a span and a duration for each call.
-pub async fn measure_call(request: Request, next: Next) -> Response {
-    let began = Instant::now();
-    let method = method_label(request.uri().path()).to_owned();
-    let span = if method.starts_with("livechat.") {
-        let span = tracing::info_span!(
-            "rpc",
-            otel.name = method,
-            otel.kind = "server",
-            otel.status_code = field::Empty,
-            rpc.system.name = "grpc",
-            rpc.response.status_code = field::Empty,
-        );
-        let headers = request.headers();
-        telemetry::set_parent(
-            &span,
-            &telemetry::extract_context(|name| headers.get(name)?.to_str().ok()),
-        );
-        span
-    } else {
-        // Health probes would flood the traces.
-        Span::none()
-    };
-    let response = next.run(request).instrument(span.clone()).await;
-    let code = status_code(response.headers());
-    span.record("rpc.response.status_code", code_name(code));
-    if is_server_error(code) {
-        span.record("otel.status_code", "ERROR");
+/// The span and the duration of one call.
+pub struct MeasuredCall {
+    /// The span in which the call must run.
+    pub span: Span,
+    uri: Uri,
+    began: Instant,
+}
+
+impl MeasuredCall {
+    /// Starts to measure a call, and continues the caller's trace.
+    pub fn start<B>(request: &Request<B>) -> Self {
+        let began = Instant::now();
+        let span = open_span(method_label(request.uri().path()));
+        if !span.is_disabled() {
+            let headers = request.headers();
+            let context = telemetry::extract_context(|name| headers.get(name)?.to_str().ok());
+            telemetry::set_parent(&span, &context);
+        }
+
+        let uri = request.uri().clone();
+        Self { span, uri, began }
     }
-    // Unknown methods share one label value, to bound cardinality.
-    let method = match code {
-        Code::Unimplemented => OTHER.to_owned(),
-        _ => method,
-    };
-    observe_call(method, code_name(code), began.elapsed());
-    response
+
+    /// Records the call with the status in the headers of its response.
+    pub fn finish(self, response: &HeaderMap) {
+        let code = status_code(response);
+        self.span
+            .record("rpc.response.status_code", code_name(code));
+        if is_server_error(code) {
+            self.span.record("otel.status_code", "ERROR");
+        }
+
+        // Unknown methods share one label value, to bound cardinality.
+        let method = match code {
+            Code::Unimplemented => OTHER,
+            _ => method_label(self.uri.path()),
+        };
+        observe_call(method, code_name(code), self.began.elapsed());
+    }
+}
+
+fn open_span(method: &str) -> Span {
+    // Health probes would flood the traces.
+    if !method.starts_with("livechat.") {
+        return Span::none();
+    }
+
+    tracing::info_span!(
+        "rpc",
+        otel.name = method,
+        otel.kind = "server",
+        otel.status_code = field::Empty,
+        rpc.system.name = "grpc",
+        rpc.response.status_code = field::Empty,
+    )
 }
 
 /// OpenTelemetry's label value for unknown methods.

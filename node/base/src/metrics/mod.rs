@@ -18,7 +18,7 @@ use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Histogram, Meter};
 use parking_lot::{Mutex, RwLock};
 
-pub use self::calls::measure_call;
+pub use self::calls::MeasuredCall;
 use self::messages::MessageInstruments;
 pub use self::results::{Operation, count_result};
 
@@ -207,11 +207,11 @@ pub fn slow_syncs(limit: Duration) -> usize {
 }
 
 /// Records a finished client call.
-fn observe_call(method: String, code: &'static str, took: Duration) {
+fn observe_call(method: &str, code: &'static str, took: Duration) {
     if let Some(m) = &*INSTRUMENTS.read() {
         let labels = [
             KeyValue::new("rpc.system.name", "grpc"),
-            KeyValue::new("rpc.method", method),
+            KeyValue::new("rpc.method", method.to_owned()),
             KeyValue::new("rpc.response.status_code", code),
         ];
         m.calls.record(took.as_secs_f64(), &labels);
