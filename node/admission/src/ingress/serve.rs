@@ -67,7 +67,6 @@ const ERROR_BYTES_MAX: usize = 4 << 10;
 const ERROR_START_BYTES: usize = 200;
 
 /// The limits on the responses of one connection.
-#[derive(Clone)]
 struct ResponseLimits {
     count: PerAddressLimit,
     bytes: SendBudget,
@@ -117,12 +116,12 @@ pub async fn serve_http<S>(
         let mut clients = pin!(clients.take_until(stopped));
         while let Some(client) = clients.next().await {
             let (abort, aborted) = AbortHandle::new_pair();
-            let limits = ResponseLimits {
+            let limits = Arc::new(ResponseLimits {
                 count: response_limit.clone(),
                 bytes: budget.clone(),
                 connection: abort,
                 new_chats: new_chats.clone(),
-            };
+            });
             let service = service.clone();
             let caller = client.caller();
             let writes = writes.clone();
@@ -158,7 +157,7 @@ pub async fn serve_http<S>(
 async fn serve_request<S, B>(
     service: S,
     caller: Caller,
-    limits: ResponseLimits,
+    limits: Arc<ResponseLimits>,
     request: Request<B>,
 ) -> Result<Response<Body>, Infallible>
 where
@@ -166,8 +165,7 @@ where
     B: http_body::Body<Data = Bytes> + Send + Unpin + 'static,
     B::Error: Into<StdError>,
 {
-    let address = caller.source.address;
-    let permit = match limits.count.try_acquire(address) {
+    let permit = match limits.count.try_acquire(caller.source.address) {
         Ok(permit) => permit,
         Err(full) => {
             metrics::observe_rejection("call", limit_label(full));
@@ -187,7 +185,7 @@ where
     };
     let exchange = limits
         .bytes
-        .open_exchange(address, limits.connection, timeout);
+        .open_exchange(permit, limits.connection.clone(), timeout);
     let (head, body) = request.into_parts();
     let (body, unread) = unread::track_body(body);
     let mut request = Request::from_parts(head, Body::new(body));
@@ -198,7 +196,7 @@ where
     unread.discard_rest().await;
     shorten_error(response.headers_mut());
     add_date(response.headers_mut());
-    Ok(response.map(|body| exchange.meter_body(hold_until_sent(permit, body))))
+    Ok(response.map(|body| exchange.meter_body(body)))
 }
 
 /// Adds the `Date` header that caches need, unless the response is gRPC.

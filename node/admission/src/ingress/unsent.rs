@@ -21,6 +21,8 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Bytes;
 
+use super::Permit;
+
 /// Memory budget for the unsent bytes of all responses.
 const UNSENT_BYTES_MAX: usize = 128 << 20;
 /// Memory of cancelled responses above which their connections close without a grace period.
@@ -62,6 +64,7 @@ pub(super) struct SendBudget(Arc<Mutex<SendLedger>>);
 #[derive(Default)]
 struct SendLedger {
     bytes: usize,
+    /// An empty backlog stays until the next sweep, so that the next chunk reuses its memory.
     by_address: BTreeMap<Option<IpAddr>, AddressBacklog>,
     last_turn: u64,
     /// Cancelled responses in their grace period, oldest first.
@@ -85,7 +88,8 @@ struct UnsentResponse {
 /// A request and its response. It lives until the last chunk is sent or dropped.
 pub(super) struct Exchange {
     budget: SendBudget,
-    address: Option<IpAddr>,
+    /// Counts the response against its address.
+    permit: Permit,
     timeout: Duration,
     /// `None` for HTTP/1.1.
     stream: Option<AbortHandle>,
@@ -113,13 +117,13 @@ impl SendBudget {
     /// Starts an exchange. Call it in the task that serves the request.
     pub(super) fn open_exchange(
         &self,
-        address: Option<IpAddr>,
+        permit: Permit,
         connection: AbortHandle,
         timeout: Duration,
     ) -> Arc<Exchange> {
         Arc::new(Exchange {
             budget: self.clone(),
-            address,
+            permit,
             timeout,
             stream: STREAM_TASK.try_with(AbortHandle::clone).ok(),
             connection,
@@ -140,7 +144,7 @@ impl SendBudget {
 
 impl SendLedger {
     fn add_chunk(&mut self, exchange: &Arc<Exchange>, bytes: usize) {
-        let backlog = self.by_address.entry(exchange.address).or_default();
+        let backlog = self.by_address.entry(exchange.permit.address).or_default();
         let mut turn = exchange.turn.load(Ordering::Relaxed);
         if !backlog.responses.contains_key(&turn) {
             self.last_turn += 1;
@@ -168,7 +172,7 @@ impl SendLedger {
 
     /// Releases a chunk that was added in `turn`. Does nothing if its response was cancelled.
     fn release_chunk(&mut self, exchange: &Exchange, turn: u64, bytes: usize) {
-        let Some(backlog) = self.by_address.get_mut(&exchange.address) else {
+        let Some(backlog) = self.by_address.get_mut(&exchange.permit.address) else {
             return;
         };
         let Some(response) = backlog.responses.get_mut(&turn) else {
@@ -180,7 +184,7 @@ impl SendLedger {
         backlog.bytes -= bytes;
         self.bytes -= bytes;
         if response.bytes == 0 {
-            self.remove_response(exchange.address, turn);
+            self.remove_response(exchange.permit.address, turn);
         }
     }
 
@@ -190,9 +194,6 @@ impl SendLedger {
 
         backlog.bytes -= response.bytes;
         self.bytes -= response.bytes;
-        if backlog.responses.is_empty() {
-            self.by_address.remove(&address);
-        }
         Some(response)
     }
 
@@ -245,6 +246,8 @@ impl SendLedger {
             metrics::observe_rejection("response", "slow");
             self.cancel_response(address, turn);
         }
+
+        self.by_address.retain(|_, backlog| backlog.bytes > 0);
     }
 }
 

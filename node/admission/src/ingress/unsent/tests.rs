@@ -138,3 +138,22 @@ async fn a_full_budget_cancels_the_responses_of_the_largest_holders() {
     assert_eq!(server.responses.in_use(), UNSENT_BYTES_MAX / MIB);
     assert_eq!(read_body(oldest, Duration::ZERO).await.unwrap(), MIB);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_sweep_forgets_an_address_only_after_its_last_chunk() {
+    let budget = SendBudget::default();
+    let responses = PerAddressLimit::new(2);
+    let permit = responses.try_acquire(None).unwrap();
+    let exchange = budget.open_exchange(permit, AbortHandle::new_pair().0, SEND_TIMEOUT);
+    let chunk = exchange.meter_chunk(Bytes::from_static(b"text"));
+    drop(exchange);
+
+    budget.0.lock().cancel_overdue(Instant::now());
+    assert_eq!(budget.0.lock().by_address.len(), 1);
+    assert_eq!(responses.in_use(), 1);
+
+    drop(chunk);
+    budget.0.lock().cancel_overdue(Instant::now());
+    assert!(budget.0.lock().by_address.is_empty());
+    assert_eq!(responses.in_use(), 0);
+}
