@@ -90,6 +90,7 @@ pub struct Driver {
     chat_changes: RateLimiter<(ChatId, &'static str)>,
     /// Bytes of each disk that visitors must leave free. Unset = the default.
     disk_reserve: OnceLock<u64>,
+    disk_reading: storage::DiskReading,
     log_throttle: LogThrottle,
     time: ClusterTime,
     leadership: LeadershipTracker,
@@ -130,6 +131,7 @@ impl Driver {
             storage: StorageBudget::default(),
             chat_changes: RateLimiter::new(CHANGE_BURST, CHANGE_INTERVAL),
             disk_reserve: OnceLock::new(),
+            disk_reading: storage::DiskReading::default(),
             log_throttle: LogThrottle::default(),
             time: ClusterTime::default(),
             leadership,

@@ -1,13 +1,15 @@
 //! Admits the data of visitors: within the budget of its source, and while the disk has room.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use meridian_base::metrics;
 use meridian_routing::command::Command;
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::conversation::Person;
+use parking_lot::Mutex;
 use rustix::fs::StatVfs;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::{Driver, WriteError, WriteOrigin};
 use crate::convert::command::{self, RequestKey};
@@ -23,6 +25,43 @@ const RESERVE_BYTES_MAX: u64 = 2 << 30;
 const CHAT_OVERHEAD_BYTES: usize = 1_000;
 /// Approximate size of an entry without its text.
 const ENTRY_OVERHEAD_BYTES: usize = 100;
+/// Time for which a reading of the disk's space is reused.
+const DISK_READING_KEPT: Duration = Duration::from_millis(100);
+
+/// The size of a disk and its free part, in bytes. Some network file systems report a size of 0.
+#[derive(Clone, Copy, Default)]
+pub struct DiskSpace {
+    size: u64,
+    free: u64,
+}
+
+impl From<StatVfs> for DiskSpace {
+    fn from(disk: StatVfs) -> Self {
+        Self {
+            size: disk.f_blocks.saturating_mul(disk.f_frsize),
+            free: disk.f_bavail.saturating_mul(disk.f_frsize),
+        }
+    }
+}
+
+/// The last reading of a disk's space, and its time. It saves each write a system call.
+#[derive(Default)]
+pub(super) struct DiskReading(Mutex<Option<(DiskSpace, Instant)>>);
+
+impl DiskReading {
+    fn reuse_or_read(&self, read: impl FnOnce() -> DiskSpace) -> DiskSpace {
+        let now = Instant::now();
+        if let Some((disk, read_at)) = *self.0.lock()
+            && now < read_at + DISK_READING_KEPT
+        {
+            return disk;
+        }
+
+        let disk = read();
+        *self.0.lock() = Some((disk, now));
+        disk
+    }
+}
 
 impl Driver {
     /// Replaces the default reserve of disks. Only the first call counts.
@@ -39,9 +78,7 @@ impl Driver {
         payer: Payer,
         claim: StorageClaim<'_>,
     ) -> Result<StorageCharge, WriteError> {
-        if let Some(disk) = self.group()?.disk_stats() {
-            self.check_disk(&disk, claim)?;
-        }
+        self.check_disk(self.read_disk_space()?, claim)?;
         if payer == Payer::Exempt {
             return Ok(StorageCharge::default());
         }
@@ -58,14 +95,10 @@ impl Driver {
     ///
     /// # Errors
     /// [`WriteError::Storage`].
-    pub fn check_disk(&self, disk: &StatVfs, claim: StorageClaim<'_>) -> Result<(), WriteError> {
-        let size = disk.f_blocks.saturating_mul(disk.f_frsize);
-        let free = disk.f_bavail.saturating_mul(disk.f_frsize);
-        let free = free.saturating_sub(claim.bytes);
-        let reserve = self.find_reserve(size);
-
-        // Some network file systems report no size.
-        if size == 0 || free >= reserve || free >= reserve / 2 && self.has_answer(claim.chat) {
+    pub fn check_disk(&self, disk: DiskSpace, claim: StorageClaim<'_>) -> Result<(), WriteError> {
+        let free = disk.free.saturating_sub(claim.bytes);
+        let reserve = self.find_reserve(disk.size);
+        if disk.size == 0 || free >= reserve || free >= reserve / 2 && self.has_answer(claim.chat) {
             return Ok(());
         }
 
@@ -82,13 +115,14 @@ impl Driver {
 
     /// Returns true if this node's disk has `bytes` free besides its reserve, or does not tell.
     pub fn has_disk_room(&self, bytes: u64) -> bool {
-        let Some(disk) = self.group().ok().and_then(|group| group.disk_stats()) else {
-            return true;
-        };
+        let disk = self.read_disk_space().unwrap_or_default();
+        disk.size == 0 || disk.free.saturating_sub(bytes) >= self.find_reserve(disk.size)
+    }
 
-        let size = disk.f_blocks.saturating_mul(disk.f_frsize);
-        let free = disk.f_bavail.saturating_mul(disk.f_frsize);
-        size == 0 || free.saturating_sub(bytes) >= self.find_reserve(size)
+    fn read_disk_space(&self) -> Result<DiskSpace, WriteError> {
+        let group = self.group()?;
+        let read = || group.disk_stats().map(DiskSpace::from).unwrap_or_default();
+        Ok(self.disk_reading.reuse_or_read(read))
     }
 
     fn find_reserve(&self, disk_size: u64) -> u64 {
@@ -167,5 +201,23 @@ impl Driver {
     fn count_members(&self) -> usize {
         self.group()
             .map_or(1, |group| group.watch_status().borrow().members.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_reading_of_the_disk_is_reused_only_briefly() {
+        let reading = DiskReading::default();
+        let read = |free| reading.reuse_or_read(|| DiskSpace { size: 9, free }).free;
+        assert_eq!(read(5), 5);
+
+        tokio::time::advance(DISK_READING_KEPT / 2).await;
+        assert_eq!(read(0), 5);
+
+        tokio::time::advance(DISK_READING_KEPT / 2).await;
+        assert_eq!(read(0), 0);
     }
 }

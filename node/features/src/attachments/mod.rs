@@ -204,7 +204,7 @@ impl AttachmentStore {
         if let Some(location) = &self.settings.attachments
             && let Ok(disk) = block_in_place(|| rustix::fs::statvfs(location))
         {
-            self.driver.check_disk(&disk, claim)?;
+            self.driver.check_disk(disk.into(), claim)?;
         }
         Ok(self.driver.admit_storage(payer, claim)?)
     }
