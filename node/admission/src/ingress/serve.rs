@@ -5,15 +5,13 @@
 
 use std::convert::Infallible;
 use std::future::{Future, ready};
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::future::{AbortHandle, Abortable};
 use futures::stream::BoxStream;
 use futures::{FutureExt as _, StreamExt as _};
-use http_body::{Frame, SizeHint};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::server::graceful::GracefulShutdown;
@@ -234,15 +232,17 @@ fn shorten_error(headers: &mut HeaderMap) {
 }
 
 /// Wraps a body so that it holds `permit` until fully sent. Unread responses thus count against the
-/// client.
+/// client. The new body has no size hint.
 pub fn hold_until_sent(permit: impl Send + Sync + 'static, body: Body) -> Body {
     let permit = Arc::new(permit);
-    Body::new(PermitBody { body, permit })
-}
-
-struct PermitBody {
-    body: Body,
-    permit: Arc<dyn Send + Sync>,
+    Body::new(http_body_util::BodyExt::map_frame(body, move |frame| {
+        frame.map_data(|data| {
+            Bytes::from_owner(PermitChunk {
+                data,
+                _permit: permit.clone(),
+            })
+        })
+    }))
 }
 
 /// A chunk of a response. The connection drops it after sending.
@@ -254,33 +254,6 @@ struct PermitChunk {
 impl AsRef<[u8]> for PermitChunk {
     fn as_ref(&self) -> &[u8] {
         &self.data
-    }
-}
-
-impl http_body::Body for PermitBody {
-    type Data = Bytes;
-    type Error = Status;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let frame = Pin::new(&mut self.body).poll_frame(cx);
-        let piece = |data| {
-            Bytes::from_owner(PermitChunk {
-                data,
-                _permit: self.permit.clone(),
-            })
-        };
-        frame.map_ok(|frame| frame.map_data(piece))
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
     }
 }
 
