@@ -1,10 +1,11 @@
-//! Forwards a node's commands to the leader over one stream.
+//! Forwards a node's requests to each peer over one stream.
 //!
-//! One RPC per command would cost more than the command itself. On a stream, each command and
-//! response is one message, and concurrent messages are batched. Responses arrive in any order. If
-//! the stream breaks, pending commands have an unknown outcome.
+//! One RPC per request would cost more than a command. On a stream, each request and response is
+//! one message. Responses arrive in any order. If the stream breaks, pending requests have an
+//! unknown outcome.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use meridian_proto::peer::v1 as pb;
@@ -14,7 +15,6 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::Status;
 
-use crate::batcher::Batcher;
 use crate::peers::{Lane, Peers};
 use crate::response_stream::ResponseStream;
 use crate::types::{NodeId, RaftNode};
@@ -22,25 +22,29 @@ use crate::wire;
 
 type ForwardResult = Result<Vec<u8>, Status>;
 
-/// A command and the channel for its response.
-struct ForwardedCommand {
-    command: Vec<u8>,
-    answer: oneshot::Sender<ForwardResult>,
-}
+/// A request's number, and the channel for its response.
+type Waiter = (u64, oneshot::Sender<ForwardResult>);
 
 /// Owns one forwarding stream per target node. Dropping the last clone closes them.
 #[derive(Clone)]
 pub(crate) struct Forwarder {
     peers: Peers,
-    // Unbounded, because each caller waits for its response. The writes in flight limit the length.
-    senders: Arc<Mutex<BTreeMap<NodeId, mpsc::UnboundedSender<ForwardedCommand>>>>,
+    streams: Arc<Mutex<BTreeMap<NodeId, ForwardStream>>>,
+}
+
+/// The sending half of a stream. Its channels are unbounded, because each caller awaits a response.
+struct ForwardStream {
+    requests: mpsc::UnboundedSender<pb::ForwardManyRequest>,
+    /// Closed once the stream has broken.
+    waiters: mpsc::UnboundedSender<Waiter>,
+    last_number: u64,
 }
 
 impl Forwarder {
     pub(crate) fn new(peers: Peers) -> Self {
         Self {
             peers,
-            senders: Arc::default(),
+            streams: Arc::default(),
         }
     }
 
@@ -54,123 +58,97 @@ impl Forwarder {
         node: &RaftNode,
         command: Vec<u8>,
     ) -> ForwardResult {
+        let response = self.send_command(id, node, command)?;
+        response.await.unwrap_or_else(|_| Err(closed_status()))
+    }
+
+    fn send_command(
+        &self,
+        id: NodeId,
+        node: &RaftNode,
+        command: Vec<u8>,
+    ) -> Result<oneshot::Receiver<ForwardResult>, Status> {
+        let mut streams = self.streams.lock();
+        streams.retain(|other, stream| {
+            !stream.waiters.is_closed() && (*other == id || self.peers.is_member(*other))
+        });
+        let stream = match streams.entry(id) {
+            Entry::Occupied(open) => open.into_mut(),
+            Entry::Vacant(slot) => slot.insert(self.open_stream(id, node)?),
+        };
+
         let (answer, response) = oneshot::channel();
-        // If the task has ended, the response sender is dropped and the wait below fails.
-        let _ = self
-            .sender_for(id, node)
-            .send(ForwardedCommand { command, answer });
-        response
-            .await
-            .unwrap_or_else(|_| Err(Status::unavailable("the stream to the leader was closed")))
+        stream.last_number += 1;
+        // If the stream has just broken, the answer's sender is dropped and the caller's wait ends.
+        let _ = stream.waiters.send((stream.last_number, answer));
+        let _ = stream.requests.send(pb::ForwardManyRequest {
+            route: self.peers.route(id),
+            number: stream.last_number,
+            command,
+        });
+        Ok(response)
     }
 
-    fn sender_for(&self, id: NodeId, node: &RaftNode) -> mpsc::UnboundedSender<ForwardedCommand> {
-        let start = || {
-            let (send, commands) = mpsc::unbounded_channel();
-            let commands = Batcher::new(commands);
-            let (peers, node) = (self.peers.clone(), node.clone());
-            let forwarder = async move { run_forwarder(&peers, id, &node, commands).await };
-            self.peers.runtime().spawn(forwarder);
-            send
-        };
-        let mut senders = self.senders.lock();
-        // Dropping its sender ends the task and the stream of a removed node.
-        senders.retain(|other, _| *other == id || self.peers.is_member(*other));
-        senders.entry(id).or_insert_with(start).clone()
-    }
-}
-
-/// Forwards commands until all senders are dropped. The next command reopens a broken stream.
-async fn run_forwarder(
-    peers: &Peers,
-    to: NodeId,
-    node: &RaftNode,
-    mut commands: Batcher<ForwardedCommand>,
-) {
-    while let Some(batch) = commands.receive_batch(0).await {
-        let mut client = match peers.client(to, node, Lane::Control) {
-            Ok(client) => client,
-            Err(why) => {
-                for forwarded in batch {
-                    // The caller may have stopped waiting.
-                    let _ = forwarded.answer.send(Err(Status::unavailable(&why)));
-                }
-                continue;
-            }
-        };
-        let (send, outbound) = mpsc::unbounded_channel();
-        let request = peers.request(UnboundedReceiverStream::new(outbound));
+    fn open_stream(&self, id: NodeId, node: &RaftNode) -> Result<ForwardStream, Status> {
+        let client = self.peers.client(id, node, Lane::Control);
+        let mut client = client.map_err(Status::unavailable)?;
+        let (requests, outbound) = mpsc::unbounded_channel();
+        let request = self.peers.request(UnboundedReceiverStream::new(outbound));
         let call = async move { client.forward_many(request).await };
-        let mut stream = ForwardStream {
-            route: peers.route(to),
-            send,
-            replies: ResponseStream::Opening(Box::pin(call)),
-            waiting: BTreeMap::new(),
+
+        let (waiters, added) = mpsc::unbounded_channel();
+        let replies = ResponseStream::Opening(Box::pin(call));
+        self.peers.runtime().spawn(deliver_replies(replies, added));
+        Ok(ForwardStream {
+            requests,
+            waiters,
             last_number: 0,
-        };
-        stream.send_batch(batch);
-        let broken = stream.run_until_closed(&mut commands).await;
-        let Some(status) = broken else { return };
-        for answer in stream.waiting.into_values() {
-            let _ = answer.send(Err(status.clone()));
-        }
+        })
     }
 }
 
-/// One forwarding stream and its pending commands.
-struct ForwardStream {
-    route: Option<pb::Route>,
-    send: mpsc::UnboundedSender<pb::ForwardManyRequest>,
-    replies: ResponseStream<pb::ForwardManyReply>,
-    waiting: BTreeMap<u64, oneshot::Sender<ForwardResult>>,
-    last_number: u64,
-}
+/// Passes each response to its caller. Fails the remaining callers when the stream ends.
+async fn deliver_replies(
+    mut replies: ResponseStream<pb::ForwardManyReply>,
+    mut added: mpsc::UnboundedReceiver<Waiter>,
+) {
+    let mut waiting = BTreeMap::new();
 
-impl ForwardStream {
-    fn send_batch(&mut self, batch: Vec<ForwardedCommand>) {
-        for forwarded in batch {
-            self.last_number += 1;
-            let part = pb::ForwardManyRequest {
-                route: self.route,
-                number: self.last_number,
-                command: forwarded.command,
-            };
-            self.waiting.insert(self.last_number, forwarded.answer);
-            // If the call has ended, the response stream reports the error.
-            let _ = self.send.send(part);
+    let status = loop {
+        let next = replies.next().await;
+        // A waiter is added before its request is sent, so it need not wake this task.
+        while let Ok((number, answer)) = added.try_recv() {
+            waiting.insert(number, answer);
         }
-    }
 
-    /// Drives the stream. Returns its error, or `None` once all senders are dropped.
-    async fn run_until_closed(
-        &mut self,
-        commands: &mut Batcher<ForwardedCommand>,
-    ) -> Option<Status> {
-        loop {
-            tokio::select! {
-                biased;
-                reply = self.replies.next() => match reply {
-                    Some(Ok(reply)) => self.handle_response(reply),
-                    Some(Err(status)) => return Some(status),
-                    None => return Some(Status::unavailable("the stream to the leader ended")),
-                },
-                batch = commands.receive_batch(self.waiting.len()) => self.send_batch(batch?),
-            }
-        }
-    }
-
-    fn handle_response(&mut self, reply: pb::ForwardManyReply) {
-        let Some(waiting) = self.waiting.remove(&reply.number) else {
-            return;
+        let reply = match next {
+            Some(Ok(reply)) => reply,
+            Some(Err(status)) => break status,
+            None => break closed_status(),
         };
-        let answer = match reply.outcome {
+        let result = match reply.outcome {
             Some(Outcome::Reply(reply)) => Ok(reply),
             Some(Outcome::Error(refusal)) => Err(wire::decode_status(refusal)),
             None => Err(Status::unavailable("the response has no outcome")),
         };
-        // The caller may have stopped waiting.
-        let _ = waiting.send(answer);
+        if let Some(answer) = waiting.remove(&reply.number) {
+            // The caller may have stopped waiting.
+            let _ = answer.send(result);
+        }
+    };
+
+    // A caller that retries at once must get a new stream.
+    added.close();
+    while let Some((number, answer)) = added.recv().await {
+        waiting.insert(number, answer);
     }
+    for answer in waiting.into_values() {
+        let _ = answer.send(Err(status.clone()));
+    }
+}
+
+fn closed_status() -> Status {
+    Status::unavailable("the stream to the leader was closed")
 }
 
 #[cfg(test)]
@@ -178,17 +156,39 @@ mod tests {
     use super::*;
     use crate::{DirectConnector, Timing};
 
-    #[tokio::test]
-    async fn drops_the_sender_of_a_removed_node() {
+    /// Returns a forwarder, and a node whose port is closed.
+    fn build_forwarder() -> (Forwarder, RaftNode) {
         let timing = Timing::derive(5, 50).unwrap();
         let peers = Peers::new("test", 1, 1, Arc::new(DirectConnector), timing).unwrap();
-        let (forwarder, node) = (Forwarder::new(peers.clone()), RaftNode::default());
-        peers.set_members([2, 3].map(|id| (id, node.clone())).into());
-        let sender = forwarder.sender_for(2, &node).downgrade();
-        forwarder.sender_for(3, &node);
-        assert!(sender.upgrade().is_some());
-        peers.set_members([(3, node.clone())].into());
-        forwarder.sender_for(3, &node);
-        assert!(sender.upgrade().is_none());
+        let node = RaftNode {
+            address: "127.0.0.1:9".to_owned(),
+            ..RaftNode::default()
+        };
+        (Forwarder::new(peers), node)
+    }
+
+    #[tokio::test]
+    async fn drops_the_stream_of_a_removed_node() {
+        let (forwarder, node) = build_forwarder();
+        let members = [2, 3].map(|id| (id, node.clone()));
+        forwarder.peers.set_members(members.into());
+        drop(forwarder.send_command(2, &node, Vec::new()));
+        drop(forwarder.send_command(3, &node, Vec::new()));
+        assert!(forwarder.streams.lock().contains_key(&2));
+
+        forwarder.peers.set_members([(3, node.clone())].into());
+        drop(forwarder.send_command(3, &node, Vec::new()));
+        assert!(!forwarder.streams.lock().contains_key(&2));
+    }
+
+    #[tokio::test]
+    async fn the_next_command_replaces_a_broken_stream() {
+        let (forwarder, node) = build_forwarder();
+
+        for _ in 0..2 {
+            let sent = forwarder.forward_command(2, &node, Vec::new()).await;
+            assert!(sent.is_err());
+            assert_eq!(forwarder.streams.lock()[&2].last_number, 1);
+        }
     }
 }

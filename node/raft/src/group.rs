@@ -2,6 +2,7 @@
 
 mod barrier;
 mod members;
+mod propose;
 mod rebuild;
 mod snapshot;
 mod start;
@@ -12,7 +13,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_proto::log::v1 as log_pb;
 use meridian_proto::peer::v1 as pb;
@@ -24,7 +24,7 @@ use meridian_storage::{EngineStats, StorageError};
 use openraft::errors::{InitializeError, RaftError};
 use openraft::{Raft, ReadPolicy};
 use rustix::fs::StatVfs;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -32,16 +32,15 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::backup::{ReplayedState, StateFilter};
 use crate::campaign::LeaderContact;
 use crate::clocks::{self, CLOCK_OFFSET_MAX, ClockReading};
-use crate::error::{MemberError, ProposeError, ReadError};
+use crate::error::{MemberError, ReadError};
 use crate::forwarder::Forwarder;
 use crate::peers::{Lane, MESSAGE_BYTES_MAX, Peers, PingFailure};
-use crate::proposer::Proposer;
 use crate::replay::{ReplayError, ReplayLog};
 use crate::service::{PeerHandler, PeerService};
 use crate::state_machine::{StateMachineStore, StateReader};
 use crate::status::{RaftRole, RaftStatus};
 use crate::timing::Timing;
-use crate::types::{Config, NodeId, Proposal, RaftNode};
+use crate::types::{Config, NodeId, RaftNode};
 
 pub use start::GroupConfig;
 
@@ -63,7 +62,6 @@ pub struct RaftGroup {
     pub(crate) raft: Raft<Config, StateMachineStore>,
     pub(crate) timing: Timing,
     pub(crate) peers: Peers,
-    proposer: Proposer,
     forwarder: Forwarder,
     /// Serializes membership changes.
     pub(crate) membership_lock: Arc<tokio::sync::Mutex<()>>,
@@ -128,72 +126,6 @@ impl RaftGroup {
         )
     }
 
-    /// Proposes a command and waits until it is applied locally. Returns its index and the
-    /// response.
-    ///
-    /// Without a majority, this waits until one returns or the leader changes. Set a deadline, and
-    /// treat a timeout as an unknown outcome.
-    ///
-    /// # Errors
-    /// [`ProposeError`]. Except for `Unknown` and `Stopped`, the command had no effect.
-    pub async fn propose(&self, command: Vec<u8>) -> Result<(u64, Vec<u8>), ProposeError> {
-        if command.len() > COMMAND_BYTES_MAX {
-            return Err(ProposeError::TooLarge {
-                bytes: command.len(),
-                max: COMMAND_BYTES_MAX,
-            });
-        }
-        if !self.gate().admits(self.rules()) {
-            return Err(ProposeError::Closed);
-        }
-        let permit = self.acquire_proposal_permit()?;
-
-        let command = self.wrap_command(command);
-        self.proposer.propose_command(command, permit).await
-    }
-
-    /// Commits small commands in their order, and waits until all are applied. Drops their replies.
-    ///
-    /// It bypasses the limit of commands in flight, so it is for a node that serves no clients.
-    ///
-    /// # Errors
-    /// [`ProposeError`]. Earlier commands may have had their effect.
-    pub async fn propose_in_order(&self, commands: Vec<Vec<u8>>) -> Result<(), ProposeError> {
-        let proposals = commands.into_iter().map(|bytes| self.wrap_command(bytes));
-        let proposals: Vec<_> = proposals.collect();
-        let written = self.raft.client_write_many(proposals).await;
-        let mut results = written.map_err(|fatal| ProposeError::Stopped(fatal.to_string()))?;
-
-        while let Some(result) = results.next().await {
-            let result = result.map_err(|fatal| ProposeError::Stopped(fatal.to_string()))?;
-            let written = result.map_err(RaftError::APIError)?;
-            written.response.0.ok_or(ProposeError::Closed)?;
-        }
-        Ok(())
-    }
-
-    fn wrap_command(&self, command: Vec<u8>) -> Proposal {
-        Proposal::Command {
-            rules: self.rules(),
-            bytes: command.into(),
-        }
-    }
-
-    /// Counts a command as in flight. Rejects it if too many are in flight or uncommitted.
-    fn acquire_proposal_permit(&self) -> Result<OwnedSemaphorePermit, ProposeError> {
-        let in_flight_max = self.in_flight_max;
-
-        // Entries of an earlier leader count too: none has a caller here.
-        let status = self.status.borrow();
-        let uncommitted = status.last_log.saturating_sub(status.committed);
-        if status.role == RaftRole::Leader && uncommitted >= in_flight_max as u64 {
-            return Err(ProposeError::Busy { in_flight_max });
-        }
-
-        let permit = self.in_flight.clone().try_acquire_owned();
-        permit.map_err(|_| ProposeError::Busy { in_flight_max })
-    }
-
     /// Confirms leadership with a majority and returns the index for a linearizable read. Any node
     /// may serve the read after [`RaftGroup::wait_applied`] reaches that index.
     ///
@@ -222,20 +154,14 @@ impl RaftGroup {
     /// The leader's error status, or a transport error.
     pub async fn forward_command(
         &self,
-        (id, node): &(NodeId, RaftNode),
+        to: &(NodeId, RaftNode),
         command: Vec<u8>,
     ) -> Result<Vec<u8>, tonic::Status> {
-        if command.len() <= CONTROL_BYTES_MAX && self.peers.forwards_many(*id) {
-            return self.forwarder.forward_command(*id, node, command).await;
-        }
-
         // A large one in front of heartbeats would make this node look dead.
-        let lane = if command.len() > CONTROL_BYTES_MAX {
-            Lane::Bulk
-        } else {
-            Lane::Control
-        };
-        self.forward_on_lane(*id, node, lane, command).await
+        if command.len() > CONTROL_BYTES_MAX {
+            return self.request_bulk(to, command).await;
+        }
+        self.forwarder.forward_command(to.0, &to.1, command).await
     }
 
     /// Sends a member a request whose reply may be large. The caller must set a deadline.
@@ -247,23 +173,15 @@ impl RaftGroup {
         (id, node): &(NodeId, RaftNode),
         request: Vec<u8>,
     ) -> Result<Vec<u8>, tonic::Status> {
-        self.forward_on_lane(*id, node, Lane::Bulk, request).await
-    }
-
-    async fn forward_on_lane(
-        &self,
-        id: NodeId,
-        node: &RaftNode,
-        lane: Lane,
-        command: Vec<u8>,
-    ) -> Result<Vec<u8>, tonic::Status> {
         let mut client = self
             .peers
-            .client(id, node, lane)
+            .client(*id, node, Lane::Bulk)
             .map_err(tonic::Status::unavailable)?;
 
-        let route = self.peers.route(id);
-        let request = self.peers.request(pb::ForwardRequest { route, command });
+        let request = self.peers.request(pb::ForwardRequest {
+            route: self.peers.route(*id),
+            command: request,
+        });
         Ok(client.forward(request).await?.into_inner().reply)
     }
 

@@ -6,7 +6,6 @@
 
 mod applied_index;
 pub mod backup;
-mod batcher;
 mod campaign;
 pub mod chunks;
 pub mod clocks;
@@ -23,7 +22,6 @@ pub mod network;
 pub mod peers;
 mod probe;
 mod progress;
-mod proposer;
 pub mod replay;
 mod response_stream;
 mod rules;

@@ -24,7 +24,7 @@ use crate::state_machine::{StateMachineStore, StateReader};
 use crate::types::{Config, LogId, NodeId, Vote};
 use crate::{convert, wire};
 
-/// Maximum number of commands in flight per forwarding stream. Further ones wait in the stream.
+/// Maximum number of requests in flight per forwarding stream. Further ones wait in the stream.
 const FORWARDED_MAX: usize = 4_096;
 
 /// Handles peer requests that are not part of the Raft protocol.
@@ -414,7 +414,6 @@ impl peer_server::Peer for PeerService {
             last_log: last_log.unwrap_or(0),
             led_ms_ago: ago.and_then(|ago| ago.try_into().ok()),
             round_trips: self.peers.median_round_trips(),
-            forwards_many: true,
             clock_ms: self.clock.now(),
             state_hashes: self.peers.state_hashes(self.peers.node_id()),
             rebuilding: self.peers.is_rebuilding(self.peers.node_id()),

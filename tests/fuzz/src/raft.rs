@@ -136,8 +136,10 @@ pub fn handed(data: &[u8]) {
         None => Code::InvalidArgument,
     };
     assert_eq!(refusal.code(), expected, "{refusal}");
-    if let Some(Request::Command(bytes)) = request {
-        command(&bytes);
+    if let Some(Request::Commands(batch)) = request {
+        for bytes in &batch.commands {
+            command(bytes);
+        }
     }
 }
 

@@ -9,7 +9,6 @@ use meridian_engine::convert::entry_view::pictured_author_to_api;
 use meridian_engine::convert::outbox::answer_delivery_to_api;
 use meridian_engine::convert::view;
 use meridian_engine::driver::Driver;
-use meridian_engine::driver::ticks::time_to_tick;
 use meridian_engine::history::HistoryReader;
 use meridian_proto::livechat::v1::{
     Author, ConversationActivity, ConversationCursor, EntryBatch, VisitorChat,
@@ -93,7 +92,8 @@ impl ChatFollower {
         let now = Instant::now();
         let is_current = view == self.sent && !is_behind(cursor) && now < self.heartbeat_at;
         if !is_current {
-            let to_tick = time_to_tick(driver.wall_clock(), HEARTBEAT_TICK_MS);
+            let past_tick_ms = driver.wall_clock().unsigned_abs() % HEARTBEAT_TICK_MS;
+            let to_tick = Duration::from_millis(HEARTBEAT_TICK_MS - past_tick_ms);
             self.heartbeat_at = now + HEARTBEAT_INTERVAL + to_tick;
         }
         self.due = expiry.map_or(self.heartbeat_at, |at| at.min(self.heartbeat_at));

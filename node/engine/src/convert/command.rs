@@ -17,7 +17,7 @@ use sha2::{Digest as _, Sha256};
 use self::read::read_command;
 use super::config::{ConfigValue as _, read_stored};
 use super::invitation::{read_counts, write_counts};
-pub use super::reply::{decode_reply, encode_reply};
+pub use super::reply::{decode_reply, encode_reply, is_accepted};
 use super::stored::*;
 use super::{CodecError, access, account, block, chat, conversation, model, quality};
 

@@ -23,6 +23,12 @@ pub fn decode_reply(bytes: &[u8]) -> Result<Result<Answer, Reject>, CodecError> 
     read_reply(decode_message(bytes, "reply")?)
 }
 
+/// Returns true if an encoded result is an answer. It reads only the key of the single field.
+pub fn is_accepted(reply: &[u8]) -> bool {
+    const REJECT_FIELD: u8 = 4;
+    reply.first().is_some_and(|&key| key >> 3 != REJECT_FIELD)
+}
+
 pub(super) fn write_reply(result: &Result<Answer, Reject>) -> log::Reply {
     use log::reject::{Fenced, Full, Invalid, Reason, Unknown};
     use log::reply::Result as Out;

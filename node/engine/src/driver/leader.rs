@@ -8,7 +8,7 @@ use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
 use meridian_raft::{NodeId, PeerHandler, RaftGroup, RaftNode, RaftRole, RaftStatus, RulesId};
 use prost::Message as _;
 use tonic::Status;
-use tracing::{Instrument as _, Span};
+use tracing::Span;
 
 use super::Driver;
 use super::error::{AttemptError, WriteError, retryable, to_peer_status};
@@ -16,32 +16,47 @@ use crate::convert::{command, typing};
 use crate::membership;
 
 impl Driver {
-    /// Stamps a command with this leader's time and commits it. Its trace continues through `span`,
-    /// if that is traced.
+    /// Stamps the commands of node `from` with this leader's time, and commits them together. A
+    /// command that does not decode fails alone.
     pub(super) async fn propose(
         &self,
-        bytes: &[u8],
-        span: Span,
-    ) -> Result<peer::ForwardedResponse, AttemptError> {
+        from: NodeId,
+        commands: &[Vec<u8>],
+    ) -> Result<Vec<peer::CommandResult>, AttemptError> {
         // The reply would come from this node's state. The next leader takes the retry.
         if self.lifecycle.is_diverged() {
             return Err(retryable(WriteError::Diverged));
         }
-
+        let group = self.group().map_err(retryable)?;
         let at = self.next_stamp()?;
-        let stamped = command::stamp(bytes, at, |trace| {
-            telemetry::propagate_context(&span, trace)
-        })
-        .map_err(|e| AttemptError::Internal(e.to_string()))?;
 
-        let proposed = self.group().map_err(retryable)?.propose(stamped);
-        let (index, reply) = proposed.instrument(span).await?;
+        let mut results = vec![peer::CommandResult::default(); commands.len()];
+        let mut stamped = Vec::with_capacity(commands.len());
+        let mut spans = Vec::with_capacity(commands.len());
+        for (bytes, result) in commands.iter().zip(&mut results) {
+            // A local command already has the span of its write.
+            let span = if from == self.node {
+                Span::none()
+            } else {
+                tracing::info_span!("lead", from)
+            };
+            let continue_trace = |trace| telemetry::propagate_context(&span, trace);
+            match command::stamp(bytes, at, continue_trace) {
+                Ok(bytes) => stamped.push(bytes),
+                Err(error) => result.fault = error.to_string(),
+            }
+            spans.push(span);
+        }
 
-        Ok(peer::ForwardedResponse {
-            index,
-            reply,
-            ..Default::default()
-        })
+        let applied = group.propose_batch(stamped).await?;
+        drop(spans);
+
+        let proposed = results.iter_mut().filter(|result| result.fault.is_empty());
+        for (result, (index, reply)) in proposed.zip(applied) {
+            result.index = index;
+            result.reply = reply;
+        }
+        Ok(results)
     }
 
     /// Handles a request for the leader, from this node or a peer. A follower returns a leader hint
@@ -55,7 +70,15 @@ impl Driver {
         let mut response = peer::ForwardedResponse::default();
 
         match request {
-            LeaderRequest::Command(bytes) => return self.propose_from(from, &bytes).await,
+            LeaderRequest::Commands(batch) => {
+                response.results = self.propose(from, &batch.commands).await?;
+                for result in &response.results {
+                    // Rejected commands change nothing, and may be availability probes.
+                    if command::is_accepted(&result.reply) {
+                        self.leadership.record_write(from);
+                    }
+                }
+            }
             LeaderRequest::Leadership(_) => {
                 let status = require_leadership(group)?;
                 response.leadership = Some(self.leadership.placement_report(group, &status));
@@ -115,28 +138,6 @@ impl Driver {
         Ok(response)
     }
 
-    /// Proposes a command from a node, and counts it for leader placement.
-    async fn propose_from(
-        &self,
-        from: NodeId,
-        bytes: &[u8],
-    ) -> Result<peer::ForwardedResponse, AttemptError> {
-        // A local request is already inside the span of its write.
-        let span = if from == self.node {
-            Span::none()
-        } else {
-            tracing::info_span!("lead", from)
-        };
-        let response = self.propose(bytes, span).await?;
-
-        // Do not count rejected commands: they change nothing and may be availability probes.
-        if let Ok(Ok(_)) = command::decode_reply(&response.reply) {
-            self.leadership.record_write(from);
-        }
-
-        Ok(response)
-    }
-
     /// Rejects a command from a build with other rules, because this one may not understand it.
     fn check_rules(&self, sender: RulesId) -> Result<(), Status> {
         if self.group()?.rules() == sender {
@@ -187,7 +188,7 @@ impl PeerHandler for ForwardHandler {
             Status::invalid_argument("the forwarded request is empty or from a newer version")
         })?;
         self.0.check_member(from)?;
-        if matches!(request, LeaderRequest::Command(_)) {
+        if matches!(request, LeaderRequest::Commands(_)) {
             self.0.check_rules(RulesId(forwarded.rules))?;
         }
 

@@ -9,6 +9,7 @@ mod challenges;
 mod chat_changes;
 mod error;
 mod forward;
+mod gather;
 mod leader;
 mod lifecycle;
 mod read;
@@ -19,7 +20,6 @@ mod round_robin;
 mod storage;
 #[cfg(test)]
 mod tests;
-pub mod ticks;
 mod time;
 mod typing;
 mod upgrade;
@@ -41,8 +41,8 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use self::chat_changes::{CHANGE_BURST, CHANGE_INTERVAL};
+use self::gather::WriteGatherer;
 use self::retry_schedule::RetrySchedule;
-use self::ticks::WriteGatherer;
 use crate::cluster_time::ClusterTime;
 use crate::driver::write_queue::FairWriteQueue;
 use crate::history::HistoryReader;
@@ -73,7 +73,7 @@ const WAITING_MAX: usize = 4_096;
 pub struct Driver {
     /// Lets a write's task own the driver.
     this: Weak<Self>,
-    /// Raft's runtime, which runs the writes of conversations.
+    /// Raft's runtime, which runs the queued writes of conversations.
     runtime: Handle,
     node: NodeId,
     env: Environment,
@@ -127,7 +127,7 @@ impl Driver {
                 WAITING_MAX,
             ),
             retries: RetrySchedule::default(),
-            gatherer: WriteGatherer::default(),
+            gatherer: WriteGatherer::start(this.clone()),
             storage: StorageBudget::default(),
             chat_changes: RateLimiter::new(CHANGE_BURST, CHANGE_INTERVAL),
             disk_reserve: OnceLock::new(),

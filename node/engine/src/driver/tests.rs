@@ -6,11 +6,13 @@ use std::time::Duration;
 use futures::stream::FuturesUnordered;
 use futures::{StreamExt as _, poll};
 use meridian_routing::command::Command;
+use meridian_routing::model::effect::{Answer, Reject};
 use tokio::time::timeout;
 use tonic::Status;
 use tonic_types::StatusExt as _;
 
 use super::{CallSource, IN_FLIGHT_BOUNDS, WAITING_MAX, WRITE_TIMEOUT, WriteOrigin};
+use crate::convert::command;
 use crate::test_util::{TestNode, put_queue};
 
 #[tokio::test]
@@ -69,4 +71,40 @@ async fn a_rejected_crowd_is_told_to_return_over_seconds() {
 
     drop(permits);
     node.stop().await;
+}
+
+fn encode_put_queue(id: &str) -> Vec<u8> {
+    command::encode(0, &id.to_owned().into(), "tester", "", &put_queue(id))
+}
+
+#[tokio::test]
+async fn a_malformed_or_cancelled_command_leaves_its_batch_intact() {
+    let node = TestNode::start().await;
+    let driver = node.context.driver.clone();
+    let before = driver.write_as_node(put_queue("a")).await.unwrap().index;
+    let gatherer = &driver.gatherer;
+
+    let mut cancelled = Box::pin(gatherer.commit_command(encode_put_queue("b"), None));
+    assert!(poll!(&mut cancelled).is_pending());
+    drop(cancelled);
+    let (first, malformed, last) = tokio::join!(
+        gatherer.commit_command(encode_put_queue("c"), None),
+        gatherer.commit_command(vec![0xff], None),
+        gatherer.commit_command(encode_put_queue("d"), None),
+    );
+
+    assert_eq!(first.unwrap().index, before + 1);
+    assert_ne!(malformed.unwrap().fault, "");
+    assert_eq!(last.unwrap().index, before + 2);
+    node.stop().await;
+}
+
+#[test]
+fn only_an_answer_counts_as_accepted() {
+    let answer = command::encode_reply(&Ok(Answer::Done));
+    let rejection = command::encode_reply(&Err(Reject::Blocked));
+
+    assert!(command::is_accepted(&answer));
+    assert!(!command::is_accepted(&rejection));
+    assert!(!command::is_accepted(&[]));
 }

@@ -5,15 +5,14 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use meridian_base::{metrics, telemetry};
-use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
+use meridian_proto::peer::v1::CommandResult;
 use meridian_routing::command::Command;
 use meridian_routing::model::effect::Answer;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{Instrument as _, Span};
 
 use super::error::WriteError;
-use super::ticks::is_conversation_write;
 use super::write_queue::{FairWriteQueue, QueueFull, WritePermit, WritePriority};
 use super::{Driver, WRITE_TIMEOUT};
 use crate::convert::command::{self, RequestKey};
@@ -77,13 +76,11 @@ impl Driver {
         command: Command,
     ) -> Result<WriteOutcome, WriteError> {
         let name = command.name();
-        let is_detached = is_conversation_write(&command);
+        let is_detached = is_conversation_write(&command) && self.writes.waiting() > 0;
         let reservation = origin.reservation.as_ref();
         let began = reservation.map_or_else(Instant::now, |held| held.requested_at);
 
         let write = self.prepare_write(request, actor, origin, command)?;
-        // Other writes hold their permits longer while the clients' runtime lags. That keeps a
-        // flood in the fair queue, and out of the runtime's own queue.
         let written = if is_detached {
             self.spawn_write(write).await
         } else {
@@ -119,7 +116,7 @@ impl Driver {
         Ok(Box::pin(write.instrument(span)))
     }
 
-    /// Runs a write on Raft's runtime, so that a lagging caller does not hold its permit.
+    /// Runs a queued write on Raft's runtime, so that its permit never waits for a lagging caller.
     async fn spawn_write(
         &self,
         write: BoxFuture<'static, Result<WriteOutcome, WriteError>>,
@@ -142,11 +139,7 @@ impl Driver {
         self.admit_change(request, actor, origin, command)?;
         let mut charge = self.admit_text(request, actor, origin, command)?;
 
-        let (pressure, now) = (self.writes.pressure(), self.wall_clock());
-        if let Some(tick) = self.gatherer.choose_tick(command, pressure, now) {
-            sleep_until(tick).await;
-        }
-        let _permit = match origin.reservation {
+        let mut permit = match origin.reservation {
             Some(_) => None,
             None => Some(
                 self.acquire_permit(origin, choose_priority(origin, command))
@@ -155,32 +148,23 @@ impl Driver {
         };
         charge.is_kept = true;
 
-        // Start the timeout after queueing. With only the remainder, the leader would appear slow.
-        let until = self.request_deadline();
         // The entry carries this span's context, so that every replica's work joins the trace.
         let traceparent = telemetry::traceparent(&Span::current());
         let bytes = command::encode(0, request, actor, &traceparent, command);
-        let sent = self
-            .send_to_leader(LeaderRequest::Command(bytes), until)
-            .await;
-        // The retries during an outage must not use up a budget.
-        charge.is_kept = sent.is_ok();
-        let done = sent?;
+        // Other writes hold their permits longer while the clients' runtime lags. That keeps a
+        // flood in the fair queue, and out of the runtime's own queue.
+        let batch_permit = permit.take_if(|_| is_conversation_write(command));
+        let committed = self.gatherer.commit_command(bytes, batch_permit).await;
+        let written = committed.and_then(decode_outcome);
 
-        // A commit proves contact with a majority. Other responses do not: the leader may be
-        // isolated too.
-        self.lifecycle.set_isolated_since(None);
-
-        let index = done.index;
-        let answer = command::decode_reply(&done.reply).map_err(WriteError::internal)?;
-        // The log stores rejected commands too. A full queue must not use up an office's budget.
-        charge.is_kept = answer.is_ok() || !matches!(command, Command::StartChat(_));
-        // The caller must be able to read its write here, and local streams must see it.
-        self.replica.wait_applied(index).await?;
-
-        answer
-            .map(|answer| WriteOutcome { index, answer })
-            .map_err(WriteError::Rejected)
+        charge.is_kept = match &written {
+            Ok(_) | Err(WriteError::Lagging) => true,
+            // The log stores rejected commands. A full queue must not use up an office's budget.
+            Err(WriteError::Rejected(_)) => !matches!(command, Command::StartChat(_)),
+            // The retries during an outage must not use up a budget.
+            Err(_) => false,
+        };
+        written
     }
 
     /// Waits for a new chat's turn before its contact is read. Otherwise a flood would cause
@@ -287,22 +271,35 @@ impl Driver {
         let prepared = prepare_command(&self.replica, command);
         let bytes = command::encode(0, &request, &actor, "", prepared.command());
 
-        let done = self
-            .propose(&bytes, Span::none())
-            .await
-            .map_err(|e| WriteError::NoLeader(format!("{e:?}")))?;
-
-        let index = done.index;
-        let answer = command::decode_reply(&done.reply).map_err(WriteError::internal)?;
-        answer
-            .map(|answer| WriteOutcome { index, answer })
-            .map_err(WriteError::Rejected)
+        let proposed = self.propose(self.node, &[bytes]).await;
+        let mut results = proposed.map_err(|e| WriteError::NoLeader(format!("{e:?}")))?;
+        decode_outcome(results.pop().unwrap_or_default())
     }
 
     /// Returns the queue of this node's writes.
     pub fn write_queue(&self) -> &FairWriteQueue {
         &self.writes
     }
+}
+
+fn decode_outcome(result: CommandResult) -> Result<WriteOutcome, WriteError> {
+    if !result.fault.is_empty() {
+        return Err(WriteError::Internal(result.fault));
+    }
+
+    let answer = command::decode_reply(&result.reply).map_err(WriteError::internal)?;
+    Ok(WriteOutcome {
+        index: result.index,
+        answer: answer.map_err(WriteError::Rejected)?,
+    })
+}
+
+/// Returns true for a message or a change of a visitor's presence.
+fn is_conversation_write(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::SendMessages(_) | Command::VisitorSeen { .. } | Command::VisitorGone { .. }
+    )
 }
 
 fn choose_priority(origin: &WriteOrigin, command: &Command) -> WritePriority {

@@ -110,7 +110,7 @@ async fn write_week(driver: &Driver) -> Result<(), ExampleError> {
         let encoded = batch
             .iter()
             .map(|(at, next)| command::encode(*at, &request, ACTOR, "", next));
-        group.propose_in_order(encoded.collect()).await?;
+        group.propose_batch(encoded.collect()).await?;
     }
 
     tracing::info!(commands = commands.len(), "the example week is complete");

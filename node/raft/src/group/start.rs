@@ -24,7 +24,6 @@ use crate::machine::StateMachine;
 use crate::network::PeerNetwork;
 use crate::peers::{Connector, Peers};
 use crate::probe::probe_members;
-use crate::proposer::Proposer;
 use crate::state_machine::StateMachineStore;
 use crate::status;
 use crate::timing::Timing;
@@ -187,7 +186,6 @@ impl RaftGroup {
         let rebuilt = rebuild::finish_rebuild(raft.clone(), peers.clone(), reader.clone());
 
         Ok(Self {
-            proposer: Proposer::start(raft.clone()),
             raft,
             membership_lock,
             _membership_task: Arc::new(AbortOnDropHandle::new(spawn_task(finisher))),

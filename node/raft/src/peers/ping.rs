@@ -183,15 +183,6 @@ impl Peers {
         });
         others.chain(own).collect()
     }
-
-    /// True if `id` last reported that it supports forwarding over a stream.
-    pub fn forwards_many(&self, id: NodeId) -> bool {
-        self.0
-            .last_pings
-            .lock()
-            .get(&id)
-            .is_some_and(|s| s.forwards_many)
-    }
 }
 
 /// The cause of a failed call: the last error of its chain, or the text that the other node

@@ -9,6 +9,7 @@ use super::{Counter, add_command, decode_number};
 use crate::ProposeError;
 use crate::RaftGroup;
 use crate::StartError;
+use crate::Timing;
 
 #[tokio::test]
 async fn a_cluster_survives_its_leader_and_brings_it_back_by_snapshot() {
@@ -170,12 +171,6 @@ async fn every_forwarded_command_gets_a_response() {
     let group = cluster.group(others[0]).clone();
     let to = |id| (id, cluster.node(id));
     let (known, wrong) = (to(leader), to(others[1]));
-    expect_soon("both peers report support for stream forwarding", async {
-        while !(group.peers.forwards_many(leader) && group.peers.forwards_many(others[1])) {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
     let sums = (1..=100).map(|_| group.forward_command(&known, add_command("a", 1)));
     let sums = futures::future::join_all(sums).await;
     let mut sums: Vec<_> = sums
@@ -207,5 +202,25 @@ async fn every_forwarded_command_gets_a_response() {
         }
     }
     drop(group);
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_batch_is_admitted_whole_and_applied_in_order() {
+    let mut cluster = RaftTestCluster::empty(Timing::derive(5, 50).unwrap(), None);
+    cluster.in_flight_max = Some(50);
+    cluster.start(1).await;
+    cluster.initialize().await;
+    let (before, _) = cluster.propose(&add_command("a", 0)).await;
+    let group = cluster.group(1);
+
+    let refused = group.propose_batch(vec![add_command("a", 1); 51]).await;
+    assert_eq!(refused, Err(ProposeError::Busy { in_flight_max: 50 }));
+    assert_eq!(group.propose_batch(Vec::new()).await, Ok(Vec::new()));
+
+    let applied = group.propose_batch(vec![add_command("a", 1); 3]).await;
+    let applied = applied.unwrap().into_iter();
+    let sums = Vec::from_iter(applied.map(|(index, sum)| (index - before, decode_number(&sum))));
+    assert_eq!(sums, [(1, 1), (2, 2), (3, 3)]);
     cluster.shutdown().await;
 }

@@ -23,6 +23,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::machine::{ApplyOutput, StateMachine, WriteSet};
 use super::types::{Proposal, RulesId};
+use super::{ProposeError, RaftGroup};
+
+impl RaftGroup {
+    /// Proposes one command. Returns its index and the response.
+    pub(crate) async fn propose(&self, command: Vec<u8>) -> Result<(u64, Vec<u8>), ProposeError> {
+        Ok(self.propose_batch(vec![command]).await?.remove(0))
+    }
+}
 
 /// Adds up numbers; remembers every command in its history.
 #[derive(Default)]

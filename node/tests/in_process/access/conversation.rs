@@ -233,7 +233,7 @@ impl AuthFixture {
         driver
             .group()
             .expect("a group")
-            .propose(tick)
+            .propose_batch(vec![tick])
             .await
             .expect("a commit");
         assert!(

@@ -1,0 +1,226 @@
+//! Gathers this node's writes into batches, and sends each batch to the leader.
+//!
+//! A batch's packets, wake-ups and fsyncs cost more than several commands. So new writes wait while
+//! earlier batches are in flight. The pause is limited, so that batches overlap on a long link.
+
+use std::collections::BTreeMap;
+use std::sync::Weak;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
+use meridian_proto::peer::v1::{CommandBatch, CommandResult};
+use meridian_raft::NodeId;
+use meridian_runtime::spawn_task;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::yield_now;
+use tokio::time::timeout;
+
+use super::Driver;
+use super::error::{AttemptError, WriteError};
+use super::write_queue::WritePermit;
+
+/// The longest pause after a batch. It ends early once all batches are answered.
+const GATHER_PAUSE: Duration = Duration::from_millis(5);
+/// Maximum bytes of commands in a batch, which then fits the control lane. A larger one goes alone.
+const BATCH_BYTES_MAX: usize = 32 << 10;
+
+/// The results of a batch, by the position of each write. Cancelled writes have none.
+type BatchResults = BTreeMap<usize, CommandResult>;
+
+/// An encoded command and the channel for its result.
+struct PendingWrite {
+    command: Vec<u8>,
+    permit: Option<WritePermit>,
+    result: oneshot::Sender<Result<CommandResult, WriteError>>,
+}
+
+/// Queues writes for the task that sends them. Dropping it ends the task.
+pub(super) struct WriteGatherer {
+    // Unbounded, because each write has passed the fair queue.
+    writes: mpsc::UnboundedSender<PendingWrite>,
+}
+
+impl WriteGatherer {
+    /// Starts the task on the current runtime.
+    pub(super) fn start(driver: Weak<Driver>) -> Self {
+        let (writes, queue) = mpsc::unbounded_channel();
+        spawn_task(gather_batches(queue, move |batch| {
+            send_batch(driver.clone(), batch)
+        }));
+        Self { writes }
+    }
+
+    /// Commits a command with the next batch, and waits until this replica has applied it. Releases
+    /// `permit` at that moment, even if the caller lags.
+    pub(super) async fn commit_command(
+        &self,
+        command: Vec<u8>,
+        permit: Option<WritePermit>,
+    ) -> Result<CommandResult, WriteError> {
+        let (result, response) = oneshot::channel();
+        // A stopped runtime drops the write, so the wait below fails.
+        let _ = self.writes.send(PendingWrite {
+            command,
+            permit,
+            result,
+        });
+        response.await.map_err(|_| WriteError::Stopping)?
+    }
+}
+
+/// Passes batches to `send` until the queue closes, and drives the futures that it returns.
+async fn gather_batches<F: Future<Output = ()>>(
+    mut queue: mpsc::UnboundedReceiver<PendingWrite>,
+    send: impl Fn(Vec<PendingWrite>) -> F,
+) {
+    let mut in_flight = FuturesUnordered::<F>::new();
+
+    loop {
+        let first = tokio::select! {
+            biased;
+            Some(()) = in_flight.next() => continue,
+            first = queue.recv() => first,
+        };
+        let Some(first) = first else { return };
+        if queue.is_empty() {
+            // tokio runs this task right after the first sender, even if others are ready.
+            yield_now().await;
+        }
+
+        let mut bytes = first.command.len();
+        let mut batch = vec![first];
+        while let Ok(write) = queue.try_recv() {
+            bytes += write.command.len();
+            if bytes > BATCH_BYTES_MAX {
+                in_flight.push(send(std::mem::take(&mut batch)));
+                bytes = write.command.len();
+            }
+            batch.push(write);
+        }
+        in_flight.push(send(batch));
+
+        // The queue is not polled during the pause, so a new write wakes no thread.
+        let answered = async { while in_flight.next().await.is_some() {} };
+        let _ = timeout(GATHER_PAUSE, answered).await;
+    }
+}
+
+/// Commits a batch, and passes the results to its callers.
+async fn send_batch(driver: Weak<Driver>, batch: Vec<PendingWrite>) {
+    let Some(driver) = driver.upgrade() else {
+        return;
+    };
+    let mut committed = driver.commit_batch(&batch).await;
+
+    for (position, write) in batch.into_iter().enumerate() {
+        let result = match &mut committed {
+            Ok(results) => results.remove(&position).ok_or(WriteError::Stopping),
+            Err(error) => Err(error.clone()),
+        };
+        // The caller may write again at once, or may have stopped waiting.
+        drop(write.permit);
+        let _ = write.result.send(result);
+    }
+}
+
+impl Driver {
+    /// Retries the whole batch across leader changes. Request ids keep a command from acting twice.
+    async fn commit_batch(&self, batch: &[PendingWrite]) -> Result<BatchResults, WriteError> {
+        // The timeout starts after queueing. With only the remainder, the leader would appear slow.
+        let until = self.request_deadline();
+        let attempt = |leader| self.attempt_batch(leader, batch);
+        let results = self.retry_unless_isolated(until, attempt).await?;
+
+        let last = results.values().map(|result| result.index).max();
+        if let Some(index @ 1..) = last {
+            // A commit proves contact with a majority. Other responses do not: the leader may be
+            // isolated too.
+            self.lifecycle.set_isolated_since(None);
+            // Callers must be able to read their writes here, and local streams must see them.
+            self.replica.wait_applied(index).await?;
+        }
+        Ok(results)
+    }
+
+    /// Sends the commands whose callers still wait. A cancelled write is never retried.
+    async fn attempt_batch(
+        &self,
+        leader: NodeId,
+        batch: &[PendingWrite],
+    ) -> Result<BatchResults, AttemptError> {
+        let awaited = Vec::from_iter((0..batch.len()).filter(|&i| !batch[i].result.is_closed()));
+        if awaited.is_empty() {
+            return Ok(BatchResults::new());
+        }
+
+        let commands = Vec::from_iter(awaited.iter().map(|&i| batch[i].command.clone()));
+        let request = LeaderRequest::Commands(CommandBatch { commands });
+        let response = self.send_once(leader, request).await?;
+        Ok(awaited.into_iter().zip(response.results).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use parking_lot::Mutex;
+    use tokio::time::{Instant, sleep, sleep_until};
+
+    use super::*;
+
+    /// Sends writes of `(arrival in ms, bytes)`. Returns each batch's departure in ms and length.
+    async fn time_batches(round_trip_ms: u64, arrivals: &[(u64, usize)]) -> Vec<(u64, usize)> {
+        let began = Instant::now();
+        let departures = Arc::new(Mutex::new(Vec::new()));
+        let recorded = departures.clone();
+        let (writes, queue) = mpsc::unbounded_channel();
+        let task = tokio::spawn(gather_batches(queue, move |batch| {
+            let at_ms = began.elapsed().as_millis() as u64;
+            recorded.lock().push((at_ms, batch.len()));
+            sleep(Duration::from_millis(round_trip_ms))
+        }));
+
+        for &(at_ms, bytes) in arrivals {
+            sleep_until(began + Duration::from_millis(at_ms)).await;
+            let write = PendingWrite {
+                command: vec![0; bytes],
+                permit: None,
+                result: oneshot::channel().0,
+            };
+            assert!(writes.send(write).is_ok());
+        }
+        drop(writes);
+        task.await.unwrap();
+
+        departures.lock().clone()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lone_write_never_waits() {
+        let batches = time_batches(1, &[(1, 9), (3, 9), (5, 9)]).await;
+        assert_eq!(batches, [(1, 1), (3, 1), (5, 1)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_answer_ends_the_pause() {
+        let batches = time_batches(3, &[(1, 9), (2, 9), (3, 9)]).await;
+        assert_eq!(batches, [(1, 1), (4, 2)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn batches_overlap_on_a_long_link() {
+        let pause_ms = GATHER_PAUSE.as_millis() as u64;
+        let batches = time_batches(220, &[(1, 9), (2, 9), (3, 9), (100, 9)]).await;
+        assert_eq!(batches, [(1, 1), (1 + pause_ms, 2), (100, 1)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_large_command_goes_alone() {
+        let large = (2, BATCH_BYTES_MAX + 1);
+        let batches = time_batches(3, &[(1, 9), (2, 9), large, (2, 9), (2, 9)]).await;
+        assert_eq!(batches, [(1, 1), (4, 1), (4, 1), (4, 2)]);
+    }
+}
