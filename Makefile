@@ -8,6 +8,7 @@ INSTALL := bash tests/scripts/install-tools.sh
 export PATH := $(PATH):/usr/sbin:/sbin:$(TARGET)/tools/nextest/bin
 
 # The profile of builds and tests: dev, or ci. The latter is optimised, and includes the benchmarks.
+# `make bench` measures a release, unless this is trial.
 PROFILE = dev
 CARGO_FLAGS = --locked --profile $(PROFILE) $(if $(filter ci,$(PROFILE)),--workspace)
 BIN = $(TARGET)/$(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
@@ -234,11 +235,11 @@ sim-mutants: setup ## check that the simulator catches each deliberate bug; RUNS
 chaos: measured ## run 500 rounds of faults on real nodes in network namespaces; about an hour; CHAOS="--rounds 20 --trace"
 	$(TARGET)/release/chaos --out $(TARGET)/chaos $(CHAOS)
 
-bench: bench-build ## benchmark against etcd, RabbitMQ and PostgreSQL; over an hour; BENCH="--only durable,chats"
-	$(TARGET)/release/bench --out target/bench $(BENCH)
+bench: bench-build ## benchmark against etcd, RabbitMQ and PostgreSQL; over an hour; BENCH="--only cost --before NODE" PROFILE=trial
+	$(BENCH_BIN)/bench --out target/bench $(BENCH)
 
 bench-quick: bench-build ## run each benchmark briefly, as a smoke test
-	$(TARGET)/release/bench --out target/bench --quick $(BENCH)
+	$(BENCH_BIN)/bench --out target/bench --quick $(BENCH)
 
 bench-routing: setup ## compare the default policy with round robin on simulated visitors, and update docs/internals/routing-quality.md
 	bash tests/scripts/routing-quality.sh $(CARGO_FLAGS)
@@ -246,8 +247,16 @@ bench-routing: setup ## compare the default policy with round robin on simulated
 bench-history: ## time search and reports over a year of chats; HISTORY_CHATS=1000000
 	cargo bench -p meridian-reporting --bench history
 
+ifeq ($(PROFILE),trial)
+BENCH_BIN = $(BIN)
+bench-build: setup
+	cargo build --locked --profile trial -p meridian-node -p meridian-cli -p meridian-bench --features jemalloc
+	@$(INSTALL) benchmarks
+else
+BENCH_BIN = $(TARGET)/release
 bench-build: measured
 	@$(INSTALL) benchmarks
+endif
 
 # The test tools get a build of their own, so that their features stay out of the measured node.
 measured: release

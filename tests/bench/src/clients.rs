@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use meridian_loadgen::measure::{LatencyHistogram, new_histogram};
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -113,6 +115,51 @@ impl OperationStats {
         }
         Ok(self)
     }
+}
+
+/// Records all operations of a client, including those outside the window.
+pub struct RecordingClient<C>(pub C, pub Arc<Mutex<OperationStats>>);
+
+impl<C: BenchClient> BenchClient for RecordingClient<C> {
+    async fn wait_turn(&mut self) {
+        self.0.wait_turn().await;
+    }
+
+    async fn run_operation(&mut self) -> Result<(), String> {
+        let began = Instant::now();
+        let result = self.0.run_operation().await;
+        self.1.lock().record_operation(began, result.clone());
+        result
+    }
+}
+
+/// Runs [`closed_loop`] without a warm-up, and then awaits `settled`.
+///
+/// The result covers all operations, and the time and CPU time until then. Deferred work thus
+/// counts.
+///
+/// # Errors
+/// The loop or `settled` fails, or `/proc` cannot be read.
+pub async fn closed_loop_until_settled<C: BenchClient>(
+    servers: &[u32],
+    clients: Vec<C>,
+    over: Duration,
+    settled: impl Future<Output = anyhow::Result<()>>,
+) -> anyhow::Result<OperationStats> {
+    let all = Arc::new(Mutex::new(OperationStats::new(over)));
+    let clients = clients
+        .into_iter()
+        .map(|client| RecordingClient(client, all.clone()));
+    let before = processor_time(servers)?;
+    let began = Instant::now();
+
+    closed_loop(clients.collect(), Duration::ZERO, over).await?;
+    settled.await?;
+
+    let mut stats = all.lock().clone();
+    stats.over = began.elapsed();
+    stats.busy = Some(processor_time(servers)?.saturating_sub(before));
+    Ok(stats)
 }
 
 /// Runs [`closed_loop`] and measures the CPU time of `servers`.

@@ -3,13 +3,17 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
+use futures::future::try_join_all;
 use meridian_local_cluster::{Distance, LocalCluster, NodePlacement};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::livechat::v1::report_service_client::ReportServiceClient;
 use meridian_proto::time::to_duration;
 use tempfile::TempDir;
+use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
 
+use crate::clients::{BenchClient, OperationStats, closed_loop_until_settled};
 use crate::measures::BenchContext;
 
 /// ID of the only queue.
@@ -22,6 +26,10 @@ const END_OF_TIME_MS: i64 = 253_402_300_799_999;
 const AGENTS_PER_REQUEST: usize = 2_000;
 /// Connect timeout.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum time for the indexers to catch up.
+const INDEX_TIMEOUT: Duration = Duration::from_secs(300);
+/// A day without chats. Its report costs almost nothing.
+const EMPTY_DAY: &str = "2020-01-01";
 
 /// A cluster with one queue. Dropping it kills the nodes.
 pub struct BenchCluster {
@@ -40,6 +48,26 @@ pub async fn connect(uri: &str) -> anyhow::Result<Channel> {
         .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true);
     endpoint.connect().await.with_context(|| uri.to_owned())
+}
+
+/// Asks for reports until a node's store is complete. Each call wakes the indexer and waits for it.
+async fn wait_store_complete(node: Channel) -> anyhow::Result<()> {
+    let request = api::GetReportRequest {
+        range: Some(api::ReportRange {
+            from_date: EMPTY_DAY.to_owned(),
+            to_date: EMPTY_DAY.to_owned(),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    let mut reports = ReportServiceClient::new(node);
+
+    loop {
+        let report = reports.get_report(request.clone()).await?.into_inner();
+        if report.status.is_some_and(|status| status.complete) {
+            return Ok(());
+        }
+    }
 }
 
 fn place_locally(nodes: usize) -> Vec<NodePlacement> {
@@ -146,7 +174,11 @@ impl BenchCluster {
     /// # Errors
     /// The cluster rejects it.
     pub async fn put(&self, put: api::Configuration) -> anyhow::Result<()> {
-        let first = put.agents.first().map_or("queue", |a| &a.id);
+        let first = match put.agents.first() {
+            Some(agent) => agent.id.as_str(),
+            None if put.workspace.is_some() => "workspace",
+            None => "queue",
+        };
         let request = api::ApplyRequest {
             request_id: format!("bench-{first}"),
             actor: "bench".to_owned(),
@@ -223,6 +255,31 @@ impl BenchCluster {
     ) -> anyhow::Result<Vec<Channel>> {
         let uris = self.uris();
         channels(&uris, clients, at).await
+    }
+
+    /// Waits until every node has applied and indexed all acknowledged writes.
+    ///
+    /// # Errors
+    /// A store fails, or does not catch up.
+    pub async fn wait_indexed(&self) -> anyhow::Result<()> {
+        let nodes = self.nodes.nodes.iter();
+        let stores = try_join_all(nodes.map(|node| wait_store_complete(node.channel(0))));
+        let caught_up = timeout(INDEX_TIMEOUT, stores).await;
+        caught_up.context("an indexer does not catch up")??;
+        Ok(())
+    }
+
+    /// Runs clients for `over`, and measures until every node has indexed their writes.
+    ///
+    /// # Errors
+    /// The clients fail, or an indexer does not catch up.
+    pub async fn run_until_indexed<C: BenchClient>(
+        &self,
+        clients: Vec<C>,
+        over: Duration,
+    ) -> anyhow::Result<OperationStats> {
+        self.wait_indexed().await?;
+        closed_loop_until_settled(&self.pids(), clients, over, self.wait_indexed()).await
     }
 
     /// Stops all nodes.

@@ -1,5 +1,6 @@
 //! Benchmarks clusters on this machine and compares them with other systems.
 
+mod builds;
 mod clients;
 mod cluster;
 mod machine;
@@ -22,7 +23,7 @@ use machine::{HostInfo, HostTicks};
 use measures::{BenchContext, Benchmark};
 use report::{BenchReport, Section};
 
-/// Timeout for one benchmark.
+/// Timeout for one benchmark of one build.
 const BENCHMARK_TIMEOUT: Duration = Duration::from_secs(45 * 60);
 
 /// Generated etcd API. The latency floor benchmark also uses it.
@@ -50,6 +51,15 @@ struct BenchOptions {
     /// Run only these benchmarks
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Benchmark>,
+    /// Another build's meridian-node; cost, overload and browsers then alternate between the builds
+    #[arg(long, value_name = "PATH")]
+    before: Option<PathBuf>,
+    /// Length of the flood, and of the windows of cost, fair, chats and regions
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+    seconds: Option<u64>,
+    /// Shorten overload to the capacity, the flood and the recovery
+    #[arg(long)]
+    flood_only: bool,
     #[command(flatten)]
     contact_sizes: measures::contacts::ContactSizes,
     #[command(flatten)]
@@ -126,7 +136,9 @@ async fn run_benchmarks(options: BenchOptions) -> anyhow::Result<()> {
     let machine = HostInfo::probe(&options.data_dir)?;
     println!("{machine}");
     let own = std::env::current_exe().context("cannot locate this executable")?;
+    let before = options.before.map(std::fs::canonicalize).transpose();
     let bench = BenchContext {
+        before: before.context("--before")?,
         node: own.with_file_name("meridian-node"),
         cli: own.with_file_name("meridian"),
         sun: own.with_file_name("sun"),
@@ -134,29 +146,32 @@ async fn run_benchmarks(options: BenchOptions) -> anyhow::Result<()> {
         data_dir: options.data_dir,
         quick: options.quick,
         rounds: options.rounds.into(),
+        seconds: options.seconds,
+        flood_only: options.flood_only,
         contact_sizes: options.contact_sizes,
         browser_sizes: options.browser_sizes,
     };
-    for program in [&bench.node, &bench.cli, &bench.sun] {
+    let benchmarks = if options.only.is_empty() {
+        Benchmark::all()
+    } else {
+        options.only
+    };
+    for program in benchmarks.iter().flat_map(|b| b.list_programs(&bench)) {
         ensure!(
             program.is_file(),
             "{} is missing: build the whole workspace first, as `make bench` does",
             program.display()
         );
     }
+
+    let limit = BENCHMARK_TIMEOUT * if bench.before.is_some() { 2 } else { 1 };
     let mut report = BenchReport::new(machine, options.quick);
-    let benchmarks = if options.only.is_empty() {
-        Benchmark::all()
-    } else {
-        options.only
-    };
     let mut written = Ok(());
     for benchmark in benchmarks {
         eprintln!("{}", benchmark.description());
         let (began, ticks) = (Instant::now(), HostTicks::read()?);
-        let measured = timeout(BENCHMARK_TIMEOUT, benchmark.measure(&bench)).await;
-        let measured =
-            measured.unwrap_or_else(|_| Err(anyhow!("timed out after {BENCHMARK_TIMEOUT:?}")));
+        let measured = timeout(limit, benchmark.measure(&bench)).await;
+        let measured = measured.unwrap_or_else(|_| Err(anyhow!("timed out after {limit:?}")));
         let mut section = measured.unwrap_or_else(|error| Section {
             title: benchmark.description().to_owned(),
             failed: vec![format!("{error:#}")],

@@ -192,7 +192,8 @@ impl GoalResult {
         }
     }
 
-    fn format_result(&self) -> String {
+    /// Formats the median with its range.
+    pub fn format_result(&self) -> String {
         let result = self.format_value(self.measured);
         match self.spread {
             Some((lowest, highest)) => {
@@ -253,6 +254,11 @@ pub fn median(values: &[f64]) -> f64 {
         0 => 0.0,
         n => ordered[(n - 1) / 2],
     }
+}
+
+/// Formats the median of rounds with their range.
+pub fn format_rounds(values: &[f64]) -> String {
+    GoalResult::ratio_at_most("", values, 0.0).format_result()
 }
 
 /// Formats a value with three digits, or with its whole integer part if that is longer.

@@ -11,6 +11,7 @@ use meridian_loadgen::threshold::Percentile;
 use tokio::process::Child;
 use tokio::time::{Instant, sleep_until};
 
+use crate::builds::alternate_builds;
 use crate::machine::{processor_time, resident_mib};
 use crate::measures::BenchContext;
 use crate::report::{GoalResult, Section, Table, figure};
@@ -81,10 +82,7 @@ pub async fn measure_browsers(bench: &BenchContext) -> anyhow::Result<Section> {
         agent_capacity,
         ..
     } = bench.browser_sizes;
-    let mut rounds = Vec::new();
-    for _ in 0..bench.rounds() {
-        rounds.push(play_round(bench).await?);
-    }
+    let rounds = alternate_builds(bench, play_round).await?;
 
     Ok(Section {
         title: "Conversations in browsers".to_owned(),
@@ -97,9 +95,10 @@ pub async fn measure_browsers(bench: &BenchContext) -> anyhow::Result<Section> {
              killed. Nodes and clients share all processors. Memory comes from a second cluster: \
              the growth of a follower with waiting visitors, less that of a follower without."
         ),
-        tables: vec![tabulate_rounds(&rounds)],
-        reaches: check_goals(&rounds, conversations),
-        ..Default::default()
+        ..rounds.build_section(
+            |rounds| vec![tabulate_rounds(rounds)],
+            |rounds| check_goals(rounds, conversations),
+        )
     })
 }
 

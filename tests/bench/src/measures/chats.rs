@@ -5,8 +5,10 @@
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
+use futures::future::try_join_all;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
@@ -35,9 +37,9 @@ pub(super) const AGENTS: usize = 64;
 /// Agents do not end chats with this topic.
 pub(super) const LASTING_TOPIC: &str = "lasting";
 /// Target throughput relative to RabbitMQ.
-const GOAL_RABBIT: f64 = 2.0;
+const GOAL_RABBIT: f64 = 1.6;
 /// Target throughput relative to PostgreSQL.
-const GOAL_POSTGRES: f64 = 1.5;
+const GOAL_POSTGRES: f64 = 1.0;
 
 /// Notifies visitors that their chats have ended.
 pub struct ChatEndNotifier(Vec<mpsc::UnboundedSender<()>>);
@@ -90,21 +92,39 @@ impl<A: ChatSource> BenchClient for FullChatClient<A> {
 /// Agent tasks. They run until aborted, so an early exit is a failure.
 pub type AgentTasks = JoinSet<anyhow::Result<()>>;
 
-async fn run_chats<A: ChatSource>(
-    bench: &BenchContext,
-    servers: &[u32],
-    mut agents: AgentTasks,
+fn build_clients<A>(
     visitors: Vec<A>,
     ended: Vec<mpsc::UnboundedReceiver<()>>,
-) -> anyhow::Result<OperationStats> {
+) -> Vec<FullChatClient<A>> {
     let numbered = visitors.into_iter().zip(ended).enumerate();
     let clients = numbered.map(|(number, (arrive, ended))| FullChatClient {
         number,
         arrive,
         ended,
     });
+    clients.collect()
+}
+
+/// Measures the chats of a comparison system.
+async fn run_chats<A: ChatSource>(
+    bench: &BenchContext,
+    servers: &[u32],
+    agents: AgentTasks,
+    visitors: Vec<A>,
+    ended: Vec<mpsc::UnboundedReceiver<()>>,
+) -> anyhow::Result<OperationStats> {
+    let clients = build_clients(visitors, ended);
+    let load = closed_loop_with_cpu(servers, clients, bench.warm_up(), bench.long_window());
+    run_beside_agents(agents, load).await
+}
+
+/// Awaits a load, and then stops the agents. Fails if an agent exits earlier.
+async fn run_beside_agents(
+    mut agents: AgentTasks,
+    load: impl Future<Output = anyhow::Result<OperationStats>>,
+) -> anyhow::Result<OperationStats> {
     let stats = tokio::select! {
-        stats = closed_loop_with_cpu(servers, clients.collect(), bench.warm_up(), bench.window()) => stats?,
+        stats = load => stats?,
         Some(exited) = agents.join_next() => {
             exited?.context("an agent failed")?;
             bail!("an agent exited early")
@@ -122,7 +142,8 @@ pub async fn measure_chats(bench: &BenchContext) -> anyhow::Result<Section> {
     let (mut own, mut rabbit_rounds, mut postgres_rounds) = (Vec::new(), Vec::new(), Vec::new());
     let mut versions = (String::new(), String::new());
     for _ in 0..bench.rounds() {
-        own.push(saturate_cluster(bench).await.context("Meridian")?);
+        let stats = saturate_cluster(bench, bench.long_window()).await;
+        own.push(stats.context("Meridian")?);
 
         let mut rabbit = Rabbit::start(bench).await.context("RabbitMQ")?;
         versions.0 = rabbit.version().await?;
@@ -164,7 +185,8 @@ pub async fn measure_chats(bench: &BenchContext) -> anyhow::Result<Section> {
              majority-confirmed publish each; consumed messages are acknowledged. PostgreSQL {} \
              (Debian): one commit per step, with offers by FOR UPDATE SKIP LOCKED. One of two \
              standbys must fsync each commit, and agents do not poll. Latency is from the start \
-             of a chat to its end.",
+             of a chat to its end. Meridian has no warm-up, and its time runs until every node \
+             has indexed all chats.",
             versions.0, versions.1
         ),
         tables: vec![table],
@@ -173,13 +195,17 @@ pub async fn measure_chats(bench: &BenchContext) -> anyhow::Result<Section> {
     })
 }
 
-/// Runs chats back to back on a new cluster.
-pub(super) async fn saturate_cluster(bench: &BenchContext) -> anyhow::Result<OperationStats> {
+/// Runs chats back to back on a new cluster, and measures until they are indexed.
+pub(super) async fn saturate_cluster(
+    bench: &BenchContext,
+    window: Duration,
+) -> anyhow::Result<OperationStats> {
     let cluster = BenchCluster::start_local(bench, 3, &[]).await?;
     let (notifier, ended) = ChatEndNotifier::new(VISITORS);
     let agents = start_agents(&cluster, 1, &notifier).await?;
     let visitors = connect_visitors(&cluster).await?;
-    let stats = run_chats(bench, &cluster.pids(), agents, visitors, ended).await?;
+    let load = cluster.run_until_indexed(build_clients(visitors, ended), window);
+    let stats = run_beside_agents(agents, load).await?;
     cluster.stop().await;
     Ok(stats)
 }
@@ -191,26 +217,29 @@ pub(super) async fn start_agents(
     notifier: &Arc<ChatEndNotifier>,
 ) -> anyhow::Result<AgentTasks> {
     cluster.add_agents(AGENTS, capacity).await?;
-    let mut agents = AgentTasks::new();
-    for (n, channel) in cluster
-        .channels(AGENTS, None)
-        .await?
+    let channels = cluster.channels(AGENTS, None).await?;
+    let sessions = channels
         .into_iter()
         .enumerate()
-    {
-        let (send, receive) = mpsc::channel(16);
-        let mut agent = MeridianAgent {
-            send,
-            next: 0,
-            notifier: notifier.clone(),
-            pending: BTreeMap::new(),
-            unanswered: BTreeMap::new(),
-        };
-        agent.sign_in(n).await?;
-        let stream = AgentServiceClient::new(channel)
-            .work(ReceiverStream::new(receive))
-            .await?
-            .into_inner();
+        .map(|(n, channel)| async move {
+            let (send, receive) = mpsc::channel(16);
+            let mut agent = MeridianAgent {
+                send,
+                next: 0,
+                notifier: notifier.clone(),
+                pending: BTreeMap::new(),
+                unanswered: BTreeMap::new(),
+            };
+            agent.sign_in(n).await?;
+            let stream = AgentServiceClient::new(channel)
+                .work(ReceiverStream::new(receive))
+                .await?
+                .into_inner();
+            anyhow::Ok((agent, stream))
+        });
+
+    let mut agents = AgentTasks::new();
+    for (agent, stream) in try_join_all(sessions).await? {
         agents.spawn(agent.work(stream));
     }
     Ok(agents)

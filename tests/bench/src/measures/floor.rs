@@ -1,4 +1,4 @@
-//! Compares single-client commit latency with the floor for any replicated log.
+//! Compares single-client commit latency with etcd, and with the floor for any replicated log.
 //!
 //! The floor is two chained gRPC calls and one fsync.
 
@@ -27,11 +27,13 @@ use crate::etcd::kv_client::KvClient;
 use crate::etcd::kv_server::{Kv, KvServer};
 use crate::etcd::{PutRequest, PutResponse};
 use crate::measures::BenchContext;
-use crate::peers::etcd::Putter;
+use crate::peers::etcd::{Etcd, Putter};
 use crate::report::{GoalResult, Section};
 
 /// Maximum latency relative to the floor.
 const GOAL: f64 = 1.8;
+/// Maximum latency relative to etcd.
+pub(super) const GOAL_ETCD: f64 = 1.2;
 /// Bytes per write, about the size of a command.
 const BYTES: usize = 200;
 
@@ -138,7 +140,7 @@ async fn serve(bench: &BenchContext, arguments: [&str; 2]) -> anyhow::Result<(Ch
     Ok((child, format!("http://{address}")))
 }
 
-/// Measures the floor and Meridian in alternating rounds.
+/// Measures the floor, Meridian and etcd in alternating rounds.
 ///
 /// # Errors
 /// A server or the cluster does not start.
@@ -149,6 +151,8 @@ pub async fn measure_floor(bench: &BenchContext) -> anyhow::Result<Section> {
         Vec<OperationStats>,
         Vec<OperationStats>,
     ) = Default::default();
+    let mut etcd_leader = Vec::new();
+    let mut etcd_follower = Vec::new();
     for _ in 0..bench.rounds() {
         let servers = Floor::start(bench).await?;
         let putters = Putter::each(vec![connect(&servers.uri).await?], BYTES);
@@ -167,28 +171,52 @@ pub async fn measure_floor(bench: &BenchContext) -> anyhow::Result<Section> {
             );
         }
         cluster.stop().await;
+
+        let etcd = Etcd::start(bench, 3).await?;
+        let leader = etcd.leader().await?;
+        for (at, stats) in [
+            (leader, &mut etcd_leader),
+            ((leader + 1) % 3, &mut etcd_follower),
+        ] {
+            let putters = Putter::each(vec![connect(&etcd.uris()[at]).await?], BYTES);
+            stats.push(closed_loop_with_cpu(&etcd.pids(), putters, bench.warm_up(), over).await?);
+        }
+        etcd.stop().await?;
     }
     let mut table = stats_table("clients", "ops/s");
     for (name, stats) in [
         ("the floor", &floor),
         ("Meridian, at the leader", &own),
         ("Meridian, at a follower", &at_follower),
+        ("etcd, at the leader", &etcd_leader),
+        ("etcd, at a follower", &etcd_follower),
     ] {
         table.row(stats_row(1, name, stats));
     }
-    let ratios = ratios(&own, &floor, |stats| stats.percentile_ms(50.0));
+
+    let comparisons = [
+        ("the floor", &own, &floor, GOAL),
+        ("etcd, at the leader", &own, &etcd_leader, GOAL_ETCD),
+        (
+            "etcd, at a follower",
+            &at_follower,
+            &etcd_follower,
+            GOAL_ETCD,
+        ),
+    ];
+    let reaches = comparisons.map(|(name, own, other, goal)| {
+        let ratios = ratios(own, other, |stats| stats.percentile_ms(50.0));
+        GoalResult::ratio_at_most(&format!("commit p50 relative to {name}"), &ratios, goal)
+    });
     Ok(Section {
         title: "Single-client latency".to_owned(),
         how: format!(
             "One closed-loop client. The floor: two chained calls, then a write and fsync of \
-             {BYTES} bytes. Meridian: a visitor starts and leaves chats on three nodes."
+             {BYTES} bytes. Meridian: a visitor starts and leaves chats on three nodes. etcd: \
+             puts of that size on three members."
         ),
         tables: vec![table],
-        reaches: vec![GoalResult::ratio_at_most(
-            "commit p50 relative to the floor",
-            &ratios,
-            GOAL,
-        )],
+        reaches: reaches.into(),
         ..Default::default()
     })
 }

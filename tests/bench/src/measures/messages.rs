@@ -28,13 +28,13 @@ const WRITES_PER_CHAT: f64 = 3.0;
 /// Offered messages per second. A million chats per hour need the last rate.
 const MESSAGE_RATES: [u32; 5] = [0, 500, 1_000, 2_000, 7_000];
 /// Conversations that carry the messages.
-const CONVERSATIONS: usize = 256;
+pub(super) const CONVERSATIONS: usize = 256;
 /// Capacity of each agent. It leaves room for new chats beside the conversations.
 pub(super) const CAPACITY: u32 = 12;
 /// Lets each person send at the benchmark's rates.
 pub(super) const RATE_LIMIT: &str = "--messages-per-second=1000";
 /// A message of typical length.
-const TEXT: &str = "My order 48213 has not arrived yet. Could you please check?";
+pub(super) const TEXT: &str = "My order 48213 has not arrived yet. Could you please check?";
 
 /// Limits a client to a fixed rate. After a delay it catches up.
 pub(super) struct PacedClient<C>(C, Interval);
@@ -221,12 +221,14 @@ pub(super) async fn open_conversations(
 }
 
 /// Sends only messages, as fast as a new cluster delivers them.
-async fn saturate_with_messages(bench: &BenchContext) -> anyhow::Result<OperationStats> {
+pub(super) async fn saturate_with_messages(
+    bench: &BenchContext,
+    window: Duration,
+) -> anyhow::Result<OperationStats> {
     let cluster = BenchCluster::start_local(bench, 3, &[RATE_LIMIT.to_owned()]).await?;
     let mut agents = chats::start_agents(&cluster, CAPACITY, &ChatEndNotifier::new(0).0).await?;
     let talkers = open_conversations(&cluster, CONVERSATIONS).await?;
-    let stats =
-        closed_loop_with_cpu(&cluster.pids(), talkers, bench.warm_up(), bench.window()).await?;
+    let stats = cluster.run_until_indexed(talkers, window).await?;
     agents.shutdown().await;
     cluster.stop().await;
     Ok(stats)
@@ -245,8 +247,8 @@ async fn compare_costs(bench: &BenchContext) -> anyhow::Result<(Table, GoalResul
     let mut table = Table::new("Each load alone, saturated", &columns);
     let mut ratios = Vec::new();
     for _ in 0..bench.either(1, 3) {
-        let messages = saturate_with_messages(bench).await?;
-        let chats = chats::saturate_cluster(bench).await?;
+        let messages = saturate_with_messages(bench, bench.window()).await?;
+        let chats = chats::saturate_cluster(bench, bench.window()).await?;
         let (writes, write_us) = (
             chats.per_second() * WRITES_PER_CHAT,
             chats.busy_us() / WRITES_PER_CHAT,

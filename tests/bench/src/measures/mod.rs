@@ -4,8 +4,10 @@ pub mod bots;
 pub mod browsers;
 pub mod chats;
 pub mod contacts;
+pub mod cost;
 pub mod decision;
 pub mod durable;
+pub mod fair;
 pub mod floor;
 pub mod footprint;
 pub mod growth;
@@ -13,11 +15,13 @@ pub mod indexing;
 pub mod messages;
 pub mod overload;
 pub mod planet;
+pub mod regions;
 pub mod scale;
 pub mod sun;
 pub mod visitor;
+pub mod widget;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -31,6 +35,8 @@ use crate::report::Section;
 pub struct BenchContext {
     /// Path of the node binary.
     pub node: PathBuf,
+    /// Path of another build's node binary, for comparison.
+    pub before: Option<PathBuf>,
     /// Path of the command line.
     pub cli: PathBuf,
     /// Path of the follow-the-sun simulator.
@@ -43,6 +49,10 @@ pub struct BenchContext {
     pub quick: bool,
     /// Rounds per comparison, except in a smoke test.
     pub rounds: usize,
+    /// Replaces the length of the adjustable windows.
+    pub seconds: Option<u64>,
+    /// True if the overload benchmark skips the loads before its flood.
+    pub flood_only: bool,
     /// Sizes of the contacts benchmark.
     pub contact_sizes: contacts::ContactSizes,
     /// Sizes of the browsers benchmark.
@@ -76,6 +86,16 @@ impl BenchContext {
         Duration::from_secs(if self.quick { 2 } else { 8 })
     }
 
+    /// Returns a window of `--seconds`, or else of `usual_seconds`.
+    pub fn adjust_window(&self, usual_seconds: u64) -> Duration {
+        Duration::from_secs(self.seconds.unwrap_or(usual_seconds))
+    }
+
+    /// Returns a window that by default includes the storage's flushes and a snapshot.
+    pub fn long_window(&self) -> Duration {
+        self.adjust_window(self.either(2, 60))
+    }
+
     /// Returns `quick` in a smoke test, otherwise `whole`.
     pub fn either<T>(&self, quick: T, whole: T) -> T {
         if self.quick { quick } else { whole }
@@ -87,6 +107,12 @@ impl BenchContext {
 pub enum Benchmark {
     /// Open conversations on the browser's path, and the death of a node.
     Browsers,
+    /// Delivery across regions, and the start of a returning visitor.
+    Regions,
+    /// Processor time of a chat and a message, compared with another build.
+    Cost,
+    /// A message with one reader, compared with an etcd put with one watcher.
+    Fair,
     /// Durable write throughput, compared with etcd.
     Durable,
     /// Chat throughput, compared with RabbitMQ and PostgreSQL.
@@ -97,7 +123,7 @@ pub enum Benchmark {
     Indexing,
     /// Message latency while turns hang on a dead bot.
     Bots,
-    /// Single-client latency, compared with the floor for a replicated log.
+    /// Single-client latency, compared with etcd and with the floor for a replicated log.
     Floor,
     /// Behaviour under overload.
     Overload,
@@ -109,6 +135,8 @@ pub enum Benchmark {
     Decision,
     /// Memory, disk usage and restart time.
     Footprint,
+    /// Start after SIGKILL with many open chats.
+    Restart,
     /// Start, snapshot and copy times with many closed chats.
     Growth,
     /// Start and snapshot times and memory with many contacts.
@@ -125,19 +153,33 @@ impl Benchmark {
     pub fn description(self) -> &'static str {
         match self {
             Self::Browsers => "open conversations in browsers",
+            Self::Regions => "delivery and returning visitors across regions",
+            Self::Cost => "processor time of a chat and a message",
+            Self::Fair => "a message with a reader, compared with a watched etcd put",
             Self::Durable => "durable write throughput, compared with etcd",
             Self::Chats => "chat throughput, compared with RabbitMQ and PostgreSQL",
             Self::Messages => "message throughput and cost, beside routing",
             Self::Indexing => "processor time that search and reports add to a chat",
             Self::Bots => "messages beside a dead bot",
-            Self::Floor => "single-client latency, compared with the floor",
+            Self::Floor => "single-client latency, compared with etcd and the floor",
             Self::Overload => "behaviour under overload",
             Self::Scale => "scaling with clients, nodes, agents and message size",
             Self::Planet => "cross-region commit latency",
             Self::Decision => "routing decision cost",
             Self::Footprint => "memory, disk usage and restart time",
+            Self::Restart => "start after SIGKILL with open chats",
             Self::Growth => "growth with closed chats",
             Self::Contacts => "growth with contacts",
+        }
+    }
+
+    /// Returns the programs of this workspace that the benchmark starts.
+    pub fn list_programs(self, bench: &BenchContext) -> Vec<&Path> {
+        match self {
+            Self::Browsers => vec![bench.node.as_path(), bench.cli.as_path()],
+            Self::Planet => vec![bench.node.as_path(), bench.sun.as_path()],
+            Self::Decision => Vec::new(),
+            _ => vec![bench.node.as_path()],
         }
     }
 
@@ -148,6 +190,9 @@ impl Benchmark {
     pub async fn measure(self, bench: &BenchContext) -> anyhow::Result<Section> {
         match self {
             Self::Browsers => browsers::measure_browsers(bench).await,
+            Self::Regions => regions::measure_regions(bench).await,
+            Self::Cost => cost::measure_cost(bench).await,
+            Self::Fair => fair::compare_with_etcd(bench).await,
             Self::Durable => durable::measure_throughput(bench).await,
             Self::Chats => chats::measure_chats(bench).await,
             Self::Messages => messages::measure_messages(bench).await,
@@ -159,6 +204,7 @@ impl Benchmark {
             Self::Planet => planet::measure_cross_region(bench).await,
             Self::Decision => decision::measure_decisions(bench).await,
             Self::Footprint => footprint::measure_footprint(bench).await,
+            Self::Restart => footprint::start::measure_open_chats(bench).await,
             Self::Growth => growth::measure_growth(bench).await,
             Self::Contacts => contacts::measure_contacts(bench).await,
         }

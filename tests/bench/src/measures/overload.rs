@@ -1,5 +1,6 @@
 //! Measures overload behaviour with open-loop clients.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,8 @@ use tonic::{Response, Status};
 use super::chats::{AGENTS, ChatEndNotifier, start_agents};
 use super::messages::{open_conversations, pace_clients};
 use super::visitor::{BenchVisitor, TOPIC_BYTES, failure_reason, start_chat_request};
-use crate::clients::{BenchClient, OperationStats, RESPONSE_TIMEOUT, closed_loop};
+use crate::builds::alternate_builds;
+use crate::clients::{OperationStats, RESPONSE_TIMEOUT, RecordingClient, closed_loop};
 use crate::cluster::BenchCluster;
 use crate::machine::{AffinityGuard, Half};
 use crate::measures::BenchContext;
@@ -34,7 +36,7 @@ const AFTER: usize = 3;
 const RECOVERY: Duration = Duration::from_secs(2);
 /// Time in which a request must be sent, and in which a punctual one completes.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// Length of the flood.
+/// Length of the flood, unless `--seconds` is given.
 const FLOOD_SECONDS: u64 = 30;
 /// Messages per second beside the flood, in total.
 const MESSAGE_RATE: u32 = 100;
@@ -53,8 +55,12 @@ const GOAL_MEMORY: f64 = 1.5;
 
 /// Results of one round.
 struct Round {
+    /// Requests per second before the flood. The load levels refer to it.
     capacity: f64,
-    levels: Vec<LevelStats>,
+    /// Requests per second after the recovery.
+    capacity_after: f64,
+    /// Results by position in [`LOAD_LEVELS`].
+    levels: BTreeMap<usize, LevelStats>,
     /// Messages during the flood's window.
     messages: OperationStats,
     /// Messages from the flood's first moment on.
@@ -86,36 +92,38 @@ impl LevelStats {
     }
 }
 
-/// Measures capacity, then each load level.
+/// Measures the capacity, each load level, and the capacity again.
 ///
 /// # Errors
 /// A cluster does not start.
 pub async fn measure_overload(bench: &BenchContext) -> anyhow::Result<Section> {
-    let mut rounds = Vec::new();
-    for _ in 0..bench.rounds() {
-        rounds.push(play_round(bench).await?);
-    }
+    let rounds = alternate_builds(bench, play_round).await?;
 
     Ok(Section {
         title: "Overload".to_owned(),
-        how: describe_method(),
-        tables: vec![tabulate_levels(&rounds), tabulate_rounds(&rounds)],
-        reaches: check_goals(&rounds),
-        ..Default::default()
+        how: describe_method(choose_flood_window(bench)),
+        ..rounds.build_section(
+            |rounds| vec![tabulate_levels(rounds), tabulate_rounds(rounds)],
+            check_goals,
+        )
     })
 }
 
-fn describe_method() -> String {
+fn choose_flood_window(bench: &BenchContext) -> Duration {
+    bench.adjust_window(bench.either(8, FLOOD_SECONDS))
+}
+
+fn describe_method(flood: Duration) -> String {
     format!(
         "Capacity is the throughput of {CLIENTS} closed-loop clients with one connection each. \
          Visitors then arrive open-loop at each multiple of that rate. The flood lasts \
-         {FLOOD_SECONDS} s, and the last window begins {RECOVERY:?} after it. Each visitor starts a \
+         {flood:?}, and the last window begins {RECOVERY:?} after it. Each visitor starts a \
          chat, retries once at once if rejected, and leaves if accepted. Latency counts from the \
          scheduled send time. A request that is still unsent after {PATIENCE:?} is dropped, and a \
          punctual one completes in that time. During the flood, {AGENTS} answered chats carry \
          {MESSAGE_RATE} messages a second, each timed until a stream on another node delivers it. \
          Nodes and clients use separate halves of the CPUs, so rejected clients do not starve the \
-         nodes."
+         nodes. Each round ends by measuring the capacity again, which shows the machine's drift."
     )
 }
 
@@ -129,15 +137,15 @@ fn tabulate_levels(rounds: &[Round]) -> Table {
         "p50 ms",
         "p99 ms",
     ];
-    let mut table = Table::new("", &columns);
+    let mut table = Table::new("Each load", &columns);
 
-    for (n, level) in LOAD_LEVELS.iter().enumerate() {
+    for n in rounds[0].levels.keys() {
         let of = |value: fn(&LevelStats) -> f64| {
             let values: Vec<f64> = rounds.iter().map(|r| value(&r.levels[n])).collect();
             figure(median(&values))
         };
         table.row([
-            level.to_string(),
+            LOAD_LEVELS[*n].to_string(),
             of(|load| load.per_second(load.scheduled)),
             of(|load| load.responses.per_second()),
             of(|load| load.per_second(load.responses.failures())),
@@ -152,6 +160,8 @@ fn tabulate_levels(rounds: &[Round]) -> Table {
 fn tabulate_rounds(rounds: &[Round]) -> Table {
     let columns = [
         "capacity, requests/s",
+        "after the flood",
+        "drift",
         "messages/s in the flood",
         "failed messages",
         "memory before, MiB",
@@ -162,6 +172,8 @@ fn tabulate_rounds(rounds: &[Round]) -> Table {
     for round in rounds {
         let values = [
             round.capacity,
+            round.capacity_after,
+            round.capacity_after / round.capacity,
             round.messages.per_second(),
             round.messages.failures() as f64,
             round.memory[0],
@@ -174,29 +186,33 @@ fn tabulate_rounds(rounds: &[Round]) -> Table {
 
 fn check_goals(rounds: &[Round]) -> Vec<GoalResult> {
     let each = |value: fn(&Round) -> f64| Vec::from_iter(rounds.iter().map(value));
-    vec![
-        GoalResult::from_rounds(
+    let mut goals = Vec::new();
+    if rounds[0].levels.contains_key(&BEFORE) {
+        goals.push(GoalResult::from_rounds(
             "requests that are not punctual at 0.8 of the capacity",
-            &each(|r| r.levels[BEFORE].unpunctual_per_thousand()),
+            &each(|r| r.levels[&BEFORE].unpunctual_per_thousand()),
             "per 1,000",
             GOAL_UNPUNCTUAL,
             false,
-        ),
+        ));
+    }
+
+    goals.extend([
         GoalResult::ratio_at_least(
             "throughput at three times capacity, relative to capacity",
-            &each(|r| r.levels[FLOOD].responses.per_second() / r.capacity),
+            &each(|r| r.levels[&FLOOD].responses.per_second() / r.capacity),
             GOAL_RATE,
         ),
         GoalResult::ratio_at_least(
             "throughput with the messages at three times capacity, relative to capacity",
             &each(|r| {
-                (r.levels[FLOOD].responses.per_second() + r.messages.per_second()) / r.capacity
+                (r.levels[&FLOOD].responses.per_second() + r.messages.per_second()) / r.capacity
             }),
             GOAL_RATE,
         ),
         GoalResult::from_rounds(
             "p99 of accepted requests at three times capacity",
-            &each(|r| r.levels[FLOOD].responses.percentile_ms(99.0)),
+            &each(|r| r.levels[&FLOOD].responses.percentile_ms(99.0)),
             "ms",
             GOAL_MS,
             false,
@@ -231,7 +247,7 @@ fn check_goals(rounds: &[Round]) -> Vec<GoalResult> {
         ),
         GoalResult::from_rounds(
             "requests that are not punctual at 0.8 of the capacity, after the flood",
-            &each(|r| r.levels[AFTER].unpunctual_per_thousand()),
+            &each(|r| r.levels[&AFTER].unpunctual_per_thousand()),
             "per 1,000",
             GOAL_UNPUNCTUAL,
             false,
@@ -241,7 +257,28 @@ fn check_goals(rounds: &[Round]) -> Vec<GoalResult> {
             &each(|r| r.memory[1] / r.memory[0]),
             GOAL_MEMORY,
         ),
-    ]
+    ]);
+    goals
+}
+
+/// Returns the length of each window except the flood's.
+fn choose_step_window(bench: &BenchContext) -> Duration {
+    bench.window() / if bench.flood_only { 2 } else { 1 }
+}
+
+/// Returns requests per second. A repeated `name` would get cached responses.
+async fn measure_capacity(
+    bench: &BenchContext,
+    channels: &[Channel],
+    name: &str,
+) -> anyhow::Result<f64> {
+    let visitors = channels
+        .iter()
+        .enumerate()
+        .map(|(n, channel)| BenchVisitor::new(channel.clone(), format!("{name}{n}"), TOPIC_BYTES));
+    let window = choose_step_window(bench);
+    let stats = closed_loop(visitors.collect(), bench.warm_up(), window).await?;
+    Ok(stats.per_second())
 }
 
 async fn play_round(bench: &BenchContext) -> anyhow::Result<Round> {
@@ -251,21 +288,22 @@ async fn play_round(bench: &BenchContext) -> anyhow::Result<Round> {
     affinity.switch_to(Half::Clients)?;
     cluster.add_agents(AGENTS, 1).await?;
 
-    let visitors = BenchVisitor::each(cluster.channels(CLIENTS, None).await?, TOPIC_BYTES);
-    let closed = closed_loop(visitors, bench.warm_up(), bench.window()).await?;
-    let capacity = closed.per_second();
-
     let channels = cluster.channels(CLIENTS, None).await?;
-    let mut levels = Vec::new();
-    for level in 0..FLOOD {
-        let load = OpenLoop::new(level, Instant::now(), bench.warm_up(), bench.window());
-        levels.push(load.play(&channels, capacity).await?);
+    let capacity = measure_capacity(bench, &channels, "before").await?;
+
+    let step = choose_step_window(bench);
+    let mut levels = BTreeMap::new();
+    if !bench.flood_only {
+        for level in 0..FLOOD {
+            let load = OpenLoop::new(level, Instant::now(), bench.warm_up(), step);
+            levels.insert(level, load.play(&channels, capacity).await?);
+        }
     }
 
     // The conversations fill every agent, so the flood's chats still only wait.
     let mut agents = start_agents(&cluster, 1, &ChatEndNotifier::new(0).0).await?;
     let talkers = open_conversations(&cluster, AGENTS).await?;
-    let window = Duration::from_secs(bench.either(8, FLOOD_SECONDS));
+    let window = choose_flood_window(bench);
     let all_messages = Arc::new(Mutex::new(OperationStats::new(bench.warm_up() + window)));
     let talkers = talkers
         .into_iter()
@@ -274,7 +312,7 @@ async fn play_round(bench: &BenchContext) -> anyhow::Result<Round> {
 
     let memory_before = read_memory(&cluster)?;
     let flood = OpenLoop::new(FLOOD, Instant::now(), bench.warm_up(), window);
-    let after = OpenLoop::new(AFTER, flood.window.end, RECOVERY, bench.window());
+    let after = OpenLoop::new(AFTER, flood.window.end, RECOVERY, step);
     let ((flood, memory_after), after, messages) = tokio::try_join!(
         async {
             Ok((
@@ -285,7 +323,8 @@ async fn play_round(bench: &BenchContext) -> anyhow::Result<Round> {
         after.play(&channels, capacity),
         closed_loop(talkers, bench.warm_up(), window),
     )?;
-    levels.extend([flood, after]);
+    levels.extend([(FLOOD, flood), (AFTER, after)]);
+    let capacity_after = measure_capacity(bench, &channels, "after").await?;
 
     if let Some(exited) = agents.try_join_next() {
         eprintln!("  an agent lost its session: {exited:?}");
@@ -294,6 +333,7 @@ async fn play_round(bench: &BenchContext) -> anyhow::Result<Round> {
     cluster.stop().await;
     Ok(Round {
         capacity,
+        capacity_after,
         levels,
         messages,
         all_messages: all_messages.lock().clone(),
@@ -308,18 +348,6 @@ fn read_memory(cluster: &BenchCluster) -> anyhow::Result<f64> {
         largest = f64::max(largest, crate::machine::resident_mib(pid)?);
     }
     Ok(largest)
-}
-
-/// Records all operations of a client, including those of the warm-up.
-struct RecordingClient<C>(C, Arc<Mutex<OperationStats>>);
-
-impl<C: BenchClient> BenchClient for RecordingClient<C> {
-    async fn run_operation(&mut self) -> Result<(), String> {
-        let began = Instant::now();
-        let result = self.0.run_operation().await;
-        self.1.lock().record_operation(began, result.clone());
-        result
-    }
 }
 
 /// Visitors who arrive at a fixed rate, regardless of responses.

@@ -196,7 +196,7 @@ fn is_first(n: usize) -> bool {
 }
 
 /// Transfers leadership to a node and waits until all nodes agree.
-async fn move_leader(cluster: &mut BenchCluster, leader: usize) -> anyhow::Result<()> {
+pub(super) async fn move_leader(cluster: &mut BenchCluster, leader: usize) -> anyhow::Result<()> {
     let what = format!("leadership in {}", VOTER_REGIONS[leader]);
     let transferred = cluster
         .nodes

@@ -2,17 +2,21 @@
 
 use std::net::SocketAddr;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail, ensure};
+use futures::{StreamExt as _, stream};
 use meridian_local_cluster::free_ports;
 use tempfile::TempDir;
 use tokio::process::Command;
+use tonic::Streaming;
 use tonic::transport::Channel;
 
 use super::{ProcessGroup, kill, retry_until_ok, run, spawn};
 use crate::clients::BenchClient;
 use crate::cluster::connect;
-use crate::etcd::PutRequest;
 use crate::etcd::kv_client::KvClient;
+use crate::etcd::maintenance_client::MaintenanceClient;
+use crate::etcd::watch_client::WatchClient;
+use crate::etcd::{PutRequest, StatusRequest, WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::measures::BenchContext;
 use crate::measures::visitor::failure_reason;
 
@@ -90,6 +94,21 @@ impl Etcd {
         self.members.iter().filter_map(ProcessGroup::pid).collect()
     }
 
+    /// Returns the leader's index.
+    ///
+    /// # Errors
+    /// No member leads.
+    pub async fn leader(&self) -> anyhow::Result<usize> {
+        for (index, uri) in self.uris.iter().enumerate() {
+            let mut member = MaintenanceClient::new(connect(uri).await?);
+            let status = member.status(StatusRequest {}).await?.into_inner();
+            if status.header.map(|header| header.member_id) == Some(status.leader) {
+                return Ok(index);
+            }
+        }
+        bail!("etcd has no leader")
+    }
+
     /// Returns the etcd version.
     ///
     /// # Errors
@@ -118,17 +137,22 @@ pub struct Putter {
 }
 
 impl Putter {
-    /// Creates one client per connection. `bytes` is the combined size of key and value.
+    /// Creates a client with the keys of `number`. `bytes` is the combined size of key and value.
+    pub fn new(channel: Channel, number: usize, bytes: usize) -> Self {
+        Self {
+            kv: KvClient::new(channel),
+            number,
+            put: 0,
+            bytes,
+        }
+    }
+
+    /// Creates one client per connection.
     pub fn each(channels: Vec<Channel>, bytes: usize) -> Vec<Self> {
         channels
             .into_iter()
             .enumerate()
-            .map(|(number, channel)| Self {
-                kv: KvClient::new(channel),
-                number,
-                put: 0,
-                bytes,
-            })
+            .map(|(number, channel)| Self::new(channel, number, bytes))
             .collect()
     }
 }
@@ -140,5 +164,45 @@ impl BenchClient for Putter {
         let value = vec![b'x'; self.bytes.saturating_sub(key.len())];
         let put = self.kv.put(PutRequest { key, value }).await;
         put.map(drop).map_err(|status| failure_reason(&status))
+    }
+}
+
+/// Sends a put, and waits until a watcher reports it.
+pub struct WatchedPutter {
+    putter: Putter,
+    changes: Streaming<WatchResponse>,
+}
+
+impl WatchedPutter {
+    /// Watches the keys of `putter` on the connection `reader`.
+    ///
+    /// # Errors
+    /// etcd does not confirm the watcher.
+    pub async fn open(putter: Putter, reader: Channel) -> anyhow::Result<Self> {
+        let request = WatchRequest {
+            create_request: Some(WatchCreateRequest {
+                key: format!("chat/{:04}/", putter.number).into_bytes(),
+                // In ASCII, `0` follows `/`.
+                range_end: format!("chat/{:04}0", putter.number).into_bytes(),
+            }),
+        };
+        let requests = stream::iter([request]).chain(stream::pending());
+        let mut changes = WatchClient::new(reader).watch(requests).await?.into_inner();
+
+        let first = changes.message().await?;
+        ensure!(first.is_some_and(|first| first.created), "no watcher");
+        Ok(Self { putter, changes })
+    }
+}
+
+impl BenchClient for WatchedPutter {
+    async fn run_operation(&mut self) -> Result<(), String> {
+        self.putter.run_operation().await?;
+
+        let change = self.changes.message().await;
+        match change.map_err(|status| failure_reason(&status))? {
+            Some(change) if !change.events.is_empty() => Ok(()),
+            _ => Err("the watcher ended".to_owned()),
+        }
     }
 }

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use prost::Message as _;
 use tokio::task::JoinSet;
@@ -14,10 +15,13 @@ use tonic::{Code, Status};
 use crate::clients::{PAUSE, RESPONSE_TIMEOUT};
 use crate::cluster::BenchCluster;
 use crate::machine::read_proc_field;
+use crate::measures::messages::TEXT;
 use crate::measures::visitor::{TOPIC_BYTES, start_chat_request};
 
 /// Clients per connection.
 const CLIENTS_PER_CONNECTION: usize = 16;
+/// Messages per chat in [`FillMode::ChatsWithMessages`], after its first one.
+pub const MESSAGES: usize = 3;
 
 /// The command mix.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -26,6 +30,8 @@ pub enum FillMode {
     Chats,
     /// Alternates between starting a chat and leaving it.
     ChatsLeft,
+    /// Alternates between starting a chat and sending messages to it.
+    ChatsWithMessages,
 }
 
 /// Sends `commands` commands from `clients` closed-loop clients. Returns the total request bytes.
@@ -67,7 +73,6 @@ async fn send_commands(
     commands: usize,
     mode: FillMode,
 ) -> anyhow::Result<u64> {
-    let mut service = VisitorServiceClient::new(channel);
     let mut bytes = 0;
     let mut chat = None;
     for n in 0..commands {
@@ -75,7 +80,7 @@ async fn send_commands(
         let deadline = Instant::now() + RESPONSE_TIMEOUT;
         let (sent, new_chat) = loop {
             // Retries reuse the request ID, so the command applies only once.
-            match send_command(&mut service, &request_id, chat.as_ref()).await {
+            match send_command(channel.clone(), &request_id, chat.as_ref(), mode).await {
                 Ok(done) => break done,
                 Err(status) if is_retryable(&status) && Instant::now() < deadline => {
                     sleep(PAUSE).await
@@ -84,30 +89,54 @@ async fn send_commands(
             }
         };
         bytes += sent;
-        chat = new_chat.filter(|_| mode == FillMode::ChatsLeft);
+        chat = new_chat.filter(|_| mode != FillMode::Chats);
     }
     Ok(bytes as u64)
 }
 
-/// Leaves the given chat, or starts one. Returns the request size and any new chat's ID.
+/// Continues the given chat, or starts one. Returns the request size and any new chat's ID.
 async fn send_command(
-    service: &mut VisitorServiceClient<Channel>,
+    channel: Channel,
     request_id: &str,
-    chat_to_leave: Option<&String>,
+    chat: Option<&String>,
+    mode: FillMode,
 ) -> Result<(usize, Option<String>), Status> {
-    if let Some(chat_id) = chat_to_leave {
-        let leave = api::LeaveChatRequest {
-            request_id: request_id.to_owned(),
-            chat_id: chat_id.clone(),
-        };
-        let bytes = leave.encoded_len();
-        service.leave_chat(leave).await?;
-        Ok((bytes, None))
-    } else {
-        let request = start_chat_request(request_id.to_owned(), "x".repeat(TOPIC_BYTES));
-        let bytes = request.encoded_len();
-        let started = service.start_chat(request).await?.into_inner();
-        Ok((bytes, started.chat.map(|chat| chat.chat_id)))
+    match chat {
+        None => {
+            let request = start_chat_request(request_id.to_owned(), "x".repeat(TOPIC_BYTES));
+            let bytes = request.encoded_len();
+            let started = VisitorServiceClient::new(channel)
+                .start_chat(request)
+                .await?;
+            Ok((bytes, started.into_inner().chat.map(|chat| chat.chat_id)))
+        }
+        Some(chat_id) if mode == FillMode::ChatsWithMessages => {
+            let message = api::OutgoingMessage {
+                text: TEXT.to_owned(),
+                ..Default::default()
+            };
+            let send = api::SendMessagesRequest {
+                chat_id: chat_id.clone(),
+                sender_id: "page".to_owned(),
+                first_sequence: 1,
+                messages: vec![message; MESSAGES],
+                ..Default::default()
+            };
+            let bytes = send.encoded_len();
+            ConversationServiceClient::new(channel)
+                .send_messages(send)
+                .await?;
+            Ok((bytes, None))
+        }
+        Some(chat_id) => {
+            let leave = api::LeaveChatRequest {
+                request_id: request_id.to_owned(),
+                chat_id: chat_id.clone(),
+            };
+            let bytes = leave.encoded_len();
+            VisitorServiceClient::new(channel).leave_chat(leave).await?;
+            Ok((bytes, None))
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Measures restart time after SIGKILL with a long log.
+//! Measures restart time after SIGKILL with a long log, and with many open chats.
 
 use std::time::Duration;
 
@@ -8,11 +8,11 @@ use tokio::time::{Instant, sleep};
 use tonic::Code;
 
 use super::FootprintResult;
-use super::fill::{FillMode, bytes_written, fill, mib, size};
+use super::fill::{FillMode, MESSAGES, bytes_written, fill, mib, size};
 use crate::cluster::{BenchCluster, connect};
 use crate::measures::BenchContext;
 use crate::measures::visitor::{failure_reason, start_chat_request};
-use crate::report::{GoalResult, Table, figure, median};
+use crate::report::{GoalResult, Section, Table, figure, median};
 
 /// Method description for the report.
 pub const HOW: &str = "Restarts: a single node processes chats, gets SIGKILL, and is timed from launch until it \
@@ -24,6 +24,10 @@ pub const HOW: &str = "Restarts: a single node processes chats, gets SIGKILL, an
 const CLIENTS: usize = 256;
 /// Maximum restart time, in s.
 const GOAL_S: f64 = 3.0;
+/// Clients that open chats. They divide the chats evenly, so that each chat gets its messages.
+const OPENING_CLIENTS: usize = 200;
+/// Maximum restart time with open chats, in s.
+const GOAL_OPEN_S: f64 = 5.0;
 /// Interval between attempts to reach a starting node.
 const RETRY_INTERVAL: Duration = Duration::from_millis(5);
 /// Timeout for one restart.
@@ -81,6 +85,43 @@ pub async fn measure_restarts(bench: &BenchContext) -> anyhow::Result<FootprintR
         cluster.stop().await;
     }
     Ok((table, reaches))
+}
+
+/// Measures restart time with many open chats.
+///
+/// # Errors
+/// The node does not start, or rejects a command.
+pub async fn measure_open_chats(bench: &BenchContext) -> anyhow::Result<Section> {
+    let chats = bench.either(2_000, 20_000);
+    let mut durations = Vec::new();
+    // A second start of the same node could gain from the first one's work.
+    for _ in 0..bench.rounds() {
+        let mut cluster = BenchCluster::start_local(bench, 1, &[]).await?;
+        let mode = FillMode::ChatsWithMessages;
+        fill(&cluster, "v", OPENING_CLIENTS, 2 * chats, mode).await?;
+
+        cluster.nodes.kill(0).await?;
+        durations.push(launch(&mut cluster, 0).await?.as_secs_f64());
+        cluster.stop().await;
+    }
+
+    let label = format!("start after SIGKILL with {chats} open chats");
+    Ok(Section {
+        title: "Start with open chats".to_owned(),
+        how: format!(
+            "A new single node accepts {chats} chats, which wait. Each gets {MESSAGES} more \
+             messages in one call. The node gets SIGKILL at once, and is timed from its launch \
+             until it accepts a chat."
+        ),
+        reaches: vec![GoalResult::from_rounds(
+            &label,
+            &durations,
+            "s",
+            GOAL_OPEN_S,
+            false,
+        )],
+        ..Default::default()
+    })
 }
 
 /// Launches the only node and returns the time until it accepts a chat.
