@@ -4,7 +4,7 @@ use meridian_routing::ids::ChatId;
 use meridian_routing::model::conversation::{ConversationEntry, EntryList};
 use meridian_routing::model::retention::day_of;
 use meridian_routing::state::Chat;
-use meridian_storage::archive::HistoryRecords;
+use meridian_storage::archive::{HistoryRecords, HistoryView};
 
 use super::closed_chats::read_whole_chat;
 use super::{HistoryError, HistoryReader};
@@ -43,13 +43,7 @@ impl HistoryReader {
             let mut bytes = 0;
 
             for id in ids {
-                let records = match view.read_row(&tombstone_key(&id))? {
-                    Some(_) => HistoryRecords::new(),
-                    None => read_whole_chat(&view, &id)?,
-                };
-                conversations.push(decode_conversation(&id, &records)?);
-
-                bytes += records.values().map(Vec::len).sum::<usize>();
+                conversations.push(read_conversation(&view, &id, &mut bytes)?);
                 if bytes >= READ_BYTES {
                     break;
                 }
@@ -116,30 +110,46 @@ impl HistoryReader {
     }
 }
 
-fn decode_conversation(
+/// Reads a closed chat, and adds the size of its records to `bytes`.
+fn read_conversation(
+    view: &HistoryView,
     id: &ChatId,
-    records: &HistoryRecords,
+    bytes: &mut usize,
 ) -> Result<Option<ClosedConversation>, HistoryError> {
-    let Some(record) = records.get(&history::chat_key(id)) else {
+    if view.read_row(&tombstone_key(id))?.is_some() {
+        return Ok(None);
+    }
+
+    // Reads by key cost less than scans. The first record without a row reveals a packed chat.
+    let mut whole = HistoryRecords::new();
+    let mut read_record = |key: Vec<u8>| -> Result<Option<Vec<u8>>, HistoryError> {
+        if whole.is_empty() {
+            if let Some(row) = view.read_row(&key)? {
+                *bytes += row.len();
+                return Ok(Some(row));
+            }
+            whole = read_whole_chat(view, id)?;
+        }
+        Ok(whole.remove(&key).inspect(|record| *bytes += record.len()))
+    };
+
+    let Some(record) = read_record(history::chat_key(id))? else {
         return Ok(None);
     };
-    let chat = history::decode_chat(record)?;
+    let chat = history::decode_chat(&record)?;
     if chat.assist.is_some() || !chat.is_closed() {
         return Ok(None);
     }
 
+    let mut read_list = |list| -> Result<Vec<ConversationEntry>, HistoryError> {
+        let numbers = 1..=chat.conversation.newest_number(list);
+        let rows =
+            numbers.filter_map(|number| read_record(entry_key(id, list, number)).transpose());
+        rows.map(|row| Ok(decode_entry(&row?)?)).collect()
+    };
     Ok(Some(ClosedConversation {
+        messages: read_list(EntryList::Public)?,
+        notes: read_list(EntryList::Internal)?,
         chat,
-        messages: decode_list(id, EntryList::Public, records)?,
-        notes: decode_list(id, EntryList::Internal, records)?,
     }))
-}
-
-fn decode_list(
-    id: &ChatId,
-    list: EntryList,
-    records: &HistoryRecords,
-) -> Result<Vec<ConversationEntry>, HistoryError> {
-    let rows = records.range(entry_key(id, list, 0)..=entry_key(id, list, u32::MAX));
-    rows.map(|(_, row)| Ok(decode_entry(row)?)).collect()
 }

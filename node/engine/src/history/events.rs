@@ -103,22 +103,24 @@ fn read_consecutive(
     limit: usize,
 ) -> Result<Vec<log::KeyValue>, StorageError> {
     let last = last.min(first.saturating_add(limit as u64 - 1));
-    let mut packed = HistoryRecords::new();
+    let mut ahead = HistoryRecords::new();
     let mut rows = Vec::new();
 
     for number in first..=last {
         let key = event_key(number);
-        let mut value = packed.remove(&key);
-        if value.is_none() {
-            value = view.read_row(&key)?;
+        if !ahead.contains_key(&key) {
+            // The prefix bounds the scan to the keys that differ in their last byte.
+            let count = (last - number + 1) as usize;
+            ahead = view.read_rows(&key[..key.len() - 1], &event_key(number - 1), count)?;
         }
-        if value.is_none() {
+        if !ahead.contains_key(&key) {
             let end = event_key(number.saturating_add(BUNDLE_EVENTS));
-            packed = view.read_packed(&bundle_id(number), &key[..]..=&end[..])?;
-            value = packed.remove(&key);
+            ahead = view.read_packed(&bundle_id(number), &key[..]..=&end[..])?;
         }
 
-        let Some(value) = value else { break };
+        let Some(value) = ahead.remove(&key) else {
+            break;
+        };
         rows.push(log::KeyValue { key, value });
     }
     Ok(rows)
@@ -132,4 +134,29 @@ fn find_oldest(view: &HistoryView) -> Result<Option<u64>, StorageError> {
     let packed = files.iter().map(|file| file.first_event).filter(|n| *n > 0);
     let unpacked = rows.keys().filter_map(|key| number_of_key(key));
     Ok(packed.chain(unpacked).min())
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::future::try_join_all;
+
+    use crate::test_util::{TestNode, put_queue, start_chat};
+
+    #[tokio::test]
+    async fn reads_consecutive_events_across_scans() {
+        let node = TestNode::start().await;
+        let driver = &node.context.driver;
+        driver.write_as_node(put_queue("q")).await.unwrap();
+        let starts = (0..300).map(|n| driver.write_as_node(start_chat(&format!("c{n}"))));
+        try_join_all(starts).await.unwrap();
+
+        let history = driver.history();
+        let last = history.last_event();
+        for (after, limit) in [(0, 9_999), (254, 1), (254, 3), (255, 1), (last - 1, 5)] {
+            let events = history.read_events(after, limit).await.unwrap();
+            let numbers = events.iter().map(|event| event.number);
+            assert!(numbers.eq((after + 1..=last).take(limit)), "{after}");
+        }
+        node.stop().await;
+    }
 }
