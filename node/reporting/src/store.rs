@@ -205,8 +205,8 @@ impl Store {
     /// [`StoreError`]; nothing has changed.
     pub fn append_events(&self, events: &[api::Event]) -> Result<(), StoreError> {
         self.write(|transaction| {
+            report::record_events(transaction, events)?;
             for event in events {
-                report::record_event(transaction, event)?;
                 report::invitations::record_event(transaction, event)?;
                 quality::record_event(transaction, event)?;
             }

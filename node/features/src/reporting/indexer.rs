@@ -34,7 +34,7 @@ const BACKOFF: Backoff = Backoff::new(PASS_INTERVAL, Duration::from_secs(60));
 /// Events per transaction.
 const BATCH_EVENTS: usize = 1_000;
 /// Chats per transaction.
-const BATCH_CHATS: usize = 200;
+const BATCH_CHATS: usize = 1_000;
 /// Writing stops this far from the disk's reserve, so that it never takes the room of new chats.
 const ROOM_BYTES: u64 = 64 << 20;
 

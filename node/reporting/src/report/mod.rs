@@ -20,7 +20,7 @@ mod tests;
 use rusqlite::Transaction;
 
 pub use self::figures::mark_expired_days;
-pub(crate) use self::record::record_event;
+pub(crate) use self::record::record_events;
 pub(crate) use self::selection::select_chats;
 pub use self::tally::tally_waits;
 use crate::StoreError;

@@ -1,5 +1,7 @@
 //! Writes the facts of events to the report tables.
 
+use std::collections::BTreeMap;
+
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::event::Fact;
 use meridian_proto::time::{Duration, ToMillis as _};
@@ -7,29 +9,55 @@ use rusqlite::{OptionalExtension as _, Params, Transaction, params};
 
 use super::agent_time::{AgentStateChange, change_agent_state};
 use super::strip_subtags;
-use crate::StoreError;
 
-/// Records the facts of one event. Events arrive once each, in order.
-pub(crate) fn record_event(tx: &Transaction, event: &api::Event) -> Result<(), StoreError> {
-    let recorded = match &event.fact {
-        Some(Fact::ChatStarted(start)) => record_arrival(tx, event, start),
-        Some(Fact::WaitStarted(wait) | Fact::WaitEnded(wait)) => record_wait(tx, event, wait),
-        Some(Fact::OfferEnded(offer)) => record_offer(tx, event, offer),
-        Some(Fact::HandlingStarted(handling)) => {
-            let agent = handling.agent.as_ref();
-            change_agent_state(tx, event, agent, AgentStateChange::TookChat)
-        }
-        Some(Fact::HandlingEnded(handling)) => record_handling(tx, event, handling),
-        Some(Fact::ChatClosed(close)) => record_close(tx, event, close),
-        Some(Fact::AgentChanged(state)) => {
-            let agent = state.agent.as_ref();
-            change_agent_state(tx, event, agent, AgentStateChange::Changed(state))
-        }
-        Some(Fact::SurveyAnswered(answer)) => record_answer(tx, event, answer),
-        Some(Fact::ChatReviewed(review)) => record_review(tx, event, review),
-        _ => Ok(()),
+/// One transaction, with the memory that saves most of its look-ups.
+struct EventBatch<'a> {
+    tx: &'a Transaction<'a>,
+    /// The ids of labels without an agent, by queue, channel, language and region.
+    labels: BTreeMap<[String; 4], i64>,
+    /// The channel of each chat that arrived in this batch.
+    channels: BTreeMap<&'a str, &'a str>,
+    /// The starts of open waits, by number. They are written last, unless their ends come first.
+    waits: BTreeMap<u64, (&'a api::Event, &'a api::ChatWait)>,
+}
+
+/// Records the facts of events. Events arrive once each, in order.
+pub(crate) fn record_events(tx: &Transaction, events: &[api::Event]) -> rusqlite::Result<()> {
+    let batch = &mut EventBatch {
+        tx,
+        labels: BTreeMap::new(),
+        channels: BTreeMap::new(),
+        waits: BTreeMap::new(),
     };
-    Ok(recorded?)
+
+    for event in events {
+        match &event.fact {
+            Some(Fact::ChatStarted(start)) => record_arrival(batch, event, start)?,
+            Some(Fact::WaitStarted(wait)) => {
+                batch.waits.insert(wait.start_number, (event, wait));
+            }
+            Some(Fact::WaitEnded(wait)) => record_wait(batch, event, wait)?,
+            Some(Fact::OfferEnded(offer)) => record_offer(batch, event, offer)?,
+            Some(Fact::HandlingStarted(handling)) => {
+                let agent = handling.agent.as_ref();
+                change_agent_state(tx, event, agent, AgentStateChange::TookChat)?;
+            }
+            Some(Fact::HandlingEnded(handling)) => record_handling(batch, event, handling)?,
+            Some(Fact::ChatClosed(close)) => record_close(batch, event, close)?,
+            Some(Fact::AgentChanged(state)) => {
+                let agent = state.agent.as_ref();
+                change_agent_state(tx, event, agent, AgentStateChange::Changed(state))?;
+            }
+            Some(Fact::SurveyAnswered(answer)) => record_answer(batch, event, answer)?,
+            Some(Fact::ChatReviewed(review)) => record_review(batch, event, review)?,
+            _ => {}
+        }
+    }
+
+    for (event, wait) in batch.waits.clone().into_values() {
+        record_wait(batch, event, wait)?;
+    }
+    Ok(())
 }
 
 pub(super) fn execute(tx: &Transaction, sql: &str, values: impl Params) -> rusqlite::Result<()> {
@@ -71,18 +99,31 @@ pub(super) fn intern_label(
 
 /// Returns the label of a fact about a chat. The channel is empty if the arrival has expired.
 fn intern_chat_label(
-    tx: &Transaction,
+    batch: &mut EventBatch,
     event: &api::Event,
     language: &str,
     region: &str,
     agent: Option<&api::EventAgent>,
 ) -> rusqlite::Result<i64> {
-    let sql = "SELECT channel FROM arrivals JOIN labels ON labels.id = label WHERE chat = ?";
-    let mut statement = tx.prepare_cached(sql)?;
-    let found = statement.query_row([&event.chat_id], |row| row.get(0));
-    let channel: String = found.optional()?.unwrap_or_default();
+    let channel = if let Some(channel) = batch.channels.get(event.chat_id.as_str()) {
+        (*channel).to_owned()
+    } else {
+        let sql = "SELECT channel FROM arrivals JOIN labels ON labels.id = label WHERE chat = ?";
+        let mut statement = batch.tx.prepare_cached(sql)?;
+        let found = statement.query_row([&event.chat_id], |row| row.get::<_, String>(0));
+        found.optional()?.unwrap_or_default()
+    };
+    if agent.is_some() {
+        return intern_label(batch.tx, &event.queue_id, &channel, language, region, agent);
+    }
 
-    intern_label(tx, &event.queue_id, &channel, language, region, agent)
+    let key = [event.queue_id.as_str(), channel.as_str(), language, region].map(str::to_owned);
+    if let Some(id) = batch.labels.get(&key) {
+        return Ok(*id);
+    }
+    let id = intern_label(batch.tx, &event.queue_id, &channel, language, region, None)?;
+    batch.labels.insert(key, id);
+    Ok(id)
 }
 
 fn to_column(duration: Option<Duration>) -> i64 {
@@ -105,23 +146,17 @@ fn find_arrival(tx: &Transaction, event: &api::Event) -> rusqlite::Result<(i64, 
     Ok(found.optional()?.unwrap_or(fallback))
 }
 
-fn record_arrival(
-    tx: &Transaction,
-    event: &api::Event,
-    start: &api::ChatStarted,
+fn record_arrival<'a>(
+    batch: &mut EventBatch<'a>,
+    event: &'a api::Event,
+    start: &'a api::ChatStarted,
 ) -> rusqlite::Result<()> {
     let at = event.occurred_at.to_millis();
     let language = start.languages.first().map_or("", String::as_str);
-    let label = intern_label(
-        tx,
-        &event.queue_id,
-        &start.channel,
-        language,
-        &start.region_id,
-        None,
-    )?;
+    batch.channels.insert(&event.chat_id, &start.channel);
+    let label = intern_chat_label(batch, event, language, &start.region_id, None)?;
     execute(
-        tx,
+        batch.tx,
         "INSERT INTO arrivals (at, number, label, known, chat) VALUES (?, ?, ?, ?, ?)",
         params![
             at,
@@ -136,25 +171,33 @@ fn record_arrival(
         return Ok(());
     }
     execute(
-        tx,
+        batch.tx,
         "UPDATE arrivals SET repeated_at = coalesce(repeated_at, ?) WHERE chat = ?",
         params![at, start.previous_chat_id],
     )
 }
 
 /// Records the start of a wait, or replaces it by its end.
-fn record_wait(tx: &Transaction, event: &api::Event, wait: &api::ChatWait) -> rusqlite::Result<()> {
+fn record_wait(
+    batch: &mut EventBatch,
+    event: &api::Event,
+    wait: &api::ChatWait,
+) -> rusqlite::Result<()> {
     let number = wait.start_number.cast_signed();
     // A correction of the cluster's time moves the start that a wait's end reports.
-    let find = "SELECT at FROM waits WHERE chat = ? AND number = ?";
-    let mut find = tx.prepare_cached(find)?;
-    let started = find.query_row(params![event.chat_id, number], |row| row.get(0));
-    let at: i64 = started.optional()?.unwrap_or(wait.started_at.to_millis());
+    let at = if let Some((_, start)) = batch.waits.remove(&wait.start_number) {
+        start.started_at.to_millis()
+    } else {
+        let find = "SELECT at FROM waits WHERE chat = ? AND number = ?";
+        let mut find = batch.tx.prepare_cached(find)?;
+        let started = find.query_row(params![event.chat_id, number], |row| row.get(0));
+        started.optional()?.unwrap_or(wait.started_at.to_millis())
+    };
 
     // A bot's acceptance is no answer, and its wait was no wait for a person.
     if wait.result() == api::WaitResult::Bot {
         let sql = "DELETE FROM waits WHERE at = ? AND number = ?";
-        return execute(tx, sql, [at, number]);
+        return execute(batch.tx, sql, [at, number]);
     }
 
     // All waits count for the visitor's region, so that its service level has the abandoned ones.
@@ -163,9 +206,9 @@ fn record_wait(tx: &Transaction, event: &api::Event, wait: &api::ChatWait) -> ru
         ..agent
     });
     let agent = agent.as_ref();
-    let label = intern_chat_label(tx, event, &wait.language, &wait.region_id, agent)?;
+    let label = intern_chat_label(batch, event, &wait.language, &wait.region_id, agent)?;
     execute(
-        tx,
+        batch.tx,
         "INSERT INTO waits
         (at, number, label, result, in_target, duration, open_duration, own_language, chat)
         VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)
@@ -187,7 +230,7 @@ fn record_wait(tx: &Transaction, event: &api::Event, wait: &api::ChatWait) -> ru
 }
 
 fn record_offer(
-    tx: &Transaction,
+    batch: &mut EventBatch,
     event: &api::Event,
     offer: &api::OfferEnded,
 ) -> rusqlite::Result<()> {
@@ -195,10 +238,10 @@ fn record_offer(
         return Ok(());
     };
 
-    let (_, language) = find_arrival(tx, event)?;
-    let label = intern_chat_label(tx, event, &language, "", Some(agent))?;
+    let (_, language) = find_arrival(batch.tx, event)?;
+    let label = intern_chat_label(batch, event, &language, "", Some(agent))?;
     execute(
-        tx,
+        batch.tx,
         "INSERT INTO offers (at, number, label, result, chat) VALUES (?, ?, ?, ?, ?)",
         params![
             event.occurred_at.to_millis() - to_column(offer.duration),
@@ -211,17 +254,17 @@ fn record_offer(
 }
 
 fn record_handling(
-    tx: &Transaction,
+    batch: &mut EventBatch,
     event: &api::Event,
     handling: &api::ChatHandling,
 ) -> rusqlite::Result<()> {
     let agent = handling.agent.as_ref();
-    change_agent_state(tx, event, agent, AgentStateChange::ReleasedChat)?;
+    change_agent_state(batch.tx, event, agent, AgentStateChange::ReleasedChat)?;
 
-    let label = intern_chat_label(tx, event, &handling.language, "", agent)?;
+    let label = intern_chat_label(batch, event, &handling.language, "", agent)?;
     let by_person = agent.is_some_and(|agent| !agent.bot);
     execute(
-        tx,
+        batch.tx,
         "INSERT OR REPLACE INTO handlings
         (at, number, label, result, duration, first_reply, assist, chat)
         VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
@@ -239,19 +282,20 @@ fn record_handling(
 }
 
 fn record_close(
-    tx: &Transaction,
+    batch: &mut EventBatch,
     event: &api::Event,
     close: &api::ChatClosed,
 ) -> rusqlite::Result<()> {
     let agent = close.agent.as_ref();
-    let label = intern_chat_label(tx, event, &close.language, &close.region_id, agent)?;
+    let label = intern_chat_label(batch, event, &close.language, &close.region_id, agent)?;
     let duration = to_column(close.duration);
     let resolved = close.handled_by_person && close.reason() == api::CloseReason::Answered;
+    // The primary key shows SQLite that one row changes, so it needs no statement journal.
     execute(
-        tx,
+        batch.tx,
         "UPDATE arrivals SET label = ?, resolution = ?, known = known OR ?, ended_at = at + ?,
             survey = ?, reason = ?, transfers = ?, tags = ?
-        WHERE chat = ?",
+        WHERE (at, number) = (SELECT at, number FROM arrivals WHERE chat = ?)",
         params![
             label,
             resolved.then(|| (duration - to_column(close.bot_duration)).max(0)),
@@ -265,9 +309,12 @@ fn record_close(
         ],
     )?;
 
+    if close.first_response.is_none() {
+        return Ok(());
+    }
     // The first response belongs to the person who gave it, and not to the chat's last agent.
     execute(
-        tx,
+        batch.tx,
         "UPDATE handlings SET first_response = ?1 WHERE (at, number) = (
             SELECT at, number FROM handlings WHERE chat = ?2 AND first_reply IS NOT NULL
             ORDER BY at + first_reply LIMIT 1
@@ -277,7 +324,7 @@ fn record_close(
 }
 
 fn record_answer(
-    tx: &Transaction,
+    batch: &mut EventBatch,
     event: &api::Event,
     answer: &api::SurveyAnswered,
 ) -> rusqlite::Result<()> {
@@ -290,17 +337,17 @@ fn record_answer(
 
     // An answer can precede the close, which otherwise names the chat's last agent.
     let agent = answer.agent.as_ref();
-    let answered = intern_chat_label(tx, event, &answer.language, &answer.region_id, agent)?;
+    let answered = intern_chat_label(batch, event, &answer.language, &answer.region_id, agent)?;
     let find = "SELECT label FROM arrivals WHERE chat = ? AND ended_at IS NOT NULL";
-    let mut find = tx.prepare_cached(find)?;
+    let mut find = batch.tx.prepare_cached(find)?;
     let closed = find.query_row([&event.chat_id], |row| row.get(0));
     let label: i64 = closed.optional()?.unwrap_or(answered);
 
-    execute(tx, sql, params![answer.score, label, event.chat_id])
+    execute(batch.tx, sql, params![answer.score, label, event.chat_id])
 }
 
 fn record_review(
-    tx: &Transaction,
+    batch: &mut EventBatch,
     event: &api::Event,
     review: &api::ChatReviewed,
 ) -> rusqlite::Result<()> {
@@ -308,10 +355,10 @@ fn record_review(
         return Ok(());
     };
 
-    let (at, language) = find_arrival(tx, event)?;
-    let label = intern_chat_label(tx, event, &language, "", Some(agent))?;
+    let (at, language) = find_arrival(batch.tx, event)?;
+    let label = intern_chat_label(batch, event, &language, "", Some(agent))?;
     execute(
-        tx,
+        batch.tx,
         "INSERT OR REPLACE INTO review_scores (at, label, score, failed, hand_picked, chat, agent)
         VALUES (?, ?, ?, ?, ?, ?, ?)",
         params![

@@ -82,15 +82,13 @@ pub(crate) fn delete_expired_chats(
 }
 
 fn insert_chat(transaction: &Transaction, chat: &ChatDocument) -> rusqlite::Result<()> {
+    let sql = "INSERT INTO closed_chats VALUES (?, ?, ?) ON CONFLICT (key) DO NOTHING";
+    let mut insert = transaction.prepare_cached(sql)?;
     let mut key = choose_key(chat);
-    let mut taken = transaction.prepare_cached("SELECT 1 FROM closed_chats WHERE key = ?")?;
-    while taken.exists([key])? {
+    while insert.execute(params![key, chat.hit.chat_id, chat.hit.queue_id])? == 0 {
         key += 1;
     }
 
-    transaction
-        .prepare_cached("INSERT INTO closed_chats (key, chat_id, queue) VALUES (?, ?, ?)")?
-        .execute(params![key, chat.hit.chat_id, chat.hit.queue_id])?;
     transaction
         .prepare_cached(
             "INSERT INTO words (rowid, messages, notes, comment, contact, labels)

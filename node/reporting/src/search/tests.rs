@@ -317,6 +317,16 @@ fn a_purge_applies_each_queues_retention() {
 }
 
 #[test]
+fn chats_with_the_same_key_are_all_indexed() {
+    let chats = ["Aa", "BB"].map(|id| build_chat(id, 0, &["hello"]));
+    let fixture = SearchFixture::new(chats.into());
+    assert_eq!(fixture.find_ids(&ask_for("hello")), "BB Aa");
+
+    fixture.store.index_chats(&fixture.chats[1..], &[]).unwrap();
+    assert_eq!(fixture.find_ids(&ask_for("hello")), "BB Aa");
+}
+
+#[test]
 fn an_unfinished_scan_leaves_no_chats() {
     let fixture = SearchFixture::new(vec![build_chat("a", 0, &["hello"])]);
     assert_eq!(fixture.find_ids(&ask_for("hello")), "a");

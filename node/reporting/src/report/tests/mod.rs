@@ -481,6 +481,56 @@ fn scope_hides_other_queues_and_their_agents() {
     assert_eq!(select_chats(&store, &all, ReportFigure::Unspecified), "");
 }
 
+/// Returns the arrivals, waits and handlings, with the columns of their labels instead of the ids.
+fn list_fact_rows(test: &TestStore) -> Vec<String> {
+    let selects = [
+        "at, number, chat, resolution, known, ended_at, survey, csat, reason FROM arrivals",
+        "at, number, chat, result, in_target, duration, own_language FROM waits",
+        "at, number, chat, result, first_response FROM handlings",
+    ];
+
+    let mut facts = Vec::new();
+    let read = test.store.read(|connection| {
+        for select in selects {
+            let sql = format!("SELECT labels.*, {select} JOIN labels ON labels.id = label");
+            let mut statement = connection.prepare(&sql)?;
+            let count = statement.column_count();
+            let mut rows = statement.query([])?;
+            while let Some(row) = rows.next()? {
+                let values = Vec::from_iter((1..count).map(|column| row.get_ref_unwrap(column)));
+                facts.push(format!("{values:?}"));
+            }
+        }
+        Ok(())
+    });
+    read.unwrap();
+
+    facts.sort();
+    facts
+}
+
+#[test]
+fn the_size_of_batches_changes_no_fact() {
+    let mut events = script_mixed_day().take_events();
+    for event in events.iter_mut().step_by(2) {
+        if let Some(api::event::Fact::ChatStarted(start)) = &mut event.fact {
+            start.channel = "email".to_owned();
+        }
+    }
+
+    let stored = [1, 2, 7, events.len()].map(|size| {
+        let test = TestStore::open(LATER);
+        for batch in events.chunks(size) {
+            test.store.append_events(batch).unwrap();
+        }
+        list_fact_rows(&test)
+    });
+    assert!(!stored[0].is_empty());
+    for facts in &stored[1..] {
+        assert_eq!(facts, &stored[0]);
+    }
+}
+
 #[test]
 fn rebuilt_store_equals_the_incremental_one() {
     let rebuilt = script_mixed_day().build_store(LATER);
@@ -618,12 +668,16 @@ fn a_wait_counts_once_across_a_correction_of_the_time() {
     };
     end.started_at.as_mut().unwrap().seconds += HOUR;
 
-    let store = TestStore::open(LATER);
-    store.store.append_events(&events).unwrap();
+    for size in [1, events.len()] {
+        let store = TestStore::open(LATER);
+        for batch in events.chunks(size) {
+            store.store.append_events(batch).unwrap();
+        }
 
-    let totals = read_totals(&store, MONDAY);
-    assert_eq!(
-        [totals.received, totals.abandoned, totals.waiting],
-        [1, 1, 0]
-    );
+        let totals = read_totals(&store, MONDAY);
+        assert_eq!(
+            [totals.received, totals.abandoned, totals.waiting],
+            [1, 1, 0]
+        );
+    }
 }
