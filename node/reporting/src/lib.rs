@@ -10,6 +10,8 @@ pub mod quality;
 pub mod report;
 mod search;
 mod store;
+#[cfg(feature = "test-util")]
+pub mod test_util;
 
 pub use self::error::StoreError;
 pub use self::interrupt::Interrupter;

@@ -145,8 +145,15 @@ impl Store {
         Ok(connection)
     }
 
+    fn open_connection(&self, flags: OpenFlags) -> rusqlite::Result<Connection> {
+        let connection = Connection::open_with_flags(self.dir.join(FILE_NAME), flags)?;
+        #[cfg(feature = "test-util")]
+        let connection = crate::test_util::count_statements(connection)?;
+        Ok(connection)
+    }
+
     fn connect_writer(&self) -> rusqlite::Result<Connection> {
-        let connection = Connection::open(self.dir.join(FILE_NAME))?;
+        let connection = self.open_connection(OpenFlags::default())?;
         connection.execute_batch(WRITER_PRAGMAS)?;
         connection.set_prepared_statement_cache_capacity(64);
         Ok(connection)
@@ -257,7 +264,7 @@ impl Store {
         }
 
         let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-        let mut connection = Connection::open_with_flags(self.dir.join(FILE_NAME), flags)?;
+        let mut connection = self.open_connection(flags)?;
         interrupt::watch_connection(&connection)?;
         connection.busy_timeout(BUSY_TIMEOUT)?;
         connection.execute_batch("PRAGMA temp_store = MEMORY")?;

@@ -1,11 +1,18 @@
 //! Runs blocking work without stalling the async runtime.
 
+#[cfg(feature = "test-util")]
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::JoinHandle;
 
 /// The nice value of background work. It then gets a fifth of a busy thread's processor time.
 /// With less, it would wait too long for its turn while it holds a lock, such as the allocator's.
 const BACKGROUND_NICENESS: i32 = 7;
+
+/// The number of calls of [`spawn_blocking`] in this process.
+#[cfg(feature = "test-util")]
+pub static BLOCKING_CALLS: AtomicU64 = AtomicU64::new(0);
 
 /// Returns true on a current-thread runtime, as in tests and the simulation. A helper thread would
 /// make those nondeterministic.
@@ -18,6 +25,9 @@ fn is_single_threaded() -> bool {
 pub fn spawn_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> JoinHandle<T> {
+    #[cfg(feature = "test-util")]
+    BLOCKING_CALLS.fetch_add(1, Ordering::Relaxed);
+
     if is_single_threaded() {
         tokio::spawn(async move { work() })
     } else {

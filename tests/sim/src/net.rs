@@ -57,6 +57,8 @@ struct SimNetworkState {
     resets: Vec<((Host, Host), watch::Sender<bool>)>,
     /// Injects faults into peer messages, if enabled.
     message_faults: Option<MessageFaults>,
+    /// The number of packets that nodes have sent to each other.
+    peer_packets: u64,
 }
 
 impl SimNetwork {
@@ -73,6 +75,7 @@ impl SimNetwork {
             incarnations: BTreeMap::new(),
             resets: Vec::new(),
             message_faults: None,
+            peer_packets: 0,
         })))
     }
 
@@ -133,6 +136,11 @@ impl SimNetwork {
         self.0
             .lock()
             .reset_connections(|a, b| a == host || b == host);
+    }
+
+    /// Returns the number of packets that nodes have sent to each other.
+    pub fn peer_packets(&self) -> u64 {
+        self.0.lock().peer_packets
     }
 
     fn sample_delay(&self, from: Host, to: Host) -> Duration {
@@ -307,6 +315,9 @@ async fn forward_bytes(
                     match in_flight.back_mut().filter(|last| last.sent == now) {
                         Some(last) => last.bytes.extend_from_slice(bytes),
                         None => {
+                            if from.max(to) < FIRST_CLIENT_HOST {
+                                net.0.lock().peer_packets += 1;
+                            }
                             let after = in_flight.back().map_or(now, |last| last.arrives);
                             in_flight.push_back(SimPacket {
                                 sent: now,

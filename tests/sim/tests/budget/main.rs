@@ -1,0 +1,147 @@
+//! Counts the work of three actions, and compares it with `budget.txt`.
+//!
+//! The counters and the random numbers belong to the process, so this program has only one test.
+
+mod cluster;
+mod counters;
+mod scripts;
+mod table;
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::ensure;
+use meridian_sim::runtime::run_deterministic;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use crate::cluster::BudgetCluster;
+use crate::counters::{WorkCounts, read_counts, subtract_counts};
+use crate::scripts::{BudgetScript, ScriptPlayer};
+use crate::table::{RENEW_COMMAND, WorkTable, format_table, list_deviations, parse_table};
+
+const BUDGET_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/budget/budget.txt");
+
+/// The name of each script, and the number of its counted plays.
+const SCRIPTS: [(&str, BudgetScript, u32); 3] = [
+    ("returning_visitor", BudgetScript::ReturningVisitor, RETURNS),
+    ("chat", BudgetScript::Chat, 25),
+    ("message", BudgetScript::Message, 200),
+];
+const RETURNS: u32 = 30;
+/// Plays before the count, which fill caches and open streams.
+const WARM_UP_PLAYS: u32 = 2;
+
+/// The virtual duration of every count. Equal durations contain the same periodic work.
+const WINDOW: Duration = Duration::from_secs(10);
+/// The idle time in which followers and indexers catch up.
+const DRAIN_TIME: Duration = Duration::from_secs(3);
+/// The time for the flush at the end of a window.
+const FLUSH_TIME: Duration = Duration::from_millis(100);
+/// The round trip to the leader during a count.
+const NEAR_ROUND_TRIP: Duration = Duration::from_millis(2);
+/// A round trip to the leader that exceeds all other delays of an action together.
+const FAR_ROUND_TRIP: Duration = Duration::from_millis(400);
+/// The virtual time after which the test is stuck.
+const TIMEOUT: Duration = Duration::from_secs(300);
+
+#[test]
+fn the_work_of_each_action_is_within_its_budget() {
+    // The simulator's own directory may be too small for the indexer.
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = dir.path().to_owned();
+    let measured = run_deterministic(0, move |_| async move {
+        timeout(TIMEOUT, Box::pin(measure_scripts(&path))).await?
+    });
+    let measured = measured.expect("the scripts play");
+
+    let text = format_table(&measured);
+    if std::env::var_os("REWRITE").is_some() {
+        std::fs::write(BUDGET_PATH, &text).expect("a writable file");
+    }
+
+    let budgets = std::fs::read_to_string(BUDGET_PATH).expect("the budgets");
+    let deviations = list_deviations(&measured, &parse_table(&budgets));
+    assert!(
+        deviations.is_empty(),
+        "{}\n\n{text}\nIf the change is intended, run: {RENEW_COMMAND}",
+        deviations.join("\n")
+    );
+}
+
+async fn measure_scripts(dir: &Path) -> anyhow::Result<WorkTable> {
+    let cluster = BudgetCluster::start(dir).await?;
+    let mut player = ScriptPlayer::start(cluster.connect_client()).await?;
+    cluster.set_round_trip(NEAR_ROUND_TRIP);
+
+    // One more browser returns for the round trips.
+    for _ in 0..=WARM_UP_PLAYS + RETURNS {
+        player.add_browser().await?;
+    }
+    cluster.evict_closed_chats().await?;
+    player.start_shift().await?;
+
+    let idle = count_work(&cluster, async { Ok(()) }).await?;
+    let mut table = WorkTable::new();
+
+    for (_, script, plays) in SCRIPTS {
+        repeat_script(&mut player, script, WARM_UP_PLAYS).await?;
+        let busy = count_work(&cluster, repeat_script(&mut player, script, plays)).await?;
+        for (counter, count) in subtract_counts(&busy, &idle) {
+            let row = table.entry(counter.to_owned()).or_default();
+            row.push(count as f64 / f64::from(plays));
+        }
+
+        let round_trips = count_round_trips(&cluster, player.play_script(script)).await?;
+        let row = table.entry("round_trips".to_owned()).or_default();
+        row.push(round_trips);
+    }
+    Ok(table)
+}
+
+async fn repeat_script(
+    player: &mut ScriptPlayer,
+    script: BudgetScript,
+    plays: u32,
+) -> anyhow::Result<()> {
+    for _ in 0..plays {
+        player.play_script(script).await?;
+    }
+    Ok(())
+}
+
+/// Counts all work in a window that contains `actions`, their indexing and their flush.
+async fn count_work(
+    cluster: &BudgetCluster,
+    actions: impl Future<Output = anyhow::Result<()>>,
+) -> anyhow::Result<WorkCounts> {
+    sleep(DRAIN_TIME).await;
+    cluster.flush_states().await?;
+    sleep(FLUSH_TIME).await;
+
+    let end = Instant::now() + WINDOW;
+    let before = read_counts(&cluster.network);
+    actions.await?;
+    ensure!(
+        Instant::now() + DRAIN_TIME <= end,
+        "the actions wait too long to fit their window"
+    );
+
+    sleep_until(end - FLUSH_TIME).await;
+    cluster.flush_states().await?;
+    sleep_until(end).await;
+    Ok(subtract_counts(&read_counts(&cluster.network), &before))
+}
+
+/// Counts the round trips to the leader for which `action` waits.
+async fn count_round_trips(
+    cluster: &BudgetCluster,
+    action: impl Future<Output = anyhow::Result<()>>,
+) -> anyhow::Result<f64> {
+    cluster.set_round_trip(FAR_ROUND_TRIP);
+    let began = Instant::now();
+    action.await?;
+    let waited = began.elapsed();
+
+    cluster.set_round_trip(NEAR_ROUND_TRIP);
+    Ok(waited.div_duration_f64(FAR_ROUND_TRIP).floor())
+}
