@@ -94,9 +94,14 @@ pub(super) async fn load_chat<T>(
     id: &ChatId,
     show: ChatViewFn<T>,
 ) -> Result<T, Status> {
-    find_in_state_or_history(driver, id, show)
-        .await
-        .map(|look| look.view)
+    {
+        // A single read needs no polling interval, which costs a look-up of the position.
+        let state = driver.state();
+        if let Some(chat) = state.chats().get(id) {
+            return Ok(show(&state, chat));
+        }
+    }
+    Ok(find_in_state_or_history(driver, id, show).await?.view)
 }
 
 /// Streams a chat's changes.

@@ -18,10 +18,11 @@ use meridian_calendar as calendar;
 use meridian_engine::contacts::input::TypedDetails;
 use meridian_engine::contacts::is_in_thread;
 use meridian_engine::context::NodeContext;
+use meridian_engine::convert::command::RequestKey;
 use meridian_engine::convert::quality::read_survey;
 use meridian_engine::convert::time_fields::{read_duration, read_timestamp};
 use meridian_engine::convert::{api, view};
-use meridian_engine::driver::{Driver, WriteError};
+use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
 use meridian_engine::language;
 use meridian_engine::rewrite::record_feedback;
 use meridian_features::Features;
@@ -35,7 +36,7 @@ use meridian_routing::explain::estimated_wait;
 use meridian_routing::ids::*;
 use meridian_routing::limits::{CHAT_LANGUAGES_MAX, LEASE_MS, NAME_BYTES_MAX};
 use meridian_routing::model::conversation::{EntryList, VisitContext};
-use meridian_routing::model::effect::{Answer, UnmetPreference};
+use meridian_routing::model::effect::{Answer, Reject, UnmetPreference};
 use meridian_routing::model::event::SurveyKind;
 use meridian_routing::model::quality::{ChatFeedback, Feedback};
 use prost::Message as _;
@@ -175,6 +176,16 @@ pub(super) fn install(
     registry.add_service(VisitorServiceServer::new(handler));
 }
 
+/// A call of `StartChat`, without its request.
+#[derive(Clone)]
+struct StartCall<'a> {
+    id: RequestKey,
+    origin: WriteOrigin,
+    caller: &'a EmailCaller,
+    visit: Option<&'a WidgetVisit>,
+    source: u64,
+}
+
 /// Implements `VisitorService`.
 pub struct VisitorHandler {
     driver: Arc<Driver>,
@@ -202,6 +213,103 @@ impl VisitorHandler {
             driver: &self.driver,
             visit,
         }
+    }
+
+    async fn identify_starter(
+        &self,
+        principal: &Principal,
+        visit: Option<&WidgetVisit>,
+        request: &StartChatRequest,
+    ) -> Result<ChatStarter, Status> {
+        match visit {
+            Some(visit) => self.thread_of(visit).identify_starter(request).await,
+            None => ChatStarter::from_api(&self.driver, principal, request).await,
+        }
+    }
+
+    /// Starts or resumes a visitor's chat. Returns `None` if the core rejects a stale view.
+    async fn start_as(
+        &self,
+        starter: ChatStarter,
+        call: StartCall<'_>,
+        request: StartChatRequest,
+    ) -> Result<Option<StartChatResponse>, Status> {
+        let StartCall {
+            id,
+            origin,
+            caller,
+            visit,
+            source,
+        } = call;
+        if let Some(running) = starter.find_running(&self.driver, &id.id) {
+            return Ok(Some(StartChatResponse {
+                chat: Some(self.load_visitor_chat(running).await?),
+                token: self.issue_start_token(visit, running).await?,
+                resumed: true,
+                ..Default::default()
+            }));
+        }
+
+        if starter.is_unproven() {
+            check_unguessable(&request.request_id)?;
+        }
+        let invitation = visit.and_then(|visit| {
+            let token = self
+                .inviter
+                .verify_token(&visit.widget, &request.invitation_token)?;
+            Some((find_shown_text(&visit.widget, &token)?, token))
+        });
+        let (mut new, unreadable) = self.new_chat(request)?;
+        starter.complete_chat(&self.driver.state(), &mut new, visit);
+        new.visit.source = source;
+        if let Some((text, _)) = invitation {
+            text.clone_into(&mut new.visit.invitation);
+        }
+
+        let is_retry = self
+            .driver
+            .state()
+            .requests()
+            .find(&starter.actor, &id.id)
+            .is_some();
+        if !is_retry {
+            self.source_limits.check_daily(source)?;
+            self.source_limits
+                .check_proxy_share(source, &self.driver.state())?;
+        }
+        if starter.has_new_address(&new) && !self.email.is_retry(&starter.actor, &id).await? {
+            self.email.admit_address(caller, &new.visitor)?;
+        }
+
+        let command = Command::StartChat(new);
+        let written = self.driver.write(id, starter.actor, origin, command).await;
+        let written = match written {
+            Err(WriteError::Rejected(Reject::Conflict(_))) if starter.view_index > 0 => {
+                return Ok(None);
+            }
+            other => other.map_err(start_error_to_status)?,
+        };
+        let Answer::Chat { chat, ignored, .. } = written.answer else {
+            return Err(Status::internal("a chat was started without an id"));
+        };
+        if !is_retry {
+            self.source_limits.count_start(source);
+            if let Some((_, token)) = &invitation {
+                self.inviter
+                    .count_outcome(token, InvitationOutcome::Chatted);
+            }
+        }
+
+        Ok(Some(StartChatResponse {
+            token: self.issue_start_token(visit, &chat).await?,
+            chat: Some(self.load_visitor_chat(&chat).await?),
+            resumed: false,
+            ignored: unreadable
+                .into_iter()
+                .chain(ignored)
+                .map(view::ignored_to_api)
+                .collect(),
+        }))
     }
 
     /// Returns the token that `StartChat` gives for a chat. A widget also gets its cookie.
@@ -232,6 +340,9 @@ impl VisitorHandler {
             // No language is known, so accept any.
             request.accept_language = "*".to_owned();
         }
+        if !request.time_zone.is_empty() && calendar::zone(&request.time_zone).is_err() {
+            request.time_zone.clear();
+        }
 
         let new = NewChat {
             chat: ChatId::from(self.driver.new_id()),
@@ -260,8 +371,7 @@ impl VisitorHandler {
             excerpt: String::new(),
             source_waiting_max: self.source_limits.waiting_max,
             visit: Box::new(VisitContext {
-                time_zone: calendar::zone(&request.time_zone)
-                    .map_or_else(|_| String::new(), |_| request.time_zone.clone()),
+                time_zone: request.time_zone,
                 page_url: request.page_url,
                 previous_chat: request.previous_chat_id,
                 ..VisitContext::default()
@@ -388,74 +498,32 @@ impl VisitorService for VisitorHandler {
         if request.encoded_len() <= RESERVING_BYTES_MAX {
             self.driver.reserve_new_chat(&mut origin).await?;
         }
-        let starter = match visit {
-            Some(visit) => self.thread_of(visit).identify_starter(&request).await?,
-            None => ChatStarter::from_api(&self.driver, &principal, &request).await?,
+        let call = StartCall {
+            id,
+            origin,
+            caller: &caller,
+            visit,
+            source,
         };
-        if let Some(running) = starter.find_running(&self.driver, &id.id) {
-            return Ok(Response::new(StartChatResponse {
-                chat: Some(self.load_visitor_chat(running).await?),
-                token: self.issue_start_token(visit, running).await?,
-                resumed: true,
-                ..Default::default()
-            }));
-        }
 
-        if starter.is_unproven() {
-            check_unguessable(&request.request_id)?;
-        }
-        let invitation = visit.and_then(|visit| {
-            let token = self
-                .inviter
-                .verify_token(&visit.widget, &request.invitation_token)?;
-            Some((find_shown_text(&visit.widget, &token)?, token))
-        });
-        let (mut new, unreadable) = self.new_chat(request)?;
-        starter.complete_chat(&self.driver.state(), &mut new, visit);
-        new.visit.source = source;
-        if let Some((text, _)) = invitation {
-            text.clone_into(&mut new.visit.invitation);
-        }
-
-        let is_retry = self
-            .driver
-            .state()
-            .requests()
-            .find(&starter.actor, &id.id)
-            .is_some();
-        if !is_retry {
-            self.source_limits.check_daily(source)?;
-            self.source_limits
-                .check_proxy_share(source, &self.driver.state())?;
-        }
-        if starter.has_new_address(&new) && !self.email.is_retry(&starter.actor, &id).await? {
-            self.email.admit_address(&caller, &new.visitor)?;
-        }
-
-        let command = Command::StartChat(new);
-        let written = self.driver.write(id, starter.actor, origin, command).await;
-        let written = written.map_err(start_error_to_status)?;
-        let Answer::Chat { chat, ignored, .. } = written.answer else {
-            return Err(Status::internal("a chat was started without an id"));
-        };
-        if !is_retry {
-            self.source_limits.count_start(source);
-            if let Some((_, token)) = &invitation {
-                self.inviter
-                    .count_outcome(token, InvitationOutcome::Chatted);
+        let mut starter = self.identify_starter(&principal, visit, &request).await?;
+        if starter.view_index > 0 {
+            if starter.reveals_view() {
+                self.driver.wait_linearizable().await?;
+            } else if let Some(done) = self
+                .start_as(starter, call.clone(), request.clone())
+                .await?
+            {
+                return Ok(Response::new(done));
             }
+            // The wait, or else the rejected write, has brought this replica up to date.
+            starter = self.identify_starter(&principal, visit, &request).await?;
+            starter.view_index = 0;
         }
 
-        Ok(Response::new(StartChatResponse {
-            token: self.issue_start_token(visit, &chat).await?,
-            chat: Some(self.load_visitor_chat(&chat).await?),
-            resumed: false,
-            ignored: unreadable
-                .into_iter()
-                .chain(ignored)
-                .map(view::ignored_to_api)
-                .collect(),
-        }))
+        let done = self.start_as(starter, call, request).await?;
+        done.map(Response::new)
+            .ok_or_else(|| Status::internal("an unchecked view was rejected"))
     }
 
     type WatchChatStream = BoxStream<'static, Result<VisitorChat, Status>>;
@@ -529,10 +597,7 @@ impl VisitorService for VisitorHandler {
         let command = Command::LeaveChat { chat: chat.clone() };
         self.driver.write(id, actor, origin, command).await?;
 
-        let left = match self.driver.history().read_buffered_chat(&chat) {
-            Some(closed) => view::visitor_chat_to_api(&self.driver.state(), &closed),
-            None => self.load_visitor_chat(&chat).await?,
-        };
+        let left = self.load_visitor_chat(&chat).await?;
         Ok(Response::new(LeaveChatResponse { chat: Some(left) }))
     }
 

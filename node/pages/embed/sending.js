@@ -84,10 +84,11 @@ async function requestChat() {
   const topic = new Blob([text]).size <= TOPIC_BYTES_MAX ? text : "";
   const contactDetails = readFields(listMissingFields());
   const request = { ...describeChat(), requestId: createId(), topic, contactDetails };
+  const hasThread = Boolean(panel.value?.chat ?? panel.value?.earlierChats);
   const { chat = {}, token, resumed } = await callPatiently("VisitorService/StartChat", request);
 
   // A link has no cookie. Otherwise the thread shows whether the browser has kept it.
-  if (token && !isLinked && !isCookieBlocked.value) {
+  if (token && !isLinked && !isCookieBlocked.value && !hasThread) {
     const found = await callPatiently("PageService/GetWidget", {}).catch(() => null);
     isCookieBlocked.value = !found?.chat && !found?.earlierChats;
   }

@@ -8,12 +8,16 @@ use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceCl
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use meridian_wan_proxy::{Cut, LinkId, LinkShape, LinkSpec, Wan};
+use serde_json::{Value, json};
 use tokio::time::timeout;
 use tonic::Code;
 
+use crate::browser::Browser;
 use crate::cluster::desktop::start_chat;
 use crate::cluster::world::{always_open, apply_config, support_agent};
 use crate::cluster::{Process, start_cluster_with, wait_ready, wait_until};
+
+const SHOP: &str = "embed/shop";
 
 /// Three ready nodes. Each has a proxy in front of its peer port.
 struct LinkedCluster {
@@ -31,7 +35,14 @@ impl LinkedCluster {
         let dir = tempfile::tempdir().unwrap();
         let mut nodes = start_cluster_with(dir.path(), &[]).await;
         let anna = support_agent("anna", "r1", "en", 1);
-        apply_config(&nodes, always_open(Queue::default(), vec![anna])).await;
+        let mut config = always_open(Queue::default(), vec![anna]);
+        config.workspace.as_mut().unwrap().widgets = vec![Widget {
+            id: "shop".into(),
+            origins: vec!["https://shop.example".into()],
+            queues: vec!["support".into()],
+            ..Default::default()
+        }];
+        apply_config(&nodes, config).await;
         for node in &nodes {
             wait_ready(node).await;
         }
@@ -191,5 +202,56 @@ async fn slow_idle_nodes_do_not_lag_after_an_election() {
             assert!(!fetch_not_ready_reason(node).await.contains("lags behind"));
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+async fn start_in_widget(browser: &mut Browser, details: Value) -> Value {
+    let id = uuid::Uuid::now_v7().to_string();
+    let request = json!({"requestId": id, "queueId": "support", "contactDetails": details});
+    let started = browser.call(SHOP, "VisitorService/StartChat", request);
+    let started = started.await;
+    assert!(started["chat"].is_object(), "{started}");
+    started
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn slow_lagging_node_shows_a_signed_out_browser_nothing() {
+    let cluster = LinkedCluster::start(0).await;
+    let (leader, follower) = cluster.find_roles().await;
+    wait_until("the node can sign tokens", async || {
+        let mut browser = Browser::new(follower.listen);
+        let request = json!({"chat": {"queueId": "support"}});
+        let estimate = browser.call(SHOP, "VisitorService/EstimateWait", request);
+        estimate.await["code"].is_null()
+    })
+    .await;
+
+    // One browser's chat has closed, and the other's still runs.
+    let mut closed = Browser::new(follower.listen);
+    let mut running = Browser::new(follower.listen);
+    let first = start_in_widget(&mut closed, json!({"name": "Alice"})).await;
+    let leave = json!({"requestId": "leave", "chatId": first["chat"]["chatId"]});
+    closed.call(SHOP, "VisitorService/LeaveChat", leave).await;
+    start_in_widget(&mut running, json!({"name": "Alice"})).await;
+    let mut reader = running.clone();
+
+    let delay = Duration::from_millis(400);
+    cluster.wan.set_delay(&link_to(follower), delay).unwrap();
+    let sign_out = async |mut browser: Browser| {
+        browser.node = leader.listen;
+        let response = browser.post("/embed/shop/sign-out", "").await;
+        assert_eq!(response.status(), 204);
+    };
+    tokio::join!(sign_out(closed.clone()), sign_out(running.clone()));
+
+    // The copied cookies arrive before the sign-outs do.
+    let (restarted, resumed, thread) = tokio::join!(
+        start_in_widget(&mut closed, json!({})),
+        start_in_widget(&mut running, json!({})),
+        reader.call(SHOP, "PageService/GetWidget", json!({})),
+    );
+    for response in [restarted, resumed, thread] {
+        assert!(response["code"].is_null(), "{response}");
+        assert!(!response.to_string().contains("Alice"), "{response}");
     }
 }

@@ -41,6 +41,8 @@ pub(crate) struct ChatStarter {
     running: Option<ChatId>,
     /// The details in the request.
     typed: ContactChange,
+    /// The log index of a view that may be stale, and that the core must check; 0 = none.
+    pub(crate) view_index: u64,
 }
 
 impl ChatStarter {
@@ -53,10 +55,10 @@ impl ChatStarter {
         let may_vouch = principal.scope == Scope::Any || principal.role == AccessRole::Operator;
         let typed = parse_details(request, may_vouch)?;
         let contact = join_contact_id(&principal.namespace, &request.visitor_id);
-        if !request.previous_chat_id.is_empty() {
-            let previous = ChatId::from(request.previous_chat_id.as_str());
-            check_previous_chat(driver, principal, &contact, &previous).await?;
-        }
+        let view_index = match request.previous_chat_id.as_str() {
+            "" => 0,
+            id => check_previous_chat(driver, principal, &contact, &ChatId::from(id)).await?,
+        };
 
         Ok(Self {
             actor: format_actor(VISITOR, &contact),
@@ -65,6 +67,7 @@ impl ChatStarter {
             previous: None,
             running: None,
             typed,
+            view_index,
         })
     }
 
@@ -73,11 +76,19 @@ impl ChatStarter {
         self.actor == VISITOR
     }
 
+    /// Returns true if the response could tell of the view without a write that checks it.
+    ///
+    /// A running chat is resumed, and the limit on new addresses would confirm a guessed one.
+    pub(crate) fn reveals_view(&self) -> bool {
+        self.running.is_some() || self.is_unproven() && self.typed.email.is_some()
+    }
+
     /// Returns the visitor's running chat, unless the request is the retry of a start.
     pub(crate) fn find_running(&self, driver: &Driver, request_id: &str) -> Option<&ChatId> {
+        let running = self.running.as_ref()?;
         let state = driver.state();
         let is_retry = state.requests().find(&self.actor, request_id).is_some();
-        self.running.as_ref().filter(|_| !is_retry)
+        (!is_retry).then_some(running)
     }
 
     /// Returns true if a new chat has an unverified address that its contact did not have.
@@ -112,6 +123,7 @@ impl ChatStarter {
             merge_change(&read_claims(claims), &mut details, &mut profile);
         }
         new.visitor.clone_from(&self.contact);
+        new.visit.view_index = self.view_index;
         *new.details = details;
         *new.profile = profile;
         if let Some(newest) = &self.newest {
@@ -150,12 +162,19 @@ impl VisitorThread<'_> {
             previous: None,
             running: None,
             typed: parse_details(request, false)?,
+            view_index: 0,
         };
         let Some(access) = &self.visit.access else {
             return Ok(starter);
         };
 
-        self.driver.wait_linearizable().await?;
+        // A stale view would reject a valid link, so no write would come to check it.
+        if access.is_link() {
+            self.driver.wait_linearizable().await?;
+        } else {
+            starter.view_index = self.driver.state().meta().index;
+        }
+
         let chats = self.list_owned_chats().await?;
         let mut readable = chats.iter().filter(|chat| access.covers(chat));
         starter.previous = readable.clone().next().cloned();
@@ -249,12 +268,14 @@ impl VisitorThread<'_> {
 }
 
 /// Rejects a previous chat unless it is the same visitor's. The error hides whether it exists.
+///
+/// Returns the log index of the view that has the chat, or 0 if this replica had to catch up.
 async fn check_previous_chat(
     driver: &Driver,
     principal: &Principal,
     contact: &str,
     id: &ChatId,
-) -> Result<(), Status> {
+) -> Result<u64, Status> {
     const FIELD: &str = "previous_chat_id";
     if principal.scope == Scope::Anonymous {
         return Err(invalid(
@@ -263,17 +284,22 @@ async fn check_previous_chat(
         ));
     }
 
-    driver.wait_linearizable().await?;
-    let is_own = driver.history().find_chat(id).await?.is_some_and(|chat| {
+    let is_own = |chat: Arc<Chat>| {
         chat.visitor == contact
             && chat.assist.is_none()
             && principal.covers_queue(chat.queue.as_str())
-    });
-    if !is_own {
+    };
+    let view_index = driver.state().meta().index;
+    if driver.history().find_chat(id).await?.is_some_and(is_own) {
+        return Ok(view_index);
+    }
+
+    driver.wait_linearizable().await?;
+    if !driver.history().find_chat(id).await?.is_some_and(is_own) {
         let problem = "is not a chat of this visitor; give the same visitor_id, or leave it empty";
         return Err(invalid(FIELD, problem));
     }
-    Ok(())
+    Ok(0)
 }
 
 /// Parses the details of a request. An empty field keeps the contact's value.

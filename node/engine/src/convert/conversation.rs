@@ -259,6 +259,7 @@ convert_record! {
         invitation,
         previous_chat,
         contact_chat,
+        view_index,
         email_subject,
         email_message_id,
         email_from,

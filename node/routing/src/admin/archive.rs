@@ -95,6 +95,7 @@ impl State {
                 .remove(chat, &mut self.index.deadlines, &mut self.work.dirty);
             self.emit(chat, &QueueId::default(), Fact::ChatErased);
         }
+        self.meta.evicted_change = self.meta.index;
         self.meta.archive.erased_chats += chats.len() as u64;
         self.work.erased = chats
             .into_iter()

@@ -169,6 +169,7 @@ impl State {
             return Err(Reject::Conflict(problem));
         }
 
+        self.meta.evicted_change = self.meta.index;
         self.work.rewritten = Some(record.to_vec());
         self.emit(id, queue, Fact::ChatUpdated);
         Ok(Answer::Done)

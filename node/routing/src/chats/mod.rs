@@ -153,6 +153,7 @@ impl State {
             chat.visit.proof = VisitorProof::Email;
         }
         chat.visit.contact_chat = String::new();
+        chat.visit.view_index = 0;
         if let Some(first) = new.languages.first().filter(|_| new.language_chosen) {
             chat.language.awaited = self.plan_language_wait(&chat, &new.resolved, &first.language);
         }
@@ -164,7 +165,13 @@ impl State {
         })
     }
 
+    /// Starts a chat, unless its node may have missed a change of the contact, such as a sign-out.
     pub(crate) fn start_chat(&mut self, new: &NewChat) -> Result<Answer, Reject> {
+        let view = new.visit.view_index;
+        let has_newer = || self.chats_of_contact(&new.visitor).any(|c| c.index > view);
+        if view > 0 && (self.meta.evicted_change > view || has_newer()) {
+            return Err(Reject::Conflict("the contact has changed; retry".into()));
+        }
         self.open_chat(new, None)
     }
 
@@ -332,7 +339,8 @@ impl State {
     pub(crate) fn evict_chat(&mut self, id: &ChatId) {
         self.unindex_chat(id);
         self.unindex_visitor(id);
-        self.chats.remove(id);
+        let changed = self.chats.remove(id).map_or(0, |chat| chat.index);
+        self.meta.evicted_change = self.meta.evicted_change.max(changed);
         self.work.dirty.push(EntityKey::Chat(id.clone()));
     }
 

@@ -450,6 +450,8 @@ pub struct VisitContext {
     pub crowded: bool,
     /// The contact's newest chat at the start; empty = none. Only the chat's first event keeps it.
     pub contact_chat: String,
+    /// The log index at which the node read the contact; 0 = unchecked. The chat does not keep it.
+    pub view_index: u64,
     /// The subject of the email that started the thread; may be empty.
     pub email_subject: String,
     /// The `Message-ID` of the email that started the thread, without brackets; may be empty.

@@ -277,6 +277,11 @@ impl Play {
             "signout" => Command::RevokeBrowser {
                 browser: args.word(1).into(),
             },
+            "rewrite" => Command::RewriteClosedChat {
+                chat: args.word(1).into(),
+                queue: args.word(2).into(),
+                record: vec![1],
+            },
             "contact" => return self.format_contact(args.word(1)),
             "choose" => Command::ChooseLanguage {
                 chat: args.word(1).into(),

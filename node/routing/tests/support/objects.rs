@@ -443,6 +443,7 @@ pub fn parse_chat(args: &Args<'_>) -> Command {
         topic: named("topic").unwrap_or_default().into(),
         visit: Box::new(conversation::VisitContext {
             source: args.number("source", 0),
+            view_index: args.number("view", 0),
             zone_distances: args
                 .list("zones")
                 .into_iter()
