@@ -1,6 +1,6 @@
 //! This node's copy of the state and its Raft group, shared by writes and reads.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Once, OnceLock};
 use std::time::Duration;
 
 use meridian_base::status::{StatusReason, status_with_reason};
@@ -53,6 +53,8 @@ pub struct LocalReplica {
     group: OnceLock<RaftGroup>,
     /// Limits the reads of the history.
     pub(super) reads: Arc<Semaphore>,
+    /// Starts the scan that completes the filter of known contacts.
+    pub(super) owner_filter_load: Once,
 }
 
 impl LocalReplica {
@@ -62,6 +64,7 @@ impl LocalReplica {
             state,
             group: OnceLock::new(),
             reads: Arc::new(Semaphore::new(READS_MAX)),
+            owner_filter_load: Once::new(),
         })
     }
 

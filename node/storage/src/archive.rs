@@ -42,7 +42,7 @@ const NAME: &str = "archive";
 const EXTENSION: &str = "chats";
 
 const BUNDLE: u8 = b'b';
-const OWNER: u8 = b'o';
+const OWNER: u8 = keys::PACKED_OWNER_PREFIX;
 const FILE: u8 = b'f';
 
 /// A file's digest and a value that the index holds for that file.

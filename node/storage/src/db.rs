@@ -7,12 +7,13 @@ use meridian_proto::log::v1 as pb;
 use prost::Message;
 use tokio::sync::watch;
 
-use crate::engine::{Batch, Engine, EngineStats, RawRecord, ReadView, Storage};
+use crate::engine::{Batch, BatchOp, Engine, EngineStats, RawRecord, ReadView, Storage};
 use crate::error::{EngineError, StorageError};
 use crate::files::{FileSyncer, restrict_dirs};
 use crate::flusher::{Flusher, OnSynced};
 use crate::identity::{self, DirectoryState};
 use crate::keys::{self, MetaKey};
+use crate::owner_filter::OwnerFilter;
 use crate::record;
 use crate::watermark::SyncWatermark;
 
@@ -25,6 +26,7 @@ pub struct Db {
     data_dir: PathBuf,
     dir: PathBuf,
     files: FileSyncer,
+    owners: OwnerFilter,
     closed: watch::Sender<()>,
 }
 
@@ -76,6 +78,7 @@ impl Db {
             data_dir: data_dir.to_owned(),
             dir,
             files,
+            owners: OwnerFilter::new(),
             closed: watch::Sender::new(()),
         }))
     }
@@ -114,6 +117,7 @@ impl Db {
             data_dir: data_dir.to_owned(),
             dir,
             files: storage.files(),
+            owners: OwnerFilter::new(),
             closed: watch::Sender::new(()),
         }))
     }
@@ -175,6 +179,11 @@ impl Db {
         Ok(None)
     }
 
+    /// Returns the filter of the owners of bundles.
+    pub fn owner_filter(&self) -> &OwnerFilter {
+        &self.owners
+    }
+
     /// Returns the syncer for files outside the database.
     pub fn files(&self) -> &FileSyncer {
         &self.files
@@ -205,6 +214,11 @@ impl Db {
     /// # Errors
     /// Any engine error.
     pub fn write(&self, batch: Batch) -> Result<(), StorageError> {
+        for op in &batch.ops {
+            if let BatchOp::Put { family, key, .. } = op {
+                self.owners.add_key(family, key);
+            }
+        }
         self.engine.write(batch).map_err(|e| self.engine_error(e))
     }
 

@@ -153,7 +153,7 @@ pub trait ReadView {
 /// Operations that are written atomically, in order.
 #[derive(Debug, Clone, Default)]
 pub struct Batch {
-    ops: Vec<BatchOp>,
+    pub(crate) ops: Vec<BatchOp>,
 }
 
 /// One operation of a batch.

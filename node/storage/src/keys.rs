@@ -19,6 +19,10 @@ pub const HISTORY: &str = "history";
 pub const ARCHIVE_INDEX: &str = "archive_index";
 /// Every column family of a database.
 pub const FAMILIES: [&str; 5] = [LOG, META, STATE, HISTORY, ARCHIVE_INDEX];
+/// Key prefix of the history rows that list unpacked bundles. The owner's digest follows it.
+pub const OWNER_PREFIX: u8 = b'u';
+/// Key prefix of the index of packed bundles. Four bytes of length and the owner's digest follow.
+pub(crate) const PACKED_OWNER_PREFIX: u8 = b'o';
 
 /// A record of `raft_meta`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -25,6 +25,7 @@ mod identity;
 pub mod keys;
 #[cfg(any(test, feature = "simulated-disk"))]
 mod memory;
+mod owner_filter;
 pub mod rebuild;
 pub mod record;
 #[cfg(feature = "rocks")]
@@ -45,5 +46,6 @@ pub use flusher::{OnSynced, set_sync_observer};
 pub use identity::RESTORE_MARKER;
 #[cfg(any(test, feature = "simulated-disk"))]
 pub use memory::MemoryStorage;
+pub use owner_filter::OwnerFilter;
 #[cfg(feature = "rocks")]
 pub use rocks::RocksStorage;

@@ -5,14 +5,13 @@ use meridian_proto::log::v1 as log;
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::retention::{ArchivePlan, QueueRetention};
 use meridian_routing::state::Chat;
+pub use meridian_storage::keys::OWNER_PREFIX;
 use sha2::{Digest as _, Sha256};
 
 use super::stored::*;
 
 /// Key prefix of tombstones, which mark erased chats.
 pub const TOMBSTONE_PREFIX: u8 = b'x';
-/// Key prefix of the rows that list unpacked chats by contact and by address.
-pub const OWNER_PREFIX: u8 = b'u';
 const VISITOR_DIGEST_BYTES: usize = 16;
 
 /// Returns the stand-in for a visitor id in keys. RocksDB keeps some deleted keys in its metadata.

@@ -9,6 +9,7 @@ use meridian_proto::peer::v1::CopyChatsRequest;
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::retention::day_of;
 use meridian_routing::state::Chat;
+use meridian_runtime::blocking::spawn_blocking;
 use meridian_storage::StorageError;
 use meridian_storage::archive::{HistoryRecords, HistoryView};
 use prost::Message as _;
@@ -46,19 +47,6 @@ impl HistoryReader {
         }))
     }
 
-    /// Reads a chat that has just closed, without leaving this thread. Returns `None` unless it is
-    /// in the write buffer alone.
-    pub fn read_buffered_chat(&self, id: &ChatId) -> Option<Chat> {
-        let reader = self.replica.group().ok()?.state_reader();
-        let is_in_state = self.replica.lock_state().chats().get(id).is_some();
-        if is_in_state || reader.read_buffered_history(&tombstone_key(id)).is_some() {
-            return None;
-        }
-
-        let row = reader.read_buffered_history(&history::chat_key(id))?;
-        history::decode_chat(&row).ok()
-    }
-
     /// Reads up to `max` closed chats of a visitor, newest first.
     ///
     /// # Errors
@@ -68,8 +56,13 @@ impl HistoryReader {
         visitor: &str,
         max: usize,
     ) -> Result<Vec<Chat>, HistoryError> {
-        // Chat ids sort by the time of their creation.
         let owner = digest_visitor(visitor);
+        self.wait_current().await?;
+        if !self.may_list_owner(&owner)? {
+            return Ok(Vec::new());
+        }
+
+        // Chat ids sort by the time of their creation.
         let listed = self.with_history_view(move |view| list_owned(view, &owner));
         let mut ids = listed.await?;
 
@@ -80,6 +73,19 @@ impl HistoryReader {
             chats.extend(self.read_closed_chat(&id).await?);
         }
         Ok(chats)
+    }
+
+    /// Returns false if a contact is certain to have no closed chat. Reads only memory.
+    ///
+    /// The first call loads the filter in the background, so that a node starts without it.
+    fn may_list_owner(&self, owner: &[u8]) -> Result<bool, HistoryError> {
+        let reader = self.replica.group()?.state_reader();
+        self.replica.owner_filter_load.call_once(|| {
+            let reader = reader.clone();
+            // After a failure, every contact is read from the disk, which reports the error.
+            spawn_blocking(move || reader.view_history()?.load_owner_filter());
+        });
+        Ok(reader.may_list_owner(owner))
     }
 
     /// Returns the ids of a visitor's closed chats that are stored and not erased.

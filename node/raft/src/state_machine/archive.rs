@@ -36,6 +36,14 @@ impl StateReader {
         ))
     }
 
+    /// Returns false only if the applied history lists nothing under `owner`. Never blocks.
+    pub fn may_list_owner(&self, owner: &[u8]) -> bool {
+        // A row leaves the buffer only after the filter has seen it, so the buffer comes first.
+        let prefix = [&[keys::OWNER_PREFIX], owner].concat();
+        let buffered = self.0.history.lock().view().list_changes(&prefix, &prefix);
+        !buffered.is_empty() || self.0.db.owner_filter().may_contain(owner)
+    }
+
     /// Returns the archive directory.
     pub fn archive(&self) -> &ArchiveDir {
         &self.0.archive

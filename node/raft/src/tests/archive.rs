@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use meridian_proto::log::v1 as pb;
 use meridian_storage::archive::{ArchiveDir, ArchiveWriter, HistoryRecords, RecordBundle};
-use meridian_storage::{Db, MemoryStorage, StorageError};
+use meridian_storage::{Batch, Db, MemoryStorage, StorageError, keys};
 
 use super::cluster::RaftTestCluster;
 use super::store::{append_and_apply, open_store};
@@ -163,6 +163,42 @@ async fn changed_row_survives_packing_and_overrides_the_older_file() {
         .unwrap();
     assert!(unpacked_rows(&reader).is_empty());
     assert_eq!(all_records(&reader), current);
+}
+
+/// Lists one owner in a row of `generation`, and another in an archive file.
+async fn store_owners(reader: &StateReader, generation: u64, in_row: u8, in_file: u8) {
+    let row = [&[keys::OWNER_PREFIX][..], &[in_row; 16][..], b"chat"].concat();
+    let mut batch = Batch::default();
+    batch.put(keys::HISTORY, keys::data(1, generation, &row), Vec::new());
+    reader.db().write(batch).unwrap();
+
+    let mut bundle = RecordBundle::default();
+    bundle.key.owner = vec![in_file; 16];
+    bundle.records.push(pb::KeyValue::default());
+    let editor = reader.edit_archive().await;
+    let mut writer = editor.start_file().unwrap();
+    writer.add_bundle(bundle).unwrap();
+    editor.add_file(writer, pb::ArchiveFile::default()).unwrap();
+}
+
+#[tokio::test]
+async fn owner_filter_covers_rows_and_files_from_before_and_after_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let (db, store) = open_store(dir.path());
+    store_owners(&store.reader(), 0, 1, 2).await;
+    db.sync_blocking().unwrap();
+    drop((db, store));
+
+    let reader = open_store(dir.path()).1.reader();
+    let find_owners = || [1, 2, 3, 4, 5].map(|byte: u8| reader.may_list_owner(&[byte; 16]));
+    assert_eq!(find_owners(), [true; 5], "not loaded yet");
+
+    reader.view_history().unwrap().load_owner_filter().unwrap();
+    assert_eq!(find_owners(), [true, true, false, false, false]);
+
+    // An incoming snapshot writes its rows to the next generation.
+    store_owners(&reader, 1, 3, 4).await;
+    assert_eq!(find_owners(), [true, true, true, true, false]);
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use meridian_proto::log::v1 as pb;
 use parking_lot::RwLockReadGuard;
 
-use super::{ArchiveDir, BufferView, Manifest, read_block_at};
+use super::{ArchiveDir, BufferView, Manifest, OWNER, read_block_at};
 use crate::{ReadView, StorageError, keys, record};
 
 /// History records by key.
@@ -165,6 +165,23 @@ impl<'a> HistoryView<'a> {
             }
         }
         Ok(records)
+    }
+
+    /// Adds all stored owners to the database's filter, which rules out none before that.
+    ///
+    /// # Errors
+    /// [`StorageError`].
+    pub fn load_owner_filter(&self) -> Result<(), StorageError> {
+        let db = self.manifest.db;
+        let rows = (keys::HISTORY, self.db_key(&[keys::OWNER_PREFIX]));
+        for (family, prefix) in [rows, (keys::ARCHIVE_INDEX, vec![OWNER])] {
+            for item in self.view.range(family, &prefix, &keys::prefix_end(&prefix)) {
+                let (key, _) = item.map_err(|error| db.engine_error(error))?;
+                db.owner_filter().add_key(family, &key);
+            }
+        }
+        db.owner_filter().complete.get_or_init(|| ());
+        Ok(())
     }
 
     /// Returns the ids of the packed bundles of `owner`.
