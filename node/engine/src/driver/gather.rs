@@ -4,11 +4,12 @@
 //! earlier batches are in flight. The pause is limited, so that batches overlap on a long link.
 
 use std::collections::BTreeMap;
+use std::panic::AssertUnwindSafe;
 use std::sync::Weak;
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
 use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
 use meridian_proto::peer::v1::{CommandBatch, CommandResult};
 use meridian_raft::NodeId;
@@ -47,7 +48,9 @@ impl WriteGatherer {
     pub(super) fn start(driver: Weak<Driver>) -> Self {
         let (writes, queue) = mpsc::unbounded_channel();
         spawn_task(gather_batches(queue, move |batch| {
-            send_batch(driver.clone(), batch)
+            // A panic must fail one batch, not all later writes.
+            let sent = AssertUnwindSafe(send_batch(driver.clone(), batch));
+            sent.catch_unwind().map(drop)
         }));
         Self { writes }
     }
@@ -126,7 +129,8 @@ async fn send_batch(driver: Weak<Driver>, batch: Vec<PendingWrite>) {
 }
 
 impl Driver {
-    /// Retries the whole batch across leader changes. Request ids keep a command from acting twice.
+    /// Retries the whole batch across leader changes. Each command has a request id, or is
+    /// idempotent.
     async fn commit_batch(&self, batch: &[PendingWrite]) -> Result<BatchResults, WriteError> {
         // The timeout starts after queueing. With only the remainder, the leader would appear slow.
         let until = self.request_deadline();
