@@ -281,6 +281,7 @@ impl VisitorHandler {
             self.email.admit_address(caller, &new.visitor)?;
         }
 
+        let new_id = new.chat.clone();
         let command = Command::StartChat(new);
         let written = self.driver.write(id, starter.actor, origin, command).await;
         let written = match written {
@@ -292,7 +293,8 @@ impl VisitorHandler {
         let Answer::Chat { chat, ignored, .. } = written.answer else {
             return Err(Status::internal("a chat was started without an id"));
         };
-        if !is_retry {
+        // A retry gets the chat of its first attempt, which a lagging node may not know yet.
+        if chat == new_id {
             self.source_limits.count_start(source);
             if let Some((_, token)) = &invitation {
                 self.inviter

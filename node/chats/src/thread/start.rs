@@ -80,7 +80,7 @@ impl ChatStarter {
     ///
     /// A running chat is resumed, and the limit on new addresses would confirm a guessed one.
     pub(crate) fn reveals_view(&self) -> bool {
-        self.running.is_some() || self.is_unproven() && self.typed.email.is_some()
+        self.running.is_some() || self.typed.email.is_some()
     }
 
     /// Returns the visitor's running chat, unless the request is the retry of a start.

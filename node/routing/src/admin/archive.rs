@@ -34,6 +34,7 @@ impl State {
     pub(crate) fn plan_archive_run(&mut self, before: Millis) -> Result<Answer, Reject> {
         self.begin_archive_days();
         self.meta.archive.last_event = self.meta.last_event;
+        self.meta.untracked_change = self.meta.index;
         self.emit_online_agents();
         self.prune_ignored_emails();
 
@@ -95,7 +96,7 @@ impl State {
                 .remove(chat, &mut self.index.deadlines, &mut self.work.dirty);
             self.emit(chat, &QueueId::default(), Fact::ChatErased);
         }
-        self.meta.evicted_change = self.meta.index;
+        self.meta.untracked_change = self.meta.index;
         self.meta.archive.erased_chats += chats.len() as u64;
         self.work.erased = chats
             .into_iter()

@@ -137,6 +137,7 @@ impl State {
         }
         self.check_not_blocked(&adoption.visitor, 0)?;
 
+        self.meta.untracked_change = self.meta.index;
         self.unindex_visitor(id);
         self.edit_chat(id, |chat| {
             chat.visitor.clone_from(&adoption.visitor);
@@ -169,7 +170,7 @@ impl State {
             return Err(Reject::Conflict(problem));
         }
 
-        self.meta.evicted_change = self.meta.index;
+        self.meta.untracked_change = self.meta.index;
         self.work.rewritten = Some(record.to_vec());
         self.emit(id, queue, Fact::ChatUpdated);
         Ok(Answer::Done)

@@ -169,7 +169,7 @@ impl State {
     pub(crate) fn start_chat(&mut self, new: &NewChat) -> Result<Answer, Reject> {
         let view = new.visit.view_index;
         let has_newer = || self.chats_of_contact(&new.visitor).any(|c| c.index > view);
-        if view > 0 && (self.meta.evicted_change > view || has_newer()) {
+        if view > 0 && (self.meta.untracked_change > view || has_newer()) {
             return Err(Reject::Conflict("the contact has changed; retry".into()));
         }
         self.open_chat(new, None)
@@ -340,7 +340,7 @@ impl State {
         self.unindex_chat(id);
         self.unindex_visitor(id);
         let changed = self.chats.remove(id).map_or(0, |chat| chat.index);
-        self.meta.evicted_change = self.meta.evicted_change.max(changed);
+        self.meta.untracked_change = self.meta.untracked_change.max(changed);
         self.work.dirty.push(EntityKey::Chat(id.clone()));
     }
 

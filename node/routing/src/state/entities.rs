@@ -49,8 +49,8 @@ pub struct Meta {
     pub audit: AuditChain,
     /// The history before this time is generated; 0 = none is.
     pub example_until: Millis,
-    /// The log index of the newest change to a chat that has left the state.
-    pub evicted_change: u64,
+    /// The log index of the newest change of a contact that its chats in the state do not show.
+    pub untracked_change: u64,
     /// Nodes that are drained.
     pub drains: Drains,
     /// The origins at which browsers reach single nodes.
