@@ -5,7 +5,8 @@ use meridian_proto::log::v1 as log;
 use meridian_proto::time::to_timestamp;
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::block::{BlockTarget, NewBlock, VisitorBlock};
-use meridian_routing::state::Entity;
+
+use super::stored::*;
 
 /// Converts a block for the API, without the digest of its address.
 pub fn block_to_api(chat: &ChatId, block: &VisitorBlock) -> api::VisitorBlock {
@@ -20,55 +21,34 @@ pub fn block_to_api(chat: &ChatId, block: &VisitorBlock) -> api::VisitorBlock {
     }
 }
 
-pub(super) fn write_block(chat: &ChatId, block: &VisitorBlock) -> log::VisitorBlock {
-    log::VisitorBlock {
-        chat: chat.to_string(),
-        queue: block.queue.to_string(),
+convert_record! {
+    VisitorBlock as log::VisitorBlock { queue, reason, by, until }
+    write(block) {
+        chat: String::new(),
         visitor: block.target.visitor.clone(),
         source: block.target.source,
-        reason: block.reason.clone(),
-        by: block.by.clone(),
-        until: block.until,
     }
-}
-
-pub(super) fn read_block(stored: log::VisitorBlock) -> Entity {
-    let block = VisitorBlock {
+    read(stored) {
         target: BlockTarget {
             visitor: stored.visitor,
             source: stored.source,
         },
-        queue: stored.queue.into(),
-        reason: stored.reason,
-        by: stored.by,
-        until: stored.until,
-    };
-    Entity::Block(stored.chat.into(), block)
-}
-
-pub(super) fn write_new_block(new: &NewBlock) -> log::BlockVisitor {
-    log::BlockVisitor {
-        chat: new.chat.to_string(),
-        queue: new.queue.to_string(),
-        visitor: new.target.visitor.clone(),
-        source: new.target.source,
-        reason: new.reason.clone(),
-        duration_ms: new.duration_ms,
-        agent: new.agent.as_ref().map(|(agent, _)| agent.to_string()),
-        epoch: new.agent.as_ref().map_or(0, |(_, epoch)| *epoch),
     }
 }
 
-pub(super) fn read_new_block(new: log::BlockVisitor) -> NewBlock {
-    NewBlock {
-        chat: new.chat.into(),
-        queue: new.queue.into(),
+convert_record! {
+    NewBlock as log::BlockVisitor { chat, queue, reason, duration_ms }
+    write(new) {
+        visitor: new.target.visitor.clone(),
+        source: new.target.source,
+        agent: new.agent.as_ref().map(|(agent, _)| agent.to_string()),
+        epoch: new.agent.as_ref().map_or(0, |(_, epoch)| *epoch),
+    }
+    read(stored) {
         target: BlockTarget {
-            visitor: new.visitor,
-            source: new.source,
+            visitor: stored.visitor,
+            source: stored.source,
         },
-        agent: new.agent.map(|agent| (agent.into(), new.epoch)),
-        duration_ms: new.duration_ms,
-        reason: new.reason,
+        agent: stored.agent.map(|agent| (agent.into(), stored.epoch)),
     }
 }

@@ -8,14 +8,11 @@ use meridian_routing::model::service_level::{MinuteStats, QueueStats};
 use meridian_routing::model::*;
 use meridian_routing::state::Chat;
 
-use super::conversation::{read_conversation, write_conversation};
 use super::model::{
-    CodecResult, read_wanted_languages, require_field, require_known, write_wanted_languages,
+    CodecResult, read_wanted_languages, require_field, require_known, write_language_weights,
 };
-use super::quality::{read_quality, write_quality};
 use super::stored::*;
 use super::timeline::{read_event, write_event};
-use super::tracking::{read_tracking, write_tracking};
 
 pub(super) fn write_phase(p: &Phase) -> log::Phase {
     use log::phase::{Deferred, Escalated, Held, Pending, Phase as Out, Waiting};
@@ -109,176 +106,134 @@ fn read_exclusion(r: log::Exclusion) -> (AgentId, Millis) {
     (AgentId::from(r.agent), r.until)
 }
 
-pub(super) fn write_chat(c: &Chat) -> log::Chat {
-    let (languages, language_weights) = write_wanted_languages(&c.languages);
-    let awaited = c.language.awaited.as_ref();
-    let (page_node, page_gone) = match c.page {
-        PageState::Unknown | PageState::Absent => (None, None),
-        PageState::Connected(node) => (Some(node), None),
-        PageState::Disconnected(until) => (None, Some(until)),
-    };
-    let supervision = |w: &Supervision| log::Supervision {
-        actor: w.who.clone(),
-        mode: w.mode as u32,
-    };
-    log::Chat {
-        id: c.id.to_string(),
-        queue: c.queue.to_string(),
-        phase: Some(write_phase(&c.phase)),
-        languages,
-        language_weights,
-        served_language: c.language.served.as_ref().map(ToString::to_string),
-        awaited_language: awaited.map(|a| a.language.to_string()),
-        awaited_until: awaited.map_or(0, |a| a.until),
-        shift_ended: c.language.shift_ended,
-        translation: c.language.translation.to_stored(),
-        region: c.region.as_ref().map(|r| r.to_string()),
-        visitor: c.visitor.clone(),
-        details: write_unless_default(&*c.details),
-        profile: write_unless_default(&*c.profile),
-        skills: c.skills.to_stored(),
-        priority: c.priority,
-        weight: c.weight,
-        topic: c.topic.clone(),
-        note: c.note.clone(),
-        arrived: c.arrived,
-        since: c.since,
-        assignment: c.assignment,
-        deferrals: c.deferrals,
-        exclusions: c.exclusions.iter().map(write_exclusion).collect(),
-        transferred_by: c.transferred_by.as_ref().map(write_exclusion),
-        answered: c.answered,
-        answered_by: c.answered_by.as_ref().map(|a| a.to_string()),
-        closed: c.closed,
-        rating: c.rating,
-        comment: c.comment.clone(),
-        quality: write_quality(&c.quality),
-        events: c.events.iter().map(write_event).collect(),
-        tracking: write_tracking(&c.tracking),
-        index: c.index,
-        vip: c.vip,
-        channel: c.channel.clone(),
-        kind: c.kind.clone(),
-        interrupting: c.interrupting,
-        via: c.via.to_string(),
-        preferred_agent: c.preferred_agent.as_ref().map(|a| a.to_string()),
-        estimate_ms: c.estimate_ms,
-        last: c.last_agent.as_ref().map(|a| a.to_string()),
-        target_region: c.region_hold.to_stored(),
-        people_only: c.people_only,
-        bot: write_unless_default(&c.bot),
-        assist_of: c.assist.as_ref().map(|(of, _)| of.to_string()),
-        purpose: c.assist.as_ref().map_or(0, |(_, purpose)| *purpose as u32),
-        patience_ms: c.patience_ms,
-        assists_requested: c.assist_count,
-        supervisions: c.supervisions.iter().map(supervision).collect(),
-        lease_ms: c.lease_ms,
-        page_node,
-        page_gone,
-        visitor_absent: !c.visitor_present(),
-        backlog_due: c.backlog_due,
-        overdue_since: c.overdue_since,
-        waiting_since: c.waiting_since,
-        handling_since: c.handling_since,
-        returning: c.returning,
-        ended_by: c.ended_by.map_or(0, |party| party as u32),
-        tags: c.tags.clone(),
-        visit: Some(c.visit.to_stored()),
-        conversation: Some(write_conversation(&c.conversation)),
-        call_back: c.call_back,
+convert_record! {
+    Chat as log::Chat {
+        id,
+        queue,
+        region,
+        visitor,
+        skills,
+        priority,
+        weight,
+        topic,
+        note,
+        arrived,
+        since,
+        assignment,
+        deferrals,
+        answered,
+        answered_by,
+        closed,
+        rating,
+        comment,
+        index,
+        vip,
+        kind,
+        interrupting,
+        via,
+        preferred_agent,
+        estimate_ms,
+        people_only,
+        patience_ms,
+        lease_ms,
+        backlog_due,
+        overdue_since,
+        waiting_since,
+        handling_since,
+        returning,
+        tags,
+        call_back,
+        supervisions,
     }
-}
-pub(super) fn read_chat(c: log::Chat) -> CodecResult<Chat> {
-    let supervision = |w: log::Supervision| {
-        Ok(Supervision {
-            who: w.actor,
-            mode: require_field(read_watch(w.mode)?, "chat.supervisions.mode")?,
-        })
-    };
-    let assist = c.assist_of.map(ChatId::from);
-    let assist = assist.map(|of| Ok((of, read_purpose(c.purpose)?)));
-    Ok(Chat {
-        id: ChatId::from(c.id),
-        queue: QueueId::from(c.queue),
-        phase: read_phase(c.phase)?,
-        languages: read_wanted_languages(c.languages, &c.language_weights),
+    write(chat) {
+        phase: Some(write_phase(&chat.phase)),
+        languages: chat.languages.iter().map(|w| w.language.to_string()).collect(),
+        language_weights: write_language_weights(&chat.languages),
+        served_language: chat.language.served.as_ref().map(ToString::to_string),
+        awaited_language: chat.language.awaited.as_ref().map(|a| a.language.to_string()),
+        awaited_until: chat.language.awaited.as_ref().map_or(0, |a| a.until),
+        shift_ended: chat.language.shift_ended,
+        translation: chat.language.translation.to_stored(),
+        details: write_unless_default(&*chat.details),
+        profile: write_unless_default(&*chat.profile),
+        exclusions: chat.exclusions.iter().map(write_exclusion).collect(),
+        transferred_by: chat.transferred_by.as_ref().map(write_exclusion),
+        quality: write_unless_default(&*chat.quality),
+        events: chat.events.iter().map(write_event).collect(),
+        tracking: write_unless_default(&chat.tracking),
+        channel: chat.channel.clone(),
+        last: chat.last_agent.as_ref().map(|a| a.to_string()),
+        target_region: chat.region_hold.to_stored(),
+        bot: write_unless_default(&chat.bot),
+        assist_of: chat.assist.as_ref().map(|(of, _)| of.to_string()),
+        purpose: chat.assist.as_ref().map_or(0, |(_, purpose)| *purpose as u32),
+        assists_requested: chat.assist_count,
+        page_node: match chat.page {
+            PageState::Connected(node) => Some(node),
+            PageState::Unknown | PageState::Absent | PageState::Disconnected(_) => None,
+        },
+        page_gone: match chat.page {
+            PageState::Disconnected(until) => Some(until),
+            PageState::Unknown | PageState::Absent | PageState::Connected(_) => None,
+        },
+        visitor_absent: !chat.visitor_present(),
+        ended_by: chat.ended_by.map_or(0, |party| party as u32),
+        visit: Some(chat.visit.to_stored()),
+        conversation: Some(chat.conversation.to_stored()),
+    }
+    read(stored) {
+        phase: read_phase(stored.phase)?,
+        languages: read_wanted_languages(stored.languages, &stored.language_weights),
         language: ChatLanguage {
-            served: c.served_language.map(Language::from),
-            translation: read_record(c.translation)?,
-            awaited: c.awaited_language.map(|language| AwaitedLanguage {
+            served: stored.served_language.map(Language::from),
+            translation: read_record(stored.translation)?,
+            awaited: stored.awaited_language.map(|language| AwaitedLanguage {
                 language: language.into(),
-                until: c.awaited_until,
+                until: stored.awaited_until,
             }),
-            shift_ended: c.shift_ended,
+            shift_ended: stored.shift_ended,
         },
-        region: c.region.map(RegionId::from),
-        visitor: c.visitor,
-        details: read_or_default(c.details)?,
-        profile: read_or_default(c.profile)?,
-        skills: read_record(c.skills)?,
-        priority: c.priority,
-        weight: c.weight,
-        topic: c.topic,
-        note: c.note,
-        arrived: c.arrived,
-        since: c.since,
-        assignment: c.assignment,
-        deferrals: c.deferrals,
-        exclusions: c.exclusions.into_iter().map(read_exclusion).collect(),
-        transferred_by: c.transferred_by.map(read_exclusion),
-        answered: c.answered,
-        answered_by: c.answered_by.map(AgentId::from),
-        closed: c.closed,
-        rating: c.rating,
-        comment: c.comment,
-        quality: Box::new(read_quality(c.quality)?),
-        events: c
-            .events
-            .into_iter()
-            .map(read_event)
-            .collect::<CodecResult<_>>()?,
-        index: c.index,
-        vip: c.vip,
-        channel: match c.channel.as_str() {
+        details: read_or_default(stored.details)?,
+        profile: read_or_default(stored.profile)?,
+        exclusions: stored.exclusions.into_iter().map(read_exclusion).collect(),
+        transferred_by: stored.transferred_by.map(read_exclusion),
+        quality: read_or_default(stored.quality)?,
+        events: stored.events.into_iter().map(read_event).collect::<CodecResult<_>>()?,
+        channel: match stored.channel.as_str() {
             "" => limits::CHANNEL_DEFAULT.to_owned(),
-            _ => c.channel,
+            _ => stored.channel,
         },
-        kind: c.kind,
-        interrupting: c.interrupting,
-        via: QueueId::from(c.via),
-        preferred_agent: c.preferred_agent.map(AgentId::from),
-        estimate_ms: c.estimate_ms,
-        last_agent: c.last.map(AgentId::from),
-        region_hold: read_record(c.target_region)?,
-        people_only: c.people_only,
-        bot: read_or_default(c.bot)?,
-        assist: assist.transpose()?,
-        patience_ms: c.patience_ms,
-        assist_count: c.assists_requested,
-        supervisions: c
-            .supervisions
-            .into_iter()
-            .map(supervision)
-            .collect::<CodecResult<_>>()?,
-        lease_ms: c.lease_ms,
-        page: match (c.page_node, c.page_gone) {
+        last_agent: stored.last.map(AgentId::from),
+        region_hold: read_record(stored.target_region)?,
+        bot: read_or_default(stored.bot)?,
+        assist: match stored.assist_of {
+            Some(of) => Some((ChatId::from(of), read_purpose(stored.purpose)?)),
+            None => None,
+        },
+        assist_count: stored.assists_requested,
+        page: match (stored.page_node, stored.page_gone) {
             (Some(node), _) => PageState::Connected(node),
             (None, Some(until)) => PageState::Disconnected(until),
-            (None, None) if c.visitor_absent => PageState::Absent,
+            (None, None) if stored.visitor_absent => PageState::Absent,
             (None, None) => PageState::Unknown,
         },
-        backlog_due: c.backlog_due,
-        overdue_since: c.overdue_since,
-        waiting_since: c.waiting_since,
-        handling_since: c.handling_since,
-        returning: c.returning,
-        ended_by: read_party(c.ended_by)?,
-        tags: c.tags,
-        visit: read_or_default(c.visit)?,
-        tracking: read_tracking(c.tracking)?,
-        conversation: read_conversation(c.conversation.unwrap_or_default())?,
-        call_back: c.call_back,
-    })
+        ended_by: read_party(stored.ended_by)?,
+        visit: read_or_default(stored.visit)?,
+        tracking: read_or_default(stored.tracking)?,
+        conversation: read_or_default(stored.conversation)?,
+    }
+}
+
+convert_record! {
+    Supervision as log::Supervision {}
+    write(supervision) {
+        actor: supervision.who.clone(),
+        mode: supervision.mode as u32,
+    }
+    read(stored) {
+        who: stored.actor,
+        mode: require_field(read_watch(stored.mode)?, "chat.supervisions.mode")?,
+    }
 }
 
 convert_record! { RegionHold as log::TargetRegion { region, hold_ms } }

@@ -19,7 +19,7 @@ use super::config::{ConfigValue as _, read_stored};
 use super::invitation::{read_counts, write_counts};
 pub use super::reply::{decode_reply, encode_reply, is_accepted};
 use super::stored::*;
-use super::{CodecError, access, account, block, chat, conversation, model, quality};
+use super::{CodecError, access, account, chat, conversation, model, quality};
 
 /// Newest command format this program writes and reads.
 pub const VERSION: u32 = 1;
@@ -167,33 +167,40 @@ fn decode_envelope(bytes: &[u8]) -> Result<log::StampedCommand, CodecError> {
     }
 }
 
-fn write_new_chat(new: &NewChat) -> log::NewChat {
-    let (languages, language_weights) = model::write_wanted_languages(&new.languages);
-    log::NewChat {
-        chat: new.chat.to_string(),
-        queue: new.queue.to_string(),
-        languages,
-        region: new.region.as_ref().map(|r| r.to_string()),
-        visitor: new.visitor.clone(),
+convert_record! {
+    NewChat as log::NewChat {
+        chat,
+        queue,
+        language_chosen,
+        resolved,
+        region,
+        visitor,
+        last_agent,
+        skills,
+        priority,
+        weight,
+        topic,
+        excerpt,
+        vip,
+        channel,
+        kind,
+        preferred_agent,
+        lease_ms,
+        by_email,
+        source_waiting_max,
+    }
+    write(new) {
+        languages: new.languages.iter().map(|w| w.language.to_string()).collect(),
+        language_weights: model::write_language_weights(&new.languages),
         details: write_unless_default(&*new.details),
         profile: write_unless_default(&*new.profile),
-        last_agent: new.last_agent.as_ref().map(|a| a.to_string()),
-        skills: new.skills.to_stored(),
-        priority: new.priority,
-        weight: new.weight,
-        topic: new.topic.clone(),
-        excerpt: new.excerpt.clone(),
-        language_weights,
-        language_chosen: new.language_chosen,
-        vip: new.vip,
-        channel: new.channel.clone(),
-        kind: new.kind.clone(),
-        preferred_agent: new.preferred_agent.as_ref().map(|a| a.to_string()),
-        lease_ms: new.lease_ms,
-        by_email: new.by_email,
-        source_waiting_max: new.source_waiting_max,
         visit: Some(new.visit.to_stored()),
-        resolved: new.resolved.to_stored(),
+    }
+    read(stored) {
+        languages: model::read_wanted_languages(stored.languages, &stored.language_weights),
+        details: read_or_default(stored.details)?,
+        profile: read_or_default(stored.profile)?,
+        visit: read_or_default(stored.visit)?,
     }
 }
 
@@ -207,9 +214,9 @@ fn write_command(command: &Command) -> Wire {
         Command::Configure(changes) => Wire::Configure(log::Configure {
             changes: changes.iter().map(write_change).collect(),
         }),
-        Command::StartChat(new) => Wire::StartChat(write_new_chat(new)),
+        Command::StartChat(new) => Wire::StartChat(new.to_stored()),
         Command::ReceiveMessage(received) => Wire::ReceiveMessage(log::ReceiveMessage {
-            new: Some(write_new_chat(&received.new)),
+            new: Some(received.new.to_stored()),
             recipient: received.recipient.clone(),
             digest: received.digest.to_vec(),
             content: received.content.to_stored(),
@@ -331,7 +338,7 @@ fn write_command(command: &Command) -> Wire {
             all_chats: *all_chats,
             ..change.to_stored()
         }),
-        Command::BlockVisitor(new) => Wire::BlockVisitor(block::write_new_block(new)),
+        Command::BlockVisitor(new) => Wire::BlockVisitor(new.to_stored()),
         Command::AdoptChat(adoption) => Wire::AdoptChat(adoption.to_stored()),
         Command::Tick => Wire::Tick(log::Tick {}),
         Command::PutApiKey(key) => Wire::PutApiKey(key.to_stored()),

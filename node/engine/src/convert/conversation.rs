@@ -2,7 +2,7 @@
 
 use meridian_proto::log::v1 as log;
 use meridian_routing::command::Command;
-use meridian_routing::ids::{AgentId, ChatId};
+use meridian_routing::ids::ChatId;
 use meridian_routing::model::conversation::*;
 use meridian_routing::model::outbox::MailedAnswers;
 use meridian_routing::model::translation::TranslationBatch;
@@ -166,90 +166,61 @@ convert_record! {
     EmailVerification as log::EmailVerification { address, index, expires_at, wrong_codes, emails }
 }
 
-pub(super) fn write_conversation(c: &Conversation) -> log::Conversation {
-    let senders = c.senders.iter().map(|s| log::conversation::Sender {
-        person: Some(write_person(&s.person)),
-        id: s.id.clone(),
-        sequence: s.sequence,
-        number: s.number,
-    });
-    log::Conversation {
-        public_count: c.public_count,
-        internal_count: c.internal_count,
-        text_bytes: c.text_bytes,
-        visitor_read: c.visitor_read,
-        agent_read: c.agent_read,
-        last_staff_number: c.last_staff_number,
-        last_visitor_number: c.last_visitor_number,
-        translated_number: c.translated_number,
-        last_removal: c.last_removal,
-        awaits_visitor: c.awaits_visitor,
-        reopened: c.reopened,
-        unanswered_since: c.unanswered_since,
-        idle_due: c.idle_due,
-        idle_ends: c.idle_ends,
-        silence: c.silence as u32,
-        silent_owners: c.silent_owners.iter().map(|a| a.to_string()).collect(),
-        transcript_emails: c.transcript_emails,
-        other_addresses: c.other_addresses.clone(),
-        verification: c.verification.to_stored(),
-        checksum: c.checksum,
-        channel: c.channel.to_stored(),
-        mailed_number: c.mailed.last_number,
-        mail_sent: c.mailed.sent,
-        mail_finished_at: c.mailed.finished_at,
-        first_response_ms: c.times.first_ms,
-        staff_responses: c.times.staff_count,
-        staff_response_ms: c.times.staff_ms,
-        visitor_responses: c.times.visitor_count,
-        visitor_response_ms: c.times.visitor_ms,
-        senders: senders.collect(),
-    }
+convert_record! {
+    SenderPosition as log::conversation::Sender { id, sequence, number }
+    write(sender) { person: Some(write_person(&sender.person)) }
+    read(stored) { person: read_person(stored.person.unwrap_or_default()) }
 }
 
-pub(super) fn read_conversation(c: log::Conversation) -> CodecResult<Conversation> {
-    let senders = c.senders.into_iter().map(|s| SenderPosition {
-        person: read_person(s.person.unwrap_or_default()),
-        id: s.id,
-        sequence: s.sequence,
-        number: s.number,
-    });
-    Ok(Conversation {
-        public_count: c.public_count,
-        internal_count: c.internal_count,
-        text_bytes: c.text_bytes,
-        visitor_read: c.visitor_read,
-        agent_read: c.agent_read,
-        last_staff_number: c.last_staff_number,
-        last_visitor_number: c.last_visitor_number,
-        translated_number: c.translated_number,
-        last_removal: c.last_removal,
-        awaits_visitor: c.awaits_visitor,
-        reopened: c.reopened,
-        unanswered_since: c.unanswered_since,
-        idle_due: c.idle_due,
-        idle_ends: c.idle_ends,
-        silence: require_field(OwnerSilence::from_repr(c.silence as usize), "silence")?,
-        silent_owners: c.silent_owners.into_iter().map(AgentId::from).collect(),
-        transcript_emails: c.transcript_emails,
-        other_addresses: c.other_addresses,
-        verification: read_record(c.verification)?,
-        checksum: c.checksum,
-        channel: read_record(c.channel)?,
+convert_record! {
+    Conversation as log::Conversation {
+        public_count,
+        internal_count,
+        text_bytes,
+        visitor_read,
+        agent_read,
+        last_staff_number,
+        last_visitor_number,
+        translated_number,
+        last_removal,
+        awaits_visitor,
+        reopened,
+        unanswered_since,
+        idle_due,
+        idle_ends,
+        silence,
+        silent_owners,
+        transcript_emails,
+        other_addresses,
+        verification,
+        checksum,
+        channel,
+        senders,
+    }
+    write(conversation) {
+        mailed_number: conversation.mailed.last_number,
+        mail_sent: conversation.mailed.sent,
+        mail_finished_at: conversation.mailed.finished_at,
+        first_response_ms: conversation.times.first_ms,
+        staff_responses: conversation.times.staff_count,
+        staff_response_ms: conversation.times.staff_ms,
+        visitor_responses: conversation.times.visitor_count,
+        visitor_response_ms: conversation.times.visitor_ms,
+    }
+    read(stored) {
         mailed: MailedAnswers {
-            last_number: c.mailed_number,
-            sent: c.mail_sent,
-            finished_at: c.mail_finished_at,
+            last_number: stored.mailed_number,
+            sent: stored.mail_sent,
+            finished_at: stored.mail_finished_at,
         },
         times: ResponseTimes {
-            first_ms: c.first_response_ms,
-            staff_count: c.staff_responses,
-            staff_ms: c.staff_response_ms,
-            visitor_count: c.visitor_responses,
-            visitor_ms: c.visitor_response_ms,
+            first_ms: stored.first_response_ms,
+            staff_count: stored.staff_responses,
+            staff_ms: stored.staff_response_ms,
+            visitor_count: stored.visitor_responses,
+            visitor_ms: stored.visitor_response_ms,
         },
-        senders: senders.collect(),
-    })
+    }
 }
 
 convert_record! {

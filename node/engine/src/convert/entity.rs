@@ -9,13 +9,13 @@ use meridian_routing::model::access::Secret;
 use meridian_routing::model::audit::AuditChain;
 use meridian_routing::model::nodes::{JoinToken, NodeDrain};
 use meridian_routing::state::{
-    AgentState, CachedRequest, Entity, EntityKey, LastAgent, Meta, Totals,
+    AgentState, CachedRequest, Chat, Entity, EntityKey, LastAgent, Meta, Totals,
 };
 use prost::Message as _;
 
 use super::config::{ConfigValue as _, read_stored};
 use super::stored::*;
-use super::{CodecError, access, archive, block, chat, command, email, model, outbox, reply};
+use super::{CodecError, access, archive, chat, command, email, model, outbox, reply};
 
 /// Returns an entity's storage key: one letter for its kind, then its id. Numbers are big-endian,
 /// so keys sort numerically.
@@ -59,49 +59,80 @@ pub fn encode_key(key: &EntityKey) -> Vec<u8> {
     [&[kind], id].concat()
 }
 
+convert_record! {
+    Meta as log::Meta {
+        now,
+        correction,
+        example_until,
+        untracked_change,
+        index,
+        request_next,
+        epoch_floor,
+        version,
+        pin,
+        last_event,
+        rejected_arrivals,
+    }
+    write(meta) {
+        audit_records: meta.audit.records,
+        audit_digest: match meta.audit.records {
+            0 => Vec::new(),
+            _ => meta.audit.digest.to_vec(),
+        },
+        drains: (*meta.drains).to_stored(),
+        node_urls: (*meta.node_urls).clone(),
+        join_tokens: (*meta.join_tokens).to_stored(),
+        received: meta.totals.received,
+        answered: meta.totals.answered,
+        abandoned: meta.totals.abandoned,
+        unanswered: meta.totals.unanswered,
+        dismissed: meta.totals.dismissed,
+        deferrals: meta.totals.deferrals,
+        offers: meta.totals.offers,
+        archive: write_unless_default(&meta.archive),
+        outbox: write_unless_default(&meta.outbox),
+    }
+    read(stored) {
+        audit: match stored.audit_records {
+            0 => AuditChain::default(),
+            records => AuditChain {
+                records,
+                digest: access::read_exact_digest(&stored.audit_digest, "meta.audit_digest")?,
+            },
+        },
+        drains: (stored.drains.into_iter())
+            .map(|(node, drain)| Ok((node, NodeDrain::from_stored(drain, "drain")?)))
+            .collect::<Result<_, CodecError>>()?,
+        node_urls: stored.node_urls.into_iter().collect(),
+        join_tokens: (stored.join_tokens.into_iter())
+            .map(|(node, token)| Ok((node, JoinToken::from_stored(token, "token")?)))
+            .collect::<Result<_, CodecError>>()?,
+        totals: Totals {
+            received: stored.received,
+            answered: stored.answered,
+            abandoned: stored.abandoned,
+            unanswered: stored.unanswered,
+            dismissed: stored.dismissed,
+            deferrals: stored.deferrals,
+            offers: stored.offers,
+        },
+        archive: read_or_default(stored.archive)?,
+        outbox: read_or_default(stored.outbox)?,
+    }
+}
+
 /// Encodes an entity.
 pub fn encode(entity: &Entity) -> Vec<u8> {
     use log::entity::Entity as Out;
     let out = match entity {
-        Entity::Meta(m) => Out::Meta(log::Meta {
-            now: m.now,
-            correction: m.correction,
-            example_until: m.example_until,
-            untracked_change: m.untracked_change,
-            index: m.index,
-            request_next: m.request_next,
-            epoch_floor: m.epoch_floor,
-            version: m.version,
-            pin: m.pin.to_stored(),
-            audit_records: m.audit.records,
-            audit_digest: match m.audit.records {
-                0 => Vec::new(),
-                _ => m.audit.digest.to_vec(),
-            },
-            drains: (*m.drains).to_stored(),
-            node_urls: (*m.node_urls).clone(),
-            join_tokens: (*m.join_tokens).to_stored(),
-            received: m.totals.received,
-            answered: m.totals.answered,
-            abandoned: m.totals.abandoned,
-            unanswered: m.totals.unanswered,
-            dismissed: m.totals.dismissed,
-            deferrals: m.totals.deferrals,
-            offers: m.totals.offers,
-            archive: write_unless_default(&m.archive),
-            last_event: m.last_event,
-            rejected_arrivals: (m.rejected_arrivals.iter())
-                .map(|(queue, count)| (queue.to_string(), *count))
-                .collect(),
-            outbox: write_unless_default(&m.outbox),
-        }),
+        Entity::Meta(m) => Out::Meta(m.to_stored()),
         Entity::Workspace(w) => Out::Workspace(w.to_proto()),
         Entity::Region(r) => Out::Region(r.to_proto()),
         Entity::Schedule(s) => Out::Schedule(model::write_schedule(s)),
         Entity::Queue(q) => Out::Queue(q.to_proto()),
         Entity::Roster(entry) => Out::Roster(super::roster::write_entry(entry)),
         Entity::Agent(a) => Out::Agent(AgentState::to_stored(a)),
-        Entity::Chat(c) => Out::Chat(Box::new(chat::write_chat(c))),
+        Entity::Chat(c) => Out::Chat(Box::new(Chat::to_stored(c))),
         Entity::Stats(queue, stats) => Out::Stats(log::QueueStats {
             queue: queue.to_string(),
             ..stats.to_stored()
@@ -109,7 +140,10 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
         Entity::EmergencyClose(what, c) => {
             Out::EmergencyClose(chat::write_emergency_close(what, c))
         }
-        Entity::Block(id, stored) => Out::Block(block::write_block(id, stored)),
+        Entity::Block(id, stored) => Out::Block(log::VisitorBlock {
+            chat: id.to_string(),
+            ..stored.to_stored()
+        }),
         Entity::IgnoredEmail(id, stored) => {
             Out::IgnoredEmail(email::write_ignored_email(id, Some(stored)))
         }
@@ -156,62 +190,20 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
     use log::entity::Entity as In;
     let entity: log::Entity = model::decode_stored(bytes, "state")?;
     Ok(match entity.entity.ok_or(CodecError::Missing("entity"))? {
-        In::Meta(m) => {
-            let totals = Totals {
-                received: m.received,
-                answered: m.answered,
-                abandoned: m.abandoned,
-                unanswered: m.unanswered,
-                dismissed: m.dismissed,
-                deferrals: m.deferrals,
-                offers: m.offers,
-            };
-            Entity::Meta(Meta {
-                now: m.now,
-                correction: m.correction,
-                example_until: m.example_until,
-                untracked_change: m.untracked_change,
-                index: m.index,
-                request_next: m.request_next,
-                epoch_floor: m.epoch_floor,
-                version: m.version,
-                pin: read_record(m.pin)?,
-                audit: match m.audit_records {
-                    0 => AuditChain::default(),
-                    records => AuditChain {
-                        records,
-                        digest: access::read_exact_digest(&m.audit_digest, "meta.audit_digest")?,
-                    },
-                },
-                drains: (m.drains.into_iter())
-                    .map(|(node, drain)| Ok((node, NodeDrain::from_stored(drain, "drain")?)))
-                    .collect::<Result<_, CodecError>>()?,
-                node_urls: m.node_urls.into_iter().collect(),
-                join_tokens: (m.join_tokens.into_iter())
-                    .map(|(node, token)| Ok((node, JoinToken::from_stored(token, "token")?)))
-                    .collect::<Result<_, CodecError>>()?,
-                totals,
-                archive: read_or_default(m.archive)?,
-                last_event: m.last_event,
-                rejected_arrivals: (m.rejected_arrivals.into_iter())
-                    .map(|(queue, count)| (queue.into(), count))
-                    .collect(),
-                outbox: read_or_default(m.outbox)?,
-            })
-        }
+        In::Meta(m) => Entity::Meta(read_record(m)?),
         In::Workspace(w) => Entity::Workspace(read_stored(&w, "workspace")?),
         In::Region(r) => Entity::Region(read_stored(&r, "region")?),
         In::Schedule(s) => Entity::Schedule(model::read_schedule(s)?),
         In::Roster(entry) => Entity::Roster(super::roster::read_entry(entry)?),
         In::Queue(q) => Entity::Queue(read_stored(&q, "queue")?),
         In::Agent(a) => Entity::Agent(Arc::new(read_record(a)?)),
-        In::Chat(c) => Entity::Chat(Arc::new(chat::read_chat(*c)?)),
+        In::Chat(c) => Entity::Chat(Arc::new(read_record(*c)?)),
         In::Stats(s) => Entity::Stats(s.queue.as_str().into(), read_record(s)?),
         In::EmergencyClose(c) => {
             let (what, closure) = chat::read_emergency_close(c)?;
             Entity::EmergencyClose(what, closure)
         }
-        In::Block(stored) => block::read_block(stored),
+        In::Block(stored) => Entity::Block(stored.chat.as_str().into(), read_record(stored)?),
         In::IgnoredEmail(record) => {
             let stored = model::require_field(record.email, "ignored_email.email")?;
             Entity::IgnoredEmail(record.id, email::read_ignored_email(stored))

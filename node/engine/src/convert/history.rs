@@ -11,7 +11,8 @@ use prost::Message as _;
 use super::access::read_exact_digest;
 use super::command::{read_change, write_change};
 use super::model::{decode_stored, require_field};
-use super::{CodecError, archive, channel, chat, conversation, event};
+use super::stored::{Stored as _, read_record};
+use super::{CodecError, archive, channel, conversation, event};
 
 /// Encodes all history entries that a command produces.
 pub fn encode_outcome(outcome: &Outcome) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
@@ -64,10 +65,8 @@ pub fn chat_key(chat: &ChatId) -> Vec<u8> {
 
 /// Encodes a closed chat as a key and a value.
 pub fn encode_chat(closed: &Chat) -> (Vec<u8>, Vec<u8>) {
-    (
-        chat_key(&closed.id),
-        chat::write_chat(closed).encode_to_vec(),
-    )
+    let stored: log::Chat = closed.to_stored();
+    (chat_key(&closed.id), stored.encode_to_vec())
 }
 
 /// Decodes a closed chat.
@@ -75,7 +74,8 @@ pub fn encode_chat(closed: &Chat) -> (Vec<u8>, Vec<u8>) {
 /// # Errors
 /// The bytes are not a chat supported by this version.
 pub fn decode_chat(bytes: &[u8]) -> Result<Chat, CodecError> {
-    chat::read_chat(decode_stored(bytes, "closed chat")?)
+    let stored: log::Chat = decode_stored(bytes, "closed chat")?;
+    read_record(stored)
 }
 
 /// Returns the storage key of a configuration version. Numbers are big-endian, so keys sort

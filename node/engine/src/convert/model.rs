@@ -11,7 +11,6 @@ use meridian_routing::state::{AgentCounters, AgentState};
 use super::CodecError;
 use super::config::{ConfigValue as _, read_stored};
 use super::stored::*;
-use super::tracking::{read_status, write_status};
 
 pub(super) type CodecResult<T> = Result<T, CodecError>;
 
@@ -63,15 +62,14 @@ pub(super) fn read_presence(presence: i32) -> CodecResult<Presence> {
 
 convert_record! { SkillLevel as log::SkillLevel { skill, level } }
 
-/// Returns language tags and their weights. Omits the weights if all are at the maximum.
-pub(super) fn write_wanted_languages(languages: &[WantedLanguage]) -> (Vec<String>, Vec<u32>) {
-    let tags = languages.iter().map(|w| w.language.to_string()).collect();
-    let mut weights: Vec<u32> = languages.iter().map(|w| w.weight).collect();
-    if weights.iter().all(|w| *w == LANGUAGE_WEIGHT_MAX) {
-        weights.clear();
+/// Returns the weights of languages, or none if all are at the maximum.
+pub(super) fn write_language_weights(languages: &[WantedLanguage]) -> Vec<u32> {
+    if languages.iter().all(|w| w.weight == LANGUAGE_WEIGHT_MAX) {
+        return Vec::new();
     }
-    (tags, weights)
+    languages.iter().map(|w| w.weight).collect()
 }
+
 pub(super) fn read_wanted_languages(tags: Vec<String>, weights: &[u32]) -> Vec<WantedLanguage> {
     let weight = |i: usize| weights.get(i).copied().unwrap_or(LANGUAGE_WEIGHT_MAX);
     let tags = tags.into_iter().enumerate();
@@ -184,15 +182,14 @@ convert_record! {
         called,
         failed_turns,
         epoch_first,
+        reported,
     }
     write(agent) {
         config: Some(agent.config.to_proto()),
-        reported: agent.reported.map(write_status),
         stats: write_unless_default(&agent.tally),
     }
     read(stored) {
         config: read_stored(&require_field(stored.config, "agent.config")?, "agent")?,
-        reported: stored.reported.map(read_status).transpose()?,
         tally: read_or_default(stored.stats)?,
     }
 }

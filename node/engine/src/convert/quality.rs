@@ -6,12 +6,14 @@ use meridian_proto::log::v1::record_feedback::{self, Feedback as WireFeedback};
 use meridian_proto::time::to_timestamp;
 use meridian_routing::command::Command;
 use meridian_routing::ids::AgentId;
+use meridian_routing::model::ScorecardQuestion;
 use meridian_routing::model::event::SurveyKind;
 use meridian_routing::model::quality::*;
 use meridian_routing::state::{Chat, State};
 
 use super::config::{ConfigValue as _, read_stored};
 use super::model::{CodecResult, require_field};
+use super::stored::*;
 
 /// Converts a question of a survey for the API. The storage format has the same numbers.
 pub fn survey_to_api(kind: Option<SurveyKind>) -> i32 {
@@ -69,76 +71,32 @@ pub fn review_to_api(state: &State, chat: &Chat, review: &Review) -> api::Review
     }
 }
 
-pub(super) fn write_quality(quality: &QualityRecord) -> Option<log::QualityRecord> {
-    (*quality != QualityRecord::default()).then(|| log::QualityRecord {
-        survey: survey_to_api(quality.survey),
-        score: quality.score,
-        answered_at: quality.answered_at,
-        followed_up_by: quality.followed_up_by.clone(),
-        reviews: quality.reviews.iter().map(write_review).collect(),
-    })
+convert_record! {
+    QualityRecord as log::QualityRecord { score, answered_at, followed_up_by, reviews }
+    write(quality) { survey: survey_to_api(quality.survey) }
+    read(stored) { survey: read_survey(stored.survey) }
 }
 
-pub(super) fn read_quality(quality: Option<log::QualityRecord>) -> CodecResult<QualityRecord> {
-    let quality = quality.unwrap_or_default();
-    let reviews = quality.reviews.into_iter().map(read_review);
-
-    Ok(QualityRecord {
-        survey: read_survey(quality.survey),
-        score: quality.score,
-        answered_at: quality.answered_at,
-        followed_up_by: quality.followed_up_by,
-        reviews: reviews.collect::<CodecResult<_>>()?,
-    })
+convert_record! {
+    Review as log::Review { agent, reviewer, at, comments, summary, hand_picked }
+    write(review) { grades: review.grades.iter().map(write_grade).collect() }
+    read(stored) { grades: stored.grades.into_iter().map(read_grade).collect::<CodecResult<_>>()? }
 }
 
-fn write_review(review: &Review) -> log::Review {
-    let grades = review.grades.iter();
-    let grades = grades.map(|(question, grade)| log::review::GradedQuestion {
+convert_record! { MessageComment as log::review::MessageComment { number, text } }
+
+fn write_grade((question, grade): &(ScorecardQuestion, Grade)) -> log::review::GradedQuestion {
+    log::review::GradedQuestion {
         question: Some(question.to_proto()),
         grade: *grade as i32,
-    });
-    let comments = review.comments.iter();
-    let comments = comments.map(|comment| log::review::MessageComment {
-        number: comment.number,
-        text: comment.text.clone(),
-    });
-
-    log::Review {
-        agent: review.agent.to_string(),
-        reviewer: review.reviewer.clone(),
-        at: review.at,
-        grades: grades.collect(),
-        comments: comments.collect(),
-        summary: review.summary.clone(),
-        hand_picked: review.hand_picked,
     }
 }
 
-fn read_review(review: log::Review) -> CodecResult<Review> {
-    let mut grades = Vec::new();
-    for graded in review.grades {
-        let question = require_field(graded.question, "review.grades.question")?;
-        let grade = require_field(
-            Grade::from_repr(graded.grade as usize),
-            "review.grades.grade",
-        )?;
-        grades.push((read_stored(&question, "review.grades.question")?, grade));
-    }
-    let comments = review.comments.into_iter().map(|comment| MessageComment {
-        number: comment.number,
-        text: comment.text,
-    });
-
-    Ok(Review {
-        agent: review.agent.into(),
-        reviewer: review.reviewer,
-        at: review.at,
-        grades,
-        comments: comments.collect(),
-        summary: review.summary,
-        hand_picked: review.hand_picked,
-    })
+fn read_grade(graded: log::review::GradedQuestion) -> CodecResult<(ScorecardQuestion, Grade)> {
+    let question = require_field(graded.question, "review.grades.question")?;
+    let grade = Grade::from_repr(graded.grade as usize);
+    let grade = require_field(grade, "review.grades.grade")?;
+    Ok((read_stored(&question, "review.grades.question")?, grade))
 }
 
 pub(super) fn write_feedback(new: &ChatFeedback) -> log::RecordFeedback {
@@ -153,7 +111,7 @@ pub(super) fn write_feedback(new: &ChatFeedback) -> log::RecordFeedback {
             comment: comment.clone(),
         }),
         Feedback::FollowUp(name) => WireFeedback::FollowUp(name.clone()),
-        Feedback::Review(review) => WireFeedback::Review(write_review(review)),
+        Feedback::Review(review) => WireFeedback::Review(Review::to_stored(review)),
     };
     let evicted = new.evicted.clone();
     let evicted = evicted.map(
@@ -187,7 +145,7 @@ pub(super) fn read_feedback(new: log::RecordFeedback) -> CodecResult<Command> {
             comment: answer.comment,
         },
         WireFeedback::FollowUp(name) => Feedback::FollowUp(name),
-        WireFeedback::Review(review) => Feedback::Review(read_review(review)?),
+        WireFeedback::Review(review) => Feedback::Review(read_record(review)?),
     };
     let evicted = new.evicted.map(|evicted| EvictedChat {
         record: evicted.record,

@@ -7,7 +7,8 @@ use meridian_routing::model::Presence;
 use meridian_routing::model::account::AccountRole;
 use meridian_routing::model::bot::AfterTurn;
 use meridian_routing::model::channel::ChannelProgress;
-use meridian_routing::model::conversation::{EntryKind, ScanVerdict, VisitorProof};
+use meridian_routing::model::conversation::{EntryKind, OwnerSilence, ScanVerdict, VisitorProof};
+use meridian_routing::model::event::WaitCause;
 use meridian_routing::model::outbox::{AttemptResult, EmailKind};
 
 use super::CodecError;
@@ -120,8 +121,8 @@ macro_rules! convert_numbered {
 }
 
 convert_numbered!(u32: AccountRole, AfterTurn, AttemptResult, ChannelProgress);
-convert_numbered!(u32: EmailKind, EntryKind, ScanVerdict);
-convert_numbered!(i32: Presence, VisitorProof);
+convert_numbered!(u32: EmailKind, EntryKind, OwnerSilence, ScanVerdict);
+convert_numbered!(i32: Presence, VisitorProof, WaitCause);
 
 impl<const N: usize> Stored<Vec<u8>> for [u8; N] {
     fn to_stored(&self) -> Vec<u8> {

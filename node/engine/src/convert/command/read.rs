@@ -3,34 +3,6 @@
 use super::*;
 use crate::convert::email::read_ignored_email;
 
-fn read_new_chat(n: log::NewChat) -> Result<NewChat, CodecError> {
-    Ok(NewChat {
-        chat: n.chat.into(),
-        queue: QueueId::from(n.queue),
-        languages: model::read_wanted_languages(n.languages, &n.language_weights),
-        language_chosen: n.language_chosen,
-        resolved: read_record(n.resolved)?,
-        region: n.region.map(RegionId::from),
-        visitor: n.visitor,
-        details: read_or_default(n.details)?,
-        profile: read_or_default(n.profile)?,
-        last_agent: n.last_agent.map(AgentId::from),
-        skills: read_record(n.skills)?,
-        priority: n.priority,
-        weight: n.weight,
-        topic: n.topic,
-        excerpt: n.excerpt,
-        vip: n.vip,
-        channel: n.channel,
-        kind: n.kind,
-        preferred_agent: n.preferred_agent.map(AgentId::from),
-        lease_ms: n.lease_ms,
-        by_email: n.by_email,
-        source_waiting_max: n.source_waiting_max,
-        visit: read_or_default(n.visit)?,
-    })
-}
-
 pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
     let (agent, id) = (AgentId::from, ChatId::from);
     Ok(match_command!(read wire {
@@ -40,9 +12,9 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
                 .map(read_change)
                 .collect::<Result<_, _>>()?,
         ),
-        Wire::StartChat(new) => Command::StartChat(read_new_chat(new)?),
+        Wire::StartChat(new) => Command::StartChat(read_record(new)?),
         Wire::ReceiveMessage(received) => Command::ReceiveMessage(Box::new(ReceivedMessage {
-            new: read_new_chat(model::require_field(received.new, "receive_message.new")?)?,
+            new: read_required(received.new, "receive_message.new")?,
             recipient: received.recipient,
             digest: Stored::from_stored(received.digest, "receive_message.digest")?,
             content: read_record(received.content)?,
@@ -143,7 +115,7 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             all_chats: update.all_chats,
             change: read_record(update)?,
         },
-        Wire::BlockVisitor(new) => Command::BlockVisitor(Box::new(block::read_new_block(new))),
+        Wire::BlockVisitor(new) => Command::BlockVisitor(read_record(new)?),
         Wire::AdoptChat(adoption) => Command::AdoptChat(read_record(adoption)?),
         Wire::Tick(_) => Command::Tick,
         Wire::PutApiKey(key) => Command::PutApiKey(read_record(key)?),
