@@ -10,7 +10,7 @@ use meridian_routing::command::{Command, StampedCommand};
 use meridian_routing::ids::{AgentId, ChatId, Epoch, Millis, NodeId};
 use meridian_routing::model::effect::Answer;
 use meridian_routing::model::quality::ChatFeedback;
-use meridian_routing::model::{Agent, Presence};
+use meridian_routing::model::{Agent, Presence, Span};
 use meridian_routing::state::State;
 
 use super::texts::TEXTS;
@@ -77,14 +77,14 @@ fn draw_response(dice: &Dice) -> OfferResponse {
 
 /// Draws each agent's working days, with a lunch break, in the hours of their region.
 fn draw_working_days(state: &State, dice: &Dice, end: Millis) -> Vec<PresenceChange> {
+    let start = state.meta().now;
     let mut changes = Vec::new();
     for (id, agent) in state.agents().iter().filter(|(_, a)| !a.config.bot) {
         let region = state.regions().get(&agent.config.region);
         let hours = region.and_then(|region| state.schedules().get(&region.schedule));
-        let spans = hours.into_iter().flat_map(|hours| &hours.spans);
-        let shifts = spans.map(|span| span.start.max(state.meta().now)..span.end.min(end));
+        let shifts = hours.map(|hours| hours.clip_spans(Span { start, end }, 0));
 
-        for shift in shifts.filter(|shift| !shift.is_empty()) {
+        for shift in shifts.unwrap_or_default() {
             let lunch = shift.start + dice.draw(4 * HOUR..6 * HOUR);
             let back = lunch + 45 * MINUTE;
             changes.push(PresenceChange::new(shift.start, id, Presence::Available));
