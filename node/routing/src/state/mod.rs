@@ -214,57 +214,28 @@ impl State {
     /// Returns the keys of all entities, in order.
     pub fn keys(&self) -> Vec<EntityKey> {
         let mut keys = vec![EntityKey::Meta, EntityKey::Workspace];
-        keys.extend(self.regions.keys().cloned().map(EntityKey::Region));
-        keys.extend(self.schedules.keys().cloned().map(EntityKey::Schedule));
-        keys.extend(self.queues.keys().cloned().map(EntityKey::Queue));
+        add_keys(&mut keys, &self.regions, EntityKey::Region);
+        add_keys(&mut keys, &self.schedules, EntityKey::Schedule);
+        add_keys(&mut keys, &self.queues, EntityKey::Queue);
         keys.extend(self.roster.keys().map(EntityKey::Roster));
-        keys.extend(self.agents.keys().cloned().map(EntityKey::Agent));
-        keys.extend(self.chats.keys().cloned().map(EntityKey::Chat));
-        keys.extend(self.visitors.keys().cloned().map(EntityKey::Visitor));
-        keys.extend(
-            self.requests
-                .by_number()
-                .keys()
-                .copied()
-                .map(EntityKey::Request),
-        );
-        keys.extend(self.languages.keys().cloned().map(EntityKey::Language));
-        keys.extend(
-            self.statistics
-                .by_queue
-                .keys()
-                .cloned()
-                .map(EntityKey::Stats),
-        );
-        keys.extend(
-            self.emergency_closes
-                .keys()
-                .cloned()
-                .map(EntityKey::EmergencyClose),
-        );
-        keys.extend(self.blocks.by_chat.keys().cloned().map(EntityKey::Block));
-        keys.extend(
-            self.ignored_emails
-                .keys()
-                .cloned()
-                .map(EntityKey::IgnoredEmail),
-        );
-        let deliveries = self.outbox.deliveries().keys().cloned();
-        keys.extend(deliveries.map(EntityKey::Delivery));
-        keys.extend(self.hooks.by_id.keys().cloned().map(EntityKey::HookCursor));
-        keys.extend(
-            self.keyring
-                .api_keys()
-                .keys()
-                .cloned()
-                .map(EntityKey::ApiKey),
-        );
+        add_keys(&mut keys, &self.agents, EntityKey::Agent);
+        add_keys(&mut keys, &self.chats, EntityKey::Chat);
+        add_keys(&mut keys, &self.visitors, EntityKey::Visitor);
+        add_keys(&mut keys, self.requests.by_number(), EntityKey::Request);
+        add_keys(&mut keys, &self.languages, EntityKey::Language);
+        add_keys(&mut keys, &self.statistics.by_queue, EntityKey::Stats);
+        add_keys(&mut keys, &self.emergency_closes, EntityKey::EmergencyClose);
+        add_keys(&mut keys, &self.blocks.by_chat, EntityKey::Block);
+        add_keys(&mut keys, &self.ignored_emails, EntityKey::IgnoredEmail);
+        add_keys(&mut keys, self.outbox.deliveries(), EntityKey::Delivery);
+        add_keys(&mut keys, &self.hooks.by_id, EntityKey::HookCursor);
+        add_keys(&mut keys, self.keyring.api_keys(), EntityKey::ApiKey);
         keys.extend(self.keyring.token_secret().map(|_| EntityKey::TokenSecret));
         let restored = self.keyring.restored_keys().iter().copied();
         keys.extend(restored.map(EntityKey::RestoredKey));
-        let people = self.keyring.revoked_sessions().keys().cloned();
-        keys.extend(people.map(EntityKey::RevokedSessions));
-        keys.extend(self.accounts().keys().cloned().map(EntityKey::Account));
+        let people = self.keyring.revoked_sessions();
+        add_keys(&mut keys, people, EntityKey::RevokedSessions);
+        add_keys(&mut keys, self.accounts(), EntityKey::Account);
         keys
     }
 
@@ -425,4 +396,9 @@ impl State {
         let nodes = self.index.nodes.keys().chain(self.index.pages.keys());
         nodes.copied().collect::<BTreeSet<_>>().into_iter()
     }
+}
+
+/// Adds the key of each entity of a map.
+fn add_keys<K: Clone, V>(keys: &mut Vec<EntityKey>, map: &BTreeMap<K, V>, key: fn(K) -> EntityKey) {
+    keys.extend(map.keys().cloned().map(key));
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{ChatGroupId, Index, QueueCounts};
+use super::{ChatGroupId, Index};
 use crate::model::eligibility::ChatGroup;
 
 impl Index {
@@ -20,28 +20,14 @@ impl Index {
             some.map(|(q, s)| (q.clone(), s.iter().cloned().collect::<Vec<_>>()))
                 .collect::<BTreeMap<_, _>>()
         };
-        let counts = |i: &Index| {
-            i.counts
-                .iter()
-                .filter(|(_, c)| **c != QueueCounts::default())
-                .map(|(q, c)| (q.clone(), *c))
-                .collect::<BTreeMap<_, _>>()
-        };
-        let talks = |i: &Index| {
-            let some = i
-                .conversations
-                .iter()
-                .filter(|(_, minutes)| !minutes.is_empty());
-            some.map(|(q, minutes)| (q.clone(), minutes.clone()))
-                .collect::<BTreeMap<_, _>>()
-        };
         differ("deadlines", self.deadlines == other.deadlines)?;
         differ("holdings", self.holdings == other.holdings)?;
-        differ("counts", counts(self) == counts(other))?;
-        differ("conversations", talks(self) == talks(other))?;
-        differ("arrivals", same_sets(&self.arrivals, &other.arrivals))?;
-        differ("the backlog", same_sets(&self.backlog, &other.backlog))?;
-        differ("parked chats", same_sets(&self.parked, &other.parked))?;
+        differ("counts", same_maps(&self.counts, &other.counts))?;
+        let same_conversations = same_maps(&self.conversations, &other.conversations);
+        differ("conversations", same_conversations)?;
+        differ("arrivals", same_maps(&self.arrivals, &other.arrivals))?;
+        differ("the backlog", same_maps(&self.backlog, &other.backlog))?;
+        differ("parked chats", same_maps(&self.parked, &other.parked))?;
         differ("turns", self.turns == other.turns)?;
         differ("order", order(self) == order(other))?;
         differ("sessions by node", self.nodes == other.nodes)?;
@@ -74,45 +60,21 @@ impl Index {
         };
         differ("chat groups", waiting(self) == waiting(other))?;
         let reach = |i: &Index| {
-            let names: BTreeMap<ChatGroupId, &ChatGroup> = i
-                .chat_group_ids
-                .iter()
-                .map(|(key, id)| (*id, key))
-                .collect();
+            let keys = i.chat_group_keys();
             let some = i.agent_groups.iter().filter(|b| !b.members.is_empty());
-            let rows = some.map(|b| {
-                (
-                    b.key.clone(),
-                    b.chat_groups
-                        .iter()
-                        .map(|(l, s)| (names[l].clone(), *s))
-                        .collect::<BTreeSet<_>>(),
-                )
-            });
-            rows.collect::<BTreeMap<_, _>>()
+            some.map(|b| (b.key.clone(), name_steps(&keys, &b.chat_groups)))
+                .collect::<BTreeMap<_, _>>()
         };
         differ("eligible chat groups", reach(self) == reach(other))?;
-        let heavy = |i: &Index| {
-            let names = i.chat_group_ids.iter().map(|(key, id)| (*id, key));
-            let names: BTreeMap<ChatGroupId, &ChatGroup> = names.collect();
-            let rows = i.heavy.iter().map(|(l, s)| (names[l].clone(), *s));
-            rows.collect::<BTreeSet<_>>()
-        };
+        let heavy = |i: &Index| name_steps(&i.chat_group_keys(), &i.heavy);
         differ("heavy chats", heavy(self) == heavy(other))?;
         let held = |i: &Index| {
-            let names = i.chat_group_ids.iter().map(|(key, id)| (*id, key));
-            let names: BTreeMap<ChatGroupId, &ChatGroup> = names.collect();
-            let some = i
-                .held
-                .iter()
-                .filter(|(_, chat_groups)| !chat_groups.is_empty());
-            let rows = some.map(|(agent, chat_groups)| {
-                let chat_groups = chat_groups.iter().map(|(l, s)| (names[l].clone(), *s));
-                (agent.clone(), chat_groups.collect::<BTreeSet<_>>())
-            });
-            rows.collect::<BTreeMap<_, _>>()
+            let keys = i.chat_group_keys();
+            let rows = i.held.iter();
+            rows.map(|(agent, steps)| (agent.clone(), name_steps(&keys, steps)))
+                .collect::<BTreeMap<_, _>>()
         };
-        differ("held chats", held(self) == held(other))?;
+        differ("held chats", same_maps(&held(self), &held(other)))?;
         differ("pages by node", self.pages == other.pages)?;
         differ("assists", self.assists == other.assists)?;
         differ("contacts", self.contacts == other.contacts)?;
@@ -122,13 +84,25 @@ impl Index {
         differ("agents at work", self.at_work == other.at_work)?;
         differ("service", self.slides == other.slides)
     }
+
+    fn chat_group_keys(&self) -> BTreeMap<ChatGroupId, &ChatGroup> {
+        let ids = self.chat_group_ids.iter();
+        ids.map(|(key, id)| (*id, key)).collect()
+    }
 }
 
-/// Compares two maps of sets. An empty set equals a missing one.
-fn same_sets<K: Ord, V: Ord>(
-    one: &BTreeMap<K, BTreeSet<V>>,
-    other: &BTreeMap<K, BTreeSet<V>>,
-) -> bool {
-    let filled = one.iter().filter(|(_, set)| !set.is_empty());
-    filled.eq(other.iter().filter(|(_, set)| !set.is_empty()))
+/// Replaces the id of each step's chat group with its key.
+fn name_steps(
+    keys: &BTreeMap<ChatGroupId, &ChatGroup>,
+    steps: &BTreeSet<(ChatGroupId, usize)>,
+) -> BTreeSet<(ChatGroup, usize)> {
+    let named = steps.iter().map(|(id, step)| (keys[id].clone(), *step));
+    named.collect()
+}
+
+/// Compares two maps. An empty value equals a missing one.
+fn same_maps<K: Ord, V: Default + PartialEq>(one: &BTreeMap<K, V>, other: &BTreeMap<K, V>) -> bool {
+    let empty = V::default();
+    let filled = one.iter().filter(|(_, value)| **value != empty);
+    filled.eq(other.iter().filter(|(_, value)| **value != empty))
 }
