@@ -2,13 +2,13 @@
 
 pub mod calendar;
 #[cfg(test)]
-mod fields;
-#[cfg(test)]
 mod generated_tests;
 mod hours;
 mod merge;
 mod objects;
 mod reader;
+#[cfg(test)]
+mod reference_tests;
 mod references;
 mod rules;
 mod scalars;
