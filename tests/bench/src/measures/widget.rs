@@ -134,14 +134,15 @@ impl WidgetBrowser {
     /// Makes the calls of `deliverWaiting` in node/pages/embed/sending.js. Returns the chat's id.
     async fn start_chat(&mut self, request_id: &str) -> anyhow::Result<(Value, StartTimes)> {
         let began = Instant::now();
-        self.call_ok(GET_WIDGET, json!({})).await?;
+        let thread = self.call_ok(GET_WIDGET, json!({})).await?;
+        let has_thread = thread["chat"].is_object() || thread["earlierChats"].is_array();
 
         let sent = Instant::now();
         let started = self.call_ok(START_CHAT, describe_chat(request_id)).await?;
         let call_ms = sent.elapsed().as_secs_f64() * 1e3;
 
-        // The widget checks that the browser has kept the cookie.
-        if started["token"].is_string() {
+        // The widget checks that the browser has kept the cookie, unless a thread has shown that.
+        if started["token"].is_string() && !has_thread {
             self.call_ok(GET_WIDGET, json!({})).await?;
         }
         let whole_ms = began.elapsed().as_secs_f64() * 1e3;
