@@ -17,6 +17,7 @@ pub mod language;
 pub mod leadership;
 pub mod local_replica;
 pub mod membership;
+pub mod overload;
 pub mod pagination;
 pub mod prepare;
 pub mod replay;

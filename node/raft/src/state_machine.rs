@@ -42,7 +42,7 @@ use crate::types::{
 
 /// Limits on the lag of the state on disk. A key that changes repeatedly within them is written
 /// once. No entry is applied during a flush, so more records would delay messages.
-const UNFLUSHED_RECORDS_MAX: usize = 2_048;
+const UNFLUSHED_RECORDS_MAX: usize = 1_024;
 /// Counts commands and history. A restart reapplies the unflushed entries.
 const UNFLUSHED_BYTES_MAX: usize = 1 << 20;
 

@@ -9,7 +9,7 @@ use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::stream::BoxStream;
@@ -17,12 +17,11 @@ use futures::{Stream, StreamExt as _};
 use meridian_base::env::{Connections, IncomingConnection, client_prefix};
 use meridian_base::metrics;
 use meridian_base::tls::{ListenerKind, Tls};
+use meridian_engine::overload::ArrivalPace;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::arrival_pace::pace_accepts;
-use super::overload::ReadPause;
 use super::proxies::TrustedProxies;
 use super::{CallSource, Caller, LimitExceeded, PerAddressLimit, Permit};
 
@@ -43,7 +42,6 @@ pub struct ClientConnection {
     proxies: Option<TrustedProxies>,
     /// Bytes received so far and the deadline, until the preface is complete.
     preface: Option<(usize, Pin<Box<Sleep>>)>,
-    pause: ReadPause,
     _permit: Permit,
 }
 
@@ -64,7 +62,15 @@ pub fn accept_clients(
         number += 1;
         ready(admit_client(connection, number, &limit, &proxies))
     });
-    let clients = pace_accepts(clients, open);
+    let pace = Arc::new(ArrivalPace::for_connections());
+    let clients = clients.then(move |client| {
+        let pace = pace.clone();
+        let open = open.in_use();
+        async move {
+            pace.wait_turn(open).await;
+            client
+        }
+    });
 
     let Some(tls) = tls else {
         return clients.boxed();
@@ -175,7 +181,6 @@ fn admit_client(
             .filter(|a| proxies.contains(*a))
             .map(|_| proxies.clone()),
         preface: Some((0, Box::pin(sleep(PREFACE_TIMEOUT)))),
-        pause: ReadPause::new(number),
         _permit: permit,
     })
 }
@@ -195,7 +200,6 @@ impl ClientConnection {
             source: self.source,
             identity: self.connection.identity(),
             proxies: self.proxies.clone(),
-            pause: self.pause.signal.clone(),
         }
     }
 }
@@ -207,10 +211,7 @@ impl AsyncRead for ClientConnection {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
-        let Self {
-            connection, pause, ..
-        } = &mut *self;
-        let read = pause.poll_read(cx, |cx| Pin::new(connection).poll_read(cx, buf));
+        let read = Pin::new(&mut self.connection).poll_read(cx, buf);
         let Some((received, deadline)) = &mut self.preface else {
             return read;
         };
@@ -238,7 +239,6 @@ impl AsyncWrite for ClientConnection {
         cx: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
-        ready!(self.pause.poll_write_turn(cx));
         Pin::new(&mut self.connection).poll_write(cx, buf)
     }
 
@@ -255,7 +255,6 @@ impl AsyncWrite for ClientConnection {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        ready!(self.pause.poll_write_turn(cx));
         Pin::new(&mut self.connection).poll_write_vectored(cx, bufs)
     }
 

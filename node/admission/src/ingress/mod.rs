@@ -2,21 +2,17 @@
 //!
 //! - [`connection_limiter`] limits connections, and [`serve`] the memory of each.
 //! - [`calls`] limits concurrent calls and partly received requests, and [`lists`] their entries.
-//! - [`overload`] rejects a flood of new chats before it costs much.
-//! - [`arrival_pace`] makes new clients wait while the node lags.
 //! - [`pings`] detects dead clients.
 //! - [`unsent`] limits responses that clients do not read.
 //! - [`transfers`] shares the slots for uploads and downloads.
 //!
 //! Clients are identified by source address, or by `X-Forwarded-For` from a trusted proxy
 //! ([`proxies`]). One address gets at most half of each limit. Clients behind other proxies share
-//! an address, so writes are also queued per connection ([`meridian_engine::driver::write_queue`]).
+//! an address, so writes are also queued per connection ([`meridian_engine::overload`]).
 
-mod arrival_pace;
 pub mod calls;
 pub mod connection_limiter;
 pub mod lists;
-mod overload;
 pub mod peers;
 mod pings;
 pub mod proxies;
@@ -30,13 +26,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use meridian_engine::driver::CallSource;
-use meridian_engine::driver::write_queue::FairWriteQueue;
+use meridian_engine::overload::{FairWriteQueue, reject_new_chat};
 use meridian_tls::Identity;
 use parking_lot::Mutex;
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderMap, Request, Response};
 
-use self::overload::{PauseSignal, reject_new_chat};
 use self::proxies::TrustedProxies;
 
 /// The source and identity of a caller.
@@ -49,8 +44,6 @@ pub struct Caller {
     identity: Option<Arc<Identity>>,
     /// Set if the connection comes from a trusted proxy.
     proxies: Option<TrustedProxies>,
-    /// Asks the connection to pause its reads.
-    pause: Arc<PauseSignal>,
 }
 
 impl Caller {
@@ -77,7 +70,7 @@ pub(crate) fn reject_excess_chat(
     request: &Request<Body>,
 ) -> Option<Response<Body>> {
     let caller = request.extensions().get::<Caller>()?;
-    reject_new_chat(writes, caller, request.uri().path())
+    reject_new_chat(writes, caller.source, request.uri().path())
 }
 
 /// A concurrency limit of which one address gets only a share.

@@ -19,7 +19,8 @@ use hyper_util::service::TowerToHyperService;
 use jiff::Timestamp;
 use jiff::fmt::rfc2822::DateTimePrinter;
 use meridian_base::metrics;
-use meridian_engine::driver::write_queue::FairWriteQueue;
+use meridian_base::protocol::START_CHAT_PATH;
+use meridian_engine::overload::{ArrivalPace, FairWriteQueue, reject_new_chat};
 use meridian_runtime::spawn_task;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
@@ -30,10 +31,8 @@ use tonic::codegen::{Bytes, StdError};
 use tonic::metadata::GRPC_CONTENT_TYPE;
 use tower::{Service, ServiceExt as _, service_fn};
 
-use super::arrival_pace::{ArrivalPace, is_paced_chat};
 use super::connection_limiter::{ClientConnection, limit_label};
-use super::overload::reject_new_chat;
-use super::pings::{PING_INTERVAL, PingTimer};
+use super::pings::{PING_INTERVAL, PingTimer, WIDGET_PREFIX};
 use super::unsent::{SEND_TIMEOUT, SendBudget, StreamExecutor};
 use super::{Caller, PerAddressLimit, unread};
 
@@ -63,13 +62,15 @@ const BACKUP_SEND_TIMEOUT: Duration = Duration::from_secs(600);
 const ERROR_BYTES_MAX: usize = 4 << 10;
 /// Size to which a longer message is cut.
 const ERROR_START_BYTES: usize = 200;
+/// The largest new chat that may wait for its turn. No budget covers a body until it is read.
+const WAITING_BYTES_MAX: u64 = 4 << 10;
 
 /// The limits on the responses of one connection.
 struct ResponseLimits {
     count: PerAddressLimit,
     bytes: SendBudget,
     connection: AbortHandle,
-    new_chats: ArrivalPace,
+    new_chats: Arc<ArrivalPace>,
 }
 
 /// Serves `clients` until `stopped`, then waits for their connections to close.
@@ -107,7 +108,7 @@ pub async fn serve_http<S>(
 
     let budget = SendBudget::default();
     let _sweeps = AbortOnDropHandle::new(spawn_task(budget.clone().run_sweeps()));
-    let new_chats = ArrivalPace::for_new_chats(response_limit.clone());
+    let new_chats = Arc::new(ArrivalPace::for_new_chats());
     let connections = GracefulShutdown::new();
     {
         // Dropped at the end of this block, which closes the listener.
@@ -130,7 +131,8 @@ pub async fn serve_http<S>(
                 let caller = caller.for_request(request.headers());
                 if let Some(writes) = &writes
                     && request.headers().get(CONTENT_TYPE) == Some(&GRPC_CONTENT_TYPE)
-                    && let Some(response) = reject_new_chat(writes, &caller, request.uri().path())
+                    && let Some(response) =
+                        reject_new_chat(writes, caller.source, request.uri().path())
                 {
                     return ready(Ok(response)).boxed();
                 }
@@ -174,7 +176,7 @@ where
     };
     if is_paced_chat(&request) {
         // Boxed to keep the future of every other request small.
-        Box::pin(limits.new_chats.wait_turn()).await;
+        Box::pin(limits.new_chats.wait_turn(limits.count.in_use())).await;
     }
 
     let timeout = match request.uri().path() {
@@ -195,6 +197,14 @@ where
     shorten_error(response.headers_mut());
     add_date(response.headers_mut());
     Ok(response.map(|body| exchange.meter_body(body)))
+}
+
+/// Returns true for a widget's request that starts a chat and is small enough to wait.
+fn is_paced_chat(request: &Request<impl http_body::Body>) -> bool {
+    let (path, bytes) = (request.uri().path(), request.body().size_hint().upper());
+    path.starts_with(WIDGET_PREFIX)
+        && path.ends_with(START_CHAT_PATH)
+        && bytes.is_some_and(|bytes| bytes <= WAITING_BYTES_MAX)
 }
 
 /// Adds the `Date` header that caches need, unless the response is gRPC.
@@ -275,5 +285,21 @@ mod tests {
             0
         );
         assert!(page[DATE].is_sensitive());
+    }
+
+    #[test]
+    fn only_small_new_chats_of_widgets_wait() {
+        let waits = |prefix: &str, method: &str, bytes| {
+            let request = Request::post(format!("{prefix}{method}")).body("x".repeat(bytes));
+            is_paced_chat(&request.unwrap())
+        };
+        let widget = "/embed/shop/api";
+        let watch = "/livechat.v1.ConversationService/WatchConversation";
+
+        assert!(waits(widget, START_CHAT_PATH, 100));
+        assert!(!waits(widget, START_CHAT_PATH, 5_000));
+        assert!(!waits("", START_CHAT_PATH, 100));
+        assert!(!waits(widget, watch, 100));
+        assert!(!waits("/embed/shop", "/node", 0));
     }
 }

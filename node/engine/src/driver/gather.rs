@@ -20,10 +20,12 @@ use tokio::time::timeout;
 
 use super::Driver;
 use super::error::{AttemptError, WriteError};
-use super::write_queue::WritePermit;
+use crate::overload::{FairWriteQueue, WritePermit, WritePressure};
 
 /// The longest pause after a batch. It ends early once all batches are answered.
 const GATHER_PAUSE: Duration = Duration::from_millis(5);
+/// The longest pause while writes miss their target latency. Larger batches cost less per write.
+const PRESSED_PAUSE: Duration = Duration::from_millis(20);
 /// Maximum bytes of commands in a batch, which then fits the control lane. A larger one goes alone.
 const BATCH_BYTES_MAX: usize = 32 << 10;
 
@@ -45,13 +47,17 @@ pub(super) struct WriteGatherer {
 
 impl WriteGatherer {
     /// Starts the task on the current runtime.
-    pub(super) fn start(driver: Weak<Driver>) -> Self {
+    pub(super) fn start(driver: Weak<Driver>, permits: FairWriteQueue) -> Self {
         let (writes, queue) = mpsc::unbounded_channel();
-        spawn_task(gather_batches(queue, move |batch| {
-            // A panic must fail one batch, not all later writes.
-            let sent = AssertUnwindSafe(send_batch(driver.clone(), batch));
-            sent.catch_unwind().map(drop)
-        }));
+        spawn_task(gather_batches(
+            queue,
+            move || permits.pressure(),
+            move |batch| {
+                // A panic must fail one batch, not all later writes.
+                let sent = AssertUnwindSafe(send_batch(driver.clone(), batch));
+                sent.catch_unwind().map(drop)
+            },
+        ));
         Self { writes }
     }
 
@@ -76,6 +82,7 @@ impl WriteGatherer {
 /// Passes batches to `send` until the queue closes, and drives the futures that it returns.
 async fn gather_batches<F: Future<Output = ()>>(
     mut queue: mpsc::UnboundedReceiver<PendingWrite>,
+    read_pressure: impl Fn() -> WritePressure,
     send: impl Fn(Vec<PendingWrite>) -> F,
 ) {
     let mut in_flight = FuturesUnordered::<F>::new();
@@ -104,9 +111,13 @@ async fn gather_batches<F: Future<Output = ()>>(
         }
         in_flight.push(send(batch));
 
+        let pause = match read_pressure() {
+            WritePressure::Calm => GATHER_PAUSE,
+            WritePressure::Slow | WritePressure::Flooded => PRESSED_PAUSE,
+        };
         // The queue is not polled during the pause, so a new write wakes no thread.
         let answered = async { while in_flight.next().await.is_some() {} };
-        let _ = timeout(GATHER_PAUSE, answered).await;
+        let _ = timeout(pause, answered).await;
     }
 }
 
@@ -173,19 +184,28 @@ mod tests {
     use parking_lot::Mutex;
     use tokio::time::{Instant, sleep, sleep_until};
 
+    use super::WritePressure::{Calm, Slow};
     use super::*;
 
     /// Sends writes of `(arrival in ms, bytes)`. Returns each batch's departure in ms and length.
-    async fn time_batches(round_trip_ms: u64, arrivals: &[(u64, usize)]) -> Vec<(u64, usize)> {
+    async fn time_batches(
+        pressure: WritePressure,
+        round_trip_ms: u64,
+        arrivals: &[(u64, usize)],
+    ) -> Vec<(u64, usize)> {
         let began = Instant::now();
         let departures = Arc::new(Mutex::new(Vec::new()));
         let recorded = departures.clone();
         let (writes, queue) = mpsc::unbounded_channel();
-        let task = tokio::spawn(gather_batches(queue, move |batch| {
-            let at_ms = began.elapsed().as_millis() as u64;
-            recorded.lock().push((at_ms, batch.len()));
-            sleep(Duration::from_millis(round_trip_ms))
-        }));
+        let task = tokio::spawn(gather_batches(
+            queue,
+            move || pressure,
+            move |batch| {
+                let at_ms = began.elapsed().as_millis() as u64;
+                recorded.lock().push((at_ms, batch.len()));
+                sleep(Duration::from_millis(round_trip_ms))
+            },
+        ));
 
         for &(at_ms, bytes) in arrivals {
             sleep_until(began + Duration::from_millis(at_ms)).await;
@@ -204,27 +224,34 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_lone_write_never_waits() {
-        let batches = time_batches(1, &[(1, 9), (3, 9), (5, 9)]).await;
+        let batches = time_batches(Calm, 1, &[(1, 9), (3, 9), (5, 9)]).await;
         assert_eq!(batches, [(1, 1), (3, 1), (5, 1)]);
     }
 
     #[tokio::test(start_paused = true)]
     async fn an_answer_ends_the_pause() {
-        let batches = time_batches(3, &[(1, 9), (2, 9), (3, 9)]).await;
+        let batches = time_batches(Calm, 3, &[(1, 9), (2, 9), (3, 9)]).await;
         assert_eq!(batches, [(1, 1), (4, 2)]);
     }
 
     #[tokio::test(start_paused = true)]
     async fn batches_overlap_on_a_long_link() {
         let pause_ms = GATHER_PAUSE.as_millis() as u64;
-        let batches = time_batches(220, &[(1, 9), (2, 9), (3, 9), (100, 9)]).await;
+        let batches = time_batches(Calm, 220, &[(1, 9), (2, 9), (3, 9), (100, 9)]).await;
         assert_eq!(batches, [(1, 1), (1 + pause_ms, 2), (100, 1)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn pressure_lengthens_the_pause_but_not_beyond_the_answer() {
+        let arrivals = [(1, 9), (2, 9), (9, 9)];
+        assert_eq!(time_batches(Slow, 220, &arrivals).await, [(1, 1), (21, 2)]);
+        assert_eq!(time_batches(Slow, 10, &arrivals).await, [(1, 1), (11, 2)]);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_large_command_goes_alone() {
         let large = (2, BATCH_BYTES_MAX + 1);
-        let batches = time_batches(3, &[(1, 9), (2, 9), large, (2, 9), (2, 9)]).await;
+        let batches = time_batches(Calm, 3, &[(1, 9), (2, 9), large, (2, 9), (2, 9)]).await;
         assert_eq!(batches, [(1, 1), (4, 1), (4, 1), (4, 2)]);
     }
 }

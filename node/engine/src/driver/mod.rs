@@ -4,7 +4,6 @@
 //! applied once. A linearizable read waits until this replica has applied every write acknowledged
 //! before it.
 
-pub mod adaptive_limit;
 mod challenges;
 mod chat_changes;
 mod error;
@@ -15,8 +14,6 @@ mod lifecycle;
 mod read;
 mod readiness;
 mod rebuild;
-mod retry_schedule;
-mod round_robin;
 mod storage;
 #[cfg(test)]
 mod tests;
@@ -24,7 +21,6 @@ mod time;
 mod typing;
 mod upgrade;
 mod write;
-pub mod write_queue;
 
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -42,12 +38,11 @@ use tokio::sync::watch;
 
 use self::chat_changes::{CHANGE_BURST, CHANGE_INTERVAL};
 use self::gather::WriteGatherer;
-use self::retry_schedule::RetrySchedule;
 use crate::cluster_time::ClusterTime;
-use crate::driver::write_queue::FairWriteQueue;
 use crate::history::HistoryReader;
 use crate::leadership::LeadershipTracker;
 use crate::local_replica::LocalReplica;
+use crate::overload::{FairWriteQueue, RetrySchedule};
 use crate::replica::ReplicaProgress;
 use crate::sessions::Sessions;
 use crate::storage_budget::StorageBudget;
@@ -111,6 +106,9 @@ impl Driver {
         leadership: LeadershipTracker,
         timing: &Timing,
     ) -> Arc<Self> {
+        let write_time = timing.write_latency_target();
+        let writes = FairWriteQueue::new(write_time, IN_FLIGHT_BOUNDS, WAITING_MAX);
+
         Arc::new_cyclic(|this| Self {
             this: this.clone(),
             runtime: Handle::current(),
@@ -121,13 +119,9 @@ impl Driver {
             lifecycle: Lifecycle::default(),
             progress,
             subscriptions,
-            writes: FairWriteQueue::new(
-                timing.write_latency_target(),
-                IN_FLIGHT_BOUNDS,
-                WAITING_MAX,
-            ),
+            writes: writes.clone(),
             retries: RetrySchedule::default(),
-            gatherer: WriteGatherer::start(this.clone()),
+            gatherer: WriteGatherer::start(this.clone(), writes),
             storage: StorageBudget::default(),
             chat_changes: RateLimiter::new(CHANGE_BURST, CHANGE_INTERVAL),
             disk_reserve: OnceLock::new(),

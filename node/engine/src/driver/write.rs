@@ -13,9 +13,9 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::{Instrument as _, Span};
 
 use super::error::WriteError;
-use super::write_queue::{FairWriteQueue, QueueFull, WritePermit, WritePriority};
 use super::{Driver, WRITE_TIMEOUT};
 use crate::convert::command::{self, RequestKey};
+use crate::overload::{FairWriteQueue, QueueFull, WritePermit, WritePriority};
 use crate::prepare::prepare_command;
 use crate::storage_budget::Payer;
 

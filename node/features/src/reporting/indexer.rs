@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use meridian_duration::Backoff;
 use meridian_engine::driver::WriteError;
-use meridian_engine::driver::write_queue::WritePressure;
 use meridian_engine::history::HistoryError;
+use meridian_engine::overload::WritePressure;
 use meridian_proto::livechat::v1::Event;
 use meridian_proto::livechat::v1::event::Fact;
 use meridian_reporting::{Cursor, Cutoffs, Store, StoreError};

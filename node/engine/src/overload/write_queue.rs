@@ -16,10 +16,9 @@ use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
-use super::CallSource;
-use super::adaptive_limit::AdaptiveLimit;
-pub use super::adaptive_limit::WritePressure;
+use super::adaptive_limit::{AdaptiveLimit, WritePressure};
 use super::round_robin::RoundRobinQueues;
+use crate::driver::CallSource;
 
 /// Conversations and new chats each get at least one in this many permits and queue slots.
 /// Otherwise a flood of a higher priority would lock them out.

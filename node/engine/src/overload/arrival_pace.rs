@@ -10,17 +10,10 @@
 //! A visitor who returns to a chat waits only once. Their handshake is most of their cost, and a
 //! timeout would repeat it.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{Stream, StreamExt as _};
-use meridian_base::protocol::START_CHAT_PATH;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
-use tonic::codegen::http::Request;
-
-use super::PerAddressLimit;
-use super::pings::WIDGET_PREFIX;
 
 /// Open connections or calls from which arrivals are paced. Fewer are not the cause of a lag.
 const CROWD: usize = 1_000;
@@ -41,16 +34,12 @@ const PROBE: Duration = Duration::from_millis(1);
 const PAUSE_FACTOR: u32 = 10;
 /// The longest pause.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// The largest request body that may wait. No budget covers a body until it is read.
-const WAITING_BYTES_MAX: u64 = 4 << 10;
 
-/// A line of arrivals, served in order. Clones share the line.
-#[derive(Clone)]
-pub(super) struct ArrivalPace {
+/// A line of arrivals, served in order.
+pub struct ArrivalPace {
     limits: PaceLimits,
-    open: PerAddressLimit,
     /// Arrivals that may pass before the next measurement.
-    passes: Arc<Mutex<usize>>,
+    passes: Mutex<usize>,
 }
 
 #[derive(Clone, Copy)]
@@ -61,38 +50,27 @@ struct PaceLimits {
     lag_max: Duration,
 }
 
-/// Yields `connections`, with pauses while `open` counts a crowd and the runtime lags.
-pub(super) fn pace_accepts<T>(
-    connections: impl Stream<Item = T>,
-    open: PerAddressLimit,
-) -> impl Stream<Item = T> {
-    let pace = ArrivalPace::new(CONNECTIONS, open);
-    connections.then(move |connection| {
-        let pace = pace.clone();
-        async move {
-            pace.wait_turn().await;
-            connection
-        }
-    })
-}
-
 impl ArrivalPace {
-    /// Creates the line of a listener's new chats. `calls` counts its open calls.
-    pub(super) fn for_new_chats(calls: PerAddressLimit) -> Self {
-        Self::new(NEW_CHATS, calls)
+    /// Creates the line of a listener's connections.
+    pub fn for_connections() -> Self {
+        Self::new(CONNECTIONS)
     }
 
-    fn new(limits: PaceLimits, open: PerAddressLimit) -> Self {
+    /// Creates the line of a listener's new chats.
+    pub fn for_new_chats() -> Self {
+        Self::new(NEW_CHATS)
+    }
+
+    fn new(limits: PaceLimits) -> Self {
         Self {
             limits,
-            open,
-            passes: Arc::default(),
+            passes: Mutex::default(),
         }
     }
 
-    /// Waits for the turn of one arrival.
-    pub(super) async fn wait_turn(&self) {
-        if self.open.in_use() < CROWD {
+    /// Waits for the turn of one arrival, while `open` connections or calls exist.
+    pub async fn wait_turn(&self, open: usize) {
+        if open < CROWD {
             return;
         }
 
@@ -103,14 +81,6 @@ impl ArrivalPace {
         }
         *passes -= 1;
     }
-}
-
-/// Returns true for a widget's request that starts a chat and is small enough to wait.
-pub(super) fn is_paced_chat(request: &Request<impl http_body::Body>) -> bool {
-    let (path, bytes) = (request.uri().path(), request.body().size_hint().upper());
-    path.starts_with(WIDGET_PREFIX)
-        && path.ends_with(START_CHAT_PATH)
-        && bytes.is_some_and(|bytes| bytes <= WAITING_BYTES_MAX)
 }
 
 async fn pause_while_lagging(lag_max: Duration) {
@@ -127,16 +97,9 @@ async fn pause_while_lagging(lag_max: Duration) {
 mod tests {
     use std::pin::pin;
 
-    use futures::{poll, stream};
+    use futures::poll;
 
     use super::*;
-    use crate::ingress::Permit;
-
-    fn open_calls(count: usize) -> (PerAddressLimit, Vec<Permit>) {
-        let open = PerAddressLimit::without_total(count);
-        let permits = Vec::from_iter((0..count).map(|_| open.try_acquire(None).unwrap()));
-        (open, permits)
-    }
 
     /// Returns the pause of an arrival in ms, if its task is polled `lag_ms` late.
     async fn time_pause(arrival: impl Future, lag_ms: u64) -> u128 {
@@ -152,13 +115,10 @@ mod tests {
     }
 
     /// Returns the pauses of an accept and of a new chat, in ms.
-    async fn time_pauses(calls: usize, lag_ms: u64) -> (u128, u128) {
-        let (open, _permits) = open_calls(calls);
-        let chats = ArrivalPace::for_new_chats(open.clone());
-        let accept = pace_accepts(stream::iter([()]), open).count();
+    async fn time_pauses(open: usize, lag_ms: u64) -> (u128, u128) {
         (
-            time_pause(accept, lag_ms).await,
-            time_pause(chats.wait_turn(), lag_ms).await,
+            time_pause(ArrivalPace::for_connections().wait_turn(open), lag_ms).await,
+            time_pause(ArrivalPace::for_new_chats().wait_turn(open), lag_ms).await,
         )
     }
 
@@ -168,21 +128,5 @@ mod tests {
         assert_eq!(time_pauses(CROWD, 20).await, (0, 0));
         assert_eq!(time_pauses(CROWD, 50).await, (0, 300));
         assert_eq!(time_pauses(CROWD, 250).await, (500, 1_000));
-    }
-
-    #[test]
-    fn only_small_new_chats_of_widgets_wait() {
-        let waits = |prefix: &str, method: &str, bytes| {
-            let request = Request::post(format!("{prefix}{method}")).body("x".repeat(bytes));
-            is_paced_chat(&request.unwrap())
-        };
-        let widget = "/embed/shop/api";
-        let watch = "/livechat.v1.ConversationService/WatchConversation";
-
-        assert!(waits(widget, START_CHAT_PATH, 100));
-        assert!(!waits(widget, START_CHAT_PATH, 5_000));
-        assert!(!waits("", START_CHAT_PATH, 100));
-        assert!(!waits(widget, watch, 100));
-        assert!(!waits("/embed/shop", "/node", 0));
     }
 }

@@ -18,11 +18,11 @@ const DELAY_MIN: Duration = Duration::from_millis(OVERLOAD_RETRY_MS);
 
 /// The time of the last retry that was assigned.
 #[derive(Default)]
-pub(super) struct RetrySchedule(Mutex<Option<Instant>>);
+pub(crate) struct RetrySchedule(Mutex<Option<Instant>>);
 
 impl RetrySchedule {
     /// Returns the delay of the next rejected write. Returns `None` while rejections are few.
-    pub(super) fn assign_delay(&self) -> Option<Duration> {
+    pub(crate) fn assign_delay(&self) -> Option<Duration> {
         let now = Instant::now();
         let mut last = self.0.lock();
 

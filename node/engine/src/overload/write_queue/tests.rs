@@ -5,8 +5,8 @@ use super::*;
 use futures::FutureExt as _;
 use tokio::time::advance;
 
-use crate::driver::adaptive_limit::WAIT_MAX;
-use crate::driver::round_robin::SWEEP_INTERVAL;
+use crate::overload::adaptive_limit::WAIT_MAX;
+use crate::overload::round_robin::SWEEP_INTERVAL;
 
 /// Returns a queue that allows one write in flight.
 fn single_permit_queue(waiting_max: usize) -> FairWriteQueue {
