@@ -93,10 +93,10 @@ async fn state_write_failure_is_permanent() {
         let entries = futures::stream::iter(entries.collect::<Vec<_>>());
         machine.apply(entries).await.unwrap_err().to_string()
     };
-    let first = next(20..1_000).await;
+    let first = next(20..2_000).await;
     assert!(first.contains("/db"), "{first}");
     assert_eq!(reader.failure(), Some(&*first));
-    let second = next(1_000..1_001).await;
+    let second = next(2_000..2_001).await;
     assert!(second.contains(&first), "{second}");
     assert_eq!(
         reader.last_applied(),
