@@ -9,7 +9,7 @@ use meridian_base::metrics;
 use meridian_base::rate_limit::RateLimiter;
 use meridian_base::settings::access::AccessSettings;
 use meridian_base::status::overloaded;
-use meridian_engine::driver::CallSource;
+use meridian_engine::overload::CallSource;
 use tonic::{Extensions, Status};
 
 use super::{Principal, Scope, check_rate};

@@ -25,8 +25,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use meridian_engine::driver::CallSource;
-use meridian_engine::overload::{FairWriteQueue, reject_new_chat};
+use meridian_engine::overload::{CallSource, FairWriteQueue, reject_new_chat};
 use meridian_tls::Identity;
 use parking_lot::Mutex;
 use tonic::body::Body;

@@ -12,6 +12,7 @@ use meridian_routing::model::effect::Reject;
 use tonic::Status;
 
 use crate::local_replica::ReplicaError;
+use crate::overload::QueueFull;
 use crate::storage_budget::StorageRefusal;
 
 /// Metadata key for a follower's leader hint.
@@ -30,7 +31,7 @@ pub enum WriteError {
     #[error("{0}")]
     Rejected(Reject),
     /// Too many writes are in flight or queued.
-    #[error("this node has too many writes waiting; try again shortly, or another node")]
+    #[error("{}", QueueFull)]
     Busy,
     /// Many conversations were rejected. This one must wait for its turn before it retries.
     #[error("this node has too many writes waiting; try again in {} ms", .0.as_millis())]

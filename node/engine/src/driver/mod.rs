@@ -51,7 +51,7 @@ use crate::subscriptions::Subscriptions;
 pub use self::error::WriteError;
 pub use self::leader::ForwardHandler;
 pub use self::lifecycle::Lifecycle;
-pub use self::write::{CallSource, WriteOrigin, WriteOutcome, WriteReservation};
+pub use self::write::{WriteOrigin, WriteOutcome, WriteReservation};
 
 /// Timeout for getting a write permit, and again for the write itself, including leader changes.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(15);

@@ -11,8 +11,9 @@ use tokio::time::timeout;
 use tonic::Status;
 use tonic_types::StatusExt as _;
 
-use super::{CallSource, IN_FLIGHT_BOUNDS, WAITING_MAX, WRITE_TIMEOUT, WriteOrigin};
+use super::{IN_FLIGHT_BOUNDS, WAITING_MAX, WRITE_TIMEOUT, WriteOrigin};
 use crate::convert::command;
+use crate::overload::CallSource;
 use crate::test_util::{TestNode, put_queue};
 
 #[tokio::test]

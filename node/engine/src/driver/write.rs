@@ -1,6 +1,5 @@
 //! Executes writes: validates and queues a command, sends it to the leader, and awaits its result.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
@@ -15,19 +14,9 @@ use tracing::{Instrument as _, Span};
 use super::error::WriteError;
 use super::{Driver, WRITE_TIMEOUT};
 use crate::convert::command::{self, RequestKey};
-use crate::overload::{FairWriteQueue, QueueFull, WritePermit, WritePriority};
+use crate::overload::{CallSource, FairWriteQueue, QueueFull, WritePermit, WritePriority};
 use crate::prepare::prepare_command;
 use crate::storage_budget::Payer;
-
-/// The address and connection of a call.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct CallSource {
-    /// The client's address, reduced by [`meridian_base::env::client_prefix`]. `None` on a network
-    /// without addresses, as in the simulation.
-    pub address: Option<IpAddr>,
-    /// The connection's number on this node.
-    pub connection: u64,
-}
 
 /// The origin of a write.
 #[derive(Clone, Debug, Default)]

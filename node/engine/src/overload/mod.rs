@@ -8,12 +8,13 @@ mod retry_schedule;
 mod round_robin;
 mod write_queue;
 
+use std::net::IpAddr;
 use std::sync::LazyLock;
 use std::time::Duration;
 
 use meridian_base::metrics;
 use meridian_base::protocol::START_CHAT_PATH;
-use tonic::Status;
+use meridian_base::status::overloaded;
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderMap, Response};
 
@@ -21,13 +22,22 @@ pub use self::adaptive_limit::WritePressure;
 pub use self::arrival_pace::ArrivalPace;
 pub(crate) use self::retry_schedule::RetrySchedule;
 pub use self::write_queue::{FairWriteQueue, QueueFull, WritePermit, WritePriority};
-use crate::driver::{CallSource, WriteError};
 
 /// The encoded rejection of a new chat.
 static REJECTION: LazyLock<HeaderMap> = LazyLock::new(|| {
-    let response = Status::from(WriteError::Busy).into_http::<Body>();
-    response.into_parts().0.headers
+    let status = overloaded(QueueFull.to_string());
+    status.into_http::<Body>().into_parts().0.headers
 });
+
+/// The address and connection of a call.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct CallSource {
+    /// The client's address, reduced by [`meridian_base::env::client_prefix`]. `None` on a network
+    /// without addresses, as in the simulation.
+    pub address: Option<IpAddr>,
+    /// The connection's number on this node.
+    pub connection: u64,
+}
 
 /// Returns the rejection of a call, if it starts a chat for which the write queue has no room.
 ///

@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::driver::CallSource;
+use super::CallSource;
 
 /// A queue loses a waiter only to one that stays this many times shorter. An eviction costs more
 /// than a rejection on arrival, so similar queues must not keep evicting each other.

@@ -16,9 +16,9 @@ use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
+use super::CallSource;
 use super::adaptive_limit::{AdaptiveLimit, WritePressure};
 use super::round_robin::RoundRobinQueues;
-use crate::driver::CallSource;
 
 /// Conversations and new chats each get at least one in this many permits and queue slots.
 /// Otherwise a flood of a higher priority would lock them out.
@@ -58,7 +58,8 @@ pub struct WritePermit {
 }
 
 /// Too many writes are queued, from this source or in total.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this node has too many writes waiting; try again shortly, or another node")]
 pub struct QueueFull;
 
 struct WriteBacklog {

@@ -19,9 +19,10 @@ use meridian_base::status::{
     StatusReason, conflict, invalid, not_found, overloaded, status_with_reason, unauthenticated,
 };
 use meridian_engine::convert::entry_view::attachment_to_api;
-use meridian_engine::driver::{CallSource, WriteError};
+use meridian_engine::driver::WriteError;
 use meridian_engine::grants::{TranscriptLink, UploadScope};
 use meridian_engine::history::HistoryError;
+use meridian_engine::overload::CallSource;
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::conversation::{Attachment, EntryList, Person, ScanVerdict};
 use serde_json::json;

@@ -43,7 +43,7 @@ impl RaftGroup {
         let written = self.raft.client_write_many(proposals).await;
         let results = written.map_err(stopped_error)?;
 
-        // The task holds the permit until the batch commits or fails, even if the caller stops waiting.
+        // The task holds the permit until the batch ends, even if the caller stops waiting.
         let collector = self.peers.runtime().spawn(collect_results(results, permit));
         collector.await.map_err(stopped_error)?
     }
