@@ -57,51 +57,28 @@ pub(super) fn choose_poll_interval(position: Option<u32>) -> Duration {
     (POLL_INTERVAL_PER_PLACE * position.unwrap_or(0)).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)
 }
 
-/// Returns a chat that is open or recently closed.
-fn find_in_state<T>(
-    driver: &Driver,
-    id: &ChatId,
-    show: ChatViewFn<T>,
-) -> Option<ChatStreamItem<T>> {
+/// Returns a view of a chat that is open or recently closed.
+fn find_in_state<T>(driver: &Driver, id: &ChatId, show: impl Fn(&State, &Chat) -> T) -> Option<T> {
     let state = driver.state();
-    state
-        .chats()
-        .get(id)
-        .map(|c| ChatStreamItem::new(&state, c, show))
+    state.chats().get(id).map(|chat| show(&state, chat))
 }
 
-/// Returns a chat from the state, or else from the history.
-async fn find_in_state_or_history<T>(
-    driver: &Driver,
-    id: &ChatId,
-    show: ChatViewFn<T>,
-) -> Result<ChatStreamItem<T>, Status> {
-    if let Some(now) = find_in_state(driver, id, show) {
-        return Ok(now);
-    }
-
-    let past = driver.history().read_closed_chat(id).await?;
-    let past = past.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))?;
-    Ok(ChatStreamItem::new(&driver.state(), &past, show))
-}
-
-/// Returns an open or closed chat.
+/// Returns a view of a chat from the state, or else from the history.
 ///
 /// # Errors
 /// NOT_FOUND, or an internal error.
 pub(super) async fn load_chat<T>(
     driver: &Driver,
     id: &ChatId,
-    show: ChatViewFn<T>,
+    show: impl Fn(&State, &Chat) -> T,
 ) -> Result<T, Status> {
-    {
-        // A single read needs no polling interval, which costs a look-up of the position.
-        let state = driver.state();
-        if let Some(chat) = state.chats().get(id) {
-            return Ok(show(&state, chat));
-        }
+    if let Some(view) = find_in_state(driver, id, &show) {
+        return Ok(view);
     }
-    Ok(find_in_state_or_history(driver, id, show).await?.view)
+
+    let past = driver.history().read_closed_chat(id).await?;
+    let past = past.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))?;
+    Ok(show(&driver.state(), &past))
 }
 
 /// Streams a chat's changes.
@@ -134,7 +111,8 @@ where
         driver.wait_linearizable().await?;
     }
 
-    let first = find_in_state_or_history(driver, &id, show).await?;
+    let read_item = move |state: &State, chat: &Chat| ChatStreamItem::new(state, chat, show);
+    let first = load_chat(driver, &id, read_item).await?;
     let is_visitor = presence.is_some();
     if is_visitor && !first.closed && !driver.lifecycle().is_ready() {
         return Err(WriteError::Starting.into());
@@ -184,6 +162,8 @@ impl<T: Clone + PartialEq> ChatStream<T> {
             send,
             last,
         } = self;
+        let show = *show;
+        let read_item = move |state: &State, chat: &Chat| ChatStreamItem::new(state, chat, show);
         let mut drain = DrainTimer::new(driver);
         if send.send(Box::new(Ok(last.view.clone()))).await.is_err() {
             return;
@@ -206,11 +186,11 @@ impl<T: Clone + PartialEq> ChatStream<T> {
                 }
             }
 
-            let now = match find_in_state(driver, id, *show) {
+            let now = match find_in_state(driver, id, read_item) {
                 Some(now) => now,
                 // The chat closed and left memory between two updates. Boxed to keep every stream's
                 // future small.
-                None => match Box::pin(find_in_state_or_history(driver, id, *show)).await {
+                None => match Box::pin(load_chat(driver, id, read_item)).await {
                     Ok(past) => past,
                     Err(why) => {
                         let _ = send.send(Box::new(Err(why))).await;
