@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use tokio::sync::Notify;
 
 use super::cluster::{RaftTestCluster, expect_soon};
-use super::store::{append_and_apply, entry, open_store};
+use super::store::{append, append_and_apply, entry, open_store};
 use super::{Counter, add_command, decode_number};
 use crate::ApplyOutput;
 use crate::RaftGroup;
@@ -171,6 +171,24 @@ async fn unflushed_entries_are_reapplied() {
     let again: Vec<_> = (1..3_000).map(|index| history_at(&reader, index)).collect();
     assert_eq!(again, all);
     assert!(all.iter().all(Option::is_some));
+}
+
+#[tokio::test]
+async fn changed_state_keys_count_towards_a_flush() {
+    for (names, is_flushed) in [(1, false), (700, true)] {
+        let dir = TempDir::new().unwrap();
+        let (db, mut machine) = open_store(dir.path());
+        // The history records alone are too few for a flush.
+        let entries = Vec::from_iter((0..700).map(|i| entry(1, i, &format!("c{}", i % names))));
+        append(&db, entries.clone()).await;
+        let entries = entries.into_iter().map(|entry| Ok((entry, None)));
+        machine.apply(futures::stream::iter(entries)).await.unwrap();
+        drop((machine, db));
+
+        let (_, mut machine) = open_store(dir.path());
+        let (applied, _) = machine.applied_state().await.unwrap();
+        assert_eq!(applied.unwrap().index > 0, is_flushed, "{names}");
+    }
 }
 
 /// Returns the history record of the command at `index`.

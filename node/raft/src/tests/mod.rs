@@ -84,6 +84,10 @@ impl StateMachine for Counter {
         }
     }
 
+    fn count_changes(&self) -> usize {
+        self.changed.len()
+    }
+
     fn take_changes(&mut self) -> WriteSet {
         let changed = std::mem::take(&mut self.changed).into_iter();
         changed
