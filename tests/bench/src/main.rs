@@ -60,6 +60,10 @@ struct BenchOptions {
     /// Shorten overload to the capacity, the flood and the recovery
     #[arg(long)]
     flood_only: bool,
+    /// Requests a second that replace overload's measured capacity, so that two builds get the
+    /// same loads
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
+    capacity: Option<u32>,
     #[command(flatten)]
     contact_sizes: measures::contacts::ContactSizes,
     #[command(flatten)]
@@ -148,6 +152,7 @@ async fn run_benchmarks(options: BenchOptions) -> anyhow::Result<()> {
         rounds: options.rounds.into(),
         seconds: options.seconds,
         flood_only: options.flood_only,
+        capacity: options.capacity,
         contact_sizes: options.contact_sizes,
         browser_sizes: options.browser_sizes,
     };

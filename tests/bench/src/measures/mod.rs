@@ -53,6 +53,8 @@ pub struct BenchContext {
     pub seconds: Option<u64>,
     /// True if the overload benchmark skips the loads before its flood.
     pub flood_only: bool,
+    /// Replaces the capacity to which the overload benchmark's loads refer, in requests a second.
+    pub capacity: Option<u32>,
     /// Sizes of the contacts benchmark.
     pub contact_sizes: contacts::ContactSizes,
     /// Sizes of the browsers benchmark.

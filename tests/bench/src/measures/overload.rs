@@ -55,8 +55,10 @@ const GOAL_MEMORY: f64 = 1.5;
 
 /// Results of one round.
 struct Round {
-    /// Requests per second before the flood. The load levels refer to it.
+    /// Requests per second to which the load levels refer: `capacity_before`, or `--capacity`.
     capacity: f64,
+    /// Requests per second before the flood.
+    capacity_before: f64,
     /// Requests per second after the recovery.
     capacity_after: f64,
     /// Results by position in [`LOAD_LEVELS`].
@@ -101,7 +103,7 @@ pub async fn measure_overload(bench: &BenchContext) -> anyhow::Result<Section> {
 
     Ok(Section {
         title: "Overload".to_owned(),
-        how: describe_method(choose_flood_window(bench)),
+        how: describe_method(bench),
         ..rounds.build_section(
             |rounds| vec![tabulate_levels(rounds), tabulate_rounds(rounds)],
             check_goals,
@@ -113,10 +115,15 @@ fn choose_flood_window(bench: &BenchContext) -> Duration {
     bench.adjust_window(bench.either(8, FLOOD_SECONDS))
 }
 
-fn describe_method(flood: Duration) -> String {
+fn describe_method(bench: &BenchContext) -> String {
+    let flood = choose_flood_window(bench);
+    let base = bench.capacity.map_or_else(
+        || "that rate".to_owned(),
+        |rate| format!("{rate} requests a second, which stand for the capacity in all goals"),
+    );
     format!(
         "Capacity is the throughput of {CLIENTS} closed-loop clients with one connection each. \
-         Visitors then arrive open-loop at each multiple of that rate. The flood lasts \
+         Visitors then arrive open-loop at each multiple of {base}. The flood lasts \
          {flood:?}, and the last window begins {RECOVERY:?} after it. Each visitor starts a \
          chat, retries once at once if rejected, and leaves if accepted. Latency counts from the \
          scheduled send time. A request that is still unsent after {PATIENCE:?} is dropped, and a \
@@ -171,9 +178,9 @@ fn tabulate_rounds(rounds: &[Round]) -> Table {
 
     for round in rounds {
         let values = [
-            round.capacity,
+            round.capacity_before,
             round.capacity_after,
-            round.capacity_after / round.capacity,
+            round.capacity_after / round.capacity_before,
             round.messages.per_second(),
             round.messages.failures() as f64,
             round.memory[0],
@@ -289,7 +296,8 @@ async fn play_round(bench: &BenchContext) -> anyhow::Result<Round> {
     cluster.add_agents(AGENTS, 1).await?;
 
     let channels = cluster.channels(CLIENTS, None).await?;
-    let capacity = measure_capacity(bench, &channels, "before").await?;
+    let capacity_before = measure_capacity(bench, &channels, "before").await?;
+    let capacity = bench.capacity.map_or(capacity_before, f64::from);
 
     let step = choose_step_window(bench);
     let mut levels = BTreeMap::new();
@@ -333,6 +341,7 @@ async fn play_round(bench: &BenchContext) -> anyhow::Result<Round> {
     cluster.stop().await;
     Ok(Round {
         capacity,
+        capacity_before,
         capacity_after,
         levels,
         messages,
