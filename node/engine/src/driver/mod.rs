@@ -22,7 +22,7 @@ mod typing;
 mod upgrade;
 mod write;
 
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use meridian_base::env::Environment;
@@ -33,7 +33,6 @@ use meridian_routing::ids::ChatId;
 use meridian_routing::state::State;
 use meridian_runtime::log_throttle::LogThrottle;
 use parking_lot::RwLockReadGuard;
-use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use self::chat_changes::{CHANGE_BURST, CHANGE_INTERVAL};
@@ -66,10 +65,6 @@ const WAITING_MAX: usize = 4_096;
 
 /// Executes the writes and linearizable reads of one group on one node.
 pub struct Driver {
-    /// Lets a write's task own the driver.
-    this: Weak<Self>,
-    /// Raft's runtime, which runs the queued writes of conversations.
-    runtime: Handle,
     node: NodeId,
     env: Environment,
     history: HistoryReader,
@@ -110,8 +105,6 @@ impl Driver {
         let writes = FairWriteQueue::new(write_time, IN_FLIGHT_BOUNDS, WAITING_MAX);
 
         Arc::new_cyclic(|this| Self {
-            this: this.clone(),
-            runtime: Handle::current(),
             node,
             env,
             history: HistoryReader::new(replica.clone()),

@@ -8,7 +8,6 @@ use meridian_proto::peer::v1::CommandResult;
 use meridian_routing::command::Command;
 use meridian_routing::model::effect::Answer;
 use tokio::time::{Instant, timeout};
-use tokio_util::task::AbortOnDropHandle;
 use tracing::{Instrument as _, Span};
 
 use super::error::WriteError;
@@ -65,17 +64,10 @@ impl Driver {
         command: Command,
     ) -> Result<WriteOutcome, WriteError> {
         let name = command.name();
-        let is_detached = is_conversation_write(&command) && self.writes.waiting() > 0;
         let reservation = origin.reservation.as_ref();
         let began = reservation.map_or_else(Instant::now, |held| held.requested_at);
 
-        let write = self.prepare_write(request, actor, origin, command)?;
-        let written = if is_detached {
-            self.spawn_write(write).await
-        } else {
-            write.await
-        };
-
+        let written = self.prepare_write(request, actor, origin, command).await;
         metrics::observe_write(name, label_result(&written), began.elapsed());
         written
     }
@@ -88,33 +80,18 @@ impl Driver {
         actor: String,
         origin: WriteOrigin,
         command: Command,
-    ) -> Result<BoxFuture<'static, Result<WriteOutcome, WriteError>>, WriteError> {
+    ) -> BoxFuture<'_, Result<WriteOutcome, WriteError>> {
         let prepared = prepare_command(&self.replica, command);
         request.digest = prepared.request_digest(&request);
 
         let span = open_write_span(&request, &actor, prepared.command());
         telemetry::set_parent(&span, &origin.traceparent);
 
-        let driver = self.this.upgrade().ok_or(WriteError::Stopping)?;
         let write = async move {
             let command = prepared.command();
-            driver
-                .write_traced(&request, &actor, &origin, command)
-                .await
+            self.write_traced(&request, &actor, &origin, command).await
         };
-        Ok(Box::pin(write.instrument(span)))
-    }
-
-    /// Runs a queued write on Raft's runtime, so that its permit never waits for a lagging caller.
-    async fn spawn_write(
-        &self,
-        write: BoxFuture<'static, Result<WriteOutcome, WriteError>>,
-    ) -> Result<WriteOutcome, WriteError> {
-        match AbortOnDropHandle::new(self.runtime.spawn(write)).await {
-            Ok(written) => written,
-            Err(ended) if ended.is_cancelled() => Err(WriteError::Stopping),
-            Err(ended) => Err(WriteError::internal(ended)),
-        }
+        Box::pin(write.instrument(span))
     }
 
     async fn write_traced(
