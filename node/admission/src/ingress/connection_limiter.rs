@@ -17,7 +17,6 @@ use futures::{Stream, StreamExt as _};
 use meridian_base::env::{Connections, IncomingConnection, client_prefix};
 use meridian_base::metrics;
 use meridian_base::tls::{ListenerKind, Tls};
-use meridian_engine::overload::ArrivalPace;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 use tokio_util::task::AbortOnDropHandle;
@@ -56,20 +55,10 @@ pub fn accept_clients(
     (listener, tls): (ListenerKind, Option<Arc<Tls>>),
 ) -> BoxStream<'static, ClientConnection> {
     let limit = PerAddressLimit::new(connections_max);
-    let open = limit.clone();
     let mut number = 0;
     let clients = skip_accept_errors(connections).filter_map(move |connection| {
         number += 1;
         ready(admit_client(connection, number, &limit, &proxies))
-    });
-    let pace = Arc::new(ArrivalPace::for_connections());
-    let clients = clients.then(move |client| {
-        let pace = pace.clone();
-        let open = open.in_use();
-        async move {
-            pace.wait_turn(open).await;
-            client
-        }
     });
 
     let Some(tls) = tls else {

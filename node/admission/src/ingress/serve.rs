@@ -108,7 +108,7 @@ pub async fn serve_http<S>(
 
     let budget = SendBudget::default();
     let _sweeps = AbortOnDropHandle::new(spawn_task(budget.clone().run_sweeps()));
-    let new_chats = Arc::new(ArrivalPace::for_new_chats());
+    let new_chats = Arc::new(ArrivalPace::default());
     let connections = GracefulShutdown::new();
     {
         // Dropped at the end of this block, which closes the listener.
