@@ -147,9 +147,8 @@ impl StateMachineStore {
         let end = summary.last;
         // The state is ahead of the log only between a snapshot install and the following purge.
         let installed = current.as_ref().map(|file| file.header().last_applied);
-        if last_applied.map(|id| id.index) > end.map(|id| id.index)
-            && installed != Some(applied.last_applied)
-        {
+        let is_ahead = last_applied.map(|id| id.index) > end.map(|id| id.index);
+        if is_ahead && installed != Some(applied.last_applied) {
             return Err(corrupt(format!(
                 "the applied index is {}, but the log ends at {}",
                 last_applied.map_or(0, |id| id.index),
@@ -190,7 +189,9 @@ impl StateMachineStore {
         snapshots::delete_other_generations(&shared.db, group, generation)?;
         let gate = RulesGate::decode(applied.gate);
         shared.restore_generation(generation, last_applied, membership, gate)?;
-        shared.check_state(summary.last_command.filter(|index| *index != gate.skipped))?;
+        // A log that a snapshot has overtaken may end in commands that never took effect.
+        let has_effect = |index: &u64| !is_ahead && *index != gate.skipped;
+        shared.check_state(summary.last_command.filter(has_effect))?;
         Ok(Self {
             shared,
             runner: InlineRunner::start(),

@@ -20,6 +20,7 @@ use crate::StateMachine;
 use crate::WriteSet;
 use crate::log_store::LogStore;
 use crate::state_machine::{StateMachineStore, StateReader};
+use crate::types::{Entry, Proposal, RulesId};
 
 #[tokio::test]
 async fn full_disk_postpones_a_snapshot() {
@@ -277,6 +278,48 @@ async fn rejects_a_state_at_the_wrong_index() {
         assert!(error.contains("applied index is 19"), "{error}");
     }
     open_at(19).unwrap();
+}
+
+#[tokio::test]
+async fn starts_on_a_snapshot_that_overtook_commands_without_effect() {
+    let skipped = |index| Entry {
+        payload: EntryPayload::Normal(Proposal::Command {
+            rules: RulesId(1),
+            bytes: Default::default(),
+        }),
+        ..entry(1, index, "a")
+    };
+    let blank = |index| Entry {
+        payload: EntryPayload::Blank,
+        ..entry(2, index, "a")
+    };
+    // The follower's last commands are for other rules, or were never committed.
+    let tails = [
+        (skipped(10), [skipped(10), skipped(11)]),
+        (entry(1, 10, "a"), [blank(10), blank(11)]),
+    ];
+
+    for (follower_tail, leader_tail) in tails {
+        let (from, to) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+        let (db, mut leader) = open_store(from.path());
+        append_and_apply(&db, &mut leader, 0..10, "a").await;
+        let entries = futures::stream::iter(leader_tail.map(|entry| Ok((entry, None))));
+        leader.apply(entries).await.unwrap();
+        let mut builder = leader.try_create_snapshot_builder(true).await.unwrap();
+        let snapshot = builder.build_snapshot().await.unwrap();
+
+        // The follower stops before it purges its log.
+        let (db, mut follower) = open_store(to.path());
+        append_and_apply(&db, &mut follower, 0..10, "a").await;
+        append(&db, [follower_tail]).await;
+        let installed = follower.install_snapshot(&snapshot.meta, snapshot.snapshot);
+        installed.await.unwrap();
+        drop(follower);
+
+        let counter = Counter::default();
+        let machine = Box::new(FixedIndexMachine { counter, index: 9 });
+        StateMachineStore::open(db, 1, to.path().join("snapshots"), machine).unwrap();
+    }
 }
 
 /// A state machine whose `apply` signals `begun`, then blocks on `end`.
