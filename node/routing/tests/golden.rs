@@ -34,10 +34,10 @@ fn run_script(script: &str) -> String {
     out
 }
 
-/// Every script named in the capability table of docs/guides/policy.md exists.
+/// Every script named in the capability table of README.md exists.
 #[test]
 fn the_documented_scripts_exist() {
-    let documents = include_str!("../../../docs/guides/policy.md");
+    let documents = include_str!("README.md");
     let (_, table) = documents
         .split_once("| capability | script |")
         .expect("the table");
@@ -48,7 +48,7 @@ fn the_documented_scripts_exist() {
     assert!(scripts.len() > 30, "{scripts:?}");
     for name in scripts {
         let path = folder.join(format!("{name}.txt"));
-        assert!(path.exists(), "docs/guides/policy.md names '{name}'");
+        assert!(path.exists(), "README.md names '{name}'");
     }
 }
 
