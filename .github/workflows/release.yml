@@ -1,5 +1,5 @@
-# Tests and builds a tag such as v0.1.0, and drafts its release. A maintainer publishes the draft.
-# A manual run builds the same files without a release.
+# Tests and builds a tag such as v0.1.0 for x86-64 and ARM, and drafts its release.
+# A maintainer publishes the draft. A manual run builds the same files without a release.
 name: release
 
 on:
@@ -12,20 +12,13 @@ permissions:
 
 jobs:
   test:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 180
-    container:
-      image: rust:1-bookworm
-      # The tests create network namespaces.
-      options: --privileged --init
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          persist-credentials: false
-      - run: make check test-all test-acme PROFILE=ci
+    uses: ./.github/workflows/test.yml
 
   build:
-    runs-on: ubuntu-24.04
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
     container:
       # The programs run on this Debian release and on newer systems.
@@ -43,10 +36,15 @@ jobs:
         run: |
           grep -qxF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml ||
             { echo "::error::Cargo.toml does not have the version of $GITHUB_REF_NAME"; exit 1; }
+      # The scripts find their own helm only on x86-64.
+      - if: runner.arch != 'X64'
+        uses: azure/setup-helm@v4
+        with:
+          version: v4.2.0
       - run: make test-dist
       - uses: actions/upload-artifact@v4
         with:
-          name: dist
+          name: dist-${{ runner.arch }}
           path: target/dist
           if-no-files-found: error
 
@@ -62,8 +60,16 @@ jobs:
     steps:
       - uses: actions/download-artifact@v5
         with:
-          name: dist
-      - run: sha256sum --check --strict SHA256SUMS
+          path: builds
+      - name: Check and merge the files of both architectures
+        # Both builds pack the same chart, so one file replaces the other.
+        run: |
+          for build in builds/*; do
+            (cd "$build" && sha256sum --check --strict SHA256SUMS)
+            mv "$build"/meridian* .
+          done
+          rm -r builds
+          sha256sum meridian* >SHA256SUMS
       - uses: actions/attest-build-provenance@v3
         with:
           subject-checksums: SHA256SUMS
