@@ -110,7 +110,7 @@ pure: ## check that the routing core needs no runtime, clock or randomness, and 
 deny: ## check the licences, sources, versions and security advisories of all crates
 	@bash tests/scripts/deny.sh
 
-workflows: ## lint the release workflow; needs a conda client
+workflows: ## lint the workflows; needs a conda client
 	@$(INSTALL) actionlint
 	$(TARGET)/tools/actionlint/bin/actionlint .github/workflows/*.yml
 
@@ -208,12 +208,12 @@ deb: $(SHIPPED) ## build the Debian package
 image: $(SHIPPED) ## build the container image with docker, podman or buildah
 	@bash deploy/container/build.sh
 
-dist: $(SHIPPED) ## build a release in target/dist: archive, package, image, chart and checksums
+dist: $(SHIPPED) ## build a release in target/dist: archive, package, image, chart, bill of materials and checksums
 	@command -v docker >/dev/null || $(INSTALL) podman
 	@bash deploy/dist.sh
 
 test-dist: dist ## check the files of `make dist`, and run their programs
-	@$(INSTALL) podman
+	@$(INSTALL) podman cyclonedx
 	@bash tests/deploy/dist.sh
 
 test-kubernetes: ## install and upgrade the chart on a real API server; needs a conda client

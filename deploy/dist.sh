@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Usage: dist.sh
 # Builds the files of a release in the target directory's `dist`: archive, Debian package, image,
-# chart and checksums. Uses the binaries in MERIDIAN_BIN, or those from `make release`.
+# chart, bill of materials and checksums. Uses the binaries in MERIDIAN_BIN, or those from
+# `make release`.
 set -euo pipefail
 . "$(dirname "$0")/../tests/scripts/common.sh"
 
@@ -26,6 +27,7 @@ main() {
   bash "$ROOT/deploy/container/build.sh" "meridian:$version" "$out/meridian-image-$version-$architecture.tar"
   helm package "$ROOT/deploy/helm/meridian" --destination "$work" >/dev/null
   mv "$work/meridian-$version.tgz" "$out/meridian-chart-$version.tgz"
+  python3 "$ROOT/deploy/sbom.py" >"$out/meridian-$version-linux-$architecture.cdx.json"
   (cd "$out" && sha256sum meridian* >SHA256SUMS)
 
   rm -rf "$TARGET/dist"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks the files of `make dist` as their users meet them. Needs podman.
+# Checks the files of `make dist` as their users meet them. Needs podman and the CycloneDX validator.
 set -euo pipefail
 . "$(dirname "$0")/../scripts/common.sh"
 PATH="$(bash "$ROOT/tests/deploy/tools.sh"):$PATH"
@@ -21,12 +21,13 @@ run_podman() { # ARGUMENT...
 }
 
 sha256sum --check --strict --quiet SHA256SUMS
-expect "files with a checksum" 4 "$(wc -l <SHA256SUMS)"
+expect "files with a checksum" 5 "$(wc -l <SHA256SUMS)"
 
 tar --extract --file meridian-*-linux-*.tar.gz --directory "$work" --strip-components 1
 for program in meridian meridian-node; do
   expect "$program in the archive" "$program $version" "$("$work/bin/$program" --version)"
 done
+"$TOOLS/cyclonedx/bin/python" "$ROOT/tests/deploy/sbom.py" meridian-*.cdx.json "$work"/bin/*
 
 run_podman load --quiet --input meridian-image-*.tar >/dev/null
 image="$(helm template meridian meridian-chart-*.tgz | sed -n 's/^ *image: "\(.*\)"/\1/p' | sort -u)"

@@ -4,20 +4,8 @@ import { copyFileSync, readFileSync, readdirSync } from "node:fs";
 import { test } from "node:test";
 
 const PAGES = new URL("../../node/pages/", import.meta.url);
-const FONT = "@fontsource-variable/atkinson-hyperlegible-next";
-const VENDORED = {
-  "preact.mjs": "preact/dist/preact.mjs",
-  "hooks.mjs": "preact/hooks/dist/hooks.mjs",
-  "preact-license.txt": "preact/LICENSE",
-  "signals.mjs": "@preact/signals/dist/signals.mjs",
-  "signals-core.mjs": "@preact/signals-core/dist/signals-core.mjs",
-  "signals-license.txt": "@preact/signals/LICENSE",
-  "linkify.mjs": "linkifyjs/dist/linkify.mjs",
-  "linkify-license.txt": "linkifyjs/LICENSE",
-  "atkinson.woff2": `${FONT}/files/atkinson-hyperlegible-next-latin-wght-normal.woff2`,
-  "atkinson-ext.woff2": `${FONT}/files/atkinson-hyperlegible-next-latin-ext-wght-normal.woff2`,
-  "atkinson-license.txt": `${FONT}/LICENSE`,
-};
+/** The packages that the pages copy files from. The release's bill of materials lists them. */
+const VENDORED = JSON.parse(readFileSync(new URL("vendored.json", import.meta.url)));
 
 /** Imports a module of the pages. Old versions of Node would take the file for CommonJS. */
 function importPageModule(path) {
@@ -29,13 +17,20 @@ function listPlaceholders(text) {
 }
 
 test("vendored files equal their packages", () => {
-  for (const [name, path] of Object.entries(VENDORED)) {
-    const copy = new URL(`vendor/${name}`, PAGES);
-    const original = new URL(`node_modules/${path}`, import.meta.url);
-    if (process.env.REWRITE) copyFileSync(original, copy);
-    assert.ok(readFileSync(copy).equals(readFileSync(original)), `${name} differs from ${path}`);
+  for (const [name, { license, files }] of Object.entries(VENDORED)) {
+    const root = new URL(`node_modules/${name}/`, import.meta.url);
+    assert.equal(license, JSON.parse(readFileSync(new URL("package.json", root))).license, name);
+
+    for (const [file, path] of Object.entries(files)) {
+      const copy = new URL(`vendor/${file}`, PAGES);
+      const original = new URL(path, root);
+      if (process.env.REWRITE) copyFileSync(original, copy);
+      assert.ok(readFileSync(copy).equals(readFileSync(original)), `${file} differs from ${name}`);
+    }
   }
-  assert.deepEqual(readdirSync(new URL("vendor", PAGES)).sort(), Object.keys(VENDORED).sort());
+
+  const copies = Object.values(VENDORED).flatMap(({ files }) => Object.keys(files));
+  assert.deepEqual(readdirSync(new URL("vendor", PAGES)).sort(), copies.sort());
 });
 
 test("every language has every text, placeholder and plural form", async () => {

@@ -138,6 +138,18 @@ install_podman() {
   has_command podman || install_packages podman runc
 }
 
+# Installs CycloneDX's validator, for the bill of materials.
+install_cyclonedx() {
+  local tools="$TOOLS/cyclonedx" wanted='cyclonedx-python-lib[json-validation]==11.12.0'
+  [ "$(cat "$tools/installed" 2>/dev/null)" = "$wanted" ] && return
+
+  python3 -c 'import ensurepip, venv' 2>/dev/null || install_packages python3-venv
+  echo "setup: installing the CycloneDX validator into $tools"
+  python3 -m venv --clear "$tools"
+  "$tools/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: "$wanted"
+  echo "$wanted" >"$tools/installed"
+}
+
 # Installs a Kubernetes API server with its controllers, its store and kubectl.
 install_kubernetes() {
   has_command jq || install_packages jq
