@@ -43,6 +43,10 @@ describe("the answer bot", () => {
     const person = await hireWithBot("help", { kind: "answers" });
     await office.cluster.apply({ queues: [{ id: "sales" }], saved_replies: REPLIES });
     const desk = await office.startWork(test, person);
+    const { queues } = await office.cluster.call("SupervisorService/ListQueues");
+    const { agentsReady, agentsStaffed } = queues.find(({ queueId }) => queueId === "help");
+    assert.deepEqual([agentsReady, agentsStaffed], [1, 1], "the bot counts as neither");
+
     const visitor = await office.visit(test);
     await visitor.waitForText("A bot answers first");
 

@@ -375,11 +375,11 @@ impl State {
         let key = (self.sort_key(chat), chat.id.clone());
         Some(self.index.order.get(&chat.queue)?.rank(&key) as u32 + 1)
     }
-    /// Agents of the queue ready to take a chat now.
+    /// Counts the queue's people who can take a chat now. Bots do not count.
     pub fn agents_ready(&self, queue: &QueueId) -> u32 {
         self.index.ready_count(queue)
     }
-    /// Counts the queue's agents at work, free or not.
+    /// Counts the queue's people at work, free or not. Bots do not count.
     pub fn agents_staffed(&self, queue: &QueueId) -> u32 {
         self.index.queue_at_work(queue) as u32
     }

@@ -227,7 +227,9 @@ impl Index {
     pub(crate) fn ready_count(&self, queue: &QueueId) -> u32 {
         let agent_groups = self.queue_agent_groups.get(queue).into_iter().flatten();
         agent_groups
-            .map(|(_, b)| self.agent_groups[*b].ready.len() as u32)
+            .map(|(_, id)| &self.agent_groups[*id])
+            .filter(|group| !group.key.bot)
+            .map(|group| group.ready.len() as u32)
             .sum()
     }
     pub(crate) fn agent_group_of(&self, agent: &AgentId) -> Option<AgentGroupId> {
