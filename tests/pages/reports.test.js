@@ -112,7 +112,9 @@ describe("the manager's pages", () => {
       expectedErrors: /status of 400.*(Report|Invitation)Service/,
     });
     const { page } = desk;
-    await page.getByRole("link", { name: "Received 26 up by 26 was 0" }).waitFor();
+    await page.getByRole("link", { name: "Received 26", exact: true }).waitFor();
+    await desk.waitForText("too little history to compare");
+    assert.equal(await page.getByText("Period before").count(), 0);
     await page.getByRole("link", { name: "Service level 7.7%" }).waitFor();
     await page.getByRole("rowheader", { name: "Japanese Received: 24 ▲ No speaker: 24" }).waitFor();
     await inspect(page, "reports");

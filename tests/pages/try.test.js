@@ -64,7 +64,11 @@ describe("meridian try", () => {
     await page.getByRole("button", { name: "Reports" }).click();
     await page.getByText("Example data").waitFor();
     await page.getByRole("link", { name: /^Received [1-9]\d+/ }).waitFor();
+    await page.getByText("too little history to compare").waitFor();
     await inspect(page, "reports-example");
+
+    await page.getByLabel("Period").selectOption("Yesterday");
+    await page.getByRole("link", { name: /^Received [1-9].* was [1-9]/ }).waitFor();
   });
 
   it("plans the example week without one of its offices", () => {

@@ -190,6 +190,7 @@ async fn print_report(context: &Context, request: api::GetReportRequest) -> Resu
     }
 
     let groups: Vec<_> = request.group_by().collect();
+    let wants_comparison = request.compare;
     let call = context.call(request, ReportServiceClient::get_report);
     let report = call.await?;
     check_complete(report.status.as_ref())?;
@@ -198,6 +199,9 @@ async fn print_report(context: &Context, request: api::GetReportRequest) -> Resu
             "note: events before {} are past their retention, so earlier days count no chats",
             report.kept_from_date
         )));
+    }
+    if wants_comparison && report.previous_totals.is_none() {
+        output.print_note("note: no comparison, because the records do not cover the days before");
     }
 
     output.print_document(&report, || render_report(&report, &groups, output))

@@ -11,7 +11,7 @@ import { locateChats } from "./selection.js";
 /** @import { ComponentChildren } from "preact" */
 /** @import { MetricName, Statistic } from "./metrics.js" */
 /** @typedef {Required<Api.ReportRow> & { title: string, tick: string }} Point */
-/** @typedef {{ points: Point[], selection: Api.ReportSelection }} Series */
+/** @typedef {{ points: Point[], selection: Api.ReportSelection, isCompared: boolean }} Series */
 /** @typedef {{ x: (index: number) => string, y: (value: number) => string }} Scale */
 /**
  * @typedef {object} ChartProps
@@ -70,7 +70,8 @@ function chooseTicks(values, isDuration = false) {
 const mirror = (/** @type {number} */ share) => (document.dir === "rtl" ? 1 - share : share);
 
 /** Draws the axes. The pointer or the arrow keys choose a point. @param {ChartProps} props */
-function Chart({ title, series: { points, selection }, figure, ticks, format, draw, describe }) {
+function Chart({ title, series, figure, ticks, format, draw, describe }) {
+  const { points, selection } = series;
   const active = useSignal(-1);
   const point = points[active.value];
   const extent = ticks[ticks.length - 1] - ticks[0];
@@ -151,7 +152,7 @@ function Chart({ title, series: { points, selection }, figure, ticks, format, dr
       { role: "status", class: active.value < points.length / 2 ? "tip late" : "tip" },
       point && [
         b({}, point.title),
-        describe(point).map(([className, name, value]) =>
+        dropUncompared(series, describe(point)).map(([className, name, value]) =>
           p({}, span({ class: `swatch ${className}` }, name), " ", b({}, value)),
         ),
       ],
@@ -165,6 +166,11 @@ export function renderLegend(entries) {
   return ul({ class: "legend row soft" }, items);
 }
 
+/** Leaves out the period before if the report has none. @param {Series} series */
+function dropUncompared({ isCompared }, /** @type {string[][]} */ entries) {
+  return entries.filter(([className]) => isCompared || className !== "previous");
+}
+
 /** Draws the waits as columns, split by their outcome. @param {Series} series */
 export function drawOutcomes(series) {
   const { points } = series;
@@ -172,6 +178,7 @@ export function drawOutcomes(series) {
     points.flatMap((one) => [one.metrics.received ?? 0, one.previous.received ?? 0]),
   );
   const outcomes = OUTCOMES.filter((name) => points.some(({ metrics }) => metrics[name]));
+  const legend = [...outcomes.map((name) => [name, t(name)]), ["previous", t("periodBefore")]];
   const half = points.length > 60 ? 0.5 : 0.32;
 
   /** @param {Scale} scale @param {Point} point @param {number} index */
@@ -205,7 +212,7 @@ export function drawOutcomes(series) {
         ["previous", t("periodBefore"), formatNumber(previous.received)],
       ],
     }),
-    renderLegend([...outcomes.map((name) => [name, t(name)]), ["previous", t("periodBefore")]]),
+    renderLegend(dropUncompared(series, legend)),
   ];
 }
 
@@ -233,7 +240,13 @@ function drawLine({ x, y }, values, className) {
 export function drawTrend(series, name, /** @type {Statistic} */ statistic) {
   const metric = METRICS[name];
   const current = series.points.map((point) => metric.read(point.metrics, statistic));
-  const previous = series.points.map((point) => metric.read(point.previous, statistic));
+  const previous = series.isCompared
+    ? series.points.map((point) => metric.read(point.previous, statistic))
+    : [];
+  const legend = [
+    ["current", t(name)],
+    ["previous", t("periodBefore")],
+  ];
   const values = [...current, ...previous].filter((value) => value !== undefined);
   const isEmptyShare = metric.format === formatPercent && !values.some(Boolean);
   return [
@@ -253,9 +266,6 @@ export function drawTrend(series, name, /** @type {Statistic} */ statistic) {
         ],
       ],
     }),
-    renderLegend([
-      ["current", t(name)],
-      ["previous", t("periodBefore")],
-    ]),
+    renderLegend(dropUncompared(series, legend)),
   ];
 }

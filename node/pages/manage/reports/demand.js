@@ -108,7 +108,7 @@ export function Demand({ demand: { range, languages = [] }, queueId }) {
     renderLegend([
       ["answered", t("perHour")],
       ["staffed", t("speakers")],
-      ["abandoned", `▲ ${t("unstaffed")}`],
+      ["abandoned", t("unstaffed")],
     ]),
     div(
       { class: "scrolls" },

@@ -162,12 +162,12 @@ function renderFilters({ apply, onSubmit, renderInput, renderSelect, renderQueue
  * @param {Api.ReportSelection} selection
  * @param {Statistic} statistic
  */
-function renderHeadlines({ totals = {}, previousTotals = {} }, selection, statistic) {
+function renderHeadlines({ totals = {}, previousTotals }, selection, statistic) {
   const tiles = HEADLINES.map((name) => {
     const metric = METRICS[name];
     const value = metric.read(totals, statistic);
-    const before = metric.read(previousTotals, statistic);
-    const note = metric.note?.(totals);
+    const before = previousTotals && metric.read(previousTotals, statistic);
+    const count = name === "csat" && totals.csat?.answers;
     const link = a(
       { class: "card", href: locateChats(selection, metric.figure) },
       span({ class: "soft" }, t(name)),
@@ -175,9 +175,10 @@ function renderHeadlines({ totals = {}, previousTotals = {} }, selection, statis
       small(
         {},
         renderChange(metric, value, before),
-        span({ class: "soft" }, t("before", { value: formatValue(metric, before) })),
+        before !== undefined &&
+          span({ class: "soft" }, t("before", { value: formatValue(metric, before) })),
+        !!count && span({ class: "soft" }, t("answers", { count })),
       ),
-      note ? small({ class: "soft" }, `${note}`) : undefined,
     );
     return li({}, link);
   });
@@ -200,7 +201,7 @@ function renderReport(
   { apply, renderSelect },
 ) {
   const { statistic, trend, topic } = view;
-  const series = { points: listPoints(timeline), selection };
+  const series = { points: listPoints(timeline), selection, isCompared: !!timeline.previousRange };
   const trends = renderSelect(
     "trend",
     t("figure"),
@@ -243,10 +244,13 @@ function renderReport(
 }
 
 /** Names both periods, and warns if the later one is not over. @param {Api.GetReportResponse} report */
-function describePeriods({ range = {}, previousRange = {} }) {
+function describePeriods({ range = {}, previousRange }) {
   const { toDate = "", timeZone = "UTC" } = range;
+  const period = formatRange(range);
   return joinParts(
-    t("compared", { period: formatRange(range), before: formatRange(previousRange) }),
+    previousRange
+      ? t("compared", { period, before: formatRange(previousRange) })
+      : joinParts(period, t("uncompared")),
     toDate >= findToday(timeZone) && t("ongoing"),
   );
 }

@@ -21,15 +21,15 @@ import { formatKey, locateChats, nameGroup } from "./selection.js";
 const { a, bdi, button, div, small, span, table, tbody, td, th, thead, tr } = tags;
 
 /** @param {TableProps} props @param {Api.ReportRow} row @param {MetricName} name */
-function renderCell({ selection, statistic }, { key, metrics = {}, previous = {} }, name) {
+function renderCell({ selection, statistic }, { key, metrics = {}, previous }, name) {
   const metric = METRICS[name];
   const value = metric.read(metrics, statistic);
-  const before = metric.read(previous, statistic);
+  const before = previous && metric.read(previous, statistic);
   const text = formatValue(metric, value);
   const hasChats = metric.figure && value !== undefined && value !== metric.read({}, statistic);
   const note = metric.note?.(metrics);
   return td(
-    { title: `${t("periodBefore")}: ${formatValue(metric, before)}` },
+    { title: previous && `${t("periodBefore")}: ${formatValue(metric, before)}` },
     hasChats ? a({ class: "link", href: locateChats(selection, metric.figure, key) }, text) : text,
     small({}, renderChange(metric, value, before)),
     note ? small({ class: "soft note" }, `${note}`) : undefined,

@@ -27,9 +27,9 @@ export default {
 
   // Comparison
   compared: "{period}, compared with {before}",
+  uncompared: "too little history to compare",
   ongoing: "today is not over yet",
-  expired:
-    "Events before {date} are no longer kept. Earlier days count no chats, also in the period before.",
+  expired: "Events before {date} are no longer kept. Earlier days count no chats.",
   periodBefore: "Period before",
   before: "was {value}",
   points: "{points} pts",

@@ -27,9 +27,9 @@ export default {
 
   // Comparison
   compared: "{period}, frente a {before}",
+  uncompared: "no hay historial suficiente para comparar",
   ongoing: "hoy aún no ha terminado",
-  expired:
-    "Los eventos anteriores al {date} ya no se conservan. Los días previos no cuentan chats, tampoco en el periodo anterior.",
+  expired: "Los eventos anteriores al {date} ya no se conservan. Los días previos no cuentan chats.",
   periodBefore: "Periodo anterior",
   before: "antes {value}",
   points: "{points} pp",

@@ -27,9 +27,9 @@ export default {
 
   // Comparison
   compared: "{period}, sammenlignet med {before}",
+  uncompared: "for lite historikk til å sammenligne",
   ongoing: "dagen i dag er ikke over",
-  expired:
-    "Hendelser før {date} er ikke lenger lagret. Tidligere dager teller ingen chatter, heller ikke i perioden før.",
+  expired: "Hendelser før {date} er ikke lenger lagret. Tidligere dager teller ingen chatter.",
   periodBefore: "Forrige periode",
   before: "før {value}",
   points: "{points} pp.",

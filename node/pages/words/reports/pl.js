@@ -27,9 +27,9 @@ export default {
 
   // Comparison
   compared: "{period}, w porównaniu z {before}",
+  uncompared: "za mało wcześniejszych danych do porównania",
   ongoing: "dzisiejszy dzień jeszcze trwa",
-  expired:
-    "Zdarzenia sprzed {date} nie są już przechowywane. Wcześniejsze dni nie zawierają czatów, także w poprzednim okresie.",
+  expired: "Zdarzenia sprzed {date} nie są już przechowywane. Wcześniejsze dni nie zawierają czatów.",
   periodBefore: "Poprzedni okres",
   before: "było {value}",
   points: "{points} p.p.",

@@ -90,12 +90,10 @@ impl Store {
         let filter = request.filter.clone().unwrap_or_default();
         let period = ReportPeriod::resolve(request.range.as_ref(), &filter, now)?;
         let group_by = parse_dimensions(&request.group_by)?;
-        let before = request.compare.then(|| period.move_back());
 
         let mut report = api::GetReportResponse {
             status: Some(*status),
             range: Some(period.to_range()),
-            previous_range: before.as_ref().map(ReportPeriod::to_range),
             ..api::GetReportResponse::default()
         };
         if !status.complete {
@@ -103,12 +101,18 @@ impl Store {
         }
 
         self.read(|connection| {
+            // A period that began before the records would look quiet.
+            let first_arrival = find_first_arrival(connection)?;
+            let before = request.compare.then(|| period.move_back());
+            let before = before.filter(|it| first_arrival.is_some_and(|at| at <= it.bounds().0));
+            report.previous_range = before.as_ref().map(ReportPeriod::to_range);
+
             let plan = ReportPlan::load(connection, group_by, &filter, scope, now)?;
             let mut rows: HashMap<RowKey, api::ReportRow> = HashMap::new();
             let empty = api::ReportRow {
                 key: None,
                 metrics: Some(api::ReportMetrics::default()),
-                previous: request.compare.then(api::ReportMetrics::default),
+                previous: before.is_some().then(api::ReportMetrics::default),
             };
 
             let tallies = plan.tally_period(connection, &period)?;
@@ -171,6 +175,11 @@ impl Store {
             }),
         })
     }
+}
+
+/// Returns the arrival time of the oldest chat on record, in any queue.
+fn find_first_arrival(connection: &Connection) -> rusqlite::Result<Option<i64>> {
+    connection.query_row("SELECT min(at) FROM arrivals", [], |row| row.get(0))
 }
 
 /// Removes the service level and the abandonment of teams and agents. An abandoned wait belongs

@@ -208,18 +208,38 @@ fn no_service_level_leaves_out_abandoned_waits() {
 #[test]
 fn a_report_names_the_first_day_that_is_kept() {
     let store = TestStore::open(LATER);
-    let find_kept_day = |zone, compare| {
-        let mut request = build_request(["2026-11-02", "2026-11-08", zone], &[]);
-        request.compare = compare;
+    let find_kept_day = |zone| {
+        let request = build_request(["2026-11-02", "2026-11-08", zone], &[]);
         let mut report = store.report(&request);
         super::mark_expired_days(&mut report, parse_time(MIDNIGHT));
         report.kept_from_date
     };
 
-    assert_eq!(find_kept_day("UTC", false), "");
-    assert_eq!(find_kept_day("UTC", true), "2026-11-02");
-    assert_eq!(find_kept_day("Asia/Tokyo", false), "2026-11-03");
-    assert_eq!(find_kept_day("America/Lima", false), "");
+    assert_eq!(find_kept_day("UTC"), "");
+    assert_eq!(find_kept_day("Asia/Tokyo"), "2026-11-03");
+    assert_eq!(find_kept_day("America/Lima"), "");
+}
+
+#[test]
+fn a_period_that_began_before_the_first_chat_is_not_compared() {
+    let mut days = EventScript::new(MIDNIGHT);
+    for hour in [15, 30, 31, 50] {
+        days.start_chat(hour * HOUR, &hour.to_string(), "support", "en");
+    }
+    let store = days.build_store(LATER);
+    let compare_day = |day| {
+        let mut request = build_request([day, day, ""], &[Queue]);
+        request.compare = true;
+        store.report(&request)
+    };
+
+    let tuesday = compare_day("2026-11-03");
+    assert_eq!(tuesday.previous_range, None);
+    assert_eq!(tuesday.previous_totals, None);
+    assert_eq!(tuesday.rows[0].previous, None);
+
+    let wednesday = compare_day("2026-11-04");
+    assert_eq!(wednesday.previous_totals.unwrap().chats, 2);
 }
 
 #[test]
@@ -310,7 +330,7 @@ fn days_follow_clock_changes() {
 #[test]
 fn days_in_kathmandu_start_at_a_quarter_past() {
     let mut days = EventScript::new("2026-11-01T18:15Z");
-    for at in [-1, 0, HOUR - 1, HOUR, 24 * HOUR - 1, 24 * HOUR] {
+    for at in [-25 * HOUR, -1, 0, HOUR - 1, HOUR, 24 * HOUR - 1, 24 * HOUR] {
         days.start_chat(at, &at.to_string(), "support", "ne");
     }
     let store = days.build_store("2026-11-02T18:15Z");
