@@ -43,6 +43,7 @@ workspace:
       title: Acme help
       namespace: customers
       pre_chat_form: [name, email]
+      call_back: true
       color: "#7a1f5c"
       logo: https://shop.example/logo.svg
       greetings: [{text: Welcome to Acme!}, {language: de, text: Willkommen bei Acme!}]

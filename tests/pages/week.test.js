@@ -53,7 +53,8 @@ describe("the week", () => {
     const origins = JSON.stringify([office.website.origin.replace("shop.test", "*.shop.test")]);
     const keys = JSON.stringify(SIGNING_WIDGET.public_keys);
     const example = readFileSync(TEAM, "utf8");
-    const own = example.replace(/origins: \[.*?\]/, `origins: ${origins}, public_keys: ${keys}`);
+    const settings = `origins: ${origins}, public_keys: ${keys}, call_back: true`;
+    const own = example.replace(/origins: \[.*?\]/, settings);
     assert.notEqual(own, example);
     return office.cluster.apply(own);
   }

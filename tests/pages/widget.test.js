@@ -137,7 +137,7 @@ describe("the widget", () => {
     );
   });
 
-  it("shows the opening in the visitor's time and books a call", async (test) => {
+  it("shows the opening in the visitor's time, and books a call if the team offers it", async (test) => {
     const opens = new Date(Date.now() + 48 * HOUR_MS).setUTCHours(0, 0, 0, 0);
     const date = new Date(opens).toISOString().slice(0, 10);
     const schedule = {
@@ -150,12 +150,18 @@ describe("the widget", () => {
       id: "shift",
       exceptions: [{ date, hours: [{ from: "00:00", to: "03:00" }] }],
     };
-    await shop.openQueue({
+    const closedQueue = {
       names: [],
       absent: [{ id: "early", name: "Early", schedule: "shift" }],
       queue: { schedule: "later" },
       schedules: [schedule, shift],
-    });
+    };
+    await shop.openQueue(closedQueue);
+    const writer = await shop.visit(test);
+    await writer.waitForText("Opening hours");
+    assert.equal(await writer.frame.getByText("Ask for a call").count(), 0);
+
+    await shop.openQueue({ ...closedQueue, widget: { call_back: true } });
     const visitor = await shop.visit(test, { timezoneId: "Asia/Tokyo" });
     await visitor.waitForText(/We are back .* 0?9:00/);
     await inspect(visitor.frame, "widget-closed");

@@ -437,6 +437,7 @@ impl PageService for PageHandler {
         let queues = queues.map(|queue| view::widget_queue_to_api(&state, queue, now_ms));
         let branding = visit.widget.to_proto();
         Ok(Response::new(GetWidgetResponse {
+            call_back: branding.call_back,
             color: branding.color,
             email: state.sends_email(),
             logo: format_image_url(&branding.id, &branding.logo),

@@ -93,6 +93,7 @@ function drawReturn(at, isCall = false) {
 }
 
 function drawCallLink() {
+  if (!panel.value?.callBack) return;
   // A link cannot give a number.
   if (isLinked && !details.value.phone) return;
   return listCallTimes().length > 0 && drawLink("callBack", () => (view.value = "callBack"));
