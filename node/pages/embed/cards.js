@@ -54,6 +54,13 @@ const RECENT_MS = 600_000;
 /** The node takes an answer to the survey for this long after the close. */
 const SURVEY_MS = 7 * 86_400_000;
 
+const SPEAKER = "M4 9v6h4l5 4V5L8 9zm13 0q3 3 0 6";
+const GLOBE = "M3 12a9 9 0 0 0 18 0 9 9 0 0 0-18 0h18M12 3q-7 9 0 18 7-9 0-18";
+const ENVELOPE = "M3 6h18v12H3zl9 7 9-7";
+const DOWNLOAD = "M12 4v11m-5-5 5 5 5-5M5 20h14";
+const PAPER_PLANE = "M21 3 3 10l7 4 4 7zL10 14";
+const CROSS = "m6 6 12 12M6 18 18 6";
+
 /** The chat whose survey this page has shown. @type {string | undefined} */
 let askedChat;
 
@@ -272,32 +279,43 @@ export function drawState() {
   return [p({ class: "aside" }, text), (isEscalated || snoozed) && drawAddress()];
 }
 
-/** @param {Parameters<typeof t>[0]} name @param {() => Promise<unknown>} action */
-function drawAction(name, action) {
-  const onClick = () => perform(() => action().then(() => (view.value = "chat")));
-  return button({ onClick }, t(name));
-}
+/** @param {Parameters<typeof t>[0]} name @param {string} shape @param {() => unknown} onClick */
+const drawItem = (name, shape, onClick) => button({ onClick }, icon(shape), t(name));
 
-/** @param {typeof view.value} target @param {Parameters<typeof t>[0]} name */
-const drawEntrance = (target, name) => button({ onClick: () => (view.value = target) }, t(name));
+/** @param {typeof view.value} target */
+const show = (target) => () => (view.value = target);
+
+/** @param {() => Promise<unknown>} action */
+const performAndReturn = (action) => () => perform(() => action().then(show("chat")));
 
 async function endChat() {
   await current.value?.store.flush();
   await changeChat("LeaveChat");
 }
 
+/** Draws three groups: preferences, copies of the chat, and the ways to end it. */
 function drawMenu() {
   const { chatId, answeredAt } = chat.value;
   const isOpen = isRunning(chat.value) && !ended.value;
+  const mayForget = ended.value && isFramed && !visitorToken.value;
   return div(
-    { class: "card menu" },
-    button({ onClick: () => (sound.value = !sound.value) }, t(sound.value ? "mute" : "unmute")),
-    listLanguages().length > 1 && drawEntrance("language", "language"),
-    isOpen && drawEntrance("byEmail", nameAddressLink()),
-    chatId && drawAction("transcript", saveTranscript),
-    panel.value?.email && answeredAt && drawEntrance("email", "email"),
-    isOpen && drawAction("end", endChat),
-    ended.value && isFramed && !visitorToken.value && drawAction("forget", forgetVisitor),
+    { class: "menu" },
+    div(
+      {},
+      drawItem(sound.value ? "mute" : "unmute", SPEAKER, () => (sound.value = !sound.value)),
+      listLanguages().length > 1 && drawItem("language", GLOBE, show("language")),
+    ),
+    div(
+      {},
+      isOpen && drawItem(nameAddressLink(), ENVELOPE, show("byEmail")),
+      chatId && drawItem("transcript", DOWNLOAD, performAndReturn(saveTranscript)),
+      panel.value?.email && answeredAt && drawItem("email", PAPER_PLANE, show("email")),
+    ),
+    div(
+      { class: "problem" },
+      isOpen && drawItem("end", CROSS, performAndReturn(endChat)),
+      mayForget && drawItem("forget", CROSS, performAndReturn(forgetVisitor)),
+    ),
   );
 }
 
