@@ -40,7 +40,7 @@
     }
     @media (max-width: 480px), (max-height: 480px) {
       iframe {
-        z-index: 2147483647; inset: var(--top) 0 auto; width: 100%; height: var(--height);
+        z-index: 2147483647; inset: var(--corner); width: var(--width); height: var(--height);
         border: 0; border-radius: 0;
       }
     }
@@ -263,10 +263,12 @@
     }
   }
 
-  /** Keeps the field above a phone's keyboard. */
+  /** Keeps the field on a phone's screen: above the keyboard, and on a page that is too wide. */
   function fitViewport() {
-    frame.style.setProperty("--top", `${visualViewport?.offsetTop}px`);
-    frame.style.setProperty("--height", `${visualViewport?.height}px`);
+    const { offsetTop, offsetLeft, width, height } = visualViewport ?? {};
+    frame.style.setProperty("--corner", `${offsetTop}px auto auto ${offsetLeft}px`);
+    frame.style.setProperty("--width", `${width}px`);
+    frame.style.setProperty("--height", `${height}px`);
   }
 
   /** Adds the widget to the page, and again if the site removes it. @param {Element} parent */

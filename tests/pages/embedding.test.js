@@ -250,6 +250,18 @@ describe("the widget on a website", () => {
     assert.ok(await visitor.page.evaluate(() => crossOriginIsolated));
   });
 
+  it("keeps its field on a phone's screen if the website is too wide", async (test) => {
+    await shop.openQueue();
+    const head = `<meta name="viewport" content="width=device-width, initial-scale=1">
+      <style>main { width: 900px }</style>`;
+    const viewport = { width: 390, height: 720 };
+    const page = await shop.browse(test, { site: { head }, viewport, isMobile: true });
+    const visitor = await Visitor.openWidget(page, (button) => button.dispatchEvent("click"));
+
+    const size = await visitor.frame.evaluate(() => ({ width: innerWidth, height: innerHeight }));
+    assert.deepEqual(size, viewport);
+  });
+
   it("cannot be framed by another website", async (test) => {
     await shop.openQueue({ widget: { origins: ["https://other.test"] } });
     const page = await openPage(test, shop.browser, { expectedErrors: /frame-ancestors/ });
