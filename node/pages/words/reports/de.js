@@ -29,7 +29,8 @@ export default {
   compared: "{period}, verglichen mit {before}",
   uncompared: "zu wenig frühere Daten für einen Vergleich",
   ongoing: "der heutige Tag läuft noch",
-  expired: "Ereignisse vor dem {date} werden nicht mehr aufbewahrt. Frühere Tage zählen keine Chats.",
+  expired:
+    "Ereignisse vor dem {date} werden nicht mehr aufbewahrt. Frühere Tage zählen keine Chats.",
   periodBefore: "Vorperiode",
   before: "zuvor {value}",
   points: "{points} Pp.",

@@ -29,7 +29,8 @@ export default {
   compared: "{period}, frente a {before}",
   uncompared: "no hay historial suficiente para comparar",
   ongoing: "hoy aún no ha terminado",
-  expired: "Los eventos anteriores al {date} ya no se conservan. Los días previos no cuentan chats.",
+  expired:
+    "Los eventos anteriores al {date} ya no se conservan. Los días previos no cuentan chats.",
   periodBefore: "Periodo anterior",
   before: "antes {value}",
   points: "{points} pp",

@@ -29,7 +29,8 @@ export default {
   compared: "{period}（比較：{before}）",
   uncompared: "過去のデータが足りないため比較なし",
   ongoing: "本日分は途中経過",
-  expired: "{date} より前のイベントは保存期間を過ぎています。それ以前の日のチャットは集計されません。",
+  expired:
+    "{date} より前のイベントは保存期間を過ぎています。それ以前の日のチャットは集計されません。",
   periodBefore: "前の期間",
   before: "前期 {value}",
   points: "{points}pt",

@@ -29,7 +29,8 @@ export default {
   compared: "{period}, w porównaniu z {before}",
   uncompared: "za mało wcześniejszych danych do porównania",
   ongoing: "dzisiejszy dzień jeszcze trwa",
-  expired: "Zdarzenia sprzed {date} nie są już przechowywane. Wcześniejsze dni nie zawierają czatów.",
+  expired:
+    "Zdarzenia sprzed {date} nie są już przechowywane. Wcześniejsze dni nie zawierają czatów.",
   periodBefore: "Poprzedni okres",
   before: "było {value}",
   points: "{points} p.p.",
