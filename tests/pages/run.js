@@ -4,7 +4,17 @@ import { run } from "node:test";
 import { spec } from "node:test/reporters";
 
 /** These files start first, in this order. */
-const LONGEST = ["week", "proxy", "faults", "failover", "widget", "firefox", "embedding", "desk"];
+const LONGEST = [
+  "week",
+  "layout",
+  "proxy",
+  "faults",
+  "failover",
+  "widget",
+  "firefox",
+  "embedding",
+  "desk",
+];
 const CONCURRENCY = 2;
 
 /** @param {string[]} files */

@@ -1,0 +1,59 @@
+import assert from "node:assert/strict";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmdirSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, before } from "node:test";
+import { launchBrowser } from "./browser.js";
+import { BINARIES } from "./cluster.js";
+import { eventually } from "./wait.js";
+
+const MERIDIAN = join(BINARIES, "meridian");
+
+/** `meridian try` with its example week, and a browser, for the enclosing suite. */
+export class Trial {
+  /** The program's directory for temporary files. */
+  directory = mkdtempSync(join(tmpdir(), "meridian-pages-"));
+  #printed = "";
+
+  constructor() {
+    before(async () => {
+      this.program = spawn(MERIDIAN, ["try"], { env: { ...process.env, TMPDIR: this.directory } });
+      this.exited = once(this.program, "exit");
+      for (const output of [this.program.stdout, this.program.stderr])
+        output.on("data", (data) => (this.#printed += data));
+      this.browser = await launchBrowser();
+
+      await eventually(() => assert.match(this.#printed, /Ctrl-C/));
+      [, this.endpoint, this.token] = this.#printed.match(/ENDPOINTS=(\S+) MERIDIAN_TOKEN=(\S+)/);
+    });
+    after(async () => {
+      this.program.kill();
+      await Promise.all([this.exited, this.browser?.close()]);
+      rmdirSync(this.directory);
+    });
+  }
+
+  /** Returns a printed address, such as that of "desk". */
+  findAddress(name) {
+    return this.#printed.match(new RegExp(`^${name} +(http.*)`, "m"))[1];
+  }
+
+  /** Runs the command line as an operator. Returns its status and its output. */
+  run(words, input) {
+    const env = { ...process.env, MERIDIAN_ENDPOINTS: this.endpoint, MERIDIAN_TOKEN: this.token };
+    return spawnSync(MERIDIAN, words, { env, input, encoding: "utf8" });
+  }
+
+  /** Calls a method as an operator. */
+  async call(method, request) {
+    const response = await fetch(`${this.endpoint}/livechat.v1.${method}`, {
+      method: "POST",
+      headers: { authorization: `Bearer ${this.token}`, "content-type": "application/json" },
+      body: JSON.stringify(request),
+    });
+    assert.equal(response.status, 200, await response.clone().text());
+    return response.json();
+  }
+}
