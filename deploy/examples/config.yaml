@@ -5,24 +5,28 @@ workspace:
   name: First cluster
 
 regions:
-  - {id: eu, time_zone: Europe/Berlin, schedule: eu-day, neighbours: [us, ap]}
-  - {id: us, time_zone: America/New_York, schedule: us-day, neighbours: [eu, ap]}
-  - {id: ap, time_zone: Asia/Singapore, schedule: ap-day, neighbours: [eu, us]}
+  - {id: eu, name: Europe, time_zone: Europe/Berlin, schedule: eu-day, neighbours: [us, ap]}
+  - {id: us, name: Americas, time_zone: America/New_York, schedule: us-day, neighbours: [eu, ap]}
+  - {id: ap, name: Asia-Pacific, time_zone: Asia/Singapore, schedule: ap-day, neighbours: [eu, us]}
 
 schedules:
   - id: eu-day
+    name: Europe day shift
     time_zone: Europe/Berlin
     week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: "08:00", to: "17:00"}]
   - id: us-day
+    name: Americas day shift
     time_zone: America/New_York
     week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: "10:00", to: "19:00"}]
   - id: ap-day
+    name: Asia-Pacific day shift
     time_zone: Asia/Singapore
     week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: "07:00", to: "16:00"}]
 
 # A visitor is served in their own language if an agent at work speaks it, and otherwise in English.
 queues:
   - id: support
+    name: Support
 
 agents:
   - id: greta

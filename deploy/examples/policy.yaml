@@ -71,11 +71,12 @@ workspace:
   event_retention_days: 500
 
 regions:
-  - {id: eu, time_zone: Europe/Berlin, schedule: day, neighbours: [us]}
-  - {id: us, time_zone: America/New_York, schedule: day}
+  - {id: eu, name: Europe, time_zone: Europe/Berlin, schedule: day, neighbours: [us]}
+  - {id: us, name: Americas, time_zone: America/New_York, schedule: day}
 
 schedules:
   - id: day
+    name: Day shift
     time_zone: Etc/UTC
     week: [{days: [mon, tue, wed, thu, fri], from: "08:00", to: "16:00"}]
     holidays: ["2026-12-25"]
@@ -87,10 +88,12 @@ schedules:
     requeue_on_timeout: true
   # Planned elsewhere, span by span.
   - id: rota
+    name: Rota
     spans: [{starts_at: 2026-12-01T08:00:00Z, ends_at: 2026-12-01T12:00:00Z}, {starts_at: 2026-12-02T08:00:00Z, ends_at: 2026-12-02T16:00:00Z}]
 
 queues:
   - id: sales
+    name: Sales
     schedule: day
     steps:
       - {after: 0s, language_level: fluent, nearest_regions: 0, rank_max: 1, skip_if_unstaffed: true}
@@ -135,10 +138,11 @@ queues:
     overflow:
       - {after: 40s, queue: support}
       - {after: 0s, queue: support, waiting_min: 5, no_agent: true, service_level_below: 70%}
-  - {id: support, auto_accept: true}
+  - {id: support, name: Support, auto_accept: true}
 
 teams:
   - id: bots
+    name: Bots
     picture: https://shop.example/team/bot.jpg
     region: eu
     schedule: day

@@ -6,28 +6,32 @@ workspace:
     - {id: shop, origins: ["https://*.shop.example"], queues: [support]}
 
 regions:
-  - {id: eu, time_zone: Europe/Lisbon, schedule: eu-day, neighbours: [us, ap]}
-  - {id: us, time_zone: America/Denver, schedule: us-day, neighbours: [ap, eu]}
-  - {id: ap, time_zone: Asia/Tokyo, schedule: ap-day, neighbours: [eu, us]}
+  - {id: eu, name: Europe, time_zone: Europe/Lisbon, schedule: eu-day, neighbours: [us, ap]}
+  - {id: us, name: Americas, time_zone: America/Denver, schedule: us-day, neighbours: [ap, eu]}
+  - {id: ap, name: Asia-Pacific, time_zone: Asia/Tokyo, schedule: ap-day, neighbours: [eu, us]}
 
 schedules:
   - id: eu-day
+    name: Europe day shift
     time_zone: Europe/Lisbon
     week: [{days: [mon, tue, wed, thu, fri], from: 08:00, to: 16:00}]
   - id: us-day
+    name: Americas day shift
     time_zone: America/Denver
     week: [{days: [mon, tue, wed, thu, fri], from: 08:00, to: 18:00}]
   - id: ap-day
+    name: Asia-Pacific day shift
     time_zone: Asia/Tokyo
     week: [{days: [mon, tue, wed, thu, fri], from: 09:00, to: 17:00}]
 
 queues:
-  - {id: sales, priority: 1}
-  - {id: support, wrap_up: 30s}
+  - {id: sales, name: Sales, priority: 1}
+  - {id: support, name: Support, wrap_up: 30s}
 
 # Each member joins the smallest group of `breaks`, so three quarters keep working.
 teams:
   - id: lisbon
+    name: Lisbon
     region: eu
     schedule: eu-day
     languages: [{language: pt-PT, level: native}, {language: en, level: fluent}]
@@ -39,6 +43,7 @@ teams:
       - {days: [mon, tue, wed, thu, fri], from: 12:30, to: 13:00}
       - {days: [mon, tue, wed, thu, fri], from: 13:00, to: 13:30}
   - id: denver
+    name: Denver
     region: us
     schedule: us-day
     languages: [{language: es, level: native}, {language: en, level: fluent}]
@@ -50,6 +55,7 @@ teams:
       - {days: [mon, tue, wed, thu, fri], from: 12:30, to: 13:00}
       - {days: [mon, tue, wed, thu, fri], from: 13:00, to: 13:30}
   - id: tokyo
+    name: Tokyo
     region: ap
     schedule: ap-day
     languages: [{language: ja, level: native}, {language: en, level: fluent}]

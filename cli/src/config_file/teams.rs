@@ -14,7 +14,7 @@ use super::tree::{self, YamlNode, YamlValue};
 use crate::error::CliError;
 
 /// Fields of a team that its members do not take.
-pub const OWN_FIELDS: [&str; 2] = ["id", "breaks"];
+pub const OWN_FIELDS: [&str; 3] = ["id", "name", "breaks"];
 
 /// Returns a whole configuration as a new cluster would store it, with its break groups.
 ///
@@ -250,6 +250,17 @@ agents: [{id: ana, schedule: ~}, {id: bruno, name: B}, {id: zoe, name: Zoe, team
         assert_eq!(put.agents.len(), 1);
         assert_eq!(put.agents[0].region, "us");
         assert_eq!(put.agents[0].schedule, "denver.break-1");
+    }
+
+    #[test]
+    fn a_member_does_not_take_the_name_of_their_team() {
+        let part = "agents: [{id: zoe, team: tokyo}]";
+        let nameless = ConfigFile::parse_partial("part.yaml", part, &parse_example());
+
+        let Err(CliError::Invalid { violations, .. }) = nameless else {
+            panic!("an agent without a name was accepted");
+        };
+        assert_eq!(violations[0].field, "agents[0].name");
     }
 
     #[test]

@@ -20,7 +20,7 @@ use meridian_routing::model::account::{self, AccountChange, AccountRole};
 use meridian_routing::state::State;
 use tonic::{Request, Response, Status};
 
-use crate::roster::manages_agent;
+use crate::roster::list_managed_agents;
 
 /// Serves `AccountService`.
 pub(super) fn install(context: &NodeContext, access: Arc<AccessControl>, registry: &mut Registry) {
@@ -60,7 +60,7 @@ impl AccountHandler {
                 "only an operator may invite a supervisor",
             ));
         }
-        if !by_operator && !manages_agent(principal, &state, name) {
+        if !by_operator && !list_managed_agents(principal, &state).contains(name) {
             return Err(permission_denied(format!(
                 "'{name}' is not an agent within your queues; ask an operator to invite them"
             )));
@@ -179,17 +179,27 @@ impl AccountService for AccountHandler {
         request: Request<ListAccountsRequest>,
     ) -> Result<Response<ListAccountsResponse>, Status> {
         let principal = principal_of(&request);
+        let actor = audit_actor(&principal, String::new())?;
         let sees_all = principal.role != AccessRole::Supervisor;
         self.driver.wait_linearizable().await?;
 
         let now = self.driver.now();
         let state = self.driver.state();
+        let managed = list_managed_agents(&principal, &state);
         let accounts = state.accounts().iter();
         let accounts = accounts
-            .filter(|(name, _)| sees_all || manages_agent(&principal, &state, name))
+            .filter(|(name, _)| sees_all || managed.contains(*name))
             .filter_map(|(name, account)| account_to_api(name, account, now))
             .collect();
-        Ok(Response::new(ListAccountsResponse { accounts }))
+        let newcomers = managed
+            .into_iter()
+            .filter(|name| is_newcomer_of(&actor, &state, name, now))
+            .collect();
+
+        Ok(Response::new(ListAccountsResponse {
+            accounts,
+            newcomers,
+        }))
     }
 
     async fn delete_account(

@@ -6,6 +6,7 @@ mod chat_stream;
 mod contacts;
 pub mod conversation;
 mod drain;
+mod names;
 mod pages;
 mod source_limits;
 mod supervisor;

@@ -26,10 +26,11 @@ use meridian_proto::time::{to_duration, to_timestamp};
 use meridian_routing::ids::{AgentId, ChatId};
 use meridian_routing::model::conversation::EntryList;
 use meridian_routing::model::reason::{CandidateVerdict, DecisionReason};
-use meridian_routing::model::{Phase, Presence};
+use meridian_routing::model::{CloseTarget, Phase, Presence};
 use meridian_routing::state::{Chat, State};
 use tonic::{Request, Response, Status};
 
+use crate::names::list_display_names;
 use crate::thread::VisitorThread;
 use crate::wallboard::WallboardFeed;
 
@@ -289,8 +290,13 @@ impl PageService for PageHandler {
         let days = schedule
             .map(|schedule| list_working_days(schedule, now_ms))
             .unwrap_or_default();
+        let caller = principal.audit_name(String::new());
         let queues = state.queues().iter().map(|(id, queue)| DeskQueue {
             queue_id: id.to_string(),
+            supervised: principal.supervises_queue(&state, &caller, id.as_str()),
+            may_close: principal
+                .check_may_close(&state, &caller, &CloseTarget::Queue(id.clone()))
+                .is_ok(),
             open: state.queue_open(queue),
             waiting: state.queue_counts(id).waiting,
             decline_reasons: queue.decline_reasons.clone(),
@@ -300,6 +306,7 @@ impl PageService for PageHandler {
             queues: queues.collect(),
             colleagues: list_colleagues(&state, &request, now_ms),
             region_ids: state.regions().keys().map(ToString::to_string).collect(),
+            names: Some(list_display_names(&state)),
             shifts: days.shifts,
             breaks: days.breaks,
             has_lookups: !state.workspace().lookups.is_empty(),

@@ -22,6 +22,8 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
+use crate::names::list_display_names;
+
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 const QUEUES_MAX: usize = 8;
 const FLOWS_MAX: usize = 40;
@@ -76,6 +78,7 @@ impl WallboardFeed {
         let mut board = summarize_queues(list_queues(&driver.state(), now), now);
         add_regions(&mut board, &driver.state(), &counts.waiting);
         board.workspace_name = driver.state().workspace().name.clone();
+        board.names = Some(select_names(&board, &driver.state()));
         board.flows = select_flows(counts.answered);
         board.nodes = list_nodes(driver);
         let stale_ms = driver
@@ -249,6 +252,17 @@ fn summarize_queues(mut queues: Vec<(QueueState, u32)>, now: Millis) -> Wallboar
         });
     }
     board
+}
+
+/// Returns the names that the board shows. A team's name could name a person.
+fn select_names(board: &Wallboard, state: &State) -> DisplayNames {
+    let mut names = list_display_names(state);
+    names.teams.clear();
+    names.queues.retain(|id, _| {
+        let mut shown = board.queues.iter().flat_map(|queue| &queue.state);
+        *id == board.oldest_queue_id || shown.any(|queue| queue.queue_id == *id)
+    });
+    names
 }
 
 /// Returns true if the agent is available, or is still finishing chats.

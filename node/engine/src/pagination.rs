@@ -283,6 +283,7 @@ mod tests {
         let region = |id: &str| {
             Entity::Region(Region {
                 id: id.into(),
+                name: String::new(),
                 time_zone: "Etc/UTC".into(),
                 schedule: "s1".into(),
                 neighbours: Vec::new(),

@@ -106,6 +106,7 @@ mod tests {
         for (id, zone) in [("ap", "Australia/Sydney"), ("eu", "Europe/Berlin")] {
             changes.push(ConfigChange::PutRegion(Region {
                 id: id.into(),
+                name: String::new(),
                 time_zone: zone.into(),
                 schedule: "day".into(),
                 neighbours: Vec::new(),

@@ -2,6 +2,7 @@
 
 mod conversation;
 mod pages;
+mod people;
 mod reports;
 mod roster;
 mod spending;

@@ -88,6 +88,7 @@ thread_local! {
         ["a", "b", "c", "d"]
             .map(|id| Entity::Region(Region {
                 id: id.into(),
+                name: String::new(),
                 time_zone: "Etc/UTC".into(),
                 schedule: "always".into(),
                 neighbours: Vec::new(),

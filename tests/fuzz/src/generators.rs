@@ -333,6 +333,7 @@ pub fn gen_workspace(source: &mut FuzzInput<'_>) -> Workspace {
 pub fn gen_region(source: &mut FuzzInput<'_>) -> Region {
     Region {
         id: source.choose(&REGIONS[..2]).into(),
+        name: String::new(),
         time_zone: "UTC".to_owned(),
         schedule: source.choose(&SCHEDULES).into(),
         neighbours: source.vec_of(2, |s| s.choose(&REGIONS).into()),
@@ -406,6 +407,7 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
     }
     Queue {
         id: source.choose(&QUEUES[..3]).into(),
+        name: String::new(),
         schedule: source.once_in(3).then(|| source.choose(&SCHEDULES).into()),
         steps,
         offer_timeout_ms: gen_number(source, &[20_000, 1_000, 3_600_000]),
@@ -515,6 +517,7 @@ pub fn initial_configuration() -> Vec<ConfigChange> {
     let region = |id: &str, schedule: &str, near: &[&str]| {
         ConfigChange::PutRegion(Region {
             id: id.into(),
+            name: String::new(),
             time_zone: "UTC".to_owned(),
             schedule: schedule.into(),
             neighbours: near.iter().map(|n| (*n).into()).collect(),

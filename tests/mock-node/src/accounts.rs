@@ -33,7 +33,10 @@ impl AccountService for MockServices {
         _: Request<ListAccountsRequest>,
     ) -> Result<Response<ListAccountsResponse>, Status> {
         let accounts = vec![build_account("ana", "ana@example.com")];
-        Ok(Response::new(ListAccountsResponse { accounts }))
+        Ok(Response::new(ListAccountsResponse {
+            accounts,
+            newcomers: Vec::new(),
+        }))
     }
 
     async fn delete_account(

@@ -51,6 +51,7 @@ impl DiagnosticsFixture {
             ConfigChange::PutSchedule(schedule(300, 300)),
             ConfigChange::PutRegion(Region {
                 id: "eu".into(),
+                name: String::new(),
                 time_zone: "Etc/UTC".into(),
                 schedule: "office".into(),
                 neighbours: vec![],

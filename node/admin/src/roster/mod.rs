@@ -29,7 +29,7 @@ use meridian_routing::state::State;
 use meridian_runtime::blocking::spawn_blocking;
 use tonic::{Request, Response, Status};
 
-pub(super) use self::scope::manages_agent;
+pub(super) use self::scope::list_managed_agents;
 use self::scope::{ReachMap, RosterScope, protect_supervisors};
 use crate::desk_edits::name_object;
 use crate::plan::ApplyPlan;
@@ -277,6 +277,7 @@ fn build_apply_request(state: &State, request: &EditRosterRequest) -> ApplyReque
         let stored = state.schedules().get(&hours.id.as_str().into());
         Schedule {
             id: hours.id.clone(),
+            name: hours.name.clone(),
             time_zone: hours.time_zone.clone(),
             week: hours.week.clone(),
             breaks: hours.breaks.clone(),

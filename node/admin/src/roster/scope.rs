@@ -98,11 +98,14 @@ impl RosterScope {
     }
 }
 
-/// Returns true if the agent exists, and the principal may change them.
-pub(crate) fn manages_agent(principal: &Principal, state: &State, name: &str) -> bool {
+/// Returns the ids of the agents whom the principal may change.
+pub(crate) fn list_managed_agents(principal: &Principal, state: &State) -> BTreeSet<String> {
     let reach = ReachMap::of(&configuration_to_api(state));
-    let reach = reach.get("agent", name);
-    reach.is_some() && RosterScope::of(state, principal).covers(reach)
+    let scope = RosterScope::of(state, principal);
+
+    let ids = state.agents().keys().map(ToString::to_string);
+    ids.filter(|id| scope.covers(reach.get("agent", id)))
+        .collect()
 }
 
 /// Rejects a supervisor's addition or removal of another supervisor. Removing an agent also removes

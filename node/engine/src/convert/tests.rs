@@ -329,6 +329,18 @@ fn rejects_out_of_range_spans_by_field() {
 }
 
 #[test]
+fn limits_the_name_of_a_schedule() {
+    let mut named = schedule_with_span(0, 5);
+    named.name = "n".repeat(128);
+    let resolved = super::api::resolve_schedule("s", &named, 0).expect("resolved");
+    assert_eq!(super::api::schedule_to_api(&resolved).name, named.name);
+
+    named.name.push('n');
+    let rejection = super::api::resolve_schedule("s", &named, 0).expect_err("rejected");
+    assert!(rejection.to_string().starts_with("s.name: "), "{rejection}");
+}
+
+#[test]
 fn rejects_overflowing_spans_before_proposing() {
     use meridian_routing::command::ConfigChange;
     use meridian_routing::model::{Schedule, Span};

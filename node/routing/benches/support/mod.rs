@@ -69,6 +69,7 @@ impl World {
         changes.extend(REGIONS.map(|id| {
             ConfigChange::PutRegion(Region {
                 id: id.into(),
+                name: String::new(),
                 time_zone: "Etc/UTC".into(),
                 schedule: "s".into(),
                 neighbours: vec![],

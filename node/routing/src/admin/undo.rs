@@ -127,6 +127,7 @@ mod tests {
         };
         let region = |zone: &str| Region {
             id: "eu".into(),
+            name: String::new(),
             time_zone: zone.into(),
             schedule: "s".into(),
             neighbours: vec![],

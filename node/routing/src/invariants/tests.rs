@@ -65,6 +65,7 @@ impl InvariantFixture {
             }),
             ConfigChange::PutRegion(Region {
                 id: "eu".into(),
+                name: String::new(),
                 time_zone: "Etc/UTC".into(),
                 schedule: "s".into(),
                 neighbours: vec![],

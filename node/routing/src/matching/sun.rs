@@ -172,6 +172,7 @@ mod tests {
                 id.into(),
                 Region {
                     id: id.into(),
+                    name: String::new(),
                     time_zone: String::new(),
                     schedule: id.into(),
                     neighbours: vec![],

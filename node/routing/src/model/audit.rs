@@ -97,6 +97,7 @@ mod tests {
         let mut state = State::default();
         let region = Region {
             id: "eu".into(),
+            name: String::new(),
             time_zone: "UTC".into(),
             schedule: "always".into(),
             neighbours: Vec::new(),

@@ -271,6 +271,7 @@ pub fn parse_schedule(verb: &str, args: &Args<'_>) -> Command {
 pub fn parse_region(args: &Args<'_>) -> Command {
     Command::Configure(vec![ConfigChange::PutRegion(Region {
         id: args.word(1).into(),
+        name: String::new(),
         time_zone: "Etc/UTC".into(),
         schedule: args.word(2).into(),
         neighbours: args
@@ -294,6 +295,7 @@ pub fn parse_queue(args: &Args<'_>) -> Command {
     };
     Command::Configure(vec![ConfigChange::PutQueue(Queue {
         id: args.word(1).into(),
+        name: String::new(),
         schedule: args.named.get("schedule").map(|s| (*s).into()),
         steps: steps.iter().map(|s| parse_step(s)).collect(),
         offer_timeout_ms: args.ms("offer", 20_000),

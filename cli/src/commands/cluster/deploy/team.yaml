@@ -9,11 +9,12 @@ regions:
 
 schedules:
   - id: office
+    name: Office hours
     time_zone: "{{time_zone}}"
     week: [{days: [mon, tue, wed, thu, fri], from: "09:00", to: "17:00"}]
 
 queues:
-  - {id: support, offer_timeout: 1m, reoffer_after: 5s}
+  - {id: support, name: Support, offer_timeout: 1m, reoffer_after: 5s}
 
 agents:
   - id: "{{user}}"

@@ -88,6 +88,7 @@ pub(super) fn sun_order(
     changes.extend(configuration.regions.iter().map(|r| {
         ConfigChange::PutRegion(Region {
             id: RegionId::from(r.id.clone()),
+            name: String::new(),
             time_zone: r.time_zone.clone(),
             schedule: ScheduleId::from(r.schedule.clone()),
             neighbours: Vec::new(),

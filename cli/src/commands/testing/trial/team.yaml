@@ -20,31 +20,37 @@ workspace:
     - {agent: robin, kind: answers}
 
 regions:
-  - {id: dublin, time_zone: Europe/Dublin, schedule: dublin}
-  - {id: denver, time_zone: America/Denver, schedule: denver}
-  - {id: singapore, time_zone: Asia/Singapore, schedule: singapore}
+  - {id: dublin, name: Dublin, time_zone: Europe/Dublin, schedule: dublin}
+  - {id: denver, name: Denver, time_zone: America/Denver, schedule: denver}
+  - {id: singapore, name: Singapore, time_zone: Asia/Singapore, schedule: singapore}
 
 schedules:
   - id: dublin
+    name: Dublin day shift
     time_zone: Europe/Dublin
     week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: "08:00", to: "18:00"}]
   - id: denver
+    name: Denver day shift
     time_zone: America/Denver
     week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: "08:00", to: "18:00"}]
   - id: singapore
+    name: Singapore day shift
     time_zone: Asia/Singapore
     week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: "08:00", to: "18:00"}]
 
 queues:
   - id: support
+    name: Support
     offer_timeout: 1m
     reoffer_after: 5s
     wrap_up: 30s
     service_level: 80%
     decline_reasons: [Too busy, Not my subject]
   - id: billing
+    name: Billing
   # The bot answers first here. Ana gets the chats that it hands over.
   - id: help
+    name: Help desk
     offer_timeout: 1m
     reoffer_after: 5s
     wrap_up: 30s

@@ -19,6 +19,8 @@ use crate::convert::config::{read_duration_setting, read_timestamp_setting};
 
 /// The default of `Schedule.handover` in config.proto.
 const HANDOVER_DEFAULT_MS: u32 = 120_000;
+/// The limit of `Schedule.name` in config.proto.
+const NAME_BYTES_MAX: usize = 128;
 
 pub(super) fn calendar_error(at: &str, error: &CalendarError) -> Reject {
     let (field, rest) = error.field_and_problem();
@@ -56,6 +58,14 @@ pub fn resolve_schedule(at: &str, s: &api::Schedule, now: Millis) -> Result<Sche
 
 /// Builds a schedule that has the settings and the source of `s`, but no spans.
 fn build_empty_schedule(at: &str, s: &api::Schedule) -> Result<Schedule, Reject> {
+    if s.name.len() > NAME_BYTES_MAX {
+        return Err(invalid(
+            &format!("{at}.name"),
+            format!("has {} bytes", s.name.len()),
+            format!("give at most {NAME_BYTES_MAX}"),
+        ));
+    }
+
     let offer_cutoff_ms = read_duration_setting(s.offer_cutoff, format_args!("{at}.offer_cutoff"))?;
     let handover_ms = match s.handover {
         None => HANDOVER_DEFAULT_MS,
