@@ -149,6 +149,7 @@ fn a_restart_keeps_chats_addresses_and_configuration() {
     let second = Trial::start(dir, "--data-dir data");
     assert_eq!(second.addresses, addresses);
     assert!(second.operate("config show").contains("Renamed"));
+    assert!(second.run_as("operator", "keys list").status.success());
     let listed = second.run_as("supervisor", "chats list -q");
     assert_eq!(out(&listed), chat, "{}", err(&listed));
     assert!(fetch(website).contains("data-widget=\"shop\""));

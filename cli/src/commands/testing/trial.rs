@@ -74,6 +74,7 @@ struct TrialAddresses {
     bot: Option<String>,
     mailbox: String,
     supervisor: String,
+    operator: String,
     wallboard: String,
     endpoint: String,
     token: String,
@@ -97,6 +98,7 @@ impl TrialAddresses {
             website,
             mailbox,
             supervisor,
+            operator,
             wallboard,
             endpoint,
             token,
@@ -108,7 +110,9 @@ impl TrialAddresses {
              {bot}\
              mailbox     {mailbox}\n\
              supervisor  {supervisor}\n\
+             operator    {operator}\n\
              wallboard   {wallboard}\n\n\
+             The operator can also give people access, under People.\n\
              For the command line:\n\
              export MERIDIAN_ENDPOINTS={endpoint} MERIDIAN_TOKEN={token}\n\n\
              Ctrl-C stops the node{fate}.\n"
@@ -219,6 +223,7 @@ async fn serve_trial(
         website,
         // Another host name has other cookies, so both desks work in one browser.
         supervisor: format!("{endpoint}/desk#key={supervisor}"),
+        operator: format!("{endpoint}/desk#key={token}"),
         wallboard: format!("{node}/wall#key={wallboard}"),
         endpoint,
         token,
