@@ -93,10 +93,18 @@ describe("the supervisor's desk", () => {
   });
 
   it("closes and reopens a queue, and marks stale figures", async (test) => {
-    await office.hire("sales", ["Otto"]);
+    await office.hire("legal", ["Lars"], { queue: { name: "Legal", supervisors: ["judge"] } });
+    await office.addChat("My contract");
+    await office.hire("sales", ["Otto"], { queue: { name: "New customers" } });
     const desk = await office.signIn(test, "sven", { role, expectedErrors: NETWORK_ERRORS });
-    const row = desk.page.getByRole("row", { name: /^sales/ });
+    const row = desk.page.getByRole("row", { name: /^New customers/ });
     const listCloses = () => office.cluster.call("AdminService/ListEmergencyCloses");
+
+    // Neither the queue of another supervisor nor its chat has a button.
+    const foreign = desk.page.getByRole("row", { name: /Legal/ });
+    await foreign.nth(1).waitFor();
+    assert.equal(await foreign.getByRole("button").count(), 0);
+
     await desk.click("Close queue", row);
     await desk.dialog.getByLabel("Reason").fill("Fire drill");
     await inspect(desk.page, "supervisor-close-queue");

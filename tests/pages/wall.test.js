@@ -39,7 +39,7 @@ const CONFIGURATION = {
   queues: [
     { id: "support", auto_accept: true, service_level: 90 },
     { id: "accounts", service_level_threshold: "10m" },
-    { id: "billing", service_level_threshold: "1s" },
+    { id: "billing", name: "Invoices", service_level_threshold: "1s" },
     { id: "sales" },
   ],
   agents: STAFFED.map((region, index) => ({
@@ -107,7 +107,7 @@ describe("the wallboard", () => {
         (await page.locator(".figures dd").allTextContents()).join(),
         /^9,\d+:\d\d,100%,6 \/ 7$/,
       );
-      assert.equal(await page.locator("tbody th").first().textContent(), "▲ Billing");
+      assert.equal(await page.locator("tbody th").first().textContent(), "▲ Invoices");
       assert.equal(await page.locator(".arc").count(), VISITORS.length);
     });
     await inspect(page, "wall");

@@ -140,6 +140,7 @@ describe("the week", () => {
     await step("Friday: a sign-in continues the chat, and the desk shows the name", async () => {
       marta = await visit(week);
       await marta.say(signedIn[0]);
+      await bruno.waitForText("Support", bruno.offer);
       await bruno.accept(signedIn[0]);
       await bruno.say(signedIn[1]);
       await marta.waitForThread(signedIn);

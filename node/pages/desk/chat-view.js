@@ -2,6 +2,7 @@
 import { h } from "preact";
 import { acceptDrops } from "../shared/composer.js";
 import { tags } from "../shared/elements.js";
+import { queueName } from "../shared/names.js";
 import { parseTimestamp } from "../shared/time.js";
 import { messenger, nameChannel } from "./chats.js";
 import { now } from "./clock.js";
@@ -64,7 +65,7 @@ function renderHead(chat) {
     channel && strong({}, channel),
     span(
       { class: "soft" },
-      joinParts(state.vip && "VIP", state.queueId, since, describeLanguage(state)),
+      joinParts(state.vip && "VIP", queueName(state.queueId), since, describeLanguage(state)),
     ),
     div(
       { class: "row actions" },

@@ -4,6 +4,7 @@ import { call, retry, watch } from "../shared/api.js";
 import { Draft } from "../shared/composer.js";
 import { stripDirection } from "../shared/content.js";
 import { Conversation } from "../shared/conversation.js";
+import { queueName } from "../shared/names.js";
 import { parseTimestamp } from "../shared/time.js";
 import { isVisible, notify, playSound } from "./alerts.js";
 import { announce, checkSignIn, fileOptions, me, refreshDirectory } from "./state.js";
@@ -251,7 +252,7 @@ export class DeskChat {
     if (summarizeContext(state) !== summarizeContext(before)) this.refreshContext();
     if (this.silenceWarning && state.ownerSilence !== before.ownerSilence) {
       announce(this.silenceWarning);
-      notify(this.silenceWarning, state.queueId);
+      notify(this.silenceWarning, queueName(state.queueId));
     }
   }
 
@@ -292,7 +293,7 @@ export class DeskChat {
 
     if (isNews && !(isVisible.value && document.hasFocus())) {
       this.#notification?.close();
-      this.#notification = notify(t("messageArrived"), this.state.value.queueId, 660);
+      this.#notification = notify(t("messageArrived"), queueName(this.state.value.queueId), 660);
     } else if (!isShown) {
       playSound(660);
     }

@@ -5,6 +5,7 @@ import { useEffect } from "preact/hooks";
 import { call } from "../shared/api.js";
 import { stripDirection } from "../shared/content.js";
 import { tags } from "../shared/elements.js";
+import { queueName } from "../shared/names.js";
 import { parseTimestamp } from "../shared/time.js";
 import { formatTime } from "../shared/words.js";
 import { now } from "./clock.js";
@@ -204,7 +205,7 @@ function renderEarlierChat(chat, earlier) {
   const date = formatDate(parseTimestamp(arrivedAt));
   return button(
     { class: "item", onClick: () => attempt(() => revealEarlierChat(chat, earlier)) },
-    bdi({ class: "clipped" }, stripDirection(topic ?? queueId)),
+    bdi({ class: "clipped" }, stripDirection(topic ?? queueName(queueId))),
     span({ class: "soft" }, joinParts(date, answeredByName)),
     describeDelivery(answerDelivery),
   );

@@ -2,6 +2,7 @@
 import { signal } from "@preact/signals";
 import { call } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
+import { queueName, regionName } from "../shared/names.js";
 import { openForm, openPicker, renderChoices, renderField } from "./controls.js";
 import { announce, checkSignIn, directory, findQueue, me, sendCommand } from "./state.js";
 import { closeChat, moveChat } from "./supervision.js";
@@ -31,12 +32,12 @@ function listDestinations({ colleagues = [], skills = [], queues = [], regionIds
       to: { skills: { skills: [{ skill, level: 1 }] } },
     })),
     ...queues.map(({ queueId = "", open, waiting: count = 0 }) => ({
-      label: queueId,
+      label: queueName(queueId),
       detail: joinParts(t("queue"), open ? t("waitingCount", { count }) : t("closed")),
       to: { queueId },
     })),
     ...regionIds.map((id) => ({
-      label: id,
+      label: regionName(id),
       detail: t("region"),
       to: { region: { regionId: id } },
     })),

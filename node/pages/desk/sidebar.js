@@ -2,6 +2,7 @@
 import { h } from "preact";
 import { stripDirection } from "../shared/content.js";
 import { tags } from "../shared/elements.js";
+import { queueName } from "../shared/names.js";
 import { parseDuration, parseTimestamp } from "../shared/time.js";
 import { formatWait } from "../shared/wait.js";
 import { formatDuration } from "../shared/words.js";
@@ -91,7 +92,7 @@ function OfferCard({ offer }) {
         joinParts(
           offer.chat.vip && "VIP",
           nameChannel(offer.chat),
-          queueId,
+          queueName(queueId),
           formatLanguage(languages[0] === "und" ? "und" : (servedLanguage ?? languages[0])),
           describeTranslation(offer.chat.translatedLanguage),
         ),

@@ -1,6 +1,7 @@
 // The signed-in person, their workspace and settings, and the notices for them.
 import { computed, signal } from "@preact/signals";
 import { ApiError, call, retry } from "../shared/api.js";
+import { displayNames } from "../shared/names.js";
 import { parseTimestamp } from "../shared/time.js";
 import { setClock } from "./clock.js";
 import { t, translateName } from "./text.js";
@@ -71,6 +72,7 @@ async function readDirectory(agentId) {
   const desk = await call("PageService/GetDesk", { agentId });
   if (askedAt < directoryAskedAt) return;
   directoryAskedAt = askedAt;
+  displayNames.value = desk.names;
   directory.value = desk;
 }
 

@@ -2,6 +2,7 @@
 import { h } from "preact";
 import { stripDirection } from "../shared/content.js";
 import { tags } from "../shared/elements.js";
+import { queueName, regionName } from "../shared/names.js";
 import { parseTimestamp, toTimestamp } from "../shared/time.js";
 import { formatWait } from "../shared/wait.js";
 import { formatDuration, formatUnit } from "../shared/words.js";
@@ -11,7 +12,7 @@ import { now } from "./clock.js";
 import { openForm, renderButton, renderChoices, renderField } from "./controls.js";
 import { openIgnoredEmails } from "./email.js";
 import { renderPresence } from "./header.js";
-import { directory, findAgentName } from "./state.js";
+import { directory, findAgentName, findQueue } from "./state.js";
 import { filters, openChat, pollTeam, setEmergencyClose, team } from "./supervision.js";
 import { formatLanguage, formatMoment, formatNumber, joinParts, t, translateName } from "./text.js";
 
@@ -76,7 +77,7 @@ function renderFilter(title, filter, values, translate = (/** @type {string} */ 
 /** @param {string | undefined} queueId */
 function openCloseQueue(queueId) {
   const periods = [HOUR_MS / 4, HOUR_MS].map((ms) => [ms, formatDuration(ms)]);
-  openForm(joinParts(t("closeQueue"), queueId), {
+  openForm(joinParts(t("closeQueue"), queueName(queueId)), {
     fields: [
       p({ class: "soft" }, t("closeQueueHint")),
       renderField(t("reason"), { name: "reason", maxLength: 80 }),
@@ -100,7 +101,7 @@ function buildQueueRow(queue) {
     ? { label: t("reopen"), run: () => setEmergencyClose({ queueId, open: true }) }
     : { label: t("closeQueue"), run: () => openCloseQueue(queueId) };
   const cells = [
-    queueId,
+    bdi({}, queueName(queueId)),
     queue.open && !emergencyClosed ? t("open") : joinParts(t("closed"), closedReason),
     formatNumber(queue.waiting),
     h(Age, { since: queue.oldestArrivedAt }),
@@ -110,7 +111,7 @@ function buildQueueRow(queue) {
     ],
     (serviceLevel ?? 100) < serviceLevelTarget ? span({ class: "now" }, `▲ ${level}`) : level,
     `${formatNumber(queue.agentsReady)} / ${formatNumber(queue.agentsStaffed)}`,
-    renderButton(command, "link"),
+    findQueue(queueId)?.mayClose && renderButton(command, "link"),
   ];
   return { key: queueId, cells };
 }
@@ -124,11 +125,12 @@ function buildChatRow(chat) {
   const stage = isSilent ? t("PURPOSE_SILENT_OWNER") : namePhase(chat);
   const state = joinParts(stage, agent?.name ?? findAgentName(agentId));
   const name = nameVisitor(chat);
+  const open = { label: stripDirection(topic) || name, run: () => openChat(chatId) };
   const cells = [
-    renderButton({ label: stripDirection(topic) || name, run: () => openChat(chatId) }, "link"),
+    findQueue(queueId)?.supervised ? renderButton(open, "link") : open.label,
     bdi({ class: "clipped" }, name),
     span({ class: isSilent || isWaiting ? "soon" : "" }, state),
-    queueId,
+    bdi({}, queueName(queueId)),
     formatLanguage(languages[0]),
     isPaused(chat)
       ? formatMoment(parseTimestamp(chat.dueAt), now.peek())
@@ -143,7 +145,7 @@ function buildAgentRow({ agentId, name, presence, load, capacity, regionId, onSh
     bdi({}, name),
     renderPresence(presence ?? "PRESENCE_OFFLINE"),
     `${formatNumber(load)} / ${formatNumber(capacity)}`,
-    regionId,
+    bdi({}, regionName(regionId)),
     breakDue ? span({ class: "soon" }, t("breakDue")) : t(onShift ? "onShift" : "excluded_shift"),
   ];
   return { key: agentId, cells };
@@ -179,7 +181,7 @@ export function Team() {
       tools: [
         renderButton({ label: t("blockedVisitors"), run: openBlocks }),
         renderButton({ label: t("ignoredEmails"), run: openIgnoredEmails }),
-        renderFilter(t("queue"), filters.queueId, queueIds),
+        renderFilter(t("queue"), filters.queueId, queueIds, queueName),
       ],
       more: live.hasMore,
     }),
@@ -200,7 +202,7 @@ export function Team() {
       rows: sortedAgents.map(buildAgentRow),
       tools: [
         renderFilter(t("presence"), filters.presence, PRESENCES, translateName),
-        renderFilter(t("region"), filters.regionId, directory.value.regionIds ?? []),
+        renderFilter(t("region"), filters.regionId, directory.value.regionIds ?? [], regionName),
       ],
       more: hasMoreAgents,
     }),

@@ -1,6 +1,7 @@
 // The agent's session: presence, offers, and the way back after a broken stream.
 import { batch, computed, effect, signal, untracked } from "@preact/signals";
 import { ApiError, call, nodes, watch } from "../shared/api.js";
+import { queueName } from "../shared/names.js";
 import { parseTimestamp, toDuration } from "../shared/time.js";
 import { notify, requestNotifications } from "./alerts.js";
 import { ChatFeed, findChat, getConversationId, hasAgent, isPaused, selectedId } from "./chats.js";
@@ -161,7 +162,10 @@ function handleMessage({ welcome, state, offer, offerWithdrawn, chat, fenced }) 
     if (directory.value.pendingChats?.some(({ chatId }) => chatId === offer.chat?.chatId)) {
       refreshDirectory();
     }
-    const notification = notify(t(offer.chat.backlog ? "backlog" : "newChat"), offer.chat.queueId);
+    const notification = notify(
+      t(offer.chat.backlog ? "backlog" : "newChat"),
+      queueName(offer.chat.queueId),
+    );
     offers.value = [...offers.value, { ...offer, chat: offer.chat, notification }];
   }
   if (offerWithdrawn) {
@@ -222,7 +226,7 @@ function handleChat(state) {
   if (hasAgent(state) && state.agentId === me.value.agentId) {
     // The queue has accepted the chat for the agent.
     const isUnasked = !known?.isHeld && !offer && selectedId.value !== id;
-    if (isUnasked && agent.value.presence) notify(t("newChat"), state.queueId);
+    if (isUnasked && agent.value.presence) notify(t("newChat"), queueName(state.queueId));
     agentFeed.put(state);
     const isEmpty = !findChat(selectedId.value) && !offers.value.some(isAnswered);
     if (isEmpty && !isSupervisor.value) selectedId.value = id;

@@ -3,9 +3,10 @@ import { signal, useSignal } from "@preact/signals";
 import { useEffect, useLayoutEffect } from "preact/hooks";
 import { call } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
+import { queueName } from "../shared/names.js";
 import { CROSS, renderIconButton } from "../desk/controls.js";
 import { openPage } from "../desk/pages.js";
-import { checkSignIn, isSupervisor } from "../desk/state.js";
+import { checkSignIn, directory, isSupervisor } from "../desk/state.js";
 import { t as deskText } from "../desk/text.js";
 import { t } from "./text.js";
 
@@ -27,8 +28,6 @@ const PARAMS_BY_FIELD = /** @type {const} */ ({
   time_zone: "zone",
 });
 
-/** The ids of the queues that the reader may see. */
-export const queueIds = signal(/** @type {string[]} */ ([]));
 /** The names of the agents that the reader may see, by id. */
 export const agentNames = signal(/** @type {Map<string, string>} */ (new Map()));
 
@@ -36,9 +35,6 @@ export const agentNames = signal(/** @type {Map<string, string>} */ (new Map()))
 export const nameAgent = (agentId = "") => agentNames.value.get(agentId) ?? agentId;
 
 async function readDirectory() {
-  const { queues = [] } = await call("SupervisorService/ListQueues", { pageSize: 1000 });
-  queueIds.value = queues.map(({ queueId = "" }) => queueId);
-
   const names = new Map();
   const request = { pageSize: 1000, pageToken: "" };
   do {
@@ -49,7 +45,7 @@ async function readDirectory() {
   agentNames.value = names;
 }
 
-/** Refreshes `queueIds` and `agentNames` when a page opens. */
+/** Refreshes `agentNames` when a page opens. */
 export function useDirectory() {
   useEffect(() => {
     if (isSupervisor.value) readDirectory().catch(checkSignIn);
@@ -123,8 +119,9 @@ export function useFilters(page, values, merge, error) {
   }
 
   function renderQueues() {
-    const choices = [["", deskText("all")], ...queueIds.value.map((id) => [id])];
-    return renderSelect("queue", deskText("queue"), choices);
+    const own = (directory.value.queues ?? []).filter(({ supervised }) => supervised);
+    const choices = own.map(({ queueId = "" }) => [queueId, queueName(queueId)]);
+    return renderSelect("queue", deskText("queue"), [["", deskText("all")], ...choices]);
   }
 
   /** @param {Event} event */

@@ -9,6 +9,8 @@ import {
   formatId,
   formatOpening,
   formatPercent,
+  formatQueue,
+  formatRegion,
   t,
   toShownTime,
 } from "./format.js";
@@ -76,7 +78,7 @@ export function drawFigures(board) {
     drawFigure(formatCount(board.waiting), t("waiting")),
     drawFigure(
       drawWait(measureWait(board, board.oldestArrivedAt)),
-      join(t("longest"), formatId(oldestQueueId)),
+      join(t("longest"), formatQueue(oldestQueueId)),
       rateWait(board, oldest),
     ),
     drawFigure(
@@ -112,7 +114,7 @@ export function drawQueues(board) {
     const backlogAge = formatWait(measureWait(board, state.oldestBacklogAt));
     return tr(
       { class: urgency },
-      th({ scope: "row" }, drawMark(urgency), bdi({}, formatId(state.queueId))),
+      th({ scope: "row" }, drawMark(urgency), bdi({}, formatQueue(state.queueId))),
       state.open || state.waiting
         ? [
             td({}, bar, formatCount(state.waiting)),
@@ -172,7 +174,7 @@ export function drawRota(board) {
           style: { "--from": from, "--to": to },
         }),
       );
-      return [span({}, formatId(region.regionId)), div({ class: "shifts" }, shifts)];
+      return [span({}, formatRegion(region.regionId)), div({ class: "shifts" }, shifts)];
     });
   const hours = [0, 6, 12, 18, 24].map((hour) => span({}, formatCount(hour, 2)));
   return div(
@@ -201,7 +203,7 @@ export function drawRegionTable(board) {
     ];
     return tr(
       { class: tone },
-      th({ scope: "row" }, formatId(region.regionId)),
+      th({ scope: "row" }, formatRegion(region.regionId)),
       cells.map((cell) => td({}, cell)),
     );
   });

@@ -1,4 +1,5 @@
 // The wallboard's texts and times.
+import { findName } from "../shared/names.js";
 import { parseTimestamp } from "../shared/time.js";
 import { formatTime, loadWords, locale } from "../shared/words.js";
 
@@ -51,6 +52,9 @@ export function formatId(id = "") {
   if (id.length <= 2) return id.toUpperCase();
   return id.replace(/[-_]/g, " ").replace(/\b\w/g, (letter) => letter.toUpperCase());
 }
+
+export const formatQueue = (id = "") => findName("queues", id) ?? formatId(id);
+export const formatRegion = (id = "") => findName("regions", id) ?? formatId(id);
 
 /** @param {Api.Wallboard} board @param {Api.WallboardRegion} region */
 export function describeRegion(board, { regionId, closed, agentsStaffed = 0, opensAt, timeZone }) {

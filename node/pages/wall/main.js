@@ -3,10 +3,11 @@ import { signal } from "@preact/signals";
 import { h, render } from "preact";
 import { ApiError, locate, watch } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
+import { displayNames } from "../shared/names.js";
 import { reloadOnNewVersion, resumeSession, signIn } from "../shared/session.js";
 import { parseDuration, parseTimestamp, toTimestamp } from "../shared/time.js";
 import { drawBacklog, drawFigures, drawQueues, drawRegionTable, drawRota } from "./figures.js";
-import { formatClock, formatId, t } from "./format.js";
+import { formatClock, formatRegion, t } from "./format.js";
 import { drawMap } from "./map.js";
 import { Today } from "./today.js";
 
@@ -23,7 +24,10 @@ function followBoard() {
   stream.value = watch(
     "PageService/WatchWallboard",
     () => ({}),
-    (board) => (latest.value = board),
+    (board) => {
+      displayNames.value = board.names;
+      latest.value = board;
+    },
     {
       silenceMs: STALE_MS,
       onEnd(error) {
@@ -68,7 +72,7 @@ function drawCluster({ nodes = [] }) {
     { class: reachable < nodes.length ? "now" : "soft" },
     reachable < nodes.length && "▲ ",
     t("nodes", { reachable, all: nodes.length }),
-    leader && ` · ${t("leader", { region: formatId(leader.regionId) })}`,
+    leader && ` · ${t("leader", { region: formatRegion(leader.regionId) })}`,
   );
 }
 

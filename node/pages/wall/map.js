@@ -3,7 +3,14 @@ import { h } from "preact";
 import { useMemo } from "preact/hooks";
 import { tags } from "../shared/elements.js";
 import { HEIGHT, WIDTH, computeSunHeight, project, unproject } from "./earth.js";
-import { describeRegion, formatClock, formatCount, formatId, t, toShownTime } from "./format.js";
+import {
+  describeRegion,
+  formatClock,
+  formatCount,
+  formatRegion,
+  t,
+  toShownTime,
+} from "./format.js";
 import { LAND } from "./land.js";
 
 /** @import { Point } from "./earth.js" */
@@ -87,7 +94,7 @@ function placeLabel(marker, lines, taken) {
 /** @param {Api.Wallboard} board @param {Box & Api.WallboardRegion} region @param {Box[]} taken */
 function drawRegion(board, region, taken) {
   const { tone, text: detail } = describeRegion(board, region);
-  const title = `${formatId(region.regionId)} ${formatClock(board.clusterTime, region.timeZone)}`;
+  const title = `${formatRegion(region.regionId)} ${formatClock(board.clusterTime, region.timeZone)}`;
   const { x, y, width, height } = placeLabel(region, [title, detail], taken);
   return g(
     { class: `region ${tone}` },

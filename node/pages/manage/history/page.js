@@ -4,6 +4,7 @@ import { useEffect } from "preact/hooks";
 import { call } from "../../shared/api.js";
 import { stripDirection } from "../../shared/content.js";
 import { tags } from "../../shared/elements.js";
+import { queueName } from "../../shared/names.js";
 import { parseTimestamp, toTimestamp } from "../../shared/time.js";
 import { locale } from "../../shared/words.js";
 import { nameVisitor } from "../../desk/chats.js";
@@ -163,7 +164,7 @@ function renderHit(hit) {
     now.peek() - closedMs < RECENT_MS ? formatMoment(closedMs, now.peek()) : formatDate(closedMs);
   const reason = REASONS.slice(1).find((name) => hit.closeReason === `CLOSE_REASON_${name}`);
   const facts = joinParts(
-    hit.queueId,
+    queueName(hit.queueId),
     agentIds.map((id) => nameAgent(id)).join(", "),
     language && formatLanguage(language),
   );

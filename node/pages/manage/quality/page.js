@@ -4,6 +4,7 @@ import { h } from "preact";
 import { call } from "../../shared/api.js";
 import { stripDirection } from "../../shared/content.js";
 import { tags } from "../../shared/elements.js";
+import { queueName } from "../../shared/names.js";
 import { parseTimestamp } from "../../shared/time.js";
 import { locale } from "../../shared/words.js";
 import { renderButton } from "../../desk/controls.js";
@@ -69,7 +70,7 @@ function LowRatings() {
     [renderAnswer(answer), renderText(answer?.comment)],
     renderChatLink(chatId, stripDirection(visitorName ?? t("openChat"))),
     bdi({}, agentName),
-    queueId,
+    bdi({}, queueName(queueId)),
     formatWhen(answer?.answeredAt),
     renderButton({ label: t("followUp"), run: () => followUp(chatId) }),
   ]);
@@ -93,7 +94,7 @@ function Sample({ weeksAgo }) {
   const rows = chats.map(({ chatId, queueId, agentName, closedAt, review }) => [
     bdi({}, agentName),
     renderChatLink(chatId, formatWhen(closedAt)),
-    queueId,
+    bdi({}, queueName(queueId)),
     review ? renderScore(review) : t("notReviewed"),
   ]);
   const start = parseTimestamp(load.value?.weekStartsAt);

@@ -1,4 +1,5 @@
 // Converts between a page's parameters and the facts that a report selects.
+import { queueName, regionName, teamName } from "../../shared/names.js";
 import { locatePage } from "../../desk/pages.js";
 import { formatLanguage } from "../../desk/text.js";
 import { nameAgent } from "../filters.js";
@@ -43,6 +44,9 @@ export function formatKey(key) {
 /** Names a group by its parameter. @param {Dimension} dimension @param {string} value */
 export function nameGroup(dimension, value) {
   if (value === NONE) return t("none");
+  if (dimension === "queue") return queueName(value);
+  if (dimension === "region") return regionName(value);
+  if (dimension === "team") return teamName(value);
   if (dimension === "language") return formatLanguage(value);
   if (dimension === "agent") return nameAgent(value);
   if (dimension === "hour") return formatHour(Number(value));

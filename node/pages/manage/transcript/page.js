@@ -5,6 +5,7 @@ import { call } from "../../shared/api.js";
 import { renderContent, renderDate } from "../../shared/content.js";
 import { Conversation } from "../../shared/conversation.js";
 import { tags } from "../../shared/elements.js";
+import { queueName } from "../../shared/names.js";
 import { parseTimestamp } from "../../shared/time.js";
 import { formatTime } from "../../shared/words.js";
 import { isFromVisitor, namePhase, nameVisitor } from "../../desk/chats.js";
@@ -89,7 +90,7 @@ function renderSummary(chat, events) {
   const facts = renderFacts([
     [t("email"), renderEmail(contactDetails)],
     [t("phone"), contactDetails.phone],
-    [t("queue"), chat.queueId],
+    [t("queue"), queueName(chat.queueId)],
     [sharedText("agent"), agents.join(", ")],
     [t("speaks"), languages[0] && formatLanguage(languages[0])],
     [sharedText("started"), formatDate(parseTimestamp(arrivedAt))],

@@ -324,11 +324,12 @@ export default {
   sounds: "تشغيل الأصوات",
 
   // Supervision
-  team: "الفريق",
+  team: "نظرة عامة",
   page_history: "السجل",
   page_reports: "التقارير",
   page_quality: "الجودة",
   page_people: "الأشخاص",
+  page_answers: "الإجابات",
   queues: "قوائم الانتظار",
   queue: "قائمة الانتظار",
   agents: "الموظفون",

@@ -331,11 +331,12 @@ export default {
   sounds: "Töne abspielen",
 
   // Supervision
-  team: "Team",
+  team: "Übersicht",
   page_history: "Verlauf",
   page_reports: "Berichte",
   page_quality: "Qualität",
   page_people: "Personen",
+  page_answers: "Antworten",
   queues: "Warteschlangen",
   queue: "Warteschlange",
   agents: "Agenten",

@@ -326,11 +326,12 @@ export default {
   sounds: "Play sounds",
 
   // Supervision
-  team: "Team",
+  team: "Overview",
   page_history: "History",
   page_reports: "Reports",
   page_quality: "Quality",
   page_people: "People",
+  page_answers: "Answers",
   queues: "Queues",
   queue: "Queue",
   agents: "Agents",

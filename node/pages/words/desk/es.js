@@ -326,11 +326,12 @@ export default {
   sounds: "Reproducir sonidos",
 
   // Supervision
-  team: "Equipo",
+  team: "Resumen",
   page_history: "Historial",
   page_reports: "Informes",
   page_quality: "Calidad",
   page_people: "Personas",
+  page_answers: "Respuestas",
   queues: "Colas",
   queue: "Cola",
   agents: "Agentes",

@@ -327,11 +327,12 @@ export default {
   sounds: "通知音を鳴らす",
 
   // Supervision
-  team: "チーム",
+  team: "概要",
   page_history: "履歴",
   page_reports: "レポート",
   page_quality: "品質",
   page_people: "メンバー",
+  page_answers: "回答集",
   queues: "キュー",
   queue: "キュー",
   agents: "担当者",

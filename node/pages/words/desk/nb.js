@@ -326,11 +326,12 @@ export default {
   sounds: "Spill lyder",
 
   // Supervision
-  team: "Team",
+  team: "Oversikt",
   page_history: "Historikk",
   page_reports: "Rapporter",
   page_quality: "Kvalitet",
   page_people: "Personer",
+  page_answers: "Svar",
   queues: "Køer",
   queue: "Kø",
   agents: "Agenter",

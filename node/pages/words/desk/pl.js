@@ -326,11 +326,12 @@ export default {
   sounds: "Odtwarzaj dźwięki",
 
   // Supervision
-  team: "Zespół",
+  team: "Przegląd",
   page_history: "Historia",
   page_reports: "Raporty",
   page_quality: "Jakość",
   page_people: "Osoby",
+  page_answers: "Odpowiedzi",
   queues: "Kolejki",
   queue: "Kolejka",
   agents: "Konsultanci",
