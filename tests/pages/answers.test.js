@@ -86,13 +86,12 @@ describe("the answer bot", () => {
 
   it("uses a supervisor's translation at once, and ends a solved chat", async (test) => {
     const editor = await office.signIn(test, "lead", { role: "supervisor" });
-    await editor.click("People");
-    await editor.page.getByRole("link", { name: "Saved replies" }).click();
-    await editor.click("delivery");
+    await editor.click("Answers");
+    await editor.click("Delivery times");
     await editor.click("Add a translation");
     const fields = editor.dialog.locator(".entry");
     await fields.getByLabel("Title").fill("Lieferzeiten");
-    await fields.getByLabel("Language").fill("de");
+    await fields.getByLabel("Language").selectOption({ label: "German" });
     await fields.getByRole("textbox", { name: "Text" }).fill("In drei Tagen.");
     await fields.getByLabel("Questions").fill("Wo bleibt mein Paket?\n\nWann liefern Sie?\n");
     await inspect(editor.page, "answers-editor");

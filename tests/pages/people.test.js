@@ -1,21 +1,31 @@
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
+import { readFileSync } from "node:fs";
+import { before, describe, it } from "node:test";
 import { inspect } from "./harness/browser.js";
+import { MailServer } from "./harness/mail.js";
 import { Office } from "./harness/office.js";
+
+const TEAM = new URL("../../deploy/examples/team.yaml", import.meta.url);
 
 const days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 const speak = (language) => [{ language, level: "native" }];
 
 const FILE = {
   workspace: { name: "Acme Support" },
-  regions: [{ id: "ap", time_zone: "Asia/Tokyo", schedule: "tokyo-day" }],
+  regions: [{ id: "ap", name: "Asia", time_zone: "Asia/Tokyo", schedule: "tokyo-day" }],
   schedules: [
-    { id: "tokyo-day", time_zone: "Asia/Tokyo", week: [{ days, from: "09:00", to: "17:00" }] },
+    {
+      id: "tokyo-day",
+      name: "Day shift",
+      time_zone: "Asia/Tokyo",
+      week: [{ days, from: "09:00", to: "17:00" }],
+    },
   ],
-  queues: [{ id: "sales" }],
+  queues: [{ id: "sales", name: "Sales" }],
   teams: [
     {
       id: "tokyo",
+      name: "Tokyo",
       region: "ap",
       schedule: "tokyo-day",
       languages: speak("ja"),
@@ -60,7 +70,7 @@ describe("the team editor", () => {
     assert.match(await dialog.getByLabel("Sign-in link", { exact: true }).inputValue(), /\/desk/);
     await desk.press("Escape");
     await page
-      .getByRole("row", { name: /Zoë Mori zoe.mori tokyo sales Japanese .* 12:30/ })
+      .getByRole("row", { name: /Zoë Mori Tokyo Day shift.* 12:30 Sales Japanese Link not used/ })
       .waitFor();
     await inspect(page, "people");
 
@@ -70,31 +80,31 @@ describe("the team editor", () => {
     await fill("From", `${day}T09:00`);
     await fill("Until", `${day}T18:00`);
     await desk.click("Save");
-    await desk.waitForText(/sales · Korean .*09:00.12:00/, dialog);
+    await desk.waitForText(/Sales · Korean .*09:00.12:00/, dialog);
     await inspect(page, "people-gap");
     assert.equal((await read()).absences, undefined);
     await desk.submit();
     assert.equal(Date.parse((await read()).absences[0].startsAt), Date.parse(`${day}T00:00Z`));
 
     await openTab("Shifts and holidays");
-    await desk.click("tokyo-day");
+    await desk.click("Day shift");
     await desk.click("Add a holiday");
     await fill("Date", day);
     await desk.click("Save");
-    await desk.waitForText("sales · Japanese", dialog);
+    await desk.waitForText("Sales · Japanese", dialog);
     await desk.submit();
     const holidays = (await read()).schedules.map((schedule) => schedule.holidays);
     assert.deepEqual(holidays, [[day], [day], [day]]);
 
     await openTab("Teams");
-    await desk.click("tokyo");
+    await desk.click("Tokyo");
     await fill("Chats at once", "4");
     await inspect(page, "people-team");
     await desk.submit();
     assert.ok((await read()).agents.every(({ capacity }) => capacity === 4));
 
     // A change of the same reply stops the form. A change of another one does not.
-    await openTab("Saved replies");
+    await desk.click("Answers");
     await desk.click("hello");
     await cluster.apply({ saved_replies: [{ id: "hello", text: "Hi" }] });
     await desk.click("Save");
@@ -108,7 +118,7 @@ describe("the team editor", () => {
     const texts = (await read()).savedReplies.map(({ text }) => text);
     assert.deepEqual(texts, ["See you", "Welcome"]);
 
-    await openTab("People");
+    await desk.click("People");
     await desk.click("Zoë Mori");
     await desk.click("Delete");
     await desk.waitForText("Remove Zoë Mori?", dialog);
@@ -120,5 +130,144 @@ describe("the team editor", () => {
     await cluster.run("apply", "--file=config.yaml", "--overwrite");
     const { agents, absences } = await read();
     assert.deepEqual([agents[0].capacity, absences.length], [2, 1]);
+  });
+});
+
+describe("the example team", () => {
+  const mail = new MailServer();
+  const office = new Office({ flags: (origin) => mail.listFlags(origin) });
+  before(() => office.cluster.apply(readFileSync(TEAM, "utf8")));
+
+  const expectedErrors = /status of (40[039]|412)/;
+  const findRow = ({ page }, name) => page.getByRole("row", { name: new RegExp(`^${name} `) });
+  const findList = ({ dialog }, name) => dialog.getByRole("combobox", { name, exact: true });
+  const findText = ({ dialog }, name) => dialog.getByRole("textbox", { name, exact: true });
+  const listButtons = (scope) => scope.getByRole("button").allTextContents();
+
+  /** Submits the open form, and waits for an error that belongs to a control. */
+  async function expectError(desk, control, text) {
+    await desk.dialog.locator(".primary").click();
+    const error = desk.dialog.getByRole("alert").filter({ hasText: text });
+    const id = await error.getAttribute("id");
+    assert.equal(await control.getAttribute("aria-describedby"), id);
+  }
+
+  async function takeLink(desk) {
+    const link = await findText(desk, "Sign-in link").inputValue();
+    await desk.press("Escape");
+    return link;
+  }
+
+  it("gets access from an operator, and shows a supervisor only what works", async (test) => {
+    const operator = await office.signIn(test, "kim", { role: "operator", expectedErrors });
+    await operator.click("People");
+    await operator.click("Sign-in link", findRow(operator, "Ana"));
+    const address = operator.dialog.getByLabel("Email");
+    await address.fill("ana");
+    await expectError(operator, address, "Enter a complete address");
+    await address.fill("ana@acme.example");
+    await findList(operator, "Role").selectOption("Supervisor");
+    await inspect(operator.page, "people-access");
+    await operator.click("Create link");
+    await takeLink(operator);
+    await mail.waitForEmail("ana@acme.example", /#link=/);
+    await operator.waitForText("ana@acme.example", findRow(operator, "Ana Supervisor"));
+    await inspect(operator.page, "people-operator");
+
+    await operator.page.getByRole("link", { name: "Supervisors" }).click();
+    await operator.click("Add a supervisor");
+    const name = operator.dialog.getByLabel("Sign-in name");
+    await name.fill("bruno");
+    await expectError(operator, name, "in use");
+    await name.fill("maria");
+    await operator.click("Create link");
+
+    const maria = await office.createDesk(test, { expectedErrors });
+    await maria.page.goto(await takeLink(operator));
+    await maria.click("Sign in as maria");
+    await maria.click("People");
+    await maria.waitForText("ask an operator");
+    assert.deepEqual(await listButtons(findRow(maria, "Bruno")), ["Bruno", "Add absence"]);
+    assert.equal(await maria.page.getByRole("link", { name: "Supervisors" }).count(), 0);
+    await maria.click("Email a link", findRow(maria, "Ana"));
+    await maria.waitForText("already in their mailbox", maria.dialog);
+    await maria.press("Escape");
+    await maria.click("Ana");
+    await findList(maria, "Team").waitFor();
+    assert.equal(await maria.dialog.getByRole("button", { name: "Delete" }).count(), 0);
+
+    await operator.click("Sign-in link", findRow(operator, "maria"));
+    await operator.click("End access");
+    await operator.waitForText("Sign maria out", operator.dialog);
+    await maria.page.close();
+    await operator.submit();
+    await findRow(operator, "maria").waitFor({ state: "detached" });
+    const { records } = await office.cluster.call("AccessService/ListAuditRecords");
+    const own = records.filter(({ actor }) => actor === "operator:kim");
+    assert.equal(own.length, 3, JSON.stringify(own));
+  });
+
+  it("shows names and lists, keeps what is a person's own, and places errors", async (test) => {
+    const desk = await office.signIn(test, "sara", { role: "supervisor", expectedErrors });
+    const { page, dialog } = desk;
+    await page.getByRole("row", { name: /^Aiko .* Asia-Pacific/ }).waitFor();
+    await desk.click("People");
+    await desk.click("Carla");
+    await dialog.getByLabel("Chats at once").fill("0");
+    await expectError(desk, dialog.getByLabel("Chats at once"), "from 1 to 1,000");
+    await dialog.getByLabel("Chats at once").fill("2");
+    await desk.click("Add a language");
+    const language = findList(desk, "Language").last();
+    await language.selectOption({ label: "English" });
+    await expectError(desk, language, "listed twice");
+    await inspect(page, "people-error");
+    await language.selectOption({ label: "Norwegian" });
+
+    // The node knows every language on offer.
+    const tags = await language.evaluate((list) => [...list.options].map(({ value }) => value));
+    const queues = tags.map((tag, index) => ({ id: `q${index}`, languages: [tag] }));
+    await office.cluster.call("AdminService/Apply", {
+      requestId: "1",
+      dryRun: true,
+      put: { queues },
+    });
+
+    for (const label of ["Tokyo", "Denver"]) await findList(desk, "Team").selectOption({ label });
+    await desk.submit();
+    const { configuration } = await office.cluster.call("AdminService/GetConfiguration");
+    const carla = configuration.agents.find(({ id }) => id === "carla");
+    const spoken = carla.languages.map(({ language }) => language);
+    assert.deepEqual(spoken, ["pt-PT", "en", "no"]);
+    assert.deepEqual([carla.capacity, carla.skills], [2, [{ skill: "billing", level: 7 }]]);
+    assert.match(`${carla.region} ${carla.schedule}`, /^us denver.break-\d$/);
+    await desk.waitForText("Americas day shift", findRow(desk, "Carla Denver"));
+
+    await page.getByRole("link", { name: "Shifts and holidays" }).click();
+    await desk.click("Europe day shift");
+    await dialog.getByLabel("Until").fill("11:00");
+    await desk.click("Save");
+    await desk.waitForText(
+      "The team Lisbon has breaks",
+      dialog.getByRole("group", { name: "Shifts" }),
+    );
+    await desk.click("Cancel");
+
+    await desk.click("Add a schedule");
+    await expectError(desk, findText(desk, "Name"), "Fill in this field");
+    await findText(desk, "Name").fill("Late shift");
+    await findList(desk, "Time zone").selectOption("Europe/Oslo");
+    await desk.click("Add a shift");
+    await desk.click("Save");
+    await desk.waitForText("overlaps another", dialog.locator(".entry").last());
+    await inspect(page, "people-schedule");
+    await desk.click("Remove this entry", dialog.locator(".entry").last());
+    await desk.submit();
+    await page.getByRole("row", { name: /^Late shift Mon–Fri .* Oslo \(Central/ }).waitFor();
+
+    await desk.click("Answers");
+    await desk.click("Add a saved reply");
+    await dialog.getByLabel("Shortcut").fill("hi");
+    await findText(desk, "Text").fill("Hi {{name}}");
+    await expectError(desk, findText(desk, "Text"), "Use only these variables");
   });
 });

@@ -23,6 +23,7 @@ const PAGES = {
   reports: { label: t("page_reports") },
   quality: { label: t("page_quality"), forAgents: true },
   people: { label: t("page_people") },
+  answers: { label: t("page_answers") },
   transcript: { forAgents: true },
 };
 

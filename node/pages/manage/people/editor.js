@@ -1,35 +1,92 @@
-// The dialog that edits a draft, shows the coverage gaps that it opens, and saves it.
-import { useSignal } from "@preact/signals";
-import { h } from "preact";
+// The dialog that edits the roster, shows the coverage gaps that a change opens, and saves it.
+import { signal } from "@preact/signals";
 import { call } from "../../shared/api.js";
 import { tags } from "../../shared/elements.js";
-import { closeDialog, openDialog, renderButton } from "../../desk/controls.js";
-import { announce, checkSignIn, refreshDirectory, sendCommand } from "../../desk/state.js";
-import { formatLanguage, joinParts, t as desk } from "../../desk/text.js";
-import { formatSpan, t } from "./text.js";
+import { queueName, teamName } from "../../shared/names.js";
+import { closeDialog } from "../../desk/controls.js";
+import { announce, refreshDirectory, sendCommand } from "../../desk/state.js";
+import { joinParts } from "../../desk/text.js";
+import { openDraftForm } from "./draft.js";
+import { formatSpan, nameLanguage, nameZone, t } from "./text.js";
 
 /** @import { ComponentChildren } from "preact" */
+/** @import { ApiError } from "../../shared/api.js" */
+/** @import { Draft, DraftError } from "./draft.js" */
 /** @typedef {{ roster: Api.GetRosterResponse, reload: () => void }} RosterView */
 
 /**
  * @typedef {object} EditorProps
+ * @property {Draft} draft The edited object, with the field names of the API.
  * @property {() => ComponentChildren} renderFields
  * @property {() => Api.EditRosterRequest} buildEdit
- * @property {boolean} [isNew] True if the edit must not replace an object.
+ * @property {string | false} [idKey] For a new object: the field that decides its id.
  * @property {string} [action] The label of the submit button.
  * @property {string} [timeZone] The zone in which gaps are shown. Defaults to the reader's.
- * @property {() => void} [remove] Asks to remove the object.
+ * @property {(() => void) | false} [remove] Asks to remove the object.
  * @property {() => unknown} [onSaved]
  */
 
-const { button, div, form, li, p, ul } = tags;
+const { div, li, p, ul } = tags;
 
 const GAPS_SHOWN = 4;
 const READER_ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
 
-/** @param {string} title @param {RosterView} view @param {EditorProps} props */
-export function openEditor(title, view, props) {
-  openDialog(title, h(Editor, { view, ...props }));
+export const REPLY_VARIABLES = "{{visitor_name}}, {{agent_name}}, {{workspace_name}}";
+
+/**
+ * The advice for each field that only the node checks. The controls prevent other mistakes.
+ * @type {[RegExp, Parameters<typeof t>[0]][]}
+ */
+const ADVICE = [
+  [/(language|skill)$/, "listedTwice"],
+  [/^(languages|skills|translations|week|breaks|holidays)$/, "tooMany"],
+  [/^week\[/, "shiftOverlaps"],
+  [/^breaks\[/, "breakOutside"],
+  [/(name|title|note|text|phrasings)$/, "tooLong"],
+  [/^(starts|ends)_at$/, "endsEarly"],
+];
+
+/** Finds the part of a draft that a path such as `week[1].from` names. @param {Draft} draft */
+function locatePath(draft, path = "") {
+  const keys = path.replace(/_(\w)/g, (_, letter) => letter.toUpperCase()).match(/\w+/g) ?? [];
+  const key = keys.at(-1) ?? "";
+  const owner = keys.slice(0, -1).reduce((part, name) => part?.[name], draft);
+  return typeof owner?.[key] === "object" ? { owner: owner[key] } : { owner, key };
+}
+
+/**
+ * Explains the rejection of a break group, whose schedule is a copy of its team's.
+ * @param {Draft} draft A team or a schedule.
+ * @param {string[]} match The team, the group's number, and the break's index.
+ * @returns {DraftError}
+ */
+function explainBreakGroup(draft, [, teamId, number, index]) {
+  if (draft.week) return { owner: draft.week, text: t("teamBreaks", { name: teamName(teamId) }) };
+  if (!index) return { owner: draft, key: "schedule", text: t("needsShifts") };
+  return { owner: draft.breaks[Number(number) - 1].times[index], text: t("breakOutside") };
+}
+
+/** @param {EditorProps} props @param {ApiError} error @returns {DraftError | undefined} */
+function explainRejection({ draft, idKey }, { code, reason, field, message }) {
+  // The id belongs to an object outside the reader's queues.
+  if (code === "permission_denied" && idKey) return { owner: draft, key: idKey, text: t("taken") };
+  if (reason === "UNKNOWN" || reason === "CONFLICT") return { text: t("changedMeanwhile") };
+  if (field === "remove_agents") return { text: t("hasChats") };
+
+  const group = field.match(/^schedules\[(.+)\.break-(\d+)\](?:\.breaks\[(\d+)\])?/);
+  if (group) return explainBreakGroup(draft, group);
+  if (field === "teams[0].breaks" && !draft.schedule) return explainBreakGroup(draft, []);
+
+  // One field has all phrasings.
+  const path = field.replace(/^\w+\[\d+\]\./, "").replace(/(phrasings)\[\d+\]$/, "$1");
+  const [, advice] = ADVICE.find(([pattern]) => pattern.test(path)) ?? [];
+  if (!advice) return;
+
+  const place = locatePath(draft, path);
+  if (message.includes("unknown variable")) {
+    return { ...place, text: t("wrongVariable", { names: REPLY_VARIABLES }) };
+  }
+  return { ...place, text: t(place.owner?.length === 0 ? "tooFew" : advice) };
 }
 
 /**
@@ -55,27 +112,28 @@ function sendEdit(edit) {
   return sendCommand((requestId) => call("RosterService/EditRoster", { ...edit, requestId }));
 }
 
-/** @param {EditorProps & { view: RosterView }} props */
-function Editor(props) {
-  const { view, renderFields, buildEdit, isNew, action = t("save"), remove, onSaved } = props;
-  const renders = useSignal(0);
-  const problem = useSignal("");
-  const isBusy = useSignal(false);
+/** @param {string} title @param {RosterView} view @param {EditorProps} props */
+export function openEditor(title, view, props) {
+  const { draft, renderFields, buildEdit, idKey, action = t("save"), remove, onSaved } = props;
   /** The gaps on screen, and the edit that opens them. */
-  const warning = useSignal(
+  const warning = signal(
     /** @type {{ edit: string, preview: Api.EditRosterResponse } | undefined} */ (undefined),
   );
 
-  /** Saves the draft, unless it opens gaps that the reader has not seen. Returns any problem. */
-  async function save() {
+  function findPreview() {
+    return warning.value?.edit === JSON.stringify(buildEdit()) ? warning.value.preview : undefined;
+  }
+
+  /** Saves the draft, unless it opens gaps that the reader has not seen. */
+  async function submit() {
     const edit = structuredClone(buildEdit());
     const latest = await call("RosterService/GetRoster", {});
     const touched = listTouched(latest, edit);
-    if (isNew && touched.length) return t("idTaken", { id: touched[0].id ?? "" });
+    if (idKey && touched.length) return { owner: draft, key: idKey, text: t("taken") };
     // Changes of other objects do not concern this form.
     if (JSON.stringify(touched) !== JSON.stringify(listTouched(view.roster, edit))) {
       view.reload();
-      return t("changedMeanwhile");
+      return { text: t("changedMeanwhile") };
     }
 
     const request = { ...edit, ifVersion: latest.version };
@@ -86,7 +144,7 @@ function Editor(props) {
       (seen?.edit !== JSON.stringify(edit) || seen.preview.gapCount !== preview.gapCount)
     ) {
       warning.value = { edit: JSON.stringify(edit), preview };
-      return "";
+      return;
     }
 
     await sendEdit(request);
@@ -95,54 +153,38 @@ function Editor(props) {
     view.reload();
     refreshDirectory();
     onSaved?.();
-    return "";
   }
 
-  /** @param {Event} event */
-  async function onSubmit(event) {
-    event.preventDefault();
-    if (isBusy.value) return;
-    isBusy.value = true;
-    try {
-      problem.value = await save();
-    } catch (error) {
-      const { code, message } = checkSignIn(error);
-      problem.value = code === "unavailable" ? desk("unreachable") : desk("failed", { message });
-    } finally {
-      isBusy.value = false;
-    }
-  }
-
-  // The fields change the draft itself, so each event needs a new rendering.
-  const refresh = () => renders.value++;
-  void renders.value;
-  const preview = warning.value?.edit === JSON.stringify(buildEdit()) && warning.value.preview;
-  return form(
-    { class: "roster-form", onSubmit, onInput: refresh, onClick: refresh },
-    div({ class: "stack fields" }, renderFields()),
-    preview && renderGaps(preview, props.timeZone),
-    problem.value && p({ role: "alert", class: "now" }, problem.value),
-    div(
-      { class: "row" },
-      button({ class: "primary", "aria-busy": isBusy.value }, preview ? t("saveAnyway") : action),
-      renderButton({ label: desk("cancel"), run: closeDialog }),
-      remove && renderButton({ label: t("delete"), run: remove }, "far"),
-    ),
-  );
+  openDraftForm(title, {
+    renderFields,
+    renderWarning: () => renderGaps(findPreview(), props.timeZone),
+    nameAction: () => (findPreview() ? t("saveAnyway") : action),
+    submit,
+    explain: (error) => explainRejection(props, error),
+    removal: remove ? { label: t("delete"), run: remove } : undefined,
+  });
 }
 
-/** @param {Api.EditRosterResponse} preview */
-function renderGaps({ gaps = [], gapCount = 0 }, timeZone = READER_ZONE) {
+/** @param {RosterView} view @param {string} question @param {Api.EditRosterRequest} edit */
+export function confirmRemoval(view, question, edit) {
+  const renderFields = () => p({}, question);
+  const action = t("delete");
+  openEditor(action, view, { draft: {}, renderFields, buildEdit: () => edit, action });
+}
+
+/** @param {Api.EditRosterResponse} [preview] */
+function renderGaps({ gaps = [], gapCount = 0 } = {}, timeZone = READER_ZONE) {
+  if (!gapCount) return;
   const lines = gaps
     .slice(0, GAPS_SHOWN)
     .map(({ queueId, language, span = {} }) =>
-      li({}, joinParts(queueId, formatLanguage(language), formatSpan(span, timeZone))),
+      li({}, joinParts(queueName(queueId), nameLanguage(language), formatSpan(span, timeZone))),
     );
   const more = gapCount > GAPS_SHOWN && t("moreGaps", { number: gapCount - GAPS_SHOWN });
   return div(
     { class: "gaps soon", role: "alert" },
     p({}, t("gaps")),
     ul({}, lines),
-    p({}, joinParts(more, t("timesIn", { timeZone }))),
+    p({}, joinParts(more, t("timesIn", { timeZone: nameZone(timeZone) }))),
   );
 }

@@ -1,49 +1,79 @@
-// Form fields that write into a draft. The editor renders again after each input or click.
+// Form fields that write into a draft. The form renders again after each input or click.
 import { tags } from "../../shared/elements.js";
-import { CROSS, renderButton, renderField, renderIconButton } from "../../desk/controls.js";
-import { formatLanguage } from "../../desk/text.js";
-import { DAYS, t } from "./text.js";
+import { queueName } from "../../shared/names.js";
+import { locale } from "../../shared/words.js";
+import { CROSS, renderButton, renderIconButton } from "../../desk/controls.js";
+import { directory } from "../../desk/state.js";
+import { clearError, linkError, renderError } from "./draft.js";
+import { DAYS, listLanguageTags, nameLanguage, nameZone, t } from "./text.js";
 
 /** @import { ComponentChildren } from "preact" */
-/** @typedef {Record<string, any>} Draft */
+/** @import { Draft } from "./draft.js" */
 
-const { datalist, div, fieldset, input, label, legend, option, select } = tags;
+const { datalist, div, fieldset, input, label, legend, option, select, textarea } = tags;
 
 export const ID_RULES = { required: true, pattern: "[a-z0-9][a-z0-9._\\-]*", maxLength: 64 };
 
-const COMMON_LANGUAGES = "ar de en es fr hi id it ja ko nb nl pl pt-BR pt-PT sv th tr uk vi zh";
+const { compare } = new Intl.Collator(locale);
+
+/**
+ * Returns pairs of a value and its label, sorted by label.
+ * @param {string[] | undefined} values
+ * @param {(value: string) => string} name
+ */
+export function listChoices(values, name) {
+  const choices = [...new Set(values)].map((value) => [value, name(value)]);
+  return choices.sort(([, one], [, other]) => compare(one, other));
+}
+
+/**
+ * Returns the properties that tie a control to a field of a draft.
+ * @param {Draft} draft
+ * @param {string} key
+ * @param {(value: string) => unknown} [write]
+ */
+function bindControl(draft, key, write = (value) => (draft[key] = value)) {
+  /** @param {{ currentTarget: { value: string } }} event */
+  function onInput({ currentTarget }) {
+    write(currentTarget.value);
+    clearError(draft, key);
+  }
+  return { value: draft[key] ?? "", onInput, ...linkError(draft, key) };
+}
+
+/** @param {string} text @param {ComponentChildren} control @param {ComponentChildren} error */
+function renderFrame(text, control, error, className = "") {
+  return div({ class: `field ${className}` }, label({ class: "field" }, text, control), error);
+}
+
+/** @param {string} text @param {Draft} draft @param {string} key @param {Draft} [props] */
+export function renderInput(text, draft, key, props = {}) {
+  /** @param {string} value */
+  const writeNumber = (value) => (draft[key] = Number(value) || undefined);
+  const bound = bindControl(draft, key, props.type === "number" ? writeNumber : undefined);
+  const control = input({ dir: "auto", autocomplete: "off", ...bound, ...props });
+  return renderFrame(text, control, renderError(draft, key));
+}
+
+/** @param {string} text @param {Draft} draft @param {string} key @param {Draft} [props] */
+export function renderTextArea(text, draft, key, props = {}) {
+  const control = textarea({ rows: 3, dir: "auto", ...bindControl(draft, key), ...props });
+  return renderFrame(text, control, renderError(draft, key), "wide");
+}
 
 /**
  * @param {string} text
  * @param {Draft} draft
  * @param {string} key
- * @param {Draft} [props]
- */
-export function renderInput(text, draft, key, props = {}) {
-  return renderField(text, {
-    value: draft[key] ?? "",
-    onInput: ({ currentTarget: { value } }) => {
-      draft[key] = props.type === "number" ? Number(value) || undefined : value;
-    },
-    ...props,
-  });
-}
-
-/**
- * @param {string} text
- * @param {string} value
  * @param {string[][]} choices Pairs of a value and its label.
- * @param {(value: string) => void} choose
+ * @param {{ required?: boolean, write?: (value: string) => void }} [options]
  */
-export function renderSelect(text, value, choices, choose) {
-  return label(
-    { class: "field" },
-    text,
-    select(
-      { value, onInput: ({ currentTarget }) => choose(currentTarget.value) },
-      choices.map(([value, name]) => option({ value }, name)),
-    ),
+export function renderSelect(text, draft, key, choices, { required, write } = {}) {
+  const control = select(
+    { required, ...bindControl(draft, key, write) },
+    choices.map(([value, name]) => option({ key: value, value }, name)),
   );
+  return renderFrame(text, control, renderError(draft, key));
 }
 
 /**
@@ -53,21 +83,29 @@ export function renderSelect(text, value, choices, choose) {
  * @param {string} key
  * @param {string[][]} choices Pairs of a value and its label.
  */
-export function renderChecks(text, draft, key, choices, isRequired = true) {
+function renderChecks(text, draft, key, choices, isRequired = true) {
   /** @type {string[]} */
   const chosen = draft[key] ?? [];
   const boxes = choices.map(([value, name]) => {
     const checked = chosen.includes(value);
     const others = chosen.filter((other) => other !== value);
-    const onClick = () => (draft[key] = checked ? others : [...others, value]);
+    function onClick() {
+      draft[key] = checked ? others : [...others, value];
+      clearError(draft, key);
+    }
     const required = isRequired && !chosen.length;
     return label(
       { class: "choice" },
-      input({ type: "checkbox", checked, required, onClick }),
+      input({ type: "checkbox", checked, required, onClick, ...linkError(draft, key) }),
       name,
     );
   });
-  return fieldset({}, legend({}, text), boxes);
+  return fieldset({}, legend({}, text), boxes, renderError(draft, key));
+}
+
+/** @param {Api.GetRosterResponse} roster @param {Draft} draft */
+export function renderQueues({ queueIds }, draft, isRequired = true) {
+  return renderChecks(t("queues"), draft, "queues", listChoices(queueIds, queueName), isRequired);
 }
 
 /**
@@ -83,14 +121,48 @@ export function renderRows([title, add], list, blank, renderEntry) {
       { class: "entry" },
       div({ class: "pair" }, renderEntry(entry, index)),
       renderIconButton(CROSS, t("remove"), () => list.splice(index, 1)),
+      renderError(entry),
     ),
   );
+  function run() {
+    list.push(structuredClone(blank));
+    clearError(list);
+  }
   return fieldset(
     { class: "entries" },
     legend({}, title),
     rows,
-    renderButton({ label: add, run: () => list.push(structuredClone(blank)) }, "link"),
+    renderError(list),
+    renderButton({ label: add, run }, "link"),
   );
+}
+
+/** The choices of the long lists, which take a moment to build. @type {Record<string, string[][]>} */
+const longLists = {};
+
+/**
+ * Adds a stored value that a list lacks.
+ * @param {string[][]} choices
+ * @param {(value: string) => string} name
+ */
+function includeChoice(choices, name, value = "") {
+  if (choices.some(([known]) => known === value)) return choices;
+  return [[value, value ? name(value) : "–"], ...choices];
+}
+
+/** Renders the list of languages. @param {Draft} draft @param {string} [unset] Names no choice. */
+export function renderLanguage(draft, unset) {
+  longLists.languages ??= listChoices(listLanguageTags(), nameLanguage);
+  const known = unset ? [["", unset], ...longLists.languages] : longLists.languages;
+  const choices = includeChoice(known, nameLanguage, draft.language);
+  return renderSelect(t("language"), draft, "language", choices, { required: !unset });
+}
+
+/** @param {Draft} draft */
+export function renderTimeZone(draft) {
+  longLists.zones ??= listChoices(["UTC", ...Intl.supportedValuesOf("timeZone")], nameZone);
+  const choices = includeChoice(longLists.zones, nameZone, draft.timeZone);
+  return renderSelect(t("timeZone"), draft, "timeZone", choices, { required: true });
 }
 
 /** @param {Draft} draft */
@@ -99,34 +171,25 @@ export function renderLanguages(draft) {
     (level) => [`LANGUAGE_LEVEL_${level}`, t(`level_${level}`)],
   );
   const blank = { language: "", level: "LANGUAGE_LEVEL_FLUENT" };
-  return [
-    renderRows([t("languages"), t("addLanguage")], (draft.languages ??= []), blank, (entry) => [
-      renderInput(t("languageCode"), entry, "language", { required: true, list: "language-tags" }),
-      renderSelect(t("level"), entry.level, levels, (level) => (entry.level = level)),
-    ]),
-    renderLanguageTags(),
-  ];
-}
-
-/** Renders the suggestions for fields with `list: "language-tags"`. */
-export function renderLanguageTags() {
-  return datalist(
-    { id: "language-tags" },
-    COMMON_LANGUAGES.split(" ").map((value) => option({ value }, formatLanguage(value))),
+  return renderRows(
+    [t("languages"), t("addLanguage")],
+    (draft.languages ??= []),
+    blank,
+    (entry) => [renderLanguage(entry), renderSelect(t("level"), entry, "level", levels)],
   );
 }
 
 /** @param {Draft} draft */
 export function renderSkills(draft) {
-  return renderRows([t("skills"), t("addSkill")], (draft.skills ??= []), { level: 5 }, (entry) => [
-    renderInput(t("skill"), entry, "skill", ID_RULES),
-    renderInput(t("skillLevel"), entry, "level", {
-      type: "number",
-      required: true,
-      min: 1,
-      max: 10,
-    }),
-  ]);
+  const level = { type: "number", required: true, min: 1, max: 10 };
+  const known = directory.value.skills?.map((value) => option({ value }));
+  return [
+    renderRows([t("skills"), t("addSkill")], (draft.skills ??= []), { level: 5 }, (entry) => [
+      renderInput(t("skill"), entry, "skill", { ...ID_RULES, list: "skills" }),
+      renderInput(t("skillLevel"), entry, "level", level),
+    ]),
+    datalist({ id: "skills" }, known),
+  ];
 }
 
 export const WORKDAYS = Object.keys(DAYS).slice(0, 5);

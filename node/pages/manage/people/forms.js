@@ -1,38 +1,35 @@
-// The forms for people, absences, teams, schedules and saved replies.
-import { call, createId } from "../../shared/api.js";
+// The forms for people, absences, teams and schedules.
+import { createId } from "../../shared/api.js";
 import { tags } from "../../shared/elements.js";
+import { regionName, teamName } from "../../shared/names.js";
 import { parseTimestamp, toTimestamp } from "../../shared/time.js";
-import { openDialog, renderButton, renderField } from "../../desk/controls.js";
-import { announce, attempt, sendCommand } from "../../desk/state.js";
-import { openEditor } from "./editor.js";
+import { attempt, me } from "../../desk/state.js";
+import { HAS_LINKS, findAccount, isOperator, renderAddress, welcomePerson } from "./access.js";
+import { confirmRemoval, openEditor } from "./editor.js";
 import {
   ID_RULES,
   LUNCH,
   WORKDAYS,
-  renderChecks,
+  listChoices,
   renderInput,
-  renderLanguageTags,
   renderLanguages,
+  renderQueues,
   renderRows,
   renderSelect,
   renderShifts,
   renderSkills,
+  renderTimeZone,
 } from "./fields.js";
-import { fromLocalTime, t, toLocalTime } from "./text.js";
+import { createTeamMove, findBreakTeam } from "./teams.js";
+import { fromLocalTime, nameZone, t, toLocalTime } from "./text.js";
 
+/** @import { PeopleView } from "./access.js" */
+/** @import { Draft } from "./draft.js" */
 /** @import { RosterView } from "./editor.js" */
-/** @import { Draft } from "./fields.js" */
 
-const { datalist, div, input, label, option, p, textarea } = tags;
+const { div, p } = tags;
 
 const DAY_MS = 86_400_000;
-const REPLY_VARIABLES = "{{visitor_name}}, {{agent_name}}, {{workspace_name}}";
-
-/** False if people sign in at an identity provider. */
-export const HAS_LINKS = document.documentElement.dataset.oidc !== "true";
-
-/** @param {string[]} ids */
-const listChoices = (ids = []) => ids.map((id) => [id, id]);
 
 /** @param {Api.GetRosterResponse} roster @param {string | undefined} agentId */
 export function findTimeZone(roster, agentId) {
@@ -40,42 +37,41 @@ export function findTimeZone(roster, agentId) {
   return roster.regions?.find(({ id }) => id === agent?.region)?.timeZone ?? "UTC";
 }
 
-/** Returns the team whose break group has this schedule. @param {Api.GetRosterResponse} roster */
-export function findBreakTeam(roster, scheduleId = "") {
-  const [, teamId, number] = scheduleId.match(/^(.*)\.break-(\d+)$/) ?? [];
-  return roster.teams?.find(({ id, breaks = [] }) => id === teamId && +number <= breaks.length);
-}
-
 /** Names a schedule. A break group's is shown by its breaks. @param {Api.GetRosterResponse} roster */
 export function describeSchedule(roster, scheduleId = "") {
+  const find = (wanted = "") => roster.schedules?.find(({ id }) => id === wanted);
   const team = findBreakTeam(roster, scheduleId);
-  if (!team) return scheduleId || t("noSchedule");
+  const shownId = team?.schedule ?? scheduleId;
+  const schedule = find(shownId)?.name ?? shownId;
+  if (!team) return schedule || t("noSchedule");
 
-  const { breaks = [] } = roster.schedules?.find(({ id }) => id === scheduleId) ?? {};
-  const times = breaks.map(({ from }) => from).join(", ");
-  return t("withBreak", { schedule: team.schedule ?? "", times });
+  const times = (find(scheduleId)?.breaks ?? []).map(({ from }) => from).join(", ");
+  return t("withBreak", { schedule, times });
 }
 
 /** Renders the settings that people and teams have. @param {RosterView} view @param {Draft} draft */
 function renderSettings({ roster }, draft, isTeam = false) {
-  const regions = listChoices(roster.regions?.map(({ id = "" }) => id));
+  const regionIds = roster.regions?.map(({ id = "" }) => id);
+  const regions = listChoices(regionIds, regionName);
   if (!draft.region) regions.unshift(["", "–"]);
-  const ids = ["", ...(roster.schedules ?? []).map(({ id = "" }) => id)];
-  const schedules = ids
+
+  const scheduleIds = (roster.schedules ?? [])
+    .map(({ id = "" }) => id)
     .filter((id) => {
       const team = findBreakTeam(roster, id);
       return !team || team.id === draft.team || id === draft.schedule;
-    })
-    .map((id) => [id, describeSchedule(roster, id)]);
+    });
+  const schedules = listChoices(scheduleIds, (id) => describeSchedule(roster, id));
+
   const capacity = { type: "number", required: !isTeam, min: 1, max: 1000 };
   return [
     div(
       { class: "pair" },
-      renderSelect(t("region"), draft.region ?? "", regions, (id) => (draft.region = id)),
+      renderSelect(t("region"), draft, "region", regions),
       renderInput(t("capacity"), draft, "capacity", capacity),
     ),
-    renderSelect(t("schedule"), draft.schedule ?? "", schedules, (id) => (draft.schedule = id)),
-    renderChecks(t("queues"), draft, "queues", listChoices(roster.queueIds)),
+    renderSelect(t("schedule"), draft, "schedule", [["", t("noSchedule")], ...schedules]),
+    renderQueues(roster, draft),
     renderLanguages(draft),
     renderSkills(draft),
   ];
@@ -96,37 +92,62 @@ function createDraft({ regions = [], queueIds = [] }) {
 }
 
 /** Derives an id from a name, as far as it has Latin letters. */
-function suggestId(name = "") {
+function suggestId(name = "", separator = ".") {
   const words = name
     .normalize("NFD")
     .replace(/\p{M}/gu, "")
     .toLowerCase()
     .match(/[a-z0-9]+/g);
-  return (words ?? []).join(".").slice(0, 64);
+  return (words ?? []).join(separator).slice(0, 40);
 }
 
-/** @param {RosterView} view @param {Api.Agent} [agent] */
+/**
+ * Returns a function that gives the id of a team or a schedule. A new one's follows from its name.
+ * @param {Draft} draft
+ * @param {{ id?: string }[]} [others]
+ */
+function createIdFinder(draft, others = []) {
+  const suffix = createId().slice(0, 8);
+  return () => {
+    const id = suggestId(draft.name, "-");
+    const isFree = id && !others.some((other) => other.id === id);
+    return draft.id ?? (isFree ? id : suggestId(`${id} ${suffix}`, "-"));
+  };
+}
+
+/** Renders the name of a team or a schedule. A stored one may go by its id. @param {Draft} draft */
+function renderName(draft) {
+  const props = { required: !draft.id, placeholder: draft.id, maxLength: 128 };
+  return renderInput(t("name"), draft, "name", props);
+}
+
+/** Bots belong to the configuration. @param {PeopleView} view @param {Api.Agent} agent */
+function mayRemove(view, { id, bot }) {
+  const isOtherSupervisor = findAccount(view, id)?.role === "supervisor" && id !== me.value.name;
+  return !bot && (isOperator() || !isOtherSupervisor);
+}
+
+/** @param {PeopleView} view @param {Api.Agent} [agent] */
 export function editPerson(view, agent) {
   const { roster } = view;
   /** @type {Draft} */
   const draft = structuredClone(agent) ?? createDraft(roster);
   const account = { email: "" };
   const findId = () => draft.id ?? suggestId(draft.name);
+
   const joinable = (roster.teams ?? []).filter(
-    ({ id }) => !roster.readOnly?.includes(`team/${id}`),
+    ({ id, bot }) => bot === agent?.bot && !roster.readOnly?.includes(`team/${id}`),
   );
-  const teamIds = new Set([draft.team, ...joinable.map(({ id }) => id)].filter(Boolean));
+  const teamIds = [agent?.team ?? [], joinable.map(({ id = "" }) => id)].flat();
+  const teams = [["", t("noTeam")], ...listChoices(teamIds, teamName)];
+  const write = createTeamMove(roster, draft, !agent);
 
-  /** @param {string} teamId */
-  function joinTeam(teamId) {
-    const left = findBreakTeam(roster, draft.schedule);
-    const { id, breaks, ...shared } = joinable.find(({ id }) => id === teamId) ?? {};
-    if (left) draft.schedule = left.schedule;
-    Object.assign(draft, structuredClone(shared), { team: teamId });
-  }
-
+  const removal = { removeAgents: [draft.id] };
+  const remove = () => confirmRemoval(view, t("removePerson", { name: draft.name }), removal);
+  const welcome = () => welcomePerson(view, { id: findId(), name: draft.name }, account.email);
   openEditor(agent?.name ?? t("addPerson"), view, {
-    isNew: !agent,
+    draft,
+    idKey: !agent && "id",
     timeZone: agent && findTimeZone(roster, agent.id),
     renderFields: () => [
       div(
@@ -134,63 +155,15 @@ export function editPerson(view, agent) {
         renderInput(t("name"), draft, "name", { required: true, maxLength: 128 }),
         !agent && renderInput(t("signInName"), draft, "id", { ...ID_RULES, value: findId() }),
       ),
-      !agent && HAS_LINKS && renderInput(t("email"), account, "email", { type: "email" }),
-      teamIds.size > 0 &&
-        renderSelect(
-          t("team"),
-          draft.team ?? "",
-          [["", t("noTeam")], ...listChoices([...teamIds])],
-          joinTeam,
-        ),
+      !agent && HAS_LINKS && renderAddress(account),
+      teamIds.length > 0 && renderSelect(t("team"), draft, "team", teams, { write }),
+      agent && draft.team && draft.team !== agent.team && p({ class: "soft" }, t("moveHint")),
       renderSettings(view, draft),
     ],
     buildEdit: () => ({ agents: [{ ...dropUnserved(draft), id: findId() }] }),
-    remove:
-      agent &&
-      (() =>
-        confirmRemoval(view, t("removePerson", { name: draft.name }), {
-          removeAgents: [draft.id],
-        })),
-    onSaved: () =>
-      !agent &&
-      HAS_LINKS &&
-      attempt(() => invitePerson(view, { ...draft, id: findId() }, account.email)),
+    remove: agent && mayRemove(view, agent) && remove,
+    onSaved: () => !agent && HAS_LINKS && attempt(welcome),
   });
-}
-
-/** Gives a person a sign-in link. @param {RosterView} view @param {Api.Agent} agent */
-export async function invitePerson(view, { id, name = "" }, email = "") {
-  const { link, emailed } = await sendCommand((requestId) =>
-    call("AccountService/InvitePerson", { requestId, name: id, email }),
-  );
-  view.reload();
-
-  const address = link && new URL(link, location.href).href;
-  /** @param {string} text */
-  const copy = (text) => navigator.clipboard.writeText(text).then(() => announce(t("copied")));
-  openDialog(
-    t("linkFor", { name }),
-    emailed && p({}, t("linkEmailed")),
-    address && [
-      p({}, t("linkHint")),
-      renderField(t("link"), {
-        value: address,
-        readOnly: true,
-        dir: "ltr",
-        onFocus: ({ currentTarget }) => currentTarget.select(),
-      }),
-      div(
-        { class: "row" },
-        renderButton({ label: t("copy"), run: () => copy(address) }, "primary"),
-      ),
-    ],
-  );
-}
-
-/** @param {RosterView} view @param {string} question @param {Api.EditRosterRequest} edit */
-function confirmRemoval(view, question, edit) {
-  const renderFields = () => p({}, question);
-  openEditor(t("delete"), view, { renderFields, buildEdit: () => edit, action: t("delete") });
 }
 
 /** @param {RosterView} view @param {Api.Absence} absence A new one has only its `agent`. */
@@ -199,11 +172,13 @@ export function editAbsence(view, absence) {
   const { agent = "" } = absence;
   const timeZone = findTimeZone(roster, agent);
   const name = roster.agents?.find(({ id }) => id === agent)?.name ?? agent;
-  const today = toLocalTime(parseTimestamp(roster.clusterTime), timeZone).slice(0, 10);
+  /** @param {Api.Timestamp} [time] */
+  const toLocal = (time) => toLocalTime(parseTimestamp(time), timeZone);
+  const today = toLocal(roster.clusterTime).slice(0, 10);
   const tomorrow = new Date(Date.parse(today) + DAY_MS).toISOString().slice(0, 10);
   const draft = {
-    from: absence.id ? toLocalTime(parseTimestamp(absence.startsAt), timeZone) : `${today}T00:00`,
-    to: absence.id ? toLocalTime(parseTimestamp(absence.endsAt), timeZone) : `${tomorrow}T00:00`,
+    startsAt: absence.id ? toLocal(absence.startsAt) : `${today}T00:00`,
+    endsAt: absence.id ? toLocal(absence.endsAt) : `${tomorrow}T00:00`,
     note: absence.note,
   };
   const id = absence.id ?? `${agent.slice(0, 50)}-${createId().slice(0, 8)}`;
@@ -213,20 +188,21 @@ export function editAbsence(view, absence) {
   const time = { type: "datetime-local", required: true };
 
   openEditor(t("absenceOf", { name }), view, {
+    draft,
     timeZone,
     renderFields: () => [
       div(
-        { class: "pair" },
-        renderInput(t("from"), draft, "from", time),
-        renderInput(t("to"), draft, "to", { ...time, min: draft.from }),
+        { class: "pair times" },
+        renderInput(t("from"), draft, "startsAt", time),
+        renderInput(t("to"), draft, "endsAt", { ...time, min: draft.startsAt }),
       ),
-      p({ class: "soft" }, t("timesIn", { timeZone })),
+      p({ class: "soft" }, t("timesIn", { timeZone: nameZone(timeZone) })),
       renderInput(t("note"), draft, "note", { maxLength: 200 }),
       p({ class: "soft" }, t("noteHint")),
     ],
     buildEdit: () => ({
       absences: [
-        { id, agent, startsAt: convert(draft.from), endsAt: convert(draft.to), note: draft.note },
+        { ...draft, id, agent, startsAt: convert(draft.startsAt), endsAt: convert(draft.endsAt) },
       ],
     }),
     remove: absence.id
@@ -239,11 +215,14 @@ export function editAbsence(view, absence) {
 export function editTeam(view, team) {
   /** @type {Draft} */
   const draft = structuredClone(team) ?? createDraft(view.roster);
+  const findId = createIdFinder(draft, view.roster.teams);
 
-  openEditor(team?.id ?? t("addTeam"), view, {
-    isNew: !team,
+  openEditor(team ? teamName(team.id) : t("addTeam"), view, {
+    draft,
+    idKey: !team && "name",
     renderFields: () => [
-      team ? p({ class: "soft" }, t("teamHint")) : renderInput(t("id"), draft, "id", ID_RULES),
+      renderName(draft),
+      p({ class: "soft" }, t("teamHint")),
       renderSettings(view, draft, true),
       renderRows(
         [t("breakGroups"), t("addBreakGroup")],
@@ -257,118 +236,41 @@ export function editTeam(view, team) {
           ),
       ),
     ],
-    buildEdit: () => ({ teams: [dropUnserved(draft)] }),
+    buildEdit: () => ({ teams: [{ ...dropUnserved(draft), id: findId() }] }),
   });
 }
 
 /** @param {RosterView} view @param {Api.Schedule} [schedule] */
 export function editSchedule(view, schedule) {
+  const { roster } = view;
   const workday = { days: WORKDAYS, from: "09:00", to: "17:00" };
-  const blank = { timeZone: view.roster.regions?.[0]?.timeZone, week: [workday] };
+  const blank = { timeZone: roster.regions?.[0]?.timeZone, week: [workday] };
   const {
     id,
+    name,
     timeZone,
     week = [],
     breaks = [],
     holidays = [],
   } = structuredClone(/** @type {Api.Schedule} */ (schedule ?? blank));
-  const draft = { id, timeZone, week, breaks, holidays };
-  const zones = Intl.supportedValuesOf("timeZone").map((value) => option({ value }));
+  const draft = { id, name, timeZone, week, breaks, holidays };
+  const findId = createIdFinder(draft, roster.schedules);
 
-  openEditor(id ?? t("addSchedule"), view, {
-    isNew: !schedule,
+  openEditor(schedule ? describeSchedule(roster, id) : t("addSchedule"), view, {
+    draft,
+    idKey: !schedule && "name",
     timeZone: schedule?.timeZone,
     renderFields: () => [
-      div(
-        { class: "pair" },
-        !schedule && renderInput(t("id"), draft, "id", ID_RULES),
-        renderInput(t("timeZone"), draft, "timeZone", { required: true, list: "time-zones" }),
-      ),
-      datalist({ id: "time-zones" }, zones),
+      renderName(draft),
+      renderTimeZone(draft),
       renderShifts([t("shifts"), t("addShift")], week, workday),
       renderShifts([t("breaks"), t("addBreak")], breaks, LUNCH),
       renderRows([t("holidays"), t("addHoliday")], holidays, "", (_, index) =>
         renderInput(t("date"), holidays, String(index), { type: "date", required: true }),
       ),
     ],
-    buildEdit: () => ({ schedules: [{ ...draft, holidays: [...new Set(holidays)].sort() }] }),
-  });
-}
-
-/** @param {string} text @param {Draft} draft @param {string} key @param {Draft} props */
-function renderTextArea(text, draft, key, props) {
-  /** @param {Event & { currentTarget: HTMLTextAreaElement }} event */
-  const onInput = ({ currentTarget }) => (draft[key] = currentTarget.value);
-  return label(
-    { class: "field wide" },
-    text,
-    textarea({ value: draft[key], onInput, rows: 3, dir: "auto", ...props }),
-  );
-}
-
-/** Renders a saved reply in one language. @param {Draft} version @param {Draft} reply */
-function renderReplyVersion(version, reply) {
-  version.lines ??= version.phrasings?.join("\n") ?? "";
-  return [
-    renderInput(t("replyTitle"), version, "title", {
-      required: !!reply.public,
-      maxLength: 80,
-      dir: "auto",
-    }),
-    renderInput(t("languageCode"), version, "language", {
-      required: version !== reply,
-      list: "language-tags",
-    }),
-    renderTextArea(t("text"), version, "text", { required: true }),
-    renderTextArea(t("phrasings"), version, "lines", {}),
-  ];
-}
-
-/** Turns the lines of the form into phrasings. @param {Draft} version */
-function buildReplyVersion({ lines = "", ...version }) {
-  const phrasings = String(lines)
-    .split("\n")
-    .map((line) => line.trim());
-  return { ...version, phrasings: [...new Set(phrasings)].filter(Boolean) };
-}
-
-/** @param {RosterView} view @param {Api.SavedReply} [reply] */
-export function editReply(view, reply) {
-  const { queueIds = [], supervisesAll } = view.roster;
-  /** @type {Draft} */
-  const draft = structuredClone(reply) ?? { queues: supervisesAll ? [] : queueIds };
-  /** @type {Draft[]} */
-  const translations = draft.translations ?? [];
-  const onClick = () => (draft.public = !draft.public);
-
-  openEditor(reply?.id ?? t("addReply"), view, {
-    isNew: !reply,
-    renderFields: () => [
-      !reply && renderInput(t("id"), draft, "id", ID_RULES),
-      div({ class: "pair" }, renderReplyVersion(draft, draft)),
-      p({ class: "soft" }, t("variables", { names: REPLY_VARIABLES })),
-      label(
-        { class: "choice" },
-        input({ type: "checkbox", checked: !!draft.public, onClick }),
-        t("replyPublic"),
-      ),
-      renderRows([t("translations"), t("addTranslation")], translations, {}, (version) =>
-        renderReplyVersion(version, draft),
-      ),
-      renderLanguageTags(),
-      renderChecks(t("queues"), draft, "queues", listChoices(queueIds), !supervisesAll),
-      supervisesAll && p({ class: "soft" }, t("replyHint")),
-    ],
     buildEdit: () => ({
-      savedReplies: [
-        { ...buildReplyVersion(draft), translations: translations.map(buildReplyVersion) },
-      ],
+      schedules: [{ ...draft, id: findId(), holidays: [...new Set(holidays)].sort() }],
     }),
-    remove:
-      reply &&
-      (() =>
-        confirmRemoval(view, t("removeReply", { id: draft.id }), {
-          removeSavedReplies: [draft.id],
-        })),
   });
 }

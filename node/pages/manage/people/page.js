@@ -1,129 +1,97 @@
-// The team editor: people, absences, teams, schedules and saved replies.
+// The team editor: people and their access, absences, teams and schedules.
 import { useSignal } from "@preact/signals";
 import { call } from "../../shared/api.js";
 import { tags } from "../../shared/elements.js";
+import { teamName } from "../../shared/names.js";
 import { parseTimestamp } from "../../shared/time.js";
-import { renderButton } from "../../desk/controls.js";
-import { formatLanguage, joinParts, t as desk } from "../../desk/text.js";
-import { renderFailure, useLoad } from "../load.js";
+import { locale } from "../../shared/words.js";
+import { openPicker, renderButton } from "../../desk/controls.js";
 import { locatePage } from "../../desk/pages.js";
+import { formatNumber, joinParts, t as desk } from "../../desk/text.js";
+import { renderFailure, useLoad } from "../load.js";
 import {
   HAS_LINKS,
+  addSupervisor,
+  describeAccount,
+  findAccount,
+  findLinkCommand,
+  isOperator,
+} from "./access.js";
+import {
   describeSchedule,
   editAbsence,
   editPerson,
-  editReply,
   editSchedule,
   editTeam,
-  findBreakTeam,
   findTimeZone,
-  invitePerson,
 } from "./forms.js";
-import { formatShifts, formatSpan, t, toLocalTime } from "./text.js";
+import { listQueues, renderAdd, renderLink, renderName, renderTable } from "./table.js";
+import { findBreakTeam } from "./teams.js";
+import {
+  formatDay,
+  formatShifts,
+  formatSpan,
+  nameLanguage,
+  nameZone,
+  t,
+  toLocalTime,
+} from "./text.js";
 
-/** @import { ComponentChildren } from "preact" */
+/** @import { PeopleView } from "./access.js" */
 /** @import { RosterView } from "./editor.js" */
 
-const { a, div, h1, input, main, nav, p, section, span, table, tbody, td, th, thead, tr } = tags;
+const { a, bdi, div, h1, input, main, nav, p, section, span } = tags;
 
 /** The most people in the table. The search finds the others. */
 const PEOPLE_SHOWN = 200;
+const HOLIDAYS_SHOWN = 3;
 
-const TABS = /** @type {const} */ (["people", "absences", "teams", "schedules", "replies"]);
+const TABS = {
+  people: renderPeople,
+  absences: renderAbsences,
+  teams: renderTeams,
+  schedules: renderSchedules,
+  supervisors: renderSupervisors,
+};
 
 async function readRoster() {
-  const [roster, { accounts = [] }] = await Promise.all([
+  const [roster, accounts] = await Promise.all([
     call("RosterService/GetRoster", {}),
     call("AccountService/ListAccounts", {}),
   ]);
-  return { roster, accounts };
+  return { roster, ...accounts };
 }
 
 /** @param {import("../../desk/pages.js").PageProps} props */
 export function Page({ params }) {
   const load = useLoad(readRoster);
   const search = useSignal("");
-  const current = TABS.find((tab) => tab === params.tab) ?? "people";
-  const links = TABS.map((tab) =>
+  const tabs = /** @type {(keyof typeof TABS)[]} */ (Object.keys(TABS)).filter(
+    (tab) => tab !== "supervisors" || (HAS_LINKS && isOperator()),
+  );
+  const current = tabs.find((tab) => tab === params.tab) ?? "people";
+  const links = tabs.map((tab) =>
     a({ href: locatePage("people", { tab }), "aria-current": tab === current && "page" }, t(tab)),
   );
 
-  /** @param {Awaited<ReturnType<typeof readRoster>>} value */
-  function renderTab({ roster, accounts }) {
-    const view = { roster, reload: load.reload };
-    if (current === "people") return renderPeople(view, accounts, search);
-    const render = {
-      absences: renderAbsences,
-      teams: renderTeams,
-      schedules: renderSchedules,
-      replies: renderReplies,
-    };
-    return render[current](view);
-  }
-
+  const view = load.value && { ...load.value, reload: load.reload };
   return main(
     { class: "page people" },
     h1({}, desk("page_people")),
     nav({ class: "row tabs", "aria-label": desk("page_people") }, links),
     renderFailure(load),
-    load.value && section({ class: "card" }, renderTab(load.value)),
+    view && section({ class: "card" }, TABS[current](view, search)),
   );
-}
-
-/**
- * Renders a table whose rows start with their name.
- * @param {string[]} headings
- * @param {ComponentChildren[][]} rows
- */
-function renderTable(headings, rows) {
-  if (!rows.length) return p({ class: "soft" }, t("empty"));
-  return div(
-    { class: "scrolls", tabIndex: 0 },
-    table(
-      {},
-      thead(
-        {},
-        tr(
-          {},
-          headings.map((heading) => th({ scope: "col" }, heading)),
-        ),
-      ),
-      tbody(
-        {},
-        rows.map(([name, ...cells]) =>
-          tr(
-            {},
-            th({ scope: "row" }, name),
-            cells.map((cell) => td({}, cell)),
-          ),
-        ),
-      ),
-    ),
-  );
-}
-
-/** @param {string} label @param {() => unknown} run */
-const renderLink = (label, run) => renderButton({ label, run }, "link");
-
-/** @param {string} label @param {() => unknown} run @param {ComponentChildren} [before] */
-function renderAdd(label, run, before) {
-  return div({ class: "row" }, before, renderButton({ label, run }, "primary far"));
-}
-
-/**
- * Renders an object's id as a button, or as text if the reader cannot change the object.
- * @param {RosterView} view
- * @param {string} kind
- * @param {() => unknown} edit
- */
-function renderId({ roster }, kind, id = "", edit) {
-  if (!roster.readOnly?.includes(`${kind}/${id}`)) return renderLink(id, edit);
-  return [id, " ", span({ class: "chip", title: t("readOnlyHint") }, t("readOnly"))];
 }
 
 /** @param {Api.Agent | Api.Team} owner */
 function listLanguages({ languages = [] }) {
-  return languages.map(({ language }) => formatLanguage(language)).join(", ");
+  return languages.map(({ language }) => nameLanguage(language)).join(", ");
+}
+
+/** @param {Api.GetRosterResponse} roster */
+function sortAgents({ agents = [] }) {
+  return agents.toSorted((one, other) => `${one.name}`.localeCompare(`${other.name}`, locale));
 }
 
 /** @param {Api.GetRosterResponse} roster @param {string | undefined} agentId */
@@ -135,30 +103,56 @@ function isAbsent({ absences = [], clusterTime }, agentId) {
   );
 }
 
-/** @param {RosterView} view @param {Api.Account[]} accounts @param {{ value: string }} search */
-function renderPeople(view, accounts, search) {
-  const { roster } = view;
-  const wanted = search.value.trim().toLowerCase();
-  const found = (roster.agents ?? [])
-    .filter(({ id, name, team }) => joinParts(id, name, team).toLowerCase().includes(wanted))
-    .sort((one, other) => String(one.name).localeCompare(String(other.name)));
+/** @param {Api.Account} [account] */
+function renderAccount(account) {
+  const state = div({ class: "soft" }, describeAccount(account));
+  return [account?.email && div({}, bdi({}, account.email)), state];
+}
 
-  const rows = found.slice(0, PEOPLE_SHOWN).map((agent) => [
+/** @param {PeopleView} view @param {Api.Agent} agent */
+function renderPerson(view, agent) {
+  const { roster } = view;
+  const account = findAccount(view, agent.id);
+  const link = HAS_LINKS && findLinkCommand(view, agent);
+  /** @param {string} text */
+  const renderChip = (text, tone = "") => [" ", span({ class: `chip ${tone}` }, text)];
+  return [
     [
       renderLink(agent.name ?? "", () => editPerson(view, agent)),
-      isAbsent(roster, agent.id) && [" ", span({ class: "chip soon" }, t("absent"))],
-      div({ class: "soft" }, accounts.find(({ name }) => name === agent.id)?.email ?? agent.id),
+      agent.bot && renderChip(t("bot")),
+      account?.role === "supervisor" && renderChip(t("supervisor")),
+      isAbsent(roster, agent.id) && renderChip(t("absent"), "soon"),
     ],
-    agent.team,
-    agent.queues?.join(", "),
-    listLanguages(agent),
-    describeSchedule(roster, agent.schedule),
-    div(
-      { class: "row row-links" },
-      renderLink(t("addAbsence"), () => editAbsence(view, { agent: agent.id })),
-      HAS_LINKS && !agent.bot && renderLink(t("link"), () => invitePerson(view, agent)),
-    ),
-  ]);
+    [
+      div({}, teamName(agent.team)),
+      div({ class: "soft" }, describeSchedule(roster, agent.schedule)),
+    ],
+    [div({}, listQueues(agent)), div({ class: "soft" }, listLanguages(agent))],
+    ...(HAS_LINKS ? [!agent.bot && renderAccount(account)] : []),
+    !agent.bot &&
+      div(
+        { class: "row row-links" },
+        renderLink(t("addAbsence"), () => editAbsence(view, { agent: agent.id })),
+        link && renderButton(link, "link"),
+      ),
+  ];
+}
+
+/** @param {PeopleView} view @param {{ value: string }} search */
+function renderPeople(view, search) {
+  const { roster } = view;
+  const wanted = search.value.trim().toLowerCase();
+  const found = sortAgents(roster).filter((agent) => {
+    const { id, name, team } = agent;
+    const facts = [teamName(team), listQueues(agent), listLanguages(agent)];
+    return joinParts(id, name, ...facts)
+      .toLowerCase()
+      .includes(wanted);
+  });
+  const shown = found.slice(0, PEOPLE_SHOWN);
+  const needsOperator =
+    HAS_LINKS && shown.some((agent) => !agent.bot && !findLinkCommand(view, agent));
+
   const searchField = input({
     type: "search",
     placeholder: desk("search"),
@@ -166,15 +160,38 @@ function renderPeople(view, accounts, search) {
     value: search.value,
     onInput: ({ currentTarget }) => (search.value = currentTarget.value),
   });
-  return [
-    renderAdd(t("addPerson"), () => editPerson(view), searchField),
-    renderTable(
-      [t("name"), t("team"), t("queues"), t("languages"), t("schedule"), t("actions")],
-      rows,
-    ),
-    found.length > rows.length && p({ class: "soft" }, t("morePeople")),
-    !roster.supervisesAll && p({ class: "soft" }, t("scopeHint")),
+  const headings = [
+    t("name"),
+    joinParts(t("team"), t("schedule")),
+    joinParts(t("queues"), t("languages")),
+    ...(HAS_LINKS ? [t("access")] : []),
+    t("actions"),
   ];
+  const rows = shown.map((agent) => renderPerson(view, agent));
+  return [
+    div(
+      { class: "row" },
+      searchField,
+      roster.queueIds && roster.regions && renderAdd(t("addPerson"), () => editPerson(view)),
+    ),
+    !roster.supervisesAll && p({ class: "soft" }, t("scopeHint")),
+    needsOperator && p({ class: "soft" }, t("accessHint")),
+    renderTable(headings, rows, wanted ? desk("nothingFound") : undefined),
+    found.length > shown.length && p({ class: "soft" }, t("morePeople")),
+  ];
+}
+
+/** @param {PeopleView} view */
+function renderSupervisors(view) {
+  const supervisors = (view.accounts ?? []).filter(({ role }) => role === "supervisor");
+  const rows = supervisors.map((account) => {
+    const { name: id } = account;
+    const name = view.roster.agents?.find((agent) => agent.id === id)?.name ?? id;
+    const link = findLinkCommand(view, { id, name });
+    return [bdi({}, name), renderAccount(account), link && renderButton(link, "link")];
+  });
+  const add = renderAdd(t("addSupervisor"), () => addSupervisor(view));
+  return [div({ class: "row" }, add), renderTable([t("name"), t("access"), t("actions")], rows)];
 }
 
 /** @param {RosterView} view */
@@ -186,26 +203,46 @@ function renderAbsences(view) {
       const name = roster.agents?.find(({ id }) => id === absence.agent)?.name ?? "";
       const timeZone = findTimeZone(roster, absence.agent);
       const edit = renderLink(name, () => editAbsence(view, absence));
-      return [edit, formatSpan(absence, timeZone), timeZone, absence.note];
+      return [edit, formatSpan(absence, timeZone), nameZone(timeZone), absence.note];
     });
+
+  const people = sortAgents(roster)
+    .filter(({ bot }) => !bot)
+    .map(({ id, name = "", team }) => ({
+      label: name,
+      detail: teamName(team),
+      run: () => editAbsence(view, { agent: id }),
+    }));
+  const pickPerson = () => openPicker(t("addAbsence"), { list: () => people });
   return [
-    p({ class: "soft" }, t("absencesHint")),
+    people.length > 0 && div({ class: "row" }, renderAdd(t("addAbsence"), pickPerson)),
     renderTable([t("name"), t("period"), t("timeZone"), t("note")], rows),
   ];
 }
 
 /** @param {RosterView} view */
 function renderTeams(view) {
-  const rows = (view.roster.teams ?? []).map((team) => [
-    renderId(view, "team", team.id, () => editTeam(view, team)),
-    team.queues?.join(", "),
+  const { roster } = view;
+  const rows = (roster.teams ?? []).map((team) => [
+    renderName(view, `team/${team.id}`, team.name ?? `${team.id}`, () => editTeam(view, team)),
+    formatNumber(roster.agents?.filter((agent) => agent.team === team.id).length),
+    listQueues(team),
     listLanguages(team),
-    describeSchedule(view.roster, team.schedule),
+    describeSchedule(roster, team.schedule),
   ]);
+  const add = renderAdd(t("addTeam"), () => editTeam(view));
   return [
-    renderAdd(t("addTeam"), () => editTeam(view)),
-    renderTable([t("team"), t("queues"), t("languages"), t("schedule")], rows),
+    roster.queueIds && div({ class: "row" }, add),
+    renderTable([t("team"), t("people"), t("queues"), t("languages"), t("schedule")], rows),
   ];
+}
+
+/** @param {Api.GetRosterResponse} roster @param {Api.Schedule} schedule */
+function listComingHolidays(roster, { holidays = [], timeZone = "UTC" }) {
+  const today = toLocalTime(parseTimestamp(roster.clusterTime), timeZone).slice(0, 10);
+  const coming = holidays.filter((date) => date >= today).sort();
+  const shown = coming.slice(0, HOLIDAYS_SHOWN).map(formatDay);
+  return joinParts(...shown, coming.length > HOLIDAYS_SHOWN && "…");
 }
 
 /** @param {RosterView} view */
@@ -213,34 +250,17 @@ function renderSchedules(view) {
   const { roster } = view;
   const schedules = (roster.schedules ?? []).filter(({ id }) => !findBreakTeam(roster, id));
   const rows = schedules.map((schedule) => {
-    const today = toLocalTime(parseTimestamp(roster.clusterTime), schedule.timeZone ?? "UTC").slice(
-      0,
-      10,
-    );
-    const coming = (schedule.holidays ?? []).filter((date) => date >= today).sort();
+    const name = describeSchedule(roster, schedule.id);
     return [
-      renderId(view, "schedule", schedule.id, () => editSchedule(view, schedule)),
+      renderName(view, `schedule/${schedule.id}`, name, () => editSchedule(view, schedule)),
       formatShifts(schedule.week),
-      schedule.timeZone,
-      coming.slice(0, 3).join(", ") + (coming.length > 3 ? " …" : ""),
+      schedule.timeZone && nameZone(schedule.timeZone),
+      listComingHolidays(roster, schedule),
     ];
   });
+  const add = renderAdd(t("addSchedule"), () => editSchedule(view));
   return [
-    renderAdd(t("addSchedule"), () => editSchedule(view)),
+    roster.queueIds && div({ class: "row" }, add),
     renderTable([t("schedule"), t("shifts"), t("timeZone"), t("holidays")], rows),
-  ];
-}
-
-/** @param {RosterView} view */
-function renderReplies(view) {
-  const rows = (view.roster.savedReplies ?? []).map((reply) => [
-    renderId(view, "saved_reply", reply.id, () => editReply(view, reply)),
-    span({ dir: "auto" }, reply.text),
-    reply.queues?.join(", ") ?? t("allQueues"),
-    t(reply.public ? "bots" : "staff"),
-  ]);
-  return [
-    renderAdd(t("addReply"), () => editReply(view)),
-    renderTable([t("id"), t("text"), t("queues"), t("shownBy")], rows),
   ];
 }

@@ -13,12 +13,62 @@ export const DAYS = Object.fromEntries(
   ]),
 );
 
+/** The languages on offer besides those with a code of two letters. */
+const MORE_LANGUAGES = "en-GB en-US es-419 es-ES fil fr-CA pt-BR pt-PT yue zh-Hans zh-Hant";
+const LETTERS = [..."abcdefghijklmnopqrstuvwxyz"];
+
+// The standard form sorts a language's varieties next to it: "Portuguese (Brazil)".
+const languages = new Intl.DisplayNames(locale, {
+  type: "language",
+  languageDisplay: "standard",
+  fallback: "none",
+});
+
+/** Lists the languages that the browser can name, without their obsolete codes. */
+export function listLanguageTags() {
+  const codes = LETTERS.flatMap((first) => LETTERS.map((second) => first + second));
+  return [...codes, ...MORE_LANGUAGES.split(" ")].filter(
+    (tag) => languages.of(tag) && Intl.getCanonicalLocales(tag)[0] === tag,
+  );
+}
+
+/** Names a language. Browsers reject some valid tags. */
+export function nameLanguage(tag = "") {
+  try {
+    return languages.of(tag) ?? tag;
+  } catch {
+    return tag;
+  }
+}
+
+/** Names a time zone by its city and its time: "Tokyo (Japan Standard Time)". */
+export function nameZone(timeZone = "UTC") {
+  if (!timeZone.includes("/") || timeZone.startsWith("Etc/")) return timeZone.replace("Etc/", "");
+
+  const city = timeZone.slice(timeZone.lastIndexOf("/") + 1).replaceAll("_", " ");
+  const format = new Intl.DateTimeFormat(locale, { timeZone, timeZoneName: "longGeneric" });
+  const time = format.formatToParts().find(({ type }) => type === "timeZoneName");
+  return `${city} (${time?.value})`;
+}
+
+/** Names weekdays, and three or more in a row as a range. @param {string[]} days */
+function formatDays(days) {
+  const week = Object.keys(DAYS);
+  const sorted = week.filter((day) => days.includes(day));
+  const names = sorted.map((day) => DAYS[day]);
+  const isRange = sorted.length > 2 && week.join().includes(sorted.join());
+  return isRange ? `${names[0]}–${names.at(-1)}` : names.join(", ");
+}
+
 /** @param {Api.WeeklyShift[]} shifts */
 export function formatShifts(shifts = []) {
-  const parts = shifts.map(
-    ({ days = [], from, to }) => `${days.map((day) => DAYS[day]).join(" ")} ${from}–${to}`,
-  );
-  return parts.join("; ");
+  return shifts.map(({ days = [], from, to }) => `${formatDays(days)} ${from}–${to}`).join("; ");
+}
+
+/** Formats a day, given as YYYY-MM-DD or in milliseconds. @param {string | number} day */
+export function formatDay(day) {
+  const date = new Date(typeof day === "string" ? `${day}T00:00` : day);
+  return date.toLocaleDateString(locale, { dateStyle: "medium" });
 }
 
 /** @param {Api.UtcSpan} span @param {string} [timeZone] Defaults to the reader's. */

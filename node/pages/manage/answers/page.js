@@ -1,0 +1,114 @@
+// The saved replies, which agents insert and the answer bot offers.
+import { call } from "../../shared/api.js";
+import { tags } from "../../shared/elements.js";
+import { t as desk } from "../../desk/text.js";
+import { renderFailure, useLoad } from "../load.js";
+import { REPLY_VARIABLES, confirmRemoval, openEditor } from "../people/editor.js";
+import {
+  ID_RULES,
+  renderInput,
+  renderLanguage,
+  renderQueues,
+  renderRows,
+  renderTextArea,
+} from "../people/fields.js";
+import { listQueues, renderAdd, renderName, renderTable } from "../people/table.js";
+import { t } from "../people/text.js";
+
+/** @import { Draft } from "../people/draft.js" */
+/** @import { RosterView } from "../people/editor.js" */
+
+const { bdi, div, h1, input, label, main, p, section } = tags;
+
+/** Renders a saved reply in one language. @param {Draft} version @param {Draft} reply */
+function renderVersion(version, reply) {
+  const title = { required: Boolean(reply.public), maxLength: 80 };
+  return [
+    renderInput(t("replyTitle"), version, "title", title),
+    renderLanguage(version, version === reply ? t("defaultLanguage") : undefined),
+    renderTextArea(t("text"), version, "text", { required: true }),
+    renderTextArea(t("phrasings"), version, "phrasings"),
+  ];
+}
+
+/** Returns a draft with the phrasings as lines. @param {Api.ReplyTranslation} version @returns {Draft} */
+function joinPhrasings(version) {
+  return { ...version, phrasings: version.phrasings?.join("\n") };
+}
+
+/** @param {Draft} version */
+function splitPhrasings(version) {
+  const lines = String(version.phrasings ?? "").split("\n");
+  return { ...version, phrasings: [...new Set(lines.map((line) => line.trim()))].filter(Boolean) };
+}
+
+/** @param {RosterView} view @param {Api.SavedReply} [reply] */
+function editReply(view, reply) {
+  const { queueIds, supervisesAll } = view.roster;
+  const draft = reply ? joinPhrasings(reply) : { queues: supervisesAll ? [] : queueIds };
+  const translations = (reply?.translations ?? []).map(joinPhrasings);
+  draft.translations = translations;
+  const onClick = () => (draft.public = !draft.public);
+
+  const name = reply?.title ?? reply?.id ?? "";
+  const removal = { removeSavedReplies: [draft.id] };
+  openEditor(name || t("addReply"), view, {
+    draft,
+    idKey: !reply && "id",
+    renderFields: () => [
+      !reply && renderInput(t("shortcut"), draft, "id", ID_RULES),
+      div({ class: "pair" }, renderVersion(draft, draft)),
+      p({ class: "soft" }, t("variables", { names: REPLY_VARIABLES })),
+      label(
+        { class: "choice" },
+        input({ type: "checkbox", checked: Boolean(draft.public), onClick }),
+        t("replyPublic"),
+      ),
+      renderRows([t("translations"), t("addTranslation")], translations, {}, (version) =>
+        renderVersion(version, draft),
+      ),
+      renderQueues(view.roster, draft, !supervisesAll),
+      supervisesAll && p({ class: "soft" }, t("replyHint")),
+    ],
+    buildEdit: () => ({
+      savedReplies: [{ ...splitPhrasings(draft), translations: translations.map(splitPhrasings) }],
+    }),
+    remove: reply && (() => confirmRemoval(view, t("removeReply", { id: name }), removal)),
+  });
+}
+
+/** @param {RosterView} view */
+function renderReplies(view) {
+  const { savedReplies = [], queueIds, supervisesAll } = view.roster;
+  const rows = savedReplies.map((reply) => {
+    const { id = "", title } = reply;
+    return [
+      [
+        renderName(view, `saved_reply/${id}`, title ?? id, () => editReply(view, reply)),
+        title && div({ class: "soft" }, bdi({}, `/${id}`)),
+      ],
+      bdi({}, reply.text),
+      listQueues(reply) || t("allQueues"),
+      t(reply.public ? "bots" : "staff"),
+    ];
+  });
+  return [
+    div(
+      { class: "row" },
+      p({ class: "soft" }, t("answersHint")),
+      (queueIds || supervisesAll) && renderAdd(t("addReply"), () => editReply(view)),
+    ),
+    renderTable([t("replyTitle"), t("text"), t("queues"), t("shownBy")], rows),
+  ];
+}
+
+export function Page() {
+  const load = useLoad(() => call("RosterService/GetRoster", {}));
+  const view = load.value && { roster: load.value, reload: load.reload };
+  return main(
+    { class: "page answers" },
+    h1({}, desk("page_answers")),
+    renderFailure(load),
+    view && section({ class: "card" }, renderReplies(view)),
+  );
+}

@@ -1,0 +1,77 @@
+// The settings that a person takes from their team.
+
+/** @import { Draft } from "./draft.js" */
+
+/** The settings that follow the team, unless they are the person's own. A group moves as one. */
+const SHARED = [
+  ["region"],
+  ["schedule"],
+  ["capacity"],
+  ["queues", "served"],
+  ["interruptCapacity"],
+  ["rampUp"],
+  ["share"],
+  ["picture"],
+];
+/** A person keeps these settings if their new team lacks them. */
+const NEEDED = ["region", "schedule", "capacity", "queues", "languages"];
+
+/** Returns the team whose break group has this schedule. @param {Api.GetRosterResponse} roster */
+export function findBreakTeam(roster, scheduleId = "") {
+  const [, teamId, number] = scheduleId.match(/^(.*)\.break-(\d+)$/) ?? [];
+  return roster.teams?.find(({ id, breaks = [] }) => id === teamId && +number <= breaks.length);
+}
+
+/** @param {Draft} one @param {Draft} other @param {string[]} keys */
+function isEqual(one, other, keys) {
+  const format = (/** @type {unknown} */ value) => JSON.stringify(value || []);
+  return keys.every((key) => format(one[key]) === format(other[key]));
+}
+
+/**
+ * Exchanges the skills that a team gave for those of the next. Returns the skills that it adds.
+ * @param {Draft} person
+ * @param {Draft[]} given
+ * @param {Draft[]} offered
+ */
+function exchangeSkills(person, given, offered) {
+  /** @type {Draft[]} */
+  const all = person.skills ?? [];
+  const own = all.filter((held) => !given.some((gift) => isEqual(held, gift, ["skill", "level"])));
+  const added = offered.filter(({ skill }) => !own.some((held) => held.skill === skill));
+
+  person.skills = [...own, ...structuredClone(added)];
+  return added;
+}
+
+/**
+ * Returns a function that moves a person's draft to a team, or to none.
+ *
+ * A setting is the person's own once it differs from the one that they were given. It then survives
+ * all moves. Only a new person takes languages, because a move teaches none and removes none.
+ * @param {Api.GetRosterResponse} roster
+ * @param {Draft} person
+ * @param {boolean} isNew
+ */
+export function createTeamMove(roster, person, isNew) {
+  /** @param {string} teamId @returns {Draft | undefined} */
+  const findTeam = (teamId) => roster.teams?.find(({ id }) => id === teamId);
+  const given = structuredClone(isNew ? person : (findTeam(person.team) ?? {}));
+  let following = isNew ? [...SHARED, ["languages"]] : SHARED;
+
+  return (/** @type {string} */ teamId) => {
+    // The node chooses the break group in the new team.
+    person.schedule = findBreakTeam(roster, person.schedule)?.schedule ?? person.schedule;
+    person.team = teamId;
+    const team = findTeam(teamId);
+    if (!team) return;
+
+    following = following.filter((keys) => isEqual(person, given, keys));
+    const taken = following.filter(([key]) => team[key] || !NEEDED.includes(key));
+    for (const key of taken.flat()) {
+      given[key] = team[key];
+      person[key] = structuredClone(team[key]);
+    }
+    given.skills = exchangeSkills(person, given.skills ?? [], team.skills ?? []);
+  };
+}
