@@ -12,7 +12,7 @@ use meridian_engine::driver::Driver;
 use meridian_proto::livechat::v1::StaffMember;
 use meridian_reporting::QueueScope;
 use meridian_routing::command::Command;
-use meridian_routing::ids::{AgentId, ChatId};
+use meridian_routing::ids::{AgentId, ChatId, QueueId};
 use meridian_routing::limits::AUDIT_BYTES_MAX;
 use meridian_routing::model::CloseTarget;
 use meridian_routing::model::conversation::{EntryList, Participant, Person, VisitorProof};
@@ -88,6 +88,15 @@ impl Principal {
                 QueueScope::Only(all.filter(|queue| self.covers_queue(queue)).collect())
             }
         }
+    }
+
+    /// Returns the queues in which the principal may read the chats that `agent` answered.
+    pub fn answered_scope(&self, state: &State, agent: &AgentId) -> QueueScope {
+        let all = state.queues().keys();
+        let readable = all.filter(|queue| {
+            self.covers_queue(queue.as_str()) && is_open_to_agent(state, queue, agent)
+        });
+        QueueScope::Only(readable.map(ToString::to_string).collect())
     }
 
     /// Returns the queues that the principal supervises. A name in a request cannot add any.
@@ -406,16 +415,21 @@ fn concerns_agent(state: &State, chat: &Chat, agent: &AgentId) -> bool {
         return true;
     }
 
+    is_open_to_agent(state, &chat.queue, agent)
+        && (has_answered(chat, agent) || serves_visitor(state, chat, agent))
+}
+
+/// Returns true if a queue is not restricted, or if the agent serves it.
+fn is_open_to_agent(state: &State, id: &QueueId, agent: &AgentId) -> bool {
     // Deleting a queue must not open its chats.
-    let queue = state.queues().get(&chat.queue);
+    let queue = state.queues().get(id);
     let is_open = queue.is_some_and(|queue| queue.supervisors.is_empty());
     let mut assignments = state
         .agents()
         .get(agent)
         .into_iter()
         .flat_map(|own| &own.config.queues);
-    let is_member = assignments.any(|assignment| assignment.queue == chat.queue);
-    (is_open || is_member) && (has_answered(chat, agent) || serves_visitor(state, chat, agent))
+    is_open || assignments.any(|assignment| assignment.queue == *id)
 }
 
 /// Returns true if an agent has a chat or one of its assists now, or an offer of either.

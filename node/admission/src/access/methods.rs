@@ -81,10 +81,7 @@ const SERVICES: &[(&str, Methods)] = &[
         ],
     ),
     ("livechat.v1.EventService", &[("ListEvents", READERS)]),
-    (
-        "livechat.v1.HistoryService",
-        &[("SearchChats", SUPERVISORS)],
-    ),
+    ("livechat.v1.HistoryService", &[("SearchChats", AGENTS)]),
     (
         "livechat.v1.ContactService",
         &[

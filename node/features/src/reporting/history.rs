@@ -2,12 +2,15 @@
 
 use std::sync::Arc;
 
+use meridian_admission::access::Principal;
 use meridian_admission::request::principal_of;
-use meridian_base::status::{StatusReason, invalid, status_with_reason};
+use meridian_base::credentials::AccessRole;
+use meridian_base::status::{StatusReason, invalid, permission_denied, status_with_reason};
 use meridian_engine::pagination::parse_page_size;
 use meridian_proto::livechat::v1::history_service_server::HistoryService;
 use meridian_proto::livechat::v1::{ChatHit, SearchChatsRequest, SearchChatsResponse};
-use meridian_reporting::{Candidate, ChatSearch};
+use meridian_reporting::{Candidate, ChatSearch, QueueScope};
+use meridian_routing::state::State;
 use meridian_runtime::blocking::spawn_blocking;
 use tonic::{Request, Response, Status};
 
@@ -87,7 +90,7 @@ impl HistoryService for Reporting {
         let before = parse_page_token(&request.page_token)?;
 
         let view = self.open_view().await?;
-        let scope = principal.queue_scope(&self.driver.state());
+        let scope = authorize_search(&principal, &self.driver.state(), &request)?;
         let search = ChatSearch::parse(&request, scope, self.driver.now()).map_err(store_status)?;
         let mut hits = self
             .find_hits(&view, Arc::new(search), before, size + 1)
@@ -98,16 +101,50 @@ impl HistoryService for Reporting {
             hits.truncate(size);
             next_page_token = format!("{:x}", hits[size - 1].key);
         }
-        let chats: Vec<_> = hits.into_iter().map(|found| found.hit).collect();
+        let mut chats: Vec<_> = hits.into_iter().map(|found| found.hit).collect();
 
-        let shown: Vec<_> = chats.iter().map(|chat| chat.chat_id.as_str()).collect();
-        principal.audit_excerpts(&self.driver, &shown).await?;
+        if principal.role == AccessRole::Agent {
+            // The agent took part in these chats, but feedback is for supervisors.
+            for chat in &mut chats {
+                chat.rating = 0;
+                chat.comment.clear();
+            }
+        } else {
+            let shown: Vec<_> = chats.iter().map(|chat| chat.chat_id.as_str()).collect();
+            principal.audit_excerpts(&self.driver, &shown).await?;
+        }
+
         Ok(Response::new(SearchChatsResponse {
             chats,
             next_page_token,
             store: Some(view.status),
         }))
     }
+}
+
+/// Returns the queues that a search may cover. An agent may only list their own chats.
+fn authorize_search(
+    principal: &Principal,
+    state: &State,
+    request: &SearchChatsRequest,
+) -> Result<QueueScope, Status> {
+    if principal.role != AccessRole::Agent {
+        return Ok(principal.queue_scope(state));
+    }
+
+    let own_list = SearchChatsRequest {
+        agent_id: request.agent_id.clone(),
+        page_size: request.page_size,
+        page_token: request.page_token.clone(),
+        ..Default::default()
+    };
+    if request.agent_id.is_empty() || *request != own_list {
+        let problem = "you can only list your own chats; give agent_id and no other filter";
+        return Err(permission_denied(problem));
+    }
+    principal.check_agent(&request.agent_id)?;
+
+    Ok(principal.answered_scope(state, &request.agent_id.as_str().into()))
 }
 
 /// Returns the key of the previous page's last chat. It is valid on every node.

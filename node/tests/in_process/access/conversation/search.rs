@@ -61,3 +61,47 @@ async fn a_search_shows_only_own_queues_and_is_audited_without_its_query() {
     }
     fixture.node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_agent_lists_only_their_own_chats_without_feedback() {
+    let fixture = AuthFixture::with_bank(&[]).await;
+    let foreign = fixture.open_chat(json!({})).await;
+    close_chat(&foreign).await;
+
+    let mut anna = fixture.log_in("anna").await;
+    let banked = fixture.open_chat(json!({})).await;
+    anna.accept_offer(&fixture).await;
+    let transfer = json!({"transferChat": {"chatId": banked.chat_id(), "queueId": "bank"}});
+    anna.perform_action(&fixture, transfer).await;
+    close_chat(&banked).await;
+
+    let own = fixture.open_chat(json!({})).await;
+    anna.accept_offer(&fixture).await;
+    close_chat(&own).await;
+    let rating = json!({"requestId": "rate", "rating": 1, "comment": "rude"});
+    own.call_ok("VisitorService/RateChat", rating).await;
+
+    let of_anna = json!({"agentId": "anna"});
+    let desk = fixture.json_caller("of-anna", json!({}));
+    let page = desk.call_ok(SEARCH, of_anna.clone()).await;
+    let chats = page["chats"].as_array().unwrap();
+    assert_eq!(chats.len(), 1, "{page}");
+    assert_eq!(chats[0]["chatId"], own.chat_id());
+    assert!(chats[0]["rating"].is_null() && chats[0]["comment"].is_null());
+
+    let operator = fixture.json_caller("operator", json!({}));
+    let audit = operator.call_ok("AccessService/ListAuditRecords", json!({}));
+    assert!(!audit.await.to_string().contains("excerpts"));
+    let all = operator.call_ok(SEARCH, of_anna).await;
+    assert_eq!(all["chats"][0]["comment"], "rude");
+    assert_eq!(all["chats"][1]["chatId"], banked.chat_id());
+
+    for request in [
+        json!({}),
+        json!({"agentId": "bruno"}),
+        json!({"agentId": "anna", "maxRating": 1}),
+    ] {
+        assert_eq!(desk.call_rejected(SEARCH, request).await, DENIED);
+    }
+    fixture.node.stop().await;
+}
