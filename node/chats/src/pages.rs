@@ -1,5 +1,6 @@
 //! The page service: reads for the desk, the wallboard and the widget.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use meridian_admission::access::Principal;
@@ -23,7 +24,7 @@ use meridian_features::bots::answers::{ReplyAudience, ReplyContext, ReplyIndex};
 use meridian_proto::livechat::v1::page_service_server::{PageService, PageServiceServer};
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::{to_duration, to_timestamp};
-use meridian_routing::ids::{AgentId, ChatId};
+use meridian_routing::ids::{AgentId, ChatId, QueueId};
 use meridian_routing::model::conversation::EntryList;
 use meridian_routing::model::reason::{CandidateVerdict, DecisionReason};
 use meridian_routing::model::{Phase, Presence};
@@ -55,7 +56,15 @@ pub struct PageHandler {
     replies: ReplyIndex,
 }
 
+/// Returns the queues that an agent serves; none for an unknown id.
+fn list_served_queues<'a>(state: &'a State, agent_id: &str) -> BTreeSet<&'a QueueId> {
+    let agent = state.agents().get(&AgentId::from(agent_id));
+    let assignments = agent.into_iter().flat_map(|agent| &agent.config.queues);
+    assignments.map(|assignment| &assignment.queue).collect()
+}
+
 fn list_colleagues(state: &State, request: &GetDeskRequest, now: i64) -> Vec<Colleague> {
+    let served = list_served_queues(state, &request.agent_id);
     let search = request.search.to_lowercase();
     let agents = state.agents().iter().filter(|(id, agent)| {
         agent.presence != Presence::Offline
@@ -65,7 +74,9 @@ fn list_colleagues(state: &State, request: &GetDeskRequest, now: i64) -> Vec<Col
     let mut agents: Vec<_> = agents.collect();
     agents.sort_by_cached_key(|(id, agent)| {
         let occupancy = state.load(id) * 1_000 / agent.config.capacity_at(now).max(1);
+        let mut queues = agent.config.queues.iter();
         (
+            !queues.any(|assignment| served.contains(&assignment.queue)),
             agent.presence != Presence::Available || !state.takes_chats(agent),
             occupancy,
         )
@@ -85,6 +96,7 @@ fn list_colleagues(state: &State, request: &GetDeskRequest, now: i64) -> Vec<Col
                 .iter()
                 .map(|spoken| spoken.language.to_string())
                 .collect(),
+            bot: agent.config.bot,
         });
     colleagues.collect()
 }
@@ -289,10 +301,15 @@ impl PageService for PageHandler {
         let days = schedule
             .map(|schedule| list_working_days(schedule, now_ms))
             .unwrap_or_default();
+        let served = list_served_queues(&state, &request.agent_id);
         let queues = state.queues().iter().map(|(id, queue)| DeskQueue {
             queue_id: id.to_string(),
             open: state.queue_open(queue),
             waiting: state.queue_counts(id).waiting,
+            oldest_arrived_at: state.oldest_waiting(id).and_then(to_timestamp),
+            backlog: state.queue_counts(id).backlog,
+            oldest_backlog_at: state.oldest_in_backlog(id).and_then(to_timestamp),
+            served: served.contains(id),
             decline_reasons: queue.decline_reasons.clone(),
             offer_timeout: to_duration(queue.offer_timeout_ms.into()),
         });
