@@ -59,6 +59,8 @@ describe("the answer bot", () => {
 
     await visitor.click("A person, please");
     await visitor.waitForText("The bot is passing you to a person");
+    await desk.waitForText("my order is late", desk.offer);
+    assert.deepEqual(await desk.offer.locator(".topic").allTextContents(), ["my order is late"]);
     await desk.accept("Hello");
     await desk.waitForText("Robin (bot)");
     await desk.waitForText("Buttons: Delivery times");

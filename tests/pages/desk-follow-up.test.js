@@ -111,6 +111,9 @@ describe("conversations that go on for days", () => {
 
     await desk.waitForText("Chats: 0 of 5");
     await visitor.say("AC-4471");
+    await desk.page.getByRole("article", { name: "Returning chat" }).waitFor();
+    await desk.waitForText("AC-4471", desk.offer.locator(".topic"));
+    await inspect(desk.page, "desk-returning");
     await desk.accept("my order");
     await desk.page.getByRole("heading", { name: "Pending" }).waitFor({ state: "detached" });
   });

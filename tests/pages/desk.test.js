@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
+import { ScriptedAgent } from "./harness/agent.js";
 import { inspect, recordDownloads } from "./harness/browser.js";
 import { Office, planShift } from "./harness/office.js";
 import { eventually } from "./harness/wait.js";
@@ -84,6 +85,64 @@ describe("the desk", () => {
     await desk.waitForText("Sent the receipt", page.locator("[role=log] .internal"));
   });
 
+  it("shows an idle agent their queues, recent chats and colleagues", async (test) => {
+    const [stranger] = await office.hire("elsewhere", ["Zoe Adler"]);
+    const zoe = await ScriptedAgent.signOn(office.cluster, stranger);
+    const foreign = await office.addChat("A chat of Zoe");
+    await zoe.accept();
+    await foreign.call("VisitorService/LeaveChat", { requestId: randomUUID() });
+
+    const [bruno, teammate] = await office.hire("orders", ["Bruno Costa", "Mei Tanaka"]);
+    const mei = await ScriptedAgent.signOn(office.cluster, teammate);
+    await mei.act({ setPresence: { presence: "PRESENCE_BREAK" } });
+    // A large team's list is cut short, so the agent's own queues come first.
+    const { colleagues } = await office.cluster.call("PageService/GetDesk", { agentId: bruno });
+    assert.equal(colleagues[0].agentId, teammate);
+
+    const desk = await office.startWork(test, bruno);
+    const { page } = desk;
+    const findCard = (name) => page.getByRole("region", { name });
+    const nicknames = [];
+    for (const [topic, visitorId] of [
+      ["Where is my parcel?", "1"],
+      ["Can I pay by card?", "2"],
+      ["It has arrived", "1"],
+    ]) {
+      await office.addChat(topic, { visitorId });
+      await desk.accept(topic);
+      nicknames.push(await page.locator(".chat-head h1").textContent());
+      await desk.click("End");
+      await desk.submit();
+      await desk.waitForText(topic, findCard("Recent chats"));
+    }
+    assert.notEqual(nicknames[0], nicknames[1]);
+    assert.equal(nicknames[0], nicknames[2]);
+    const listed = await findCard("Recent chats").locator("strong").allTextContents();
+    assert.deepEqual(listed, nicknames.toReversed());
+
+    // The page follows without a click.
+    await desk.press("b");
+    await desk.waitForPresence("BREAK");
+    await zoe.act({ setPresence: { presence: "PRESENCE_BREAK" } });
+    await office.addChat("Hello?");
+    await office.addChat("Anybody there?");
+    await office.addBacklogChat("Please write back");
+    await eventually(async () => {
+      const cells = await findCard("Your queues").locator("tbody tr > *").allTextContents();
+      assert.match(cells.join(), /^orders,2 longest \d:\d\d,1 longest \d:\d\d$/i);
+    });
+    await desk.waitForText(/Zoe Adler\s*On a break/, findCard("Also at work"));
+    await inspect(page, "desk-my-work");
+
+    await page.getByRole("link", { name: "pay by card" }).click();
+    await page.getByRole("heading", { name: nicknames[1] }).waitFor();
+    await desk.waitForText("Can I pay by card?", page.locator(".bubble"));
+    await desk.click("My reviews");
+    await page.getByRole("heading", { name: "My reviews" }).waitFor();
+    await desk.click("My work");
+    await findCard("Your queues").waitFor();
+  });
+
   it("loads older messages", async (test) => {
     const [bruno] = await office.hire("long", ["Bruno Costa"]);
     const visitor = await office.addChat("Hello");
@@ -127,7 +186,8 @@ describe("the desk", () => {
     await office.addChat("Can I pay yearly?");
     await desk.accept("pay yearly");
     await desk.say("Yes, and it saves you 10%.");
-    const joerg = await office.addChat("Guten Tag", { visitorId: "Jörg Heim", languages: ["de"] });
+    const caller = { contactDetails: { phone: "+49 30 901820" }, languages: ["de"] };
+    const joerg = await office.addChat("Guten Tag", caller);
     await desk.accept("Guten Tag");
     const ana = await office.addChat("Hi! My invoice shows two charges for May.", known);
     await desk.accept("two charges");
@@ -143,7 +203,7 @@ describe("the desk", () => {
     await desk.waitForText("send me the receipt", page.getByRole("log"));
     await eventually(async () => {
       const names = await page.locator(".chat-item strong").allTextContents();
-      assert.match(names.join(), /^Jörg Heim,Ana Lima,Visitor \w+$/);
+      assert.match(names.join(), /^\+49 30 901820,Ana Lima,\w+ \w+ \d\d$/);
       assert.equal(await page.title(), "1 unread · Meridian");
     });
     await office.addChat("We need our VAT number on the invoices", { time_zone: "Europe/Dublin" });
@@ -162,6 +222,32 @@ describe("the desk", () => {
     assert.equal(await desk.field.inputValue(), "");
     await desk.press("Alt+ArrowDown");
     assert.equal(await desk.field.inputValue(), "A draft for Ana");
+
+    // A message does not take the agent off their page.
+    await desk.click("My work");
+    await joerg.say("Hallo?");
+    await desk.waitForText("Hallo?", page.locator(".chat-item"));
+    assert.equal(await desk.field.count(), 0);
+    await desk.click(/Ana Lima/);
+
+    // A phone shows the offer and the field, also above its keyboard.
+    for (const height of [500, 844]) {
+      await page.setViewportSize({ width: 390, height });
+      await page.getByRole("button", { name: /^Chats/ }).waitFor();
+      for (const part of [desk.offer.locator(".primary"), page.locator(".composer")]) {
+        const box = await part.boundingBox();
+        assert.ok(box.y >= 0 && box.y + box.height <= height + 1, JSON.stringify(box));
+      }
+    }
+    await inspect(page, "desk-phone");
+    await desk.click("More");
+    await desk.pick("About the visitor");
+    await desk.waitForText("ana@shop.example", desk.dialog);
+    await inspect(page, "desk-phone-customer");
+    await desk.click("Close", desk.dialog);
+    await desk.click(/^Chats/);
+    await inspect(page, "desk-phone-list");
+    await desk.click(/Ana Lima/);
 
     await page.setViewportSize({ width: 320, height: 720 });
     await page.evaluate(() => (document.documentElement.style.fontSize = "200%"));
@@ -273,6 +359,7 @@ describe("the desk", () => {
     await mei.pick("Ines");
     await mei.dialog.getByLabel("I leave now").check();
     await mei.submit();
+    await ines.offer.filter({ hasText: /Transferred chat.*Mei: Replaced/ }).waitFor();
     await ines.accept("It broke");
     await ines.say("Bye");
     await ines.waitForThread([

@@ -391,6 +391,7 @@ describe("the week", () => {
       assert.match(replies[0].quotedText, /Shall I resend/);
 
       const diogo = await startWork(test, "diogo", LISBON);
+      await diogo.waitForText("Yes, please.", diogo.offer);
       await diogo.accept("I need my invoice");
       await diogo.waitForText("Yes, please.");
       await inspect(diogo.page, "week-reply-desk");

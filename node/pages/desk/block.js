@@ -61,7 +61,8 @@ export function openBlock(chat) {
 /** @param {Api.VisitorBlock} block */
 function describeBlock({ chatId, contactId = "", reason, by = "", endsAt }) {
   const [namespace, ...id] = contactId.split(":");
-  const name = nameVisitor({ chatId }, /^(browser|email)\//.test(namespace) ? "" : id.join(":"));
+  const customerId = !/^(browser|email)\//.test(namespace) && id.join(":");
+  const name = joinParts(nameVisitor({ chatId, contactId: contactId || undefined }), customerId);
   const until = t("blockedUntil", { time: formatMoment(parseTimestamp(endsAt), now.peek()) });
   const detail = joinParts(until, reason, by.replace(/^\w+:/, ""));
 

@@ -1,20 +1,25 @@
 // The selected chat: its head, its situation, the thread and the field.
 import { h } from "preact";
 import { acceptDrops } from "../shared/composer.js";
-import { tags } from "../shared/elements.js";
+import { icon, tags } from "../shared/elements.js";
 import { parseTimestamp } from "../shared/time.js";
-import { messenger, nameChannel } from "./chats.js";
+import { chats, messenger, nameChannel } from "./chats.js";
 import { now } from "./clock.js";
 import { listChatCommands, listMoreCommands } from "./commands.js";
 import { Composer } from "./composer.js";
-import { openPicker, renderButton } from "./controls.js";
+import { openDialog, openPicker, renderButton } from "./controls.js";
 import { Details } from "./details.js";
+import { openPage } from "./pages.js";
+import { renderUnread } from "./sidebar.js";
+import { isNarrow } from "./state.js";
 import { describeTranslation, formatLanguage, formatMoment, joinParts, t } from "./text.js";
 import { Thread } from "./thread.js";
 
 /** @import { DeskChat } from "./chats.js" */
 
-const { bdi, div, h1, main, p, span, strong } = tags;
+const { bdi, button, div, h1, main, p, span, strong } = tags;
+
+const CHEVRON = "M15 5l-7 7 7 7";
 
 /** Explains why a chat has no agent for now. @param {Api.Chat} chat */
 function describePause({ phase, dueAt, snoozed }) {
@@ -43,6 +48,34 @@ function describeLanguage({ servedLanguage = "", translatedLanguage, languages =
   return joinParts(advice, describeTranslation(translatedLanguage));
 }
 
+/** Lists the head's buttons. In a narrow window, "More" holds all but the last, and the details. */
+function listHeadCommands(/** @type {DeskChat} */ chat) {
+  const about = {
+    label: t("aboutVisitor"),
+    run: () => openDialog(chat.name, h(Details, { chat })),
+  };
+  const list = () => [
+    ...(isNarrow.value ? [about, ...listChatCommands(chat).slice(0, -1)] : []),
+    ...listMoreCommands(chat),
+  ];
+  const more = { label: t("more"), run: () => openPicker(chat.name, { list }) };
+  return [
+    ...listChatCommands(chat).slice(isNarrow.value ? -1 : 0),
+    ...(list().length ? [more] : []),
+  ];
+}
+
+/** Leads back to the list of chats, which a narrow window hides. @param {DeskChat} chat */
+function renderBackButton(chat) {
+  const others = chats.value.filter((other) => other !== chat);
+  return button(
+    { class: "quiet back", onClick: () => openPage("") },
+    icon(CHEVRON),
+    span({ class: "visually-hidden" }, t("chats")),
+    renderUnread(others.reduce((sum, other) => sum + other.unread, 0)),
+  );
+}
+
 /** @param {DeskChat} chat */
 function renderHead(chat) {
   const state = chat.state.value;
@@ -52,23 +85,22 @@ function renderHead(chat) {
     : span({ class: "presence" }, t("absent"));
   const channel =
     (chat.channel && messenger.value?.nameMessenger(chat.channel)) || nameChannel(state);
-  const more = {
-    label: t("more"),
-    run: () => openPicker(chat.name, { list: () => listMoreCommands(chat) }),
-  };
-  const commands = [...listChatCommands(chat), ...(listMoreCommands(chat).length ? [more] : [])];
   return div(
     { class: "chat-head row" },
-    h1({ class: "clipped" }, bdi({}, chat.name)),
-    !chat.gone.value && !chat.isRemote && presence,
-    channel && strong({}, channel),
-    span(
-      { class: "soft" },
-      joinParts(state.vip && "VIP", state.queueId, since, describeLanguage(state)),
+    isNarrow.value && renderBackButton(chat),
+    h1({ class: "clipped", title: chat.name }, bdi({}, chat.name)),
+    div(
+      { class: "row facts" },
+      !chat.gone.value && !chat.isRemote && presence,
+      channel && strong({}, channel),
+      span(
+        { class: "soft" },
+        joinParts(state.vip && "VIP", state.queueId, since, describeLanguage(state)),
+      ),
     ),
     div(
       { class: "row actions" },
-      commands.map((command) => renderButton(command)),
+      listHeadCommands(chat).map((command) => renderButton(command)),
     ),
   );
 }
@@ -90,6 +122,6 @@ export function ChatView({ chat }) {
       messenger.value && h(messenger.value.ReplyWindow, { chat }),
       h(Composer, { chat }),
     ),
-    h(Details, { chat }),
+    !isNarrow.value && h(Details, { chat }),
   ];
 }

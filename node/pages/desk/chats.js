@@ -7,7 +7,7 @@ import { Conversation } from "../shared/conversation.js";
 import { parseTimestamp } from "../shared/time.js";
 import { isVisible, notify, playSound } from "./alerts.js";
 import { announce, checkSignIn, fileOptions, me, refreshDirectory } from "./state.js";
-import { t, translateName } from "./text.js";
+import { formatNickname, t, translateName } from "./text.js";
 
 /** The time for which a chat stays in the list after the desk has lost it. */
 const LINGER_MS = 300_000;
@@ -43,12 +43,12 @@ export const findChat = (id) => chats.value.find((chat) => chat.id === id);
 /** Returns the id of the visitor's chat, also for an assist. @param {Api.Chat} chat */
 export const getConversationId = (chat) => chat.assistOf ?? chat.chatId ?? "";
 
-/** Names a visitor by the best fact known. @param {Api.Chat} chat */
-export function nameVisitor(chat, customerId = "") {
-  const { name, email } = chat.contactDetails ?? {};
-  const code = getConversationId(chat).slice(-3).toUpperCase();
-  return stripDirection(name ?? email ?? customerId) || t("visitor", { code });
-}
+/** Names a visitor by the best fact known; "" = none is. @param {Api.ContactDetails} [details] */
+export const nameContact = ({ name, email, phone } = {}) => stripDirection(name ?? email ?? phone);
+
+/** Names a visitor. An anonymous one keeps one nickname in all their chats. @param {Api.Chat} chat */
+export const nameVisitor = (chat) =>
+  nameContact(chat.contactDetails) || formatNickname(chat.contactId ?? getConversationId(chat));
 
 /** Names a chat's channel, unless that is the website. @param {Api.Chat} chat */
 export const nameChannel = ({ channel = "chat" }) =>
@@ -62,7 +62,7 @@ export const namePhase = ({ phase, snoozed }) =>
 export const isPaused = ({ phase }) => /PENDING|ESCALATED/.test(phase ?? "");
 
 /** @param {Api.ConversationEntry} entry */
-const isMessage = (entry) => entry.kind === "ENTRY_KIND_MESSAGE" && !entry.removed;
+export const isMessage = (entry) => entry.kind === "ENTRY_KIND_MESSAGE" && !entry.removed;
 
 /** @param {Api.ConversationEntry} entry */
 export const isFromVisitor = (entry) => entry.author?.role === "AUTHOR_ROLE_VISITOR";
@@ -116,7 +116,9 @@ export class DeskChat {
   }
 
   get name() {
-    return nameVisitor({ chatId: this.id, contactDetails: this.details }, this.customerId);
+    // An assist has no contact of its own.
+    const contactId = this.state.value.contactId ?? this.context.value.contact?.contactId;
+    return nameVisitor({ chatId: this.id, contactId, contactDetails: this.details });
   }
 
   /** The deliveries of a chat by messenger. */

@@ -134,9 +134,13 @@ export const COMMANDS = {
   stopWork: { label: t("stopWork"), run: () => confirmStop(t("stopWork"), work.stopWork) },
   signOut: { label: t("signOut"), run: () => confirmStop(t("signOut"), stopAndSignOut) },
   team: { label: t("team"), key: "T", run: () => openPage("") },
+  myWork: { label: t("myWork"), key: "M", run: () => openPage("") },
   blocks: { label: t("blockedVisitors"), run: openBlocks },
   help: { label: t("keysAndSettings"), key: "?", run: openHelp },
 };
+
+/** Returns the command that opens this person's first page. */
+export const findHomeCommand = () => (isSupervisor.value ? COMMANDS.team : COMMANDS.myWork);
 
 /** @returns {Command[]} */
 export function listPresenceCommands() {
@@ -174,7 +178,7 @@ function listCommands() {
   return [
     ...(chat ? lists.flatMap((list) => list(chat)) : []),
     ...listPresenceCommands(),
-    ...(isSupervisor.value ? [COMMANDS.team] : []),
+    findHomeCommand(),
     ...listPageCommands(),
     ...sortedChats.value
       .filter(({ group }) => group !== "pending")
@@ -219,7 +223,7 @@ function openHelp() {
     L: t("addTag"),
     E: t("end"),
     B: t("takeBreak"),
-    ...(isSupervisor.value && { T: t("team") }),
+    [findHomeCommand().key]: findHomeCommand().label,
     "?": t("keysAndSettings"),
   };
   const rows = Object.entries(keys).map(([key, text]) => [dt({}, kbd({}, key)), dd({}, text)]);

@@ -83,7 +83,7 @@ function renderCustomer(chat) {
   const known = [language ?? [], languages].flat().filter((tag) => tag !== "und");
   const spoken = new Set(known.map(formatLanguage));
   return renderFacts([
-    [t("name"), chat.details.name],
+    [t("name"), chat.details.name ?? span({ class: "soft" }, t("noName"))],
     [t("email"), renderEmail(chat.details)],
     [t("phone"), chat.details.phone],
     [t("speaks"), [...spoken].join(", ")],

@@ -7,15 +7,15 @@ import { tags } from "../shared/elements.js";
 import { reloadOnNewVersion, resumeSession } from "../shared/session.js";
 import { formatDuration } from "../shared/words.js";
 import { ChatView } from "./chat-view.js";
-import { chats, selected } from "./chats.js";
+import { chats, getConversationId, selected, selectedId } from "./chats.js";
 import { startClock } from "./clock.js";
 import { handleKey } from "./commands.js";
 import { closeDialog, currentDialog } from "./controls.js";
 import { Header } from "./header.js";
+import { MyWork } from "./my-work.js";
 import { LazyPage, currentPage } from "./pages.js";
 import { pollQuality } from "./quality.js";
 import {
-  EmptyDesk,
   SignInLinkScreen,
   SignInScreen,
   StartScreen,
@@ -55,7 +55,11 @@ function renderMain() {
 
   const page = currentPage.value;
   if (page) return h(LazyPage, { key: page.name, ...page });
-  if (!isSupervisor.value) return h(EmptyDesk, {});
+  // The first page would flash up between two chats, and read its lists in vain.
+  const isOpening = offers.value.some(({ chat }) => getConversationId(chat) === selectedId.value);
+  if (isOpening) return renderScreen(t("connecting"));
+
+  if (!isSupervisor.value) return h(MyWork, {});
   return overview.value ? h(overview.value.Team, {}) : renderScreen(t("connecting"));
 }
 

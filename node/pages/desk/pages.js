@@ -16,12 +16,12 @@ import { t } from "./text.js";
 
 /**
  * The pages, by folder. A page without a label has no entry in the navigation.
- * @type {Record<string, { label?: string, forAgents?: boolean }>}
+ * @type {Record<string, { label?: string, agentLabel?: string, forAgents?: boolean }>}
  */
 const PAGES = {
   history: { label: t("page_history") },
   reports: { label: t("page_reports") },
-  quality: { label: t("page_quality"), forAgents: true },
+  quality: { label: t("page_quality"), agentLabel: t("myReviews"), forAgents: true },
   people: { label: t("page_people") },
   transcript: { forAgents: true },
 };
@@ -62,7 +62,8 @@ export function openPage(name, params) {
 
 /** @returns {Command[]} */
 export function listPageCommands() {
-  return Object.entries(PAGES).flatMap(([name, { label }]) => {
+  return Object.entries(PAGES).flatMap(([name, page]) => {
+    const label = isSupervisor.value ? page.label : page.agentLabel;
     const pressed = !selected.value && currentPage.value?.name === name;
     return label && mayOpen(name) ? { label, pressed, run: () => openPage(name) } : [];
   });

@@ -1,16 +1,15 @@
-// The screens without a chat: sign-in, the start of work, and the empty desk.
+// The screens without a chat: sign-in and the start of work.
 import { signal } from "@preact/signals";
 import { h } from "preact";
 import { ApiError, locate } from "../shared/api.js";
 import { icon, tags } from "../shared/elements.js";
 import { redeemLink, requestLink, signIn } from "../shared/session.js";
-import { chats } from "./chats.js";
 import { COMMANDS } from "./commands.js";
 import { renderButton, renderField } from "./controls.js";
 import { SUN } from "./header.js";
 import { me, problem, signedOut } from "./state.js";
 import { t, translateName } from "./text.js";
-import { agent, offers, phase, startWork } from "./work.js";
+import { phase, startWork } from "./work.js";
 
 /** @import { ComponentChildren } from "preact" */
 
@@ -148,14 +147,4 @@ export function StartScreen() {
   }
   const start = renderButton(COMMANDS.startWork, "primary");
   return renderScreen(t("welcome", { name: agentName }), t("startHint"), start, footer);
-}
-
-export function EmptyDesk() {
-  const { presence } = agent.value;
-  if (!presence) return renderScreen(t("connecting"));
-  if (presence === "PRESENCE_BREAK" || presence === "PRESENCE_DRAINING") {
-    return renderScreen(t(presence), t("noOffers"), renderButton(COMMANDS.takeChats, "primary"));
-  }
-  const hint = offers.value.length || chats.value.length ? t("chooseChat") : t("emptyHint");
-  return renderScreen(t("noChatOpen"), hint, renderButton(COMMANDS.help, "quiet"));
 }

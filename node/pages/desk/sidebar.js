@@ -9,7 +9,9 @@ import {
   GROUPS,
   isFromVisitor,
   isMe,
+  isMessage,
   nameChannel,
+  nameContact,
   namePhase,
   nameVisitor,
   selected,
@@ -17,11 +19,11 @@ import {
   sortedChats,
 } from "./chats.js";
 import { now } from "./clock.js";
-import { COMMANDS, listOfferCommands } from "./commands.js";
+import { findHomeCommand, listOfferCommands } from "./commands.js";
 import { renderButton } from "./controls.js";
 import { LocalTime } from "./details.js";
 import { currentPage, listPageCommands } from "./pages.js";
-import { announcement, findQueue, isSupervisor } from "./state.js";
+import { announcement, findQueue, isNarrow } from "./state.js";
 import {
   describeTranslation,
   formatLanguage,
@@ -29,10 +31,9 @@ import {
   formatNumber,
   joinParts,
   t,
-  translateName,
 } from "./text.js";
-import { describeDelivery } from "./thread.js";
-import { offers, openPendingChat, pendingChats } from "./work.js";
+import { describeDelivery, nameAuthor } from "./thread.js";
+import { nameOffer, offers, openPendingChat, pendingChats } from "./work.js";
 
 /** @import { DeskChat } from "./chats.js" */
 /** @import { DeskOffer } from "./work.js" */
@@ -43,9 +44,46 @@ const { article, bdi, button, circle, div, h2, nav, p, section, span, strong, sv
 const ANSWER_SOON_MS = 120_000;
 const ANSWER_NOW_MS = 300_000;
 
-/** @param {DeskOffer} offer */
-function nameOffer({ chat }) {
-  return chat.purpose ? translateName(chat.purpose) : t(chat.backlog ? "backlog" : "newChat");
+/** Returns the start of a message, in the agent's language. @param {Api.ConversationEntry} entry */
+function excerptMessage(entry) {
+  const translated = isFromVisitor(entry) && entry.translation?.text;
+  return stripDirection((translated || entry.text || entry.attachment?.name)?.slice(0, 200));
+}
+
+/**
+ * Lists the news since an offer's topic: the visitor's last unanswered messages, or else the last
+ * answer. A bot's messages and the clicks on its buttons do not count.
+ * @param {DeskOffer} offer
+ */
+function listNews({ chat, conversation }) {
+  const written = conversation.messages.entries.value.filter(
+    (entry) => isMessage(entry) && !entry.choiceId && entry.author?.role !== "AUTHOR_ROLE_BOT",
+  );
+  const last = written.at(-1);
+  if (last && !isFromVisitor(last)) {
+    const text = excerptMessage(last);
+    const name = nameAuthor({ name: "" }, last.author);
+    return [isMe(last.author) ? t("youWrote", { text }) : t("colleagueWrote", { name, text })];
+  }
+
+  return written
+    .slice(written.findLastIndex((entry) => !isFromVisitor(entry)) + 1)
+    .filter(({ number, translation }) => number !== 1 || !chat.topic || translation?.text)
+    .slice(-2)
+    .map(excerptMessage);
+}
+
+/** Shows an offer's news below its topic, or the topic alone. @param {DeskOffer} offer */
+function renderOfferText(offer) {
+  const topic = stripDirection(offer.chat.topic);
+  const news = listNews(offer);
+  if (!news.length) return p({ class: "excerpt topic", dir: "auto" }, topic);
+
+  return div(
+    {},
+    p({ class: "clipped soft", dir: "auto" }, topic),
+    news.map((text) => p({ class: "excerpt topic", dir: "auto" }, text)),
+  );
 }
 
 /** @param {DeskOffer} offer */
@@ -68,24 +106,27 @@ function renderRing({ chat, expiresAt }) {
 
 /** @param {{ offer: DeskOffer }} props */
 function OfferCard({ offer }) {
-  const { topic, note, queueId, languages = [], servedLanguage, timeZone } = offer.chat;
+  const { note, queueId, languages = [], servedLanguage, timeZone } = offer.chat;
   const { waitingSince, assistOf, contactDetails, backlog } = offer.chat;
   const [accept, decline] = listOfferCommands(offer);
   const wait = t("waits", { time: formatWait(now.value - parseTimestamp(waitingSince)) });
+  // An assist has no contact of its own, and so no nickname.
+  const name = assistOf ? nameContact(contactDetails) : nameVisitor(offer.chat);
   return article(
-    { class: backlog ? "offer backlog" : "offer", "aria-label": nameOffer(offer) },
+    { class: backlog ? "offer backlog" : "offer", "aria-label": nameOffer(offer.chat) },
     div(
       { class: "row" },
       renderRing(offer),
-      strong({}, nameOffer(offer)),
-      waitingSince && !assistOf && span({ class: "soft far" }, wait),
+      div(
+        { class: "who" },
+        strong({}, nameOffer(offer.chat)),
+        p({ class: "clipped" }, bdi({}, name)),
+      ),
     ),
-    (contactDetails?.name || contactDetails?.email) &&
-      p({ class: "clipped" }, bdi({}, nameVisitor(offer.chat))),
-    p({ class: "excerpt topic", dir: "auto" }, stripDirection(topic)),
+    renderOfferText(offer),
     note && p({ class: "excerpt" }, `${t("note")}: `, bdi({}, note)),
     div(
-      { class: "soft" },
+      { class: "soft facts" },
       p(
         {},
         joinParts(
@@ -96,8 +137,8 @@ function OfferCard({ offer }) {
           describeTranslation(offer.chat.translatedLanguage),
         ),
       ),
-      backlog && !nameChannel(offer.chat) && p({}, t("absent")),
-      timeZone && h(LocalTime, { timeZone }),
+      p({}, joinParts(!assistOf && wait, backlog && !nameChannel(offer.chat) && t("absent"))),
+      timeZone && p({}, `${t("localTime")} `, h(LocalTime, { timeZone })),
     ),
     div({ class: "row" }, renderButton(accept, "primary"), renderButton(decline)),
   );
@@ -124,17 +165,18 @@ function ChatTime({ chat }) {
   return span({ class: urgency }, formatDuration(waitMs - (waitMs % 60_000)));
 }
 
+/** @param {number} count */
+export function renderUnread(count) {
+  const label = t("unread", { count });
+  return (
+    count > 0 && span({ class: "badge", role: "img", "aria-label": label }, formatNumber(count))
+  );
+}
+
 /** @param {{ chat: DeskChat }} props */
 function ChatItem({ chat }) {
   const last = chat.messages.at(-1);
-  const translated = last && isFromVisitor(last) && !last.removed && last.translation?.text;
-  const written = (translated || last?.text) ?? last?.attachment?.name ?? chat.state.value.topic;
-  const text = stripDirection(written?.slice(0, 200));
-  const count = chat.unread;
-  const badge = span(
-    { class: "badge", role: "img", "aria-label": t("unread", { count }) },
-    formatNumber(count),
-  );
+  const text = excerptMessage(last ?? { text: chat.state.value.topic });
   return button(
     {
       class: "item chat-item",
@@ -147,7 +189,7 @@ function ChatItem({ chat }) {
       { class: "soft clipped" },
       joinParts(nameChannel(chat.state.value), isMe(last?.author) ? t("youWrote", { text }) : text),
     ),
-    count > 0 && badge,
+    renderUnread(chat.unread),
   );
 }
 
@@ -177,30 +219,38 @@ function renderItems(group) {
 }
 
 function renderPageLinks() {
-  const team = { ...COMMANDS.team, pressed: !selected.value && !currentPage.value };
-  const commands = [...(isSupervisor.value ? [team] : []), ...listPageCommands()];
+  const home = { ...findHomeCommand(), pressed: !selected.value && !currentPage.value };
   return div(
-    {},
-    commands.map((command) => renderButton(command, "team-link")),
+    { class: "page-links" },
+    [home, ...listPageCommands()].map((command) => renderButton(command, "team-link")),
   );
 }
 
-export function Sidebar() {
-  const groups = GROUPS.map((group) => {
+function renderGroups() {
+  return GROUPS.map((group) => {
     const items = renderItems(group);
     return items.length > 0 && section({}, h2({}, t(`group_${group}`)), items);
   });
+}
+
+/** A narrow window has room for the list of chats only on the first page. */
+export function Sidebar() {
+  const showsLinks = !isNarrow.value || !selected.value;
+  const showsGroups = !isNarrow.value || (showsLinks && !currentPage.value);
   // The cards count down, so a separate text announces them.
-  const spoken = offers.value.map((offer) =>
-    p({ key: offer.chat.chatId }, joinParts(nameOffer(offer), offer.chat.topic)),
-  );
+  const spoken = offers.value.map((offer) => {
+    const text = listNews(offer).at(-1) ?? offer.chat.topic;
+    return p({ key: offer.chat.chatId }, joinParts(nameOffer(offer.chat), text));
+  });
   return nav(
     { class: "sidebar", "aria-label": t("chats") },
     div({ class: "visually-hidden", "aria-live": "assertive" }, spoken),
     offers.value.map((offer) => h(OfferCard, { key: offer.chat.chatId, offer })),
-    isSupervisor.value && renderPageLinks(),
-    groups,
-    !isSupervisor.value && renderPageLinks(),
-    p({ class: "announcement soft", role: "status" }, announcement),
+    showsLinks && renderPageLinks(),
+    showsGroups && renderGroups(),
+    p(
+      { class: showsLinks ? "announcement soft" : "visually-hidden", role: "status" },
+      announcement,
+    ),
   );
 }

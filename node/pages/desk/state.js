@@ -18,6 +18,11 @@ export let directoryAskedAt = 0;
 export const fileOptions = signal(/** @type {Api.GetFileOptionsResponse} */ ({}));
 export const isSupervisor = computed(() => /supervisor|operator/.test(me.value.role ?? ""));
 
+const narrowWindow = matchMedia("(width < 60rem)");
+/** True if the window has room for only one column, as on a phone. */
+export const isNarrow = signal(narrowWindow.matches);
+narrowWindow.addEventListener("change", ({ matches }) => (isNarrow.value = matches));
+
 /** Set while nobody is signed in. `error` is the cause, if there is one. */
 export const signedOut = signal(/** @type {{ error: string } | undefined} */ (undefined));
 

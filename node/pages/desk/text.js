@@ -43,6 +43,21 @@ export function formatLanguage(tag = "") {
   }
 }
 
+/** Derives a name such as "Blue Maple 42" from an id. Its number is the same in every language. */
+export function formatNickname(id = "") {
+  // FNV-1a.
+  let hash = 0x811c9dc5;
+  for (const character of id) hash = Math.imul(hash ^ character.charCodeAt(0), 0x01000193) >>> 0;
+
+  const colours = t("nicknameColours").split(",");
+  const things = t("nicknameThings").split(",");
+  return t("nickname", {
+    colour: colours[(hash >>> 24) % colours.length],
+    thing: things[(hash >>> 12) % things.length],
+    number: 10 + (hash % 89),
+  });
+}
+
 /** Joins the parts that are set. @param {unknown[]} parts */
 export const joinParts = (...parts) => parts.filter(Boolean).join(" · ");
 

@@ -1,12 +1,14 @@
 // The agent's session: presence, offers, and the way back after a broken stream.
 import { batch, computed, effect, signal, untracked } from "@preact/signals";
 import { ApiError, call, nodes, watch } from "../shared/api.js";
+import { Conversation } from "../shared/conversation.js";
 import { parseTimestamp, toDuration } from "../shared/time.js";
 import { notify, requestNotifications } from "./alerts.js";
 import { ChatFeed, findChat, getConversationId, hasAgent, isPaused, selectedId } from "./chats.js";
 import {
   announce,
   attempt,
+  checkSignIn,
   directory,
   directoryAskedAt,
   isSupervisor,
@@ -15,10 +17,13 @@ import {
   refreshDirectory,
   sendCommand,
 } from "./state.js";
-import { t } from "./text.js";
+import { t, translateName } from "./text.js";
 
 /** @import { DeskChat } from "./chats.js" */
-/** @typedef {Api.Offer & { chat: Api.Chat, notification?: Notification }} DeskOffer */
+/**
+ * @typedef {Api.Offer & { chat: Api.Chat, conversation: Conversation, notification?: Notification }}
+ *   DeskOffer
+ */
 
 /** The time for which the cluster keeps the chats of a disconnected desk. */
 export const GRACE_MS = 60_000;
@@ -157,13 +162,7 @@ function handleMessage({ welcome, state, offer, offerWithdrawn, chat, fenced }) 
   if (welcome) handleWelcome(welcome);
   if (state) handleState(state);
   if (chat) handleChat(chat);
-  if (offer?.chat) {
-    if (directory.value.pendingChats?.some(({ chatId }) => chatId === offer.chat?.chatId)) {
-      refreshDirectory();
-    }
-    const notification = notify(t(offer.chat.backlog ? "backlog" : "newChat"), offer.chat.queueId);
-    offers.value = [...offers.value, { ...offer, chat: offer.chat, notification }];
-  }
+  if (offer?.chat) handleOffer(offer, offer.chat);
   if (offerWithdrawn) {
     const withdrawn = findOffer(offerWithdrawn.chatId);
     if (withdrawn && !isAnswered(withdrawn)) announce(t("offerGone"));
@@ -174,6 +173,26 @@ function handleMessage({ welcome, state, offer, offerWithdrawn, chat, fenced }) 
     if (Date.now() - recoveredAt < GRACE_MS) subscribe();
     else closeSession("fenced");
   }
+}
+
+/** Says why a chat is on offer. @param {Api.Chat} chat */
+export function nameOffer({ purpose, answeredAt, arrivedAt, waitingSince, backlog }) {
+  if (purpose) return translateName(purpose);
+  if (answeredAt && waitingSince !== arrivedAt) return t("returningChat");
+  if (backlog) return t("backlog");
+  return t(answeredAt ? "transferredChat" : "newChat");
+}
+
+/** Shows an offer at once, and reads its newest messages. @param {Api.Offer} offer */
+function handleOffer(offer, /** @type {Api.Chat} */ chat) {
+  if (directory.value.pendingChats?.some(({ chatId }) => chatId === chat.chatId)) {
+    refreshDirectory();
+  }
+
+  const conversation = new Conversation(getConversationId(chat), () => {}, agentFeed.getReader);
+  conversation.loadNewest().catch(checkSignIn);
+  const notification = notify(nameOffer(chat), chat.queueId);
+  offers.value = [...offers.value, { ...offer, chat, conversation, notification }];
 }
 
 /** @param {Api.Welcome} welcome */
@@ -220,12 +239,13 @@ function handleChat(state) {
   const offer = offers.value.find(({ chat }) => getConversationId(chat) === id);
   removeOffer(offer);
   if (hasAgent(state) && state.agentId === me.value.agentId) {
+    const isNew = !known?.isHeld;
     // The queue has accepted the chat for the agent.
-    const isUnasked = !known?.isHeld && !offer && selectedId.value !== id;
+    const isUnasked = isNew && !offer && selectedId.value !== id;
     if (isUnasked && agent.value.presence) notify(t("newChat"), state.queueId);
     agentFeed.put(state);
     const isEmpty = !findChat(selectedId.value) && !offers.value.some(isAnswered);
-    if (isEmpty && !isSupervisor.value) selectedId.value = id;
+    if (isNew && isEmpty && !isSupervisor.value) selectedId.value = id;
   } else if (known && known.state.value.chatId === state.chatId) {
     handleLoss(known, state);
   }

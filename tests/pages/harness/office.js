@@ -5,7 +5,8 @@ import { Shop } from "./shop.js";
 import { eventually } from "./wait.js";
 
 /** A background call may cross the end of its chat. The desk ignores that, but Chromium logs it. */
-const LATE_CALLS = /status of 40[0349].*\/(MarkRead|SetTyping|GetChatContext|SuggestReplies)$/;
+const LATE_CALLS =
+  /status of 40[0349].*\/(MarkRead|SetTyping|GetChatContext|SuggestReplies|ListMessages)$/;
 
 /** Returns the settings for one shift, given in hours from now. */
 export function planShift(id, ...hours) {

@@ -10,6 +10,7 @@ import { renderButton } from "../../desk/controls.js";
 import { locatePage, openPage } from "../../desk/pages.js";
 import { lowRatings, markReviewSeen, readLowRatings } from "../../desk/quality.js";
 import { isSupervisor, me } from "../../desk/state.js";
+import { t as deskText } from "../../desk/text.js";
 import { renderFailure, useLoad } from "../load.js";
 import {
   followUp,
@@ -164,7 +165,7 @@ export function Page({ params: { week = "1" } }) {
   const weeksAgo = /^\d{1,3}$/.test(week) ? Number(week) : 1;
   return main(
     { class: "page quality" },
-    h1({}, t("title")),
+    h1({}, isSupervisor.value ? t("title") : deskText("myReviews")),
     isSupervisor.value && [h(LowRatings, {}), renderSample(weeksAgo)],
     agentId && h(Reviews, { agentId }),
     isSupervisor.value && h(Reviews, { agentId: "" }),

@@ -34,12 +34,23 @@ function getReader() {
   return isSupervisor.value ? { actor: me.value.name } : { agentId: me.value.agentId };
 }
 
-/** Reads the transcript and, for a supervisor, the chat's facts. @param {string} chatId */
+/** Reads as much of a chat's facts as an agent may. @param {string} chatId */
+async function readCustomer(chatId) {
+  const request = { chatId, agentId: me.value.agentId };
+  const { contact: { contactId, details } = {} } = await call(
+    "PageService/GetChatContext",
+    request,
+  );
+  return { chat: { chatId, contactId, contactDetails: details } };
+}
+
+/** Reads the transcript and the chat's facts. @param {string} chatId */
 async function readChat(chatId) {
-  const [pages, explanation] = await Promise.all([
-    readTranscript(getReader(), chatId),
-    isSupervisor.value ? call("SupervisorService/ExplainChat", { chatId }) : undefined,
-  ]);
+  /** @type {Promise<Api.ExplainChatResponse>} */
+  const facts = isSupervisor.value
+    ? call("SupervisorService/ExplainChat", { chatId })
+    : readCustomer(chatId);
+  const [pages, explanation] = await Promise.all([readTranscript(getReader(), chatId), facts]);
   const lines = pages.flatMap((page) => page.lines ?? []);
   return { ...explanation, lines, texts: pages.map((page) => page.text ?? "") };
 }
@@ -92,19 +103,21 @@ function renderSummary(chat, events) {
     [t("queue"), chat.queueId],
     [sharedText("agent"), agents.join(", ")],
     [t("speaks"), languages[0] && formatLanguage(languages[0])],
-    [sharedText("started"), formatDate(parseTimestamp(arrivedAt))],
+    [sharedText("started"), arrivedAt && formatDate(parseTimestamp(arrivedAt))],
     [
       t("state"),
       closeReason === "CLOSE_REASON_UNSPECIFIED" ? namePhase(chat) : sharedText(closeReason),
     ],
     [t("tags"), chat.tags?.join(", ")],
   ]);
+  if (!facts) return;
+
   const href = locatePage("history", { contact: contactId });
   return section(
     { class: "card", "aria-label": t("thisChat") },
     h2({}, t("thisChat")),
     facts,
-    contactId && a({ class: "link", href }, sharedText("allChats")),
+    contactId && isSupervisor.value && a({ class: "link", href }, sharedText("allChats")),
   );
 }
 

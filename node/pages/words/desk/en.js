@@ -73,8 +73,16 @@ export default {
   plannedBreak: "Planned break until {time}. You get no new chats.",
   noOffers: "You get no new chats.",
   noChatOpen: "No chat is open",
-  emptyHint: "New chats appear at the side.",
-  chooseChat: "Choose one from the list.",
+  myWork: "My work",
+  myReviews: "My reviews",
+  yourQueues: "Your queues",
+  noQueues: "You serve no queue yet. Ask your supervisor.",
+  longestWait: "longest {time}",
+  recentChats: "Recent chats",
+  noRecentChats: "Your closed chats will appear here.",
+  atWork: "Also at work",
+  nobodyAtWork: "Nobody else is at work.",
+  moreAtWork: "More colleagues are at work.",
 
   // Notices
   otherTab: "Your desk is open in another tab",
@@ -98,6 +106,8 @@ export default {
 
   // Offers and the list of chats
   newChat: "New chat",
+  returningChat: "Returning chat",
+  transferredChat: "Transferred chat",
   backlog: "Backlog",
   PURPOSE_HANDOVER: "Handover",
   PURPOSE_CONSULT: "Advice",
@@ -114,9 +124,14 @@ export default {
   group_supervised: "Supervising",
   group_gone: "Closed",
   group_pending: "Pending",
-  visitor: "Visitor {code}",
+  nickname: "{colour} {thing} {number}",
+  // Each colour must fit each thing, so the things have one grammatical gender.
+  nicknameColours: "Blue,Green,Golden,Silver,Violet,Grey,Turquoise,Red",
+  nicknameThings:
+    "Maple,Brook,Cactus,Bamboo,Lotus,Meteor,Volcano,Balloon,Fjord,Horizon,Canyon,Pencil",
   unread: "{count} unread",
   youWrote: "You: {text}",
+  colleagueWrote: "{name}: {text}",
   newMessage: "New message: {name}",
   messageArrived: "New message",
 
@@ -273,6 +288,7 @@ export default {
   lookupFailed: "The data could not be loaded.",
   phone: "Phone",
   customerId: "Customer id",
+  noName: "Not given",
   attribute: "Attribute",
   value: "Value",
   addAttribute: "Add attribute",
