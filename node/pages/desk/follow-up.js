@@ -67,7 +67,7 @@ export function openSnooze(chat) {
 
 /** @param {DeskChat} chat */
 export function openEscalate(chat) {
-  const channels = { "e-mail": t("email"), phone: t("phone"), ticket: t("ticket") };
+  const channels = { email: t("email"), phone: t("phone"), ticket: t("ticket") };
   const periods = [24, 72, 168].map((hours) => [hours * HOUR_MS, formatDuration(hours * HOUR_MS)]);
   openForm(t("escalate"), {
     fields: [

@@ -14,7 +14,7 @@ pub const REQUESTS_MAX: usize = 1_000_000;
 pub const REQUEST_ID_BYTES_MAX: usize = 64;
 /// Maximum object id length in bytes. People type ids, and every chat and event stores some.
 pub const ID_BYTES_MAX: usize = 64;
-/// Maximum length of a name or visitor id in bytes. Fits an e-mail address or an external key.
+/// Maximum length of a name or visitor id in bytes. Fits an email address or an external key.
 pub const NAME_BYTES_MAX: usize = 128;
 /// Maximum actor length in bytes: a kind prefix plus the longest name.
 pub const ACTOR_BYTES_MAX: usize = 272;
@@ -128,7 +128,7 @@ pub const CALLBACK_MS_MAX: Millis = 1_209_600_000;
 /// Range of the time allowed for resolving an escalated chat: a minute to 30 days. Older work is
 /// effectively abandoned.
 pub const ESCALATION_MS: (u32, u32) = (60_000, 2_592_000_000);
-/// Longest contact or reference, in bytes: the longest e-mail address has 254.
+/// Longest contact or reference, in bytes: the longest email address has 254.
 pub const CONTACT_BYTES_MAX: usize = 256;
 /// Maximum supervisors per chat. The list is sent to every agent client of the chat.
 pub const SUPERVISIONS_MAX: usize = 8;

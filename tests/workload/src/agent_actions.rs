@@ -61,7 +61,7 @@ pub(crate) fn optional_action(chat: &Chat, agents: u64, random: &mut ChaCha8Rng)
         4 => Action::Escalate(Escalate {
             reference: format!("ticket of {chat_id}"),
             chat_id,
-            channel: "e-mail".to_owned(),
+            channel: "email".to_owned(),
             due_in: to_nonzero_duration(DUE_MS.into()),
             note: String::new(),
         }),

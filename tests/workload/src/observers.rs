@@ -295,7 +295,7 @@ impl WorkloadSupervisor {
                 request_id: request_id.clone(),
                 supervisor_id: SUPERVISOR.to_owned(),
                 chat_id: chat.chat_id,
-                outcome: "answered by e-mail".to_owned(),
+                outcome: "answered by email".to_owned(),
             };
             if await_response(client.resolve_escalation(request))
                 .await

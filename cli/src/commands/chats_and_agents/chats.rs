@@ -51,7 +51,7 @@ pub enum ChatsCommand {
     Move(chat_actions::MoveChatArgs),
     /// Close a chat as a supervisor
     Close(chat_actions::CloseChatArgs),
-    /// Resolve a chat that was escalated to e-mail or phone
+    /// Resolve a chat that was escalated to email or phone
     ResolveEscalation(chat_actions::ResolveEscalationArgs),
     /// Leave a chat as its visitor
     Leave {

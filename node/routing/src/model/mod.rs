@@ -228,7 +228,7 @@ pub enum PageState {
 /// The details of an escalation to an external channel.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Escalation {
-    /// The channel, such as `e-mail` or `phone`; a plain id.
+    /// The channel, such as `email` or `phone`; a plain id.
     pub channel: String,
     /// External reference, such as a ticket number; at most `limits::CONTACT_BYTES_MAX` bytes.
     pub reference: String,

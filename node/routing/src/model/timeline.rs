@@ -83,7 +83,7 @@ pub enum EventKind {
     Pending = 51,
     /// The visitor asked for a call, or withdrew that request.
     CallBackRequested = 26,
-    /// Escalated to an external channel, such as e-mail or phone.
+    /// Escalated to an external channel, such as email or phone.
     Escalated = 27,
     /// Not closed in time on the external channel.
     Overdue = 28,

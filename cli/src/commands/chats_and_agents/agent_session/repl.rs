@@ -81,7 +81,7 @@ enum ReplCommand {
         #[arg(long, value_parser = parse_duration, default_value = "2m")]
         patience: Duration,
     },
-    /// Move a chat to another channel, such as e-mail or phone
+    /// Move a chat to another channel, such as email or phone
     Escalate {
         chat: Option<String>,
         /// Channel to continue on
@@ -377,13 +377,13 @@ mod tests {
             (120_000, "a \"hard\" case")
         );
         let Action::Escalate(escalate) =
-            action_for("escalate a1 --by e-mail --reference T-7 --within 2h")
+            action_for("escalate a1 --by email --reference T-7 --within 2h")
         else {
             panic!("an escalation");
         };
         assert_eq!(
             (escalate.channel.as_str(), escalate.due_in.to_millis()),
-            ("e-mail", 7_200_000)
+            ("email", 7_200_000)
         );
         let Action::TransferChat(transfer) = action_for("transfer a2 --region ap --take-back")
         else {
