@@ -1,4 +1,6 @@
 //! Compares durable write throughput with etcd, on three nodes each.
+//!
+//! A command does more than a put, so the ratio is a trend and has no goal.
 
 use prost::Message as _;
 
@@ -8,12 +10,10 @@ use crate::measures::BenchContext;
 use crate::measures::scale::{Point, USUAL, measure_point};
 use crate::measures::visitor::{TOPIC_BYTES, start_chat_request};
 use crate::peers::etcd::{Etcd, Putter};
-use crate::report::{GoalResult, Section, Table, figure, median};
+use crate::report::{Section, Table, figure, format_rounds, median};
 
 /// Client counts. Each client has its own connection.
 const CLIENTS: [usize; 2] = [64, 256];
-/// Target throughput relative to etcd.
-const GOAL: f64 = 1.5;
 
 /// Benchmarks Meridian and etcd in alternating rounds.
 ///
@@ -23,7 +23,7 @@ pub async fn measure_throughput(bench: &BenchContext) -> anyhow::Result<Section>
     let bytes =
         start_chat_request("visitor00-000000".to_owned(), "x".repeat(TOPIC_BYTES)).encoded_len();
     let mut table = stats_table("clients", "ops/s");
-    let mut reaches = Vec::new();
+    let mut trend = Table::new("Commands relative to puts", &["clients", "ratio"]);
     let mut version = String::new();
     for clients in CLIENTS {
         let (mut own, mut peer) = (Vec::new(), Vec::new());
@@ -41,8 +41,7 @@ pub async fn measure_throughput(bench: &BenchContext) -> anyhow::Result<Section>
             table.row(stats_row(clients, name, stats));
         }
         let ratios = ratios(&own, &peer, OperationStats::per_second);
-        let label = format!("command throughput relative to etcd puts, {clients} clients");
-        reaches.push(GoalResult::ratio_at_least(&label, &ratios, GOAL));
+        trend.row([clients.to_string(), format_rounds(&ratios)]);
     }
     Ok(Section {
         title: "Durable write throughput".to_owned(),
@@ -53,8 +52,7 @@ pub async fn measure_throughput(bench: &BenchContext) -> anyhow::Result<Section>
              StartChat request. Both respond after a majority has fsynced. Rounds alternate on \
              fresh clusters; the median is reported."
         ),
-        tables: vec![table],
-        reaches,
+        tables: vec![table, trend],
         ..Default::default()
     })
 }
