@@ -34,7 +34,7 @@ describe("the desk", () => {
     await inspect(page, "desk-start");
     await desk.startWork();
     await inspect(page, "desk-empty");
-    await checkBudget(test, { kilobytes: 125, requests: 45 });
+    await checkBudget(test, { kilobytes: 125, requests: 48 });
 
     const visitor = await office.visit(test);
     const [question, answer, note] = ["Is <b>this</b> on?", "It is.", "A regular customer"];
@@ -92,7 +92,9 @@ describe("the desk", () => {
     await zoe.accept();
     await foreign.call("VisitorService/LeaveChat", { requestId: randomUUID() });
 
-    const [bruno, teammate] = await office.hire("orders", ["Bruno Costa", "Mei Tanaka"]);
+    const [bruno, teammate] = await office.hire("orders", ["Bruno Costa", "Mei Tanaka"], {
+      queue: { name: "Web orders" },
+    });
     const mei = await ScriptedAgent.signOn(office.cluster, teammate);
     await mei.act({ setPresence: { presence: "PRESENCE_BREAK" } });
     // A large team's list is cut short, so the agent's own queues come first.
@@ -129,7 +131,7 @@ describe("the desk", () => {
     await office.addBacklogChat("Please write back");
     await eventually(async () => {
       const cells = await findCard("Your queues").locator("tbody tr > *").allTextContents();
-      assert.match(cells.join(), /^orders,2 longest \d:\d\d,1 longest \d:\d\d$/i);
+      assert.match(cells.join(), /^Web orders,2 longest \d:\d\d,1 longest \d:\d\d$/);
     });
     await desk.waitForText(/Zoe Adler\s*On a break/, findCard("Also at work"));
     await inspect(page, "desk-my-work");
@@ -163,7 +165,7 @@ describe("the desk", () => {
   });
 
   it("orders the chats, and shows the visitor and the reasons", async (test) => {
-    const settings = { queue: { sticky: "1h" }, ...planShift("day", -5.5, 2.5) };
+    const settings = { queue: { name: "Billing", sticky: "1h" }, ...planShift("day", -5.5, 2.5) };
     const [bruno] = await office.hire("billing", ["Bruno Costa"], settings);
     const desk = await office.startWork(test, bruno);
     const { page } = desk;
@@ -198,8 +200,7 @@ describe("the desk", () => {
     await desk.click("Note");
     await desk.waitForText("Refund 4471", page.getByRole("log"));
     await ana.call("ConversationService/MarkRead", { number: 3 });
-    await ana.say("That was quick, obrigada!");
-    await ana.say("Can you send me the receipt?");
+    await ana.say("Obrigada! Can you send me the receipt?");
     await desk.waitForText("send me the receipt", page.getByRole("log"));
     await eventually(async () => {
       const names = await page.locator(".chat-item strong").allTextContents();

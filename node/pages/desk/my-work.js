@@ -5,6 +5,7 @@ import { useEffect } from "preact/hooks";
 import { call } from "../shared/api.js";
 import { stripDirection } from "../shared/content.js";
 import { tags } from "../shared/elements.js";
+import { queueName } from "../shared/names.js";
 import { parseTimestamp } from "../shared/time.js";
 import { formatWait } from "../shared/wait.js";
 import { locale } from "../shared/words.js";
@@ -83,7 +84,11 @@ function Line({ count, since }) {
 function renderQueue({ queueId, open, waiting, oldestArrivedAt, backlog, oldestBacklogAt }) {
   return tr(
     { key: queueId },
-    th({ scope: "row" }, bdi({}, queueId), !open && span({ class: "soft" }, ` · ${t("closed")}`)),
+    th(
+      { scope: "row" },
+      bdi({}, queueName(queueId)),
+      !open && span({ class: "soft" }, ` · ${t("closed")}`),
+    ),
     h(Line, { count: waiting, since: oldestArrivedAt }),
     h(Line, { count: backlog, since: oldestBacklogAt }),
   );

@@ -192,7 +192,7 @@ function handleOffer(offer, /** @type {Api.Chat} */ chat) {
 
   const conversation = new Conversation(getConversationId(chat), () => {}, agentFeed.getReader);
   conversation.loadNewest().catch(checkSignIn);
-  const notification = notify(nameOffer(chat), chat.queueId);
+  const notification = notify(nameOffer(chat), queueName(chat.queueId));
   offers.value = [...offers.value, { ...offer, chat, conversation, notification }];
 }
 
