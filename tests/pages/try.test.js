@@ -44,10 +44,25 @@ describe("meridian try", () => {
     await page.getByText("Example data").waitFor();
     await page.getByRole("link", { name: /^Received [1-9]\d+/ }).waitFor();
     await page.getByText("too little history to compare").waitFor();
+    await page.getByRole("rowheader", { name: "Billing", exact: true }).waitFor();
     await inspect(page, "reports-example");
 
     await page.getByLabel("Period").selectOption("Yesterday");
     await page.getByRole("link", { name: /^Received [1-9].* was [1-9]/ }).waitFor();
+  });
+
+  it("lets its operator give a person access", async (test) => {
+    const page = await openPage(test, trial.browser);
+    await page.goto(trial.findAddress("operator"));
+    await page.getByRole("button", { name: "People" }).click();
+    await page
+      .getByRole("row", { name: /^Jonas/ })
+      .getByText("Sign-in link")
+      .click();
+    await page.getByRole("button", { name: "Create link" }).click();
+    await page.goto(await page.getByLabel("Sign-in link", { exact: true }).inputValue());
+    await page.getByRole("button", { name: "Sign in as jonas" }).click();
+    await page.getByText("Hello, Jonas Richter").waitFor();
   });
 
   it("plans the example week without one of its offices", () => {
