@@ -143,6 +143,7 @@ describe("the wallboard", () => {
       await openScreen(test, { locale: "de", viewport: { width: 320, height: 1200 } }),
     );
     assert.equal(await phone.evaluate(() => document.documentElement.scrollWidth), 320);
+    await phone.locator(".regions").waitFor();
     await inspect(phone, "wall-de-phone");
   });
 

@@ -18,7 +18,8 @@ const STALE_MS = 5000;
 const latest = signal(/** @type {Api.Wallboard | undefined} */ (undefined));
 const stream = signal(/** @type {ReturnType<typeof watch> | undefined} */ (undefined));
 const signInError = signal("");
-const asTable = signal(false);
+/** The map's labels are too small to read on a phone. */
+const asTable = signal(matchMedia("(width < 40em)").matches);
 
 function followBoard() {
   stream.value = watch(
