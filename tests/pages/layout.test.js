@@ -31,7 +31,7 @@ const LANGUAGES = {
     topic: "أحتاج إلى فاتورة تتضمن رقم التسجيل الضريبي الخاص بشركتي.",
   },
 };
-const NAVIGATION = 'nav :is(button[aria-pressed], a[href^="#/"])';
+const NAVIGATION = 'nav:not(main *) :is(button[aria-pressed], a[href^="#/"])';
 const STREAMS = /\/(Watch\w+|Subscribe)$/;
 
 function waitForPaint(frame) {
@@ -130,7 +130,7 @@ describe("the layout", () => {
     await tour.check(desk.page, "desk-chat", desk.field);
   }
 
-  /** Checks each page of the supervisor's navigation, and two that links lead to. */
+  /** Checks each page of the supervisor's navigation with its tabs, and two that links lead to. */
   async function checkManagement(tour) {
     const page = await tour.open(trial.findAddress("supervisor"));
     await page.locator("main table").first().waitFor();
@@ -138,8 +138,15 @@ describe("the layout", () => {
     for (const entry of await page.locator(NAVIGATION).all()) {
       await page.setViewportSize(SCREENS[1]);
       await entry.click();
-      names.push(new URL(page.url()).hash.match(/\w+/)?.[0] ?? "overview");
-      await tour.check(page, names.at(-1));
+      const name = new URL(page.url()).hash.match(/\w+/)?.[0] ?? "overview";
+      names.push(name);
+      await tour.check(page, name);
+
+      const tabs = await page.locator("main nav a").all();
+      for (let index = 1; index < tabs.length; index++) {
+        await tabs[index].click();
+        await tour.check(page, `${name}-tab-${index}`);
+      }
     }
     for (const name of ["overview", "history", "reports", "quality", "people"])
       assert.ok(names.includes(name), `${name} is not among ${names}`);

@@ -157,9 +157,10 @@ describe("the widget", () => {
       schedules: [schedule, shift],
     };
     await shop.openQueue(closedQueue);
-    const writer = await shop.visit(test);
-    await writer.waitForText("Opening hours");
-    assert.equal(await writer.frame.getByText("Ask for a call").count(), 0);
+    const japanese = await shop.visit(test, { locale: "ja-JP", timezoneId: "Asia/Tokyo" });
+    await japanese.waitForText("9:00 に再開します");
+    await inspect(japanese.frame, "widget-ja");
+    assert.equal(await japanese.frame.locator("main button").count(), 0, "no call is offered");
 
     await shop.openQueue({ ...closedQueue, widget: { call_back: true } });
     const visitor = await shop.visit(test, { timezoneId: "Asia/Tokyo" });
@@ -185,10 +186,6 @@ describe("the widget", () => {
       [Date.parse(callBackAt), contactDetails.phone],
       [opens + HOUR_MS, "+81 3 0000 0000"],
     );
-
-    const japanese = await shop.visit(test, { locale: "ja-JP", timezoneId: "Asia/Tokyo" });
-    await japanese.waitForText("9:00 に再開します");
-    await inspect(japanese.frame, "widget-ja");
   });
 
   for (const [locale, direction, question, answer] of [

@@ -4,13 +4,14 @@
  *
  * A text may be out of sight in three cases:
  * - The reader can scroll up or down to it.
- * - It is in a table or a code block that scrolls sideways.
+ * - It is in a table or a code block that scrolls sideways on a narrow screen.
  * - A user wrote it, it ends in an ellipsis, and a link or a button leads to the rest.
  */
 export function findLayoutFaults() {
   const TOLERANCE_PX = 1.5;
   /** A font's box is taller than its letters. This share at its top and its bottom is ignored. */
   const LEADING = 0.2;
+  const NARROW_PX = 960;
   const root = document.documentElement;
   const faults = new Set();
 
@@ -47,17 +48,18 @@ export function findLayoutFaults() {
     const walker = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
     const lines = [];
     while (walker.nextNode()) {
-      const { data: text, parentElement: element } = walker.currentNode;
+      const node = walker.currentNode;
+      const { data: text, parentElement: element } = node;
       if (!text.trim() || !isShown(element)) continue;
 
       const containers = listContainers(element);
       const clippers = containers.filter((one) => getComputedStyle(one).overflow !== "visible");
       const cover = containers.find(isCover);
       const range = new Range();
-      range.selectNodeContents(walker.currentNode);
+      range.selectNodeContents(node);
       for (const { left, right, top, bottom, width, height } of range.getClientRects()) {
         const box = { left, right, top: top + LEADING * height, bottom: bottom - LEADING * height };
-        if (width) lines.push({ text, element, clippers, cover, box });
+        if (width) lines.push({ node, text, element, clippers, cover, box });
       }
     }
     return lines;
@@ -71,6 +73,8 @@ export function findLayoutFaults() {
   }
 
   function overlaps(first, second) {
+    // A line with an ellipsis has two boxes: the whole and the shortened one.
+    if (first.node === second.node && first.box.top === second.box.top) return false;
     if (first.cover !== second.cover || !intersects([first.box, second.box])) return false;
 
     // Two texts in one container scroll into view together.
@@ -103,7 +107,7 @@ export function findLayoutFaults() {
 
       const frame = clipper.getBoundingClientRect();
       const isWide = !clipper.matches("main") && clipper.contains(element.closest("table, pre"));
-      if (isWide && /auto|scroll/.test(style.overflowX))
+      if (isWide && innerWidth < NARROW_PX && /auto|scroll/.test(style.overflowX))
         Object.assign(box, { left: frame.left, right: frame.right });
       if (/auto|scroll/.test(style.overflowY))
         Object.assign(box, { top: frame.top, bottom: frame.bottom });
