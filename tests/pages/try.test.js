@@ -35,6 +35,7 @@ describe("meridian try", () => {
     await visitor.waitForThread(["Hello", "Welcome"]);
     await desk.getByRole("button", { name: "Attach a file" }).waitFor();
     await wallboard.getByText("100%").first().waitFor();
+    assert.equal(await wallboard.getByText("1 / 2").count(), 0, "the bot is not staff");
   });
 
   it("starts with a week of example chats, and says so", async (test) => {

@@ -276,7 +276,7 @@ fn add_regions(board: &mut Wallboard, state: &State, waiting: &BTreeMap<RegionId
     for agent in state
         .agents()
         .values()
-        .filter(|agent| is_at_work(state, agent))
+        .filter(|agent| !agent.config.bot && is_at_work(state, agent))
     {
         *at_work.entry(&agent.config.region).or_default() += 1;
         board.agents_staffed += 1;

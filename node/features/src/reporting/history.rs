@@ -132,13 +132,17 @@ fn authorize_search(
         return Ok(principal.queue_scope(state));
     }
 
+    if request.agent_id.is_empty() {
+        return Err(invalid("agent_id", "is missing; give your own id"));
+    }
+
     let own_list = SearchChatsRequest {
         agent_id: request.agent_id.clone(),
         page_size: request.page_size,
         page_token: request.page_token.clone(),
         ..Default::default()
     };
-    if request.agent_id.is_empty() || *request != own_list {
+    if *request != own_list {
         let problem = "you can only list your own chats; give agent_id and no other filter";
         return Err(permission_denied(problem));
     }

@@ -77,6 +77,8 @@ async fn an_agent_lists_only_their_own_chats_without_feedback() {
 
     let own = fixture.open_chat(json!({})).await;
     anna.accept_offer(&fixture).await;
+    let owner = fixture.chat_caller("agent", &own, anna.to_staff());
+    owner.call_ok(SEND, message_body(1, &["hello"])).await;
     close_chat(&own).await;
     let rating = json!({"requestId": "rate", "rating": 1, "comment": "rude"});
     own.call_ok("VisitorService/RateChat", rating).await;
@@ -96,8 +98,8 @@ async fn an_agent_lists_only_their_own_chats_without_feedback() {
     assert_eq!(all["chats"][0]["comment"], "rude");
     assert_eq!(all["chats"][1]["chatId"], banked.chat_id());
 
+    assert_eq!(desk.call_rejected(SEARCH, json!({})).await, "INVALID_FIELD");
     for request in [
-        json!({}),
         json!({"agentId": "bruno"}),
         json!({"agentId": "anna", "maxRating": 1}),
     ] {
