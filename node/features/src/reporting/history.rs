@@ -89,7 +89,12 @@ impl HistoryService for Reporting {
         let size = parse_page_size(request.page_size, PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX)? as usize;
         let before = parse_page_token(&request.page_token)?;
 
-        let view = self.open_view().await?;
+        // Every idle desk lists its agent's chats.
+        let view = if principal.role == AccessRole::Agent {
+            self.open_patient_view().await?
+        } else {
+            self.open_view().await?
+        };
         let scope = authorize_search(&principal, &self.driver.state(), &request)?;
         let search = ChatSearch::parse(&request, scope, self.driver.now()).map_err(store_status)?;
         let mut hits = self

@@ -162,17 +162,28 @@ impl Reporting {
         self.driver.wait_linearizable().await?;
         let last_event = self.driver.history().last_event();
 
-        let mut progress = self.progress.subscribe();
         self.wake.notify_one();
+        Ok(self.wait_indexed(last_event).await)
+    }
+
+    /// Opens a view for a frequent read. It waits for the indexer's next pass instead of starting
+    /// one, so the indexer still batches, and yields to a flood.
+    async fn open_patient_view(&self) -> Result<StoreView<'_>, Status> {
+        self.driver.wait_linearizable().await?;
+        Ok(self.wait_indexed(self.driver.history().last_event()).await)
+    }
+
+    async fn wait_indexed(&self, last_event: u64) -> StoreView<'_> {
+        let mut progress = self.progress.subscribe();
         let caught_up = progress.wait_for(|progress| progress.is_complete(last_event));
         let _ = timeout(CATCH_UP_TIMEOUT, caught_up).await;
 
         let progress = self.progress.borrow();
-        Ok(StoreView {
+        StoreView {
             reporting: self,
             generation: progress.generation,
             status: progress.to_status(last_event),
-        })
+        }
     }
 }
 

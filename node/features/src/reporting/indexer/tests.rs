@@ -1,5 +1,6 @@
 //! Tests how the indexer yields to writes, and that it notices a lost file.
 
+use futures::FutureExt as _;
 use futures::future::try_join_all;
 use meridian_engine::test_util::{TestNode, put_queue, start_chat};
 
@@ -45,6 +46,22 @@ async fn pauses_in_a_flood_and_then_catches_up() {
     let calm = reporting.yield_to_writes(|| WritePressure::Calm);
     calm.await.unwrap();
     assert!(history.last_event() - reporting.read_cursor().event <= BATCH_EVENTS as u64);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_patient_view_does_not_end_the_pause() {
+    let node = TestNode::start().await;
+    let reporting = Reporting::new(&node.context);
+    reporting.open_store().await.unwrap();
+    reporting.scan_chats().await.unwrap();
+    reporting.catch_up().await.unwrap();
+
+    reporting.open_patient_view().await.unwrap();
+    assert!(reporting.wake.notified().now_or_never().is_none());
+
+    reporting.open_view().await.unwrap();
+    assert!(reporting.wake.notified().now_or_never().is_some());
     node.stop().await;
 }
 
