@@ -242,6 +242,16 @@ describe("the example team", () => {
     assert.match(`${carla.region} ${carla.schedule}`, /^us denver.break-\d$/);
     await desk.waitForText("Americas day shift", findRow(desk, "Carla Denver"));
 
+    // A person without a team takes the settings of their first one.
+    await desk.click("Abby");
+    await findList(desk, "Team").selectOption("");
+    await desk.submit();
+    await findRow(desk, "Abby Denver").waitFor({ state: "detached" });
+    await desk.click("Abby");
+    await findList(desk, "Team").selectOption({ label: "Tokyo" });
+    await desk.submit();
+    await desk.waitForText("Asia-Pacific day shift", findRow(desk, "Abby Tokyo"));
+
     await page.getByRole("link", { name: "Shifts and holidays" }).click();
     await desk.click("Europe day shift");
     await dialog.getByLabel("Until").fill("11:00");

@@ -44,7 +44,7 @@ async function readRecentChats() {
     if (read === newestRead) recent.value = { chats };
   } catch (error) {
     checkSignIn(error);
-    if (read === newestRead) recent.value = { ...recent.value, hasFailed: true };
+    if (read === newestRead) recent.value = { hasFailed: true };
   }
 }
 

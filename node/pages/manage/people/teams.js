@@ -56,7 +56,8 @@ function exchangeSkills(person, given, offered) {
 export function createTeamMove(roster, person, isNew) {
   /** @param {string} teamId @returns {Draft | undefined} */
   const findTeam = (teamId) => roster.teams?.find(({ id }) => id === teamId);
-  const given = structuredClone(isNew ? person : (findTeam(person.team) ?? {}));
+  // A person without a team has nothing to differ from, so they follow their first one.
+  const given = structuredClone(findTeam(person.team) ?? { ...person, skills: [] });
   let following = isNew ? [...SHARED, ["languages"]] : SHARED;
 
   return (/** @type {string} */ teamId) => {
