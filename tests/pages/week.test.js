@@ -118,6 +118,29 @@ describe("the week", () => {
     await finishChat(bruno, topic);
   }
 
+  /** The customer rings. A colleague finds the pending chat, and its owner reopens it. */
+  async function findPendingChat(test, owner) {
+    const colleague = await startWork(test, "diogo", LISBON);
+    for (const desk of [colleague, owner]) {
+      await desk.click("History");
+      await desk.page.getByLabel("Words").fill("order 77");
+      await desk.press("Enter");
+      await desk.waitForText("Chats: 1");
+      await inspect(desk.page, "week-search");
+      await desk.page.getByRole("link", { name: /pat@.*Waiting for customer.*Carla.*order 77/ }).click();
+      await desk.waitForText("It is order 77", desk.page.locator(".found"));
+    }
+
+    await colleague.waitForText("invoice.pdf");
+    await inspect(colleague.page, "week-found-chat");
+    assert.equal(await colleague.page.getByRole("button", { name: "Open chat" }).count(), 0);
+    assert.match(await office.cluster.run("audit", "list"), /agent:diogo +read excerpts/);
+    await colleague.page.close();
+
+    await owner.click("Open chat");
+    await owner.waitForText("Shall I resend order 77?", owner.page.getByRole("log"));
+  }
+
   it("leaves no question unanswered", async (week) => {
     /** Runs a line of the week. Later lines build on it, so a failure ends the test. */
     async function step(name, action) {
@@ -363,11 +386,15 @@ describe("the week", () => {
       await page.close();
     });
 
-    await step("Wednesday: a reply by email joins the chat, without a loop", async (test) => {
+    await step("Tuesday: an agent finds a pending chat by its order number", async (test) => {
       await carla.say("Shall I resend order 77?");
       await carla.waitForText(/Not read yet/);
       await carla.click("Wait for customer");
       await waitForChat("I need my invoice", { phase: "CHAT_PHASE_PENDING" });
+      await findPendingChat(test, carla);
+    });
+
+    await step("Wednesday: a reply by email joins the chat, without a loop", async (test) => {
       await passMinutes(5);
       const { headers } = await mail.waitForEmail("pat@example.com", /resend order 77/);
       await carla.page.close();

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use meridian_admission::access::Principal;
-use meridian_admission::access::chats::{ChatCaller, authorize_staff_read};
+use meridian_admission::access::chats::ChatCaller;
 use meridian_admission::access::widget::WidgetVisit;
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{principal_of, visitor_origin};
@@ -349,8 +349,8 @@ impl PageService for PageHandler {
             ..Default::default()
         };
         let id = ChatId::from(request.chat_id);
-        let (caller, original) =
-            authorize_staff_read(&self.driver, principal, Some(staff), id.clone()).await?;
+        let caller = ChatCaller::identify(principal, Some(staff))?.allow_lookup();
+        let original = caller.authorize_original(&self.driver, id.clone()).await?;
         let visitor_id = original.visitor.clone();
         let record = caller
             .find_readable_record(&self.driver, original.clone())

@@ -38,7 +38,7 @@ let newestRead = 0;
 
 async function readRecentChats() {
   const read = ++newestRead;
-  const request = { agentId: me.value.agentId, pageSize: RECENT_CHATS };
+  const request = { agentId: me.value.agentId, closed: true, pageSize: RECENT_CHATS };
   try {
     const { chats = [] } = await call("HistoryService/SearchChats", request);
     if (read === newestRead) recent.value = { chats };

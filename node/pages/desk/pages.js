@@ -19,7 +19,7 @@ import { t } from "./text.js";
  * @type {Record<string, { label?: string, agentLabel?: string, forAgents?: boolean }>}
  */
 const PAGES = {
-  history: { label: t("page_history") },
+  history: { label: t("page_history"), agentLabel: t("page_history"), forAgents: true },
   reports: { label: t("page_reports") },
   quality: { label: t("page_quality"), agentLabel: t("myReviews"), forAgents: true },
   people: { label: t("page_people") },

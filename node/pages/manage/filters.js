@@ -119,7 +119,8 @@ export function useFilters(page, values, merge, error) {
   }
 
   function renderQueues() {
-    const own = (directory.value.queues ?? []).filter(({ supervised }) => supervised);
+    const all = directory.value.queues ?? [];
+    const own = all.filter(({ supervised, served }) => (isSupervisor.value ? supervised : served));
     const choices = own.map(({ queueId = "" }) => [queueId, queueName(queueId)]);
     return renderSelect("queue", deskText("queue"), [["", deskText("all")], ...choices]);
   }

@@ -30,6 +30,7 @@ const SCHEMA: &str = "
         identity TEXT NOT NULL,
         event INTEGER NOT NULL DEFAULT 0,
         scanned_through INTEGER,
+        open_through INTEGER NOT NULL DEFAULT 0,
         purged_run INTEGER NOT NULL DEFAULT 0
     );
 ";
@@ -59,6 +60,8 @@ pub struct Cursor {
     pub event: u64,
     /// The newest event at the start of the scan of all closed chats; `None` until it is complete.
     pub scanned_through: Option<u64>,
+    /// The store has each open chat whose last change has at most this log index.
+    pub open_through: u64,
     /// Log index of the last archive run whose purge is complete.
     pub purged_run: u64,
 }
@@ -128,7 +131,7 @@ impl Store {
         let connection = self.connect_writer().ok()?;
         // The next scan would not find, and so not remove, a chat that was erased in between.
         let select = "SELECT identity FROM progress
-            WHERE scanned_through IS NOT NULL OR NOT EXISTS (SELECT 1 FROM closed_chats)";
+            WHERE scanned_through IS NOT NULL OR NOT EXISTS (SELECT 1 FROM indexed_chats)";
         let stored = connection.query_row(select, [], |row| row.get::<_, String>(0));
         (stored.ok()? == identity).then_some(connection)
     }
@@ -206,6 +209,18 @@ impl Store {
         })
     }
 
+    /// Sets [`Cursor::open_through`].
+    ///
+    /// # Errors
+    /// [`StoreError`].
+    pub fn complete_open_chats(&self, through: u64) -> Result<(), StoreError> {
+        self.write(|transaction| {
+            let update = "UPDATE progress SET open_through = ?";
+            transaction.execute(update, [through.cast_signed()])?;
+            Ok(())
+        })
+    }
+
     /// Records consecutive events and moves the cursor to the last, in one transaction.
     ///
     /// # Errors
@@ -275,12 +290,13 @@ impl Store {
 }
 
 fn select_cursor(connection: &Connection) -> Result<Cursor, StoreError> {
-    let select = "SELECT event, scanned_through, purged_run FROM progress";
+    let select = "SELECT event, scanned_through, open_through, purged_run FROM progress";
     let cursor = connection.query_row(select, [], |row| {
         Ok(Cursor {
             event: row.get::<_, i64>(0)?.cast_unsigned(),
             scanned_through: row.get::<_, Option<i64>>(1)?.map(i64::cast_unsigned),
-            purged_run: row.get::<_, i64>(2)?.cast_unsigned(),
+            open_through: row.get::<_, i64>(2)?.cast_unsigned(),
+            purged_run: row.get::<_, i64>(3)?.cast_unsigned(),
         })
     });
     Ok(cursor?)

@@ -230,6 +230,15 @@ async fn slow_a_store_catches_up_after_a_snapshot_a_full_disk_and_a_restore() {
     drop(nodes);
     let how = ["restore", "--from", file.to_str().expect("a path")];
     let (restored, _) = restore_and_start(dir, 11, &how);
-    assert_eq!(find_ids(&restored, "").await, [&*late, &*missed, &*before]);
+    let closed = SearchChatsRequest {
+        closed: Some(true),
+        ..Default::default()
+    };
+    let ids = find_hits(&restored, closed)
+        .await
+        .into_iter()
+        .map(|hit| hit.chat_id);
+    assert_eq!(Vec::from_iter(ids), [&*late, &*missed, &*before]);
+    assert_eq!(find_ids(&restored, "filler7").await.len(), 1);
     assert_eq!(find_ids(&restored, KEPT).await, [&*missed]);
 }

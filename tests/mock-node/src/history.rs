@@ -36,6 +36,7 @@ impl HistoryService for MockHistory {
         };
         Ok(Response::new(SearchChatsResponse {
             chats: vec![hit],
+            agent_names: Default::default(),
             next_page_token: "more".to_owned(),
             store: Some(StoreStatus {
                 complete,

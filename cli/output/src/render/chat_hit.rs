@@ -17,10 +17,14 @@ impl Tabular for api::ChatHit {
 
     fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
         let text = self.snippet.as_ref().map(format_snippet);
+        let closed = match self.closed_at {
+            Some(_) => clock.format_local(self.closed_at.to_millis()),
+            None => format!("no, {}", super::phase_word(self.phase)),
+        };
 
         vec![
             TableCell::from(&self.chat_id),
-            TableCell::from(clock.format_local(self.closed_at.to_millis())),
+            TableCell::from(closed),
             TableCell::from(&self.queue_id),
             TableCell::from(or_dash(&self.agent_ids.join(","))),
             TableCell::from(nonzero_or_dash(self.rating.into())),
@@ -44,6 +48,7 @@ fn format_snippet(snippet: &api::Snippet) -> String {
         api::TextSource::Notes => "note: ",
         api::TextSource::Comment => "comment: ",
         api::TextSource::Contact => "contact: ",
+        api::TextSource::Tags => "tag: ",
     };
     printable(&[source, &snippet.before, &snippet.matched, &snippet.after].concat())
 }

@@ -23,13 +23,13 @@ pub struct SearchChatsArgs {
     /// Search only this part of each chat
     #[arg(long = "in", value_enum, value_name = "PART", requires = "words")]
     source: Option<TextSourceArg>,
-    /// Only chats closed on or after this local day or time, such as 2026-11-25
+    /// Only chats from this local day or time on, such as 2026-11-25
     #[arg(long, value_name = "DATE", value_parser = parse_start)]
     from: Option<Timestamp>,
-    /// Only chats closed up to the end of this local day, or before this time
+    /// Only chats up to the end of this local day, or before this time
     #[arg(long, value_name = "DATE", value_parser = parse_end)]
     to: Option<Timestamp>,
-    /// Only chats that closed in this queue
+    /// Only chats of this queue
     #[arg(long, value_name = "ID", add = completers::queue_ids())]
     queue: Option<String>,
     /// Only chats that this agent accepted
@@ -55,6 +55,7 @@ enum TextSourceArg {
     Notes,
     Comment,
     Contact,
+    Tags,
 }
 
 fn parse_start(text: &str) -> Result<Timestamp, String> {
@@ -107,6 +108,7 @@ impl SearchChatsArgs {
             Some(TextSourceArg::Notes) => api::TextSource::Notes,
             Some(TextSourceArg::Comment) => api::TextSource::Comment,
             Some(TextSourceArg::Contact) => api::TextSource::Contact,
+            Some(TextSourceArg::Tags) => api::TextSource::Tags,
         };
 
         api::SearchChatsRequest {

@@ -22,10 +22,11 @@ use crate::time::parse_timestamp_ms;
 pub enum ChatsCommand {
     /// List chats by id
     List(ListChatsArgs),
-    /// List or search closed chats, newest first
+    /// List or search open and closed chats, newest first
     ///
-    /// Finds whole words in messages, notes, rating comments and contact details, and ignores case
-    /// and accents. The audit log names the chats that it shows.
+    /// Finds words by their beginning, in messages, notes, tags, rating comments and contact
+    /// details. A chat's date is its close, or else its arrival. The audit log names the chats that
+    /// it shows.
     Search(chat_search::SearchChatsArgs),
     /// Show one chat
     Show(ShowChatArgs),

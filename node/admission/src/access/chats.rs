@@ -99,6 +99,14 @@ impl Principal {
         QueueScope::Only(readable.map(ToString::to_string).collect())
     }
 
+    /// Returns the queues whose chats the principal may look up as `agent`.
+    pub fn served_scope(&self, state: &State, agent: &AgentId) -> QueueScope {
+        let all = state.queues().keys();
+        let served = all
+            .filter(|queue| self.covers_queue(queue.as_str()) && may_look_up(state, queue, agent));
+        QueueScope::Only(served.map(ToString::to_string).collect())
+    }
+
     /// Returns the queues that the principal supervises. A name in a request cannot add any.
     pub fn list_supervised_queues(&self, state: &State) -> Vec<String> {
         let name = self.audit_name(String::new());
@@ -141,6 +149,8 @@ pub struct ChatCaller {
     principal: Arc<Principal>,
     /// The person that the principal acts as.
     pub participant: Participant,
+    /// True if an agent may read every chat of their queues.
+    is_lookup: bool,
 }
 
 impl ChatCaller {
@@ -179,7 +189,14 @@ impl ChatCaller {
         Ok(Self {
             principal,
             participant,
+            is_lookup: false,
         })
+    }
+
+    /// Lets an agent read every chat of their queues, for a call that only shows a found chat.
+    pub fn allow_lookup(mut self) -> Self {
+        self.is_lookup = matches!(self.principal.scope, Scope::One(_));
+        self
     }
 
     /// Returns the proof with which the caller writes as a visitor.
@@ -209,6 +226,7 @@ impl ChatCaller {
                 Person::Visitor => public,
                 Person::Agent(id) => state.agents().get(id).is_some_and(|agent| {
                     (public || !agent.config.bot) && concerns_agent(state, chat, id)
+                        || self.is_lookup && may_look_up(state, &chat.queue, id)
                 }),
                 Person::Supervisor(_) => true,
             }
@@ -343,6 +361,24 @@ impl ChatCaller {
         Ok(chat)
     }
 
+    /// Returns the current form of a chat like [`Self::authorize_read`]. An assist stands for its
+    /// original chat.
+    ///
+    /// # Errors
+    /// PERMISSION_DENIED or NOT_FOUND.
+    pub async fn authorize_original(
+        &self,
+        driver: &Driver,
+        id: ChatId,
+    ) -> Result<Arc<Chat>, Status> {
+        driver.wait_linearizable().await?;
+        let named = driver.state().chats().get(&id).cloned();
+        let assist = named.and_then(|chat| chat.assist.clone());
+
+        let id = assist.map_or(id, |(original, _)| original);
+        self.authorize_read(driver, &id, EntryList::Public).await
+    }
+
     /// Returns a chat if the caller may append to a list now. For work that bypasses the log.
     ///
     /// # Errors
@@ -424,12 +460,19 @@ fn is_open_to_agent(state: &State, id: &QueueId, agent: &AgentId) -> bool {
     // Deleting a queue must not open its chats.
     let queue = state.queues().get(id);
     let is_open = queue.is_some_and(|queue| queue.supervisors.is_empty());
-    let mut assignments = state
-        .agents()
-        .get(agent)
-        .into_iter()
-        .flat_map(|own| &own.config.queues);
-    is_open || assignments.any(|assignment| assignment.queue == *id)
+    is_open || serves_queue(state, id, agent)
+}
+
+/// Returns true if the agent is a person who serves the queue.
+fn may_look_up(state: &State, queue: &QueueId, agent: &AgentId) -> bool {
+    let is_person = state.agents().get(agent).is_some_and(|own| !own.config.bot);
+    is_person && serves_queue(state, queue, agent)
+}
+
+fn serves_queue(state: &State, queue: &QueueId, agent: &AgentId) -> bool {
+    let own = state.agents().get(agent);
+    let mut assignments = own.into_iter().flat_map(|own| &own.config.queues);
+    assignments.any(|assignment| assignment.queue == *queue)
 }
 
 /// Returns true if an agent has a chat or one of its assists now, or an offer of either.
@@ -489,13 +532,6 @@ pub async fn authorize_staff_read(
     id: ChatId,
 ) -> Result<(ChatCaller, Arc<Chat>), Status> {
     let caller = ChatCaller::identify(principal, Some(staff.unwrap_or_default()))?;
-
-    driver.wait_linearizable().await?;
-    let named = driver.state().chats().get(&id).cloned();
-    let assist = named.and_then(|chat| chat.assist.clone());
-    let id = assist.map_or(id, |(original, _)| original);
-    let chat = caller
-        .authorize_read(driver, &id, EntryList::Public)
-        .await?;
+    let chat = caller.authorize_original(driver, id).await?;
     Ok((caller, chat))
 }

@@ -1,4 +1,6 @@
-//! Reads whole closed chats, and lists all of them. The search index is derived from these.
+//! Reads whole chats, and lists all closed ones. The search index is derived from these.
+
+use std::sync::Arc;
 
 use meridian_routing::ids::ChatId;
 use meridian_routing::model::conversation::{ConversationEntry, EntryList};
@@ -15,10 +17,10 @@ use crate::convert::history;
 /// A read ends with the chat that reaches this size.
 const READ_BYTES: usize = 4 << 20;
 
-/// A closed chat with all its entries.
-pub struct ClosedConversation {
+/// A chat with all its entries.
+pub struct WholeConversation {
     /// The record.
-    pub chat: Chat,
+    pub chat: Arc<Chat>,
     /// The public entries, in order.
     pub messages: Vec<ConversationEntry>,
     /// The internal entries, in order.
@@ -28,22 +30,31 @@ pub struct ClosedConversation {
 impl HistoryReader {
     /// Reads the first chats of `ids`: at least one, and more while they are small.
     ///
-    /// The result has `None` for an assist, and for a chat that is open, erased or expired.
+    /// The result has `None` for an assist, and for a chat that is erased or expired.
     ///
     /// # Errors
     /// [`HistoryError`], also if an archive file is missing.
-    pub async fn read_closed_conversations(
+    pub async fn read_conversations(
         &self,
         ids: Vec<ChatId>,
-    ) -> Result<Vec<Option<ClosedConversation>>, HistoryError> {
+    ) -> Result<Vec<Option<WholeConversation>>, HistoryError> {
+        // Only the state has the record of an open chat.
+        let open: Vec<_> = {
+            let state = self.replica.lock_state();
+            let chats = ids.iter().map(|id| state.chats().get(id));
+            chats
+                .map(|chat| chat.filter(|chat| !chat.is_closed()).cloned())
+                .collect()
+        };
+
         self.wait_current().await?;
         let read = self.read_blocking(move |reader| {
             let view = reader.view_history()?;
             let mut conversations = Vec::new();
             let mut bytes = 0;
 
-            for id in ids {
-                conversations.push(read_conversation(&view, &id, &mut bytes)?);
+            for (id, open) in ids.iter().zip(open) {
+                conversations.push(read_conversation(&view, id, open, &mut bytes)?);
                 if bytes >= READ_BYTES {
                     break;
                 }
@@ -55,7 +66,9 @@ impl HistoryReader {
         let state = self.replica.lock_state();
         let plan = &state.meta().archive;
         for found in &mut conversations {
-            found.take_if(|found| plan.is_expired(&found.chat.queue, day_of(found.chat.closed)));
+            found.take_if(|WholeConversation { chat, .. }| {
+                chat.is_closed() && plan.is_expired(&chat.queue, day_of(chat.closed))
+            });
         }
         Ok(conversations)
     }
@@ -110,12 +123,13 @@ impl HistoryReader {
     }
 }
 
-/// Reads a closed chat, and adds the size of its records to `bytes`.
+/// Reads a chat, and adds the size of its records to `bytes`. `open` is an open chat's record.
 fn read_conversation(
     view: &HistoryView,
     id: &ChatId,
+    open: Option<Arc<Chat>>,
     bytes: &mut usize,
-) -> Result<Option<ClosedConversation>, HistoryError> {
+) -> Result<Option<WholeConversation>, HistoryError> {
     if view.read_row(&tombstone_key(id))?.is_some() {
         return Ok(None);
     }
@@ -133,11 +147,14 @@ fn read_conversation(
         Ok(whole.remove(&key).inspect(|record| *bytes += record.len()))
     };
 
-    let Some(record) = read_record(history::chat_key(id))? else {
-        return Ok(None);
+    let chat = match open {
+        Some(chat) => chat,
+        None => match read_record(history::chat_key(id))? {
+            Some(record) => Arc::new(history::decode_chat(&record)?),
+            None => return Ok(None),
+        },
     };
-    let chat = history::decode_chat(&record)?;
-    if chat.assist.is_some() || !chat.is_closed() {
+    if chat.assist.is_some() {
         return Ok(None);
     }
 
@@ -147,7 +164,7 @@ fn read_conversation(
             numbers.filter_map(|number| read_record(entry_key(id, list, number)).transpose());
         rows.map(|row| Ok(decode_entry(&row?)?)).collect()
     };
-    Ok(Some(ClosedConversation {
+    Ok(Some(WholeConversation {
         messages: read_list(EntryList::Public)?,
         notes: read_list(EntryList::Internal)?,
         chat,

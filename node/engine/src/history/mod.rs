@@ -21,7 +21,7 @@ use meridian_routing::model::conversation::{ConversationEntry, Person};
 use meridian_routing::state::{Chat, State};
 use meridian_runtime::blocking::spawn_blocking;
 
-pub use self::conversations::ClosedConversation;
+pub use self::conversations::WholeConversation;
 pub use self::error::HistoryError;
 use crate::convert::entry_view::pictured_entry_to_api;
 use crate::convert::history;

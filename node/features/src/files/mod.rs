@@ -121,6 +121,7 @@ impl FileService for FileHandler {
     ) -> Result<Response<GetTranscriptResponse>, Status> {
         let (principal, request) = (principal_of(&request), request.into_inner());
         let caller = ChatCaller::identify(principal, Some(request.staff.unwrap_or_default()))?;
+        let caller = caller.allow_lookup();
         let cursor = TranscriptCursor::from_token(&request.page_token).ok_or_else(|| {
             invalid(
                 "page_token",

@@ -91,6 +91,7 @@ impl FileHandler {
     /// Serves a file by its entry, so the permission to read the list covers the file.
     async fn download_attachment(&self, head: Parts) -> Result<Response, Status> {
         let (store, (caller, query)) = (self.require_store()?, parse_request(&head)?);
+        let caller = caller.allow_lookup();
         let (list, number) = (EntryList::from_internal(query.internal), query.number);
         let chat = self.read_fresh_chat(&caller, &query.chat_id, list).await?;
         let permit = acquire_transfer(&self.slots_of(&caller).downloads, &head, &chat.id)?;

@@ -1,7 +1,7 @@
-//! Converts a closed chat to its searchable form.
+//! Converts a chat to its searchable form.
 
-use meridian_engine::convert::view::close_reason;
-use meridian_engine::history::ClosedConversation;
+use meridian_engine::convert::view::{close_reason, phase_to_api};
+use meridian_engine::history::WholeConversation;
 use meridian_proto::livechat::v1::{ChatHit, ContactDetails, TextSource};
 use meridian_proto::time::to_timestamp;
 use meridian_reporting::{ChatDocument, ChatText};
@@ -9,7 +9,7 @@ use meridian_routing::model::conversation::ConversationEntry;
 use meridian_routing::state::Chat;
 
 /// Returns the properties and texts of a chat. Removed messages have no text.
-pub fn build_document(conversation: ClosedConversation) -> ChatDocument {
+pub fn build_document(conversation: WholeConversation) -> ChatDocument {
     let chat = &conversation.chat;
     let mut texts = Vec::new();
 
@@ -17,11 +17,18 @@ pub fn build_document(conversation: ClosedConversation) -> ChatDocument {
     if texts.first().is_none_or(|first| first.text != chat.topic) {
         push_text(&mut texts, TextSource::Messages, 0, chat.topic.clone());
     }
+    let subject = chat.visit.email_subject.clone();
+    push_text(&mut texts, TextSource::Messages, 0, subject);
     push_entries(&mut texts, TextSource::Notes, conversation.notes);
     push_text(&mut texts, TextSource::Notes, 0, chat.note.clone());
     push_text(&mut texts, TextSource::Comment, 0, chat.comment.clone());
-    for detail in [&chat.details.name, &chat.details.email, &chat.details.phone] {
+
+    let details = [&chat.details.name, &chat.details.email, &chat.details.phone];
+    for detail in details.into_iter().chain(chat.profile.attributes.values()) {
         push_text(&mut texts, TextSource::Contact, 0, detail.clone());
+    }
+    for tag in &chat.tags {
+        push_text(&mut texts, TextSource::Tags, 0, tag.clone());
     }
 
     ChatDocument {
@@ -40,6 +47,7 @@ fn push_entries(texts: &mut Vec<ChatText>, source: TextSource, entries: Vec<Conv
         let translation = translation.filter(|text| *text != content.text);
         push_text(texts, source, entry.number, content.text);
         push_text(texts, source, entry.number, translation.unwrap_or_default());
+        push_text(texts, source, entry.number, content.quoted_text);
         if let Some(file) = content.attachment {
             push_text(texts, source, entry.number, file.name);
         }
@@ -62,6 +70,7 @@ fn build_hit(chat: &Chat) -> ChatHit {
         queue_id: chat.queue.to_string(),
         arrived_at: to_timestamp(chat.arrived),
         closed_at: to_timestamp(chat.closed),
+        phase: phase_to_api(&chat.phase).into(),
         close_reason: close_reason(chat).into(),
         agent_ids: chat.list_owners().iter().map(ToString::to_string).collect(),
         contact_id: chat.visitor.clone(),
@@ -76,5 +85,48 @@ fn build_hit(chat: &Chat) -> ChatHit {
         rating: chat.rating,
         comment: chat.comment.clone(),
         snippet: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use meridian_engine::test_util::{TestNode, put_queue, start_chat};
+    use meridian_routing::model::conversation::MessageContent;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn has_forwarded_text_subject_attributes_and_tags() {
+        let node = TestNode::start().await;
+        let driver = &node.context.driver;
+        driver.write_as_node(put_queue("q")).await.unwrap();
+        driver.write_as_node(start_chat("c")).await.unwrap();
+
+        let mut chat = Chat::clone(&driver.state().chats()[&"c".into()]);
+        chat.visit.email_subject = "Fwd: Invoice".into();
+        chat.profile.attributes.insert("plan".into(), "gold".into());
+        chat.tags.push("late".into());
+        let forward = ConversationEntry {
+            content: Some(MessageContent {
+                quoted_text: "Order AB-1234".into(),
+                ..MessageContent::default()
+            }),
+            ..ConversationEntry::default()
+        };
+
+        let document = build_document(WholeConversation {
+            chat: chat.into(),
+            messages: vec![forward],
+            notes: Vec::new(),
+        });
+        let texts = document.texts.iter().map(|text| (text.source, &*text.text));
+        let expected = [
+            (TextSource::Messages, "Order AB-1234"),
+            (TextSource::Messages, "Fwd: Invoice"),
+            (TextSource::Contact, "gold"),
+            (TextSource::Tags, "late"),
+        ];
+        assert_eq!(Vec::from_iter(texts), expected);
+        node.stop().await;
     }
 }

@@ -1,8 +1,9 @@
-//! Lists and searches closed chats. Queries are personal data: no log or audit record has them.
+//! Lists and searches chats. Queries are personal data: no log or audit record has them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use meridian_admission::access::Principal;
+use meridian_admission::access::{Principal, Scope};
 use meridian_admission::request::principal_of;
 use meridian_base::credentials::AccessRole;
 use meridian_base::status::{StatusReason, invalid, permission_denied, status_with_reason};
@@ -62,7 +63,7 @@ impl Reporting {
     ) -> Result<Vec<KeyedHit>, Status> {
         let ids = candidates.iter().map(|c| c.chat_id.as_str().into());
         let history = self.driver.history();
-        let read = history.read_closed_conversations(ids.collect()).await?;
+        let read = history.read_conversations(ids.collect()).await?;
         let keys: Vec<_> = candidates.drain(..read.len()).map(|c| c.key).collect();
 
         let search = search.clone();
@@ -89,14 +90,19 @@ impl HistoryService for Reporting {
         let size = parse_page_size(request.page_size, PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX)? as usize;
         let before = parse_page_token(&request.page_token)?;
 
-        // Every idle desk lists its agent's chats.
-        let view = if principal.role == AccessRole::Agent {
-            self.open_patient_view().await?
-        } else {
-            self.open_view().await?
+        let is_agent = principal.role == AccessRole::Agent;
+        let is_own_list = is_agent && is_list_of_agent(&request);
+        let view = match request.closed {
+            // Every idle desk lists its agent's chats.
+            _ if is_own_list => self.open_patient_view().await?,
+            Some(true) => self.open_view().await?,
+            _ => self.open_live_view().await?,
         };
+
         let scope = authorize_search(&principal, &self.driver.state(), &request)?;
-        let search = ChatSearch::parse(&request, scope, self.driver.now()).map_err(store_status)?;
+        let mut search =
+            ChatSearch::parse(&request, scope, self.driver.now()).map_err(store_status)?;
+        search.hides_feedback = is_agent;
         let mut hits = self
             .find_hits(&view, Arc::new(search), before, size + 1)
             .await?;
@@ -106,20 +112,15 @@ impl HistoryService for Reporting {
             hits.truncate(size);
             next_page_token = format!("{:x}", hits[size - 1].key);
         }
-        let mut chats: Vec<_> = hits.into_iter().map(|found| found.hit).collect();
+        let chats: Vec<_> = hits.into_iter().map(|found| found.hit).collect();
 
-        if principal.role == AccessRole::Agent {
-            // The agent took part in these chats, but feedback is for supervisors.
-            for chat in &mut chats {
-                chat.rating = 0;
-                chat.comment.clear();
-            }
-        } else {
+        if !is_own_list {
             let shown: Vec<_> = chats.iter().map(|chat| chat.chat_id.as_str()).collect();
             principal.audit_excerpts(&self.driver, &shown).await?;
         }
 
         Ok(Response::new(SearchChatsResponse {
+            agent_names: list_agent_names(&self.driver.state(), &chats),
             chats,
             next_page_token,
             store: Some(view.status),
@@ -127,7 +128,27 @@ impl HistoryService for Reporting {
     }
 }
 
-/// Returns the queues that a search may cover. An agent may only list their own chats.
+fn list_agent_names(state: &State, chats: &[ChatHit]) -> BTreeMap<String, String> {
+    let ids = chats.iter().flat_map(|chat| &chat.agent_ids);
+    let agents = ids.filter_map(|id| state.agents().get_key_value(&id.as_str().into()));
+    agents
+        .map(|(id, agent)| (id.to_string(), agent.config.name.clone()))
+        .collect()
+}
+
+/// Returns true if a request lists one agent's closed chats, without any other filter.
+fn is_list_of_agent(request: &SearchChatsRequest) -> bool {
+    let list = SearchChatsRequest {
+        agent_id: request.agent_id.clone(),
+        closed: Some(true),
+        page_size: request.page_size,
+        page_token: request.page_token.clone(),
+        ..Default::default()
+    };
+    !request.agent_id.is_empty() && *request == list
+}
+
+/// Returns the queues that a search may cover.
 fn authorize_search(
     principal: &Principal,
     state: &State,
@@ -137,23 +158,21 @@ fn authorize_search(
         return Ok(principal.queue_scope(state));
     }
 
-    if request.agent_id.is_empty() {
-        return Err(invalid("agent_id", "is missing; give your own id"));
-    }
-
-    let own_list = SearchChatsRequest {
-        agent_id: request.agent_id.clone(),
-        page_size: request.page_size,
-        page_token: request.page_token.clone(),
-        ..Default::default()
-    };
-    if *request != own_list {
-        let problem = "you can only list your own chats; give agent_id and no other filter";
+    if request.report.is_some() || request.min_rating > 0 || request.max_rating > 0 {
+        let problem = "ratings and reports are for supervisors; remove that filter";
         return Err(permission_denied(problem));
     }
-    principal.check_agent(&request.agent_id)?;
+    if is_list_of_agent(request) {
+        principal.check_agent(&request.agent_id)?;
+        return Ok(principal.answered_scope(state, &request.agent_id.as_str().into()));
+    }
 
-    Ok(principal.answered_scope(state, &request.agent_id.as_str().into()))
+    // The audit record must name a person.
+    let Scope::One(agent) = &principal.scope else {
+        let problem = "a key for all agents cannot search; create one with --for";
+        return Err(permission_denied(problem));
+    };
+    Ok(principal.served_scope(state, &agent.as_str().into()))
 }
 
 /// Returns the key of the previous page's last chat. It is valid on every node.

@@ -3,9 +3,13 @@
 //!
 //! A new store first scans all closed chats, because a chat can outlive its events. It then
 //! follows the events. Each archive run purges it.
+//!
+//! An open chat is indexed when a search asks, or once the chat is quiet. Indexing it at each
+//! message would cost more than the message.
 
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use meridian_duration::Backoff;
@@ -29,6 +33,8 @@ const PASS_INTERVAL: Duration = Duration::from_secs(1);
 const CALM_BATCH_PAUSE: Duration = Duration::from_millis(50);
 /// The pause between batches after a flood, while writes are slow.
 const SLOW_BATCH_PAUSE: Duration = Duration::from_secs(5);
+/// An open chat is quiet once it has not changed for this long.
+const QUIET_TIME: Duration = Duration::from_secs(60);
 /// The pause after a failure.
 const BACKOFF: Backoff = Backoff::new(PASS_INTERVAL, Duration::from_secs(60));
 /// Events per transaction.
@@ -108,9 +114,20 @@ impl Reporting {
             self.scan_chats().await?;
         }
 
+        let mut marked_at = Instant::now();
+        let mut marked_index = self.driver.state().meta().index;
         loop {
+            if marked_at.elapsed() >= QUIET_TIME {
+                self.request_open_chats(marked_index);
+                marked_at = Instant::now();
+                marked_index = self.driver.state().meta().index;
+            }
+
             // The plan comes first, so that the purge follows all erasures before its run.
             let plan = self.find_due_plan();
+            if plan.is_some() {
+                self.request_open_chats(self.driver.state().meta().index);
+            }
             self.catch_up().await?;
             if let Some(plan) = plan {
                 self.purge_store(plan).await?;
@@ -290,7 +307,7 @@ impl Reporting {
         while !ids.is_empty() {
             let batch = ids[..ids.len().min(BATCH_CHATS)].to_vec();
             let history = self.driver.history();
-            let read = history.read_closed_conversations(batch).await?;
+            let read = history.read_conversations(batch).await?;
             let (done, rest) = ids.split_at(read.len());
             ids = rest;
 
@@ -305,7 +322,7 @@ impl Reporting {
         Ok(())
     }
 
-    /// Records all events that exist now.
+    /// Records all events that exist now, and the requested open chats.
     async fn catch_up(&self) -> Result<(), IndexError> {
         if self.progress.borrow().is_damaged {
             return Err(IndexError::Outdated("a query has found damage in its file"));
@@ -317,8 +334,32 @@ impl Reporting {
         while self.read_cursor().event < last_event {
             self.record_batch(last_event).await?;
         }
+        self.index_open_chats().await?;
 
         self.mark_current(started);
+        Ok(())
+    }
+
+    /// Indexes the open chats whose last change lies between the cursor and the requested index.
+    async fn index_open_chats(&self) -> Result<(), IndexError> {
+        let through = self.open_requested.load(Ordering::Relaxed);
+        let changes = self.read_cursor().open_through + 1..=through;
+        if changes.is_empty() {
+            return Ok(());
+        }
+
+        let ids: Vec<_> = {
+            let state = self.driver.state();
+            let open = state.chats().values().filter(|chat| !chat.is_closed());
+            let changed = open.filter(|chat| changes.contains(&chat.index));
+            changed.map(|chat| chat.id.clone()).collect()
+        };
+        self.index_chats(&ids).await?;
+
+        self.edit_store(move |store| store.complete_open_chats(through))
+            .await?;
+        self.progress
+            .send_modify(|progress| progress.cursor.open_through = through);
         Ok(())
     }
 

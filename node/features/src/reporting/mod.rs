@@ -8,6 +8,7 @@ mod quality;
 mod reports;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use meridian_admission::registry::Registry;
@@ -60,6 +61,8 @@ pub struct Reporting {
     progress: watch::Sender<Progress>,
     /// Ends the indexer's pause.
     wake: Notify,
+    /// The log index up to which the indexer shall add the changes of open chats.
+    open_requested: AtomicU64,
     queries: Arc<Semaphore>,
 }
 
@@ -80,21 +83,19 @@ struct Progress {
 }
 
 impl Progress {
-    fn is_complete(&self, last_event: u64) -> bool {
-        self.cursor.scanned_through.is_some() && self.cursor.event >= last_event && !self.is_damaged
-    }
-
-    fn to_status(&self, last_event: u64) -> StoreStatus {
+    /// Compares the store with the events up to `last_event`, and the open chats up to a log index.
+    fn to_status(&self, last_event: u64, index: u64) -> StoreStatus {
         // The scan and the events each count for half of a rebuild.
         let percent = match self.cursor.scanned_through {
-            _ if self.is_complete(last_event) => 100,
             _ if self.is_damaged => 0,
             None => self.scanned_percent / 2,
-            Some(_) => 50 + 50 * self.cursor.event / last_event,
+            Some(_) if self.cursor.event < last_event => 50 + 50 * self.cursor.event / last_event,
+            Some(_) if self.cursor.open_through < index => 99,
+            Some(_) => 100,
         };
 
         StoreStatus {
-            complete: self.is_complete(last_event),
+            complete: percent == 100,
             indexed_event: self.cursor.event,
             last_event,
             percent: percent as u32,
@@ -121,6 +122,7 @@ impl Reporting {
             store: Arc::new(Store::new(&context.settings.data_dir.join(DIRECTORY))),
             progress: watch::Sender::default(),
             wake: Notify::new(),
+            open_requested: AtomicU64::new(0),
             queries: Arc::new(Semaphore::new(QUERIES_MAX)),
         })
     }
@@ -134,7 +136,7 @@ impl Reporting {
             lag: progress
                 .current_at
                 .map_or(Duration::ZERO, |at| at.elapsed()),
-            percent: progress.to_status(last_event).percent,
+            percent: progress.to_status(last_event, 0).percent,
             failure: progress.failure.clone(),
         }
     }
@@ -163,26 +165,44 @@ impl Reporting {
         let last_event = self.driver.history().last_event();
 
         self.wake.notify_one();
-        Ok(self.wait_indexed(last_event).await)
+        Ok(self.wait_indexed(last_event, 0).await)
+    }
+
+    /// Opens a view that also has the newest messages of open chats.
+    async fn open_live_view(&self) -> Result<StoreView<'_>, Status> {
+        self.driver.wait_linearizable().await?;
+        let last_event = self.driver.history().last_event();
+        let index = self.driver.state().meta().index;
+
+        self.request_open_chats(index);
+        self.wake.notify_one();
+        Ok(self.wait_indexed(last_event, index).await)
     }
 
     /// Opens a view for a frequent read. It waits for the indexer's next pass instead of starting
     /// one, so the indexer still batches, and yields to a flood.
     async fn open_patient_view(&self) -> Result<StoreView<'_>, Status> {
         self.driver.wait_linearizable().await?;
-        Ok(self.wait_indexed(self.driver.history().last_event()).await)
+        let last_event = self.driver.history().last_event();
+        Ok(self.wait_indexed(last_event, 0).await)
     }
 
-    async fn wait_indexed(&self, last_event: u64) -> StoreView<'_> {
+    fn request_open_chats(&self, index: u64) {
+        self.open_requested.fetch_max(index, Ordering::Relaxed);
+    }
+
+    /// Waits briefly for the events up to `last_event`, and for the open chats up to a log index.
+    async fn wait_indexed(&self, last_event: u64, index: u64) -> StoreView<'_> {
         let mut progress = self.progress.subscribe();
-        let caught_up = progress.wait_for(|progress| progress.is_complete(last_event));
+        let caught_up =
+            progress.wait_for(|progress| progress.to_status(last_event, index).complete);
         let _ = timeout(CATCH_UP_TIMEOUT, caught_up).await;
 
         let progress = self.progress.borrow();
         StoreView {
             reporting: self,
             generation: progress.generation,
-            status: progress.to_status(last_event),
+            status: progress.to_status(last_event, index),
         }
     }
 }

@@ -1,4 +1,4 @@
-// The History page: lists and searches closed chats.
+// The History page: lists and searches open and closed chats.
 import { h } from "preact";
 import { useEffect } from "preact/hooks";
 import { call } from "../../shared/api.js";
@@ -7,10 +7,10 @@ import { tags } from "../../shared/elements.js";
 import { queueName } from "../../shared/names.js";
 import { parseTimestamp, toTimestamp } from "../../shared/time.js";
 import { locale } from "../../shared/words.js";
-import { nameVisitor } from "../../desk/chats.js";
+import { namePhase, nameVisitor } from "../../desk/chats.js";
 import { now } from "../../desk/clock.js";
 import { focusTitle, locatePage } from "../../desk/pages.js";
-import { directory } from "../../desk/state.js";
+import { directory, isSupervisor } from "../../desk/state.js";
 import {
   formatDate,
   formatLanguage,
@@ -21,7 +21,6 @@ import {
 import {
   agentNames,
   findInvalidParam,
-  nameAgent,
   renderFilterChip,
   useDirectory,
   useFilters,
@@ -41,8 +40,10 @@ const PAGE_SIZE = 25;
 /** A date without its year is ambiguous beyond this age. */
 const RECENT_MS = 180 * 86_400_000;
 
-const SOURCES = /** @type {const} */ (["MESSAGES", "NOTES", "COMMENT", "CONTACT"]);
+const SOURCES = /** @type {const} */ (["MESSAGES", "NOTES", "TAGS", "COMMENT", "CONTACT"]);
 const REASONS = /** @type {const} */ (["ANSWERED", "ABANDONED", "UNANSWERED", "DISMISSED"]);
+/** The choice of the outcome filter that selects open chats. */
+const STILL_OPEN = "OPEN";
 /** The choices of the rating filter: one rating, or the lowest and the highest. */
 const RATINGS = ["1-2", "4-5", "1-5", "1", "2", "3", "4", "5"];
 /** The parameters that come with a report's figure and have no field here. */
@@ -82,6 +83,7 @@ function buildRequest(params) {
     tag: params.tag?.trim(),
     minRating,
     maxRating,
+    closed: params.reason === STILL_OPEN ? false : undefined,
     closeReason: reason && `CLOSE_REASON_${reason}`,
     pageSize: PAGE_SIZE,
     pageToken: params.after,
@@ -98,7 +100,8 @@ function nameRatings(range) {
 function renderForm({ onSubmit, renderInput, renderSelect, renderQueues }) {
   const all = ["", deskText("all")];
   const agents = [...agentNames.value].sort(([, a], [, b]) => a.localeCompare(b, locale));
-  const sources = SOURCES.map((name) => [name, t(`TEXT_SOURCE_${name}`)]);
+  const readable = SOURCES.filter((name) => isSupervisor.value || name !== "COMMENT");
+  const sources = readable.map((name) => [name, t(`TEXT_SOURCE_${name}`)]);
   const reasons = REASONS.map((name) => [name, t(`CLOSE_REASON_${name}`)]);
   const ratings = RATINGS.map((range) => [range, nameRatings(range)]);
   const suggestions = directory.value.tags?.map((value) => option({ value }));
@@ -119,9 +122,9 @@ function renderForm({ onSubmit, renderInput, renderSelect, renderQueues }) {
       renderInput("from", t("from"), { type: "date" }),
       renderInput("to", t("to"), { type: "date" }),
       renderQueues(),
-      renderSelect("agent", t("agent"), [all, ...agents]),
-      renderSelect("rating", t("rating"), [all, ...ratings]),
-      renderSelect("reason", t("outcome"), [all, ...reasons]),
+      isSupervisor.value && renderSelect("agent", t("agent"), [all, ...agents]),
+      isSupervisor.value && renderSelect("rating", t("rating"), [all, ...ratings]),
+      renderSelect("reason", t("outcome"), [all, [STILL_OPEN, t("stillOpen")], ...reasons]),
       renderInput("contact", deskText("customer"), { dir: "auto", placeholder: t("contactHint") }),
       renderInput("tag", t("tag"), { dir: "auto", list: "tags" }),
     ),
@@ -137,7 +140,7 @@ function renderFigure(params, { apply }) {
   return div(
     { class: "row" },
     renderFilterChip(t("fromReport", { name }), () => apply(Object.fromEntries(cleared))),
-    span({ class: "soft" }, t("onlyClosed")),
+    span({ class: "soft" }, t("onlyOnce")),
   );
 }
 
@@ -156,16 +159,16 @@ function renderSnippet({ source, before, matched, after }) {
   );
 }
 
-/** @param {Api.ChatHit} hit */
-function renderHit(hit) {
+/** @param {Api.ChatHit} hit @param {Record<string, string>} names The agents' names. */
+function renderHit(hit, names) {
   const { chatId, snippet = {}, rating = 0, comment, agentIds = [], language } = hit;
-  const closedMs = parseTimestamp(hit.closedAt);
+  const timeMs = parseTimestamp(hit.closedAt ?? hit.arrivedAt);
   const time =
-    now.peek() - closedMs < RECENT_MS ? formatMoment(closedMs, now.peek()) : formatDate(closedMs);
+    now.peek() - timeMs < RECENT_MS ? formatMoment(timeMs, now.peek()) : formatDate(timeMs);
   const reason = REASONS.slice(1).find((name) => hit.closeReason === `CLOSE_REASON_${name}`);
   const facts = joinParts(
     queueName(hit.queueId),
-    agentIds.map((id) => nameAgent(id)).join(", "),
+    agentIds.map((id) => names[id] || id).join(", "),
     language && formatLanguage(language),
   );
   const found = snippet.matched && snippet.number;
@@ -175,6 +178,7 @@ function renderHit(hit) {
     div(
       { class: "row" },
       strong({ class: "clipped" }, bdi({}, nameVisitor(hit))),
+      !hit.closedAt && span({ class: "chip open" }, namePhase(hit)),
       rating > 0 && renderRating(rating),
       reason && span({ class: "chip soon" }, t(`CLOSE_REASON_${reason}`)),
       hit.tags?.map((tag) => bdi({ class: "chip" }, tag)),
@@ -189,7 +193,7 @@ function renderHit(hit) {
 }
 
 /** @param {Api.SearchChatsResponse} response @param {Params} params */
-function renderHits({ chats = [], nextPageToken, store }, params) {
+function renderHits({ chats = [], nextPageToken, store, agentNames: names = {} }, params) {
   if (!chats.length && !nextPageToken) {
     const hint = Object.keys(params).length ? t("noHitsHint") : t("noChatsHint");
     return (
@@ -200,7 +204,10 @@ function renderHits({ chats = [], nextPageToken, store }, params) {
 
   const locate = (after = "") => locatePage("history", { ...params, after });
   return [
-    ol({ class: "card hits" }, chats.map(renderHit)),
+    ol(
+      { class: "card hits" },
+      chats.map((hit) => renderHit(hit, names)),
+    ),
     div(
       { class: "row" },
       params.after && a({ class: "link", href: locate() }, t("newest")),

@@ -1,4 +1,4 @@
-// The transcript of a closed chat, with its review.
+// The transcript of a chat, with its review.
 import { h } from "preact";
 import { useEffect } from "preact/hooks";
 import { call } from "../../shared/api.js";
@@ -8,7 +8,7 @@ import { tags } from "../../shared/elements.js";
 import { queueName } from "../../shared/names.js";
 import { parseTimestamp } from "../../shared/time.js";
 import { formatTime } from "../../shared/words.js";
-import { isFromVisitor, namePhase, nameVisitor } from "../../desk/chats.js";
+import { findChat, isFromVisitor, selectedId, namePhase, nameVisitor } from "../../desk/chats.js";
 import { now } from "../../desk/clock.js";
 import { renderButton } from "../../desk/controls.js";
 import { renderEmail, renderFacts } from "../../desk/details.js";
@@ -16,6 +16,7 @@ import { saveText } from "../../desk/dialogs.js";
 import { describeProof, isFromOther, nameSender, renderEnvelope } from "../../desk/email.js";
 import { locatePage } from "../../desk/pages.js";
 import { attempt, isSupervisor, me } from "../../desk/state.js";
+import { openChat } from "../../desk/supervision.js";
 import { formatDate, formatLanguage, joinParts, t } from "../../desk/text.js";
 import {
   nameAuthor,
@@ -24,6 +25,7 @@ import {
   renderInvitation,
   renderReaction,
 } from "../../desk/thread.js";
+import { openPendingChat, pendingChats } from "../../desk/work.js";
 import { nameAgent, useDirectory } from "../filters.js";
 import { renderFailure, useLoad } from "../load.js";
 import { MessageComments, ReviewPanel } from "../quality/review.js";
@@ -118,8 +120,16 @@ function renderSummary(chat, events) {
     { class: "card", "aria-label": t("thisChat") },
     h2({}, t("thisChat")),
     facts,
-    contactId && isSupervisor.value && a({ class: "link", href }, sharedText("allChats")),
+    contactId && a({ class: "link", href }, sharedText("allChats")),
   );
+}
+
+/** Returns the function that shows a chat on the desk, if this person may. @param {Api.Chat} chat */
+function findOpener({ chatId = "", phase }) {
+  const pending = pendingChats.value.find((chat) => chat.chatId === chatId);
+  if (pending) return () => openPendingChat(pending);
+  if (findChat(chatId)?.isHeld) return () => (selectedId.value = chatId);
+  if (isSupervisor.value && phase !== "CHAT_PHASE_CLOSED") return () => openChat(chatId);
 }
 
 /** @param {ReturnType<typeof useLoad>} load */
@@ -145,6 +155,7 @@ function Transcript({ chatId, found }) {
   ]);
   const back = { label: sharedText("back"), run: () => history.back() };
   const save = { label: t("saveTranscript"), run: () => saveText(`chat-${chatId}.txt`, texts) };
+  const open = chat && findOpener(chat);
   return main(
     { class: "page transcript" },
     div(
@@ -152,6 +163,7 @@ function Transcript({ chatId, found }) {
       history.length > 1 && renderButton(back),
       h1({}, bdi({}, lines ? visitor : t("conversation"))),
       lines && renderButton(save, "far"),
+      open && renderButton({ label: sharedText("openChat"), run: open }, "primary"),
     ),
     renderProblem(load),
     lines &&

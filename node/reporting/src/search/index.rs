@@ -1,10 +1,11 @@
-//! Writes closed chats to the full-text index, and removes them.
+//! Writes chats to the full-text index, and removes them.
 
 use std::fmt::Write as _;
 
 use meridian_proto::livechat::v1::TextSource;
 use rusqlite::{OptionalExtension as _, Transaction, params};
 
+use super::numbers::DigitRun;
 use super::tokens::visit_tokens;
 use super::{ChatDocument, KEYS_PER_MS, Label};
 use crate::{Store, StoreError};
@@ -38,22 +39,22 @@ impl Store {
     }
 }
 
-/// Returns a key that sorts by the time of the close, and is the same on all nodes.
+/// Returns a key that sorts by the chat's time, and is the same on all nodes.
 fn choose_key(chat: &ChatDocument) -> i64 {
     let bytes = chat.hit.chat_id.bytes();
     let hash = bytes.fold(0, |hash, byte| (hash * 31 + i64::from(byte)) % KEYS_PER_MS);
-    chat.closed_at() * KEYS_PER_MS + hash
+    chat.time_ms() * KEYS_PER_MS + hash
 }
 
 fn delete_chat(transaction: &Transaction, id: &str) -> rusqlite::Result<()> {
     let key: Option<i64> = transaction
-        .prepare_cached("SELECT key FROM closed_chats WHERE chat_id = ?")?
+        .prepare_cached("SELECT key FROM indexed_chats WHERE chat_id = ?")?
         .query_row([id], |row| row.get(0))
         .optional()?;
 
     if let Some(key) = key {
         transaction
-            .prepare_cached("DELETE FROM closed_chats WHERE key = ?")?
+            .prepare_cached("DELETE FROM indexed_chats WHERE key = ?")?
             .execute([key])?;
         transaction
             .prepare_cached("DELETE FROM words WHERE rowid = ?")?
@@ -71,28 +72,29 @@ pub(crate) fn delete_expired_chats(
     let values = params![queue, before.saturating_mul(KEYS_PER_MS)];
     transaction.execute(
         "DELETE FROM words
-         WHERE rowid IN (SELECT key FROM closed_chats WHERE queue = ? AND key < ?)",
+         WHERE rowid IN (SELECT key FROM indexed_chats WHERE queue = ? AND key < ? AND is_closed)",
         values,
     )?;
     transaction.execute(
-        "DELETE FROM closed_chats WHERE queue = ? AND key < ?",
+        "DELETE FROM indexed_chats WHERE queue = ? AND key < ? AND is_closed",
         values,
     )?;
     Ok(())
 }
 
 fn insert_chat(transaction: &Transaction, chat: &ChatDocument) -> rusqlite::Result<()> {
-    let sql = "INSERT INTO closed_chats VALUES (?, ?, ?) ON CONFLICT (key) DO NOTHING";
+    let sql = "INSERT INTO indexed_chats VALUES (?, ?, ?, ?) ON CONFLICT (key) DO NOTHING";
     let mut insert = transaction.prepare_cached(sql)?;
     let mut key = choose_key(chat);
-    while insert.execute(params![key, chat.hit.chat_id, chat.hit.queue_id])? == 0 {
+    let is_closed = chat.hit.closed_at.is_some();
+    while insert.execute(params![key, chat.hit.chat_id, chat.hit.queue_id, is_closed])? == 0 {
         key += 1;
     }
 
     transaction
         .prepare_cached(
-            "INSERT INTO words (rowid, messages, notes, comment, contact, labels)
-             VALUES (?, ?, ?, ?, ?, ?)",
+            "INSERT INTO words (rowid, messages, notes, comment, contact, tags, labels)
+             VALUES (?, ?, ?, ?, ?, ?, ?)",
         )?
         .execute(params![
             key,
@@ -100,22 +102,32 @@ fn insert_chat(transaction: &Transaction, chat: &ChatDocument) -> rusqlite::Resu
             join_tokens(chat, TextSource::Notes),
             join_tokens(chat, TextSource::Comment),
             join_tokens(chat, TextSource::Contact),
+            join_tokens(chat, TextSource::Tags),
             join_labels(chat),
         ])?;
     Ok(())
 }
 
+/// Returns the words of a source's texts, and then their long numbers.
 fn join_tokens(chat: &ChatDocument, source: TextSource) -> String {
     let mut tokens = String::new();
+    let mut numbers = Vec::new();
+
     for text in chat.texts.iter().filter(|text| text.source == source) {
         if !tokens.is_empty() {
             tokens.push_str(TEXT_SEPARATOR);
         }
-        visit_tokens(&text.text, |token, _| {
+
+        let mut run = DigitRun::default();
+        visit_tokens(&text.text, |token, span| {
             tokens.push_str(token);
             tokens.push(' ');
+            if run.push_token(&text.text, token, span) {
+                numbers.push(run.format_token());
+            }
         });
     }
+    tokens.push_str(&numbers.join(" "));
     tokens
 }
 

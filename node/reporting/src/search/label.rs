@@ -23,6 +23,7 @@ pub(super) enum Label {
     Tag(String),
     Rating(u32),
     Reason(i32),
+    Closed(bool),
 }
 
 impl Label {
@@ -31,6 +32,7 @@ impl Label {
         let mut labels = vec![
             Self::Queue(chat.queue_id.clone()),
             Self::Reason(chat.close_reason),
+            Self::Closed(chat.closed_at.is_some()),
         ];
         labels.extend((chat.rating > 0).then_some(Self::Rating(chat.rating)));
         labels.extend(chat.agent_ids.iter().cloned().map(Self::Agent));
@@ -53,6 +55,7 @@ impl Label {
             parse_name("contact", request.contact.trim().to_lowercase())?.map(Self::Contact),
             parse_name("tag", request.tag.trim().to_lowercase())?.map(Self::Tag),
             parse_reason(request.close_reason)?,
+            request.closed.map(Self::Closed),
         ];
 
         let mut filters: Vec<_> = named.into_iter().flatten().map(|one| vec![one]).collect();
@@ -110,6 +113,7 @@ impl fmt::Display for Label {
             Self::Tag(name) => ('t', name),
             Self::Rating(rating) => return write!(f, "§r{rating}"),
             Self::Reason(reason) => return write!(f, "§e{reason}"),
+            Self::Closed(is_closed) => return write!(f, "§s{}", u8::from(*is_closed)),
         };
 
         write!(f, "§{kind}")?;

@@ -1,10 +1,11 @@
-//! Lists and searches closed chats, most recently closed first.
+//! Lists and searches chats, newest first. A chat's time is its close, or else its arrival.
 //!
 //! The index holds tokens and no texts, so it only proposes candidates. The caller reads each from
 //! the history, which hides erased and expired chats. [`ChatSearch::match_chat`] then decides.
 
 mod index;
 mod label;
+mod numbers;
 mod query;
 #[cfg(test)]
 mod tests;
@@ -27,25 +28,26 @@ use crate::{QueueScope, SqlFragment, Store, StoreError, report};
 ///
 /// The `ascii` tokenizer only splits at the spaces between the finished tokens.
 pub(crate) const SCHEMA: &str = "
-    -- Tokens, version 1.
-    CREATE TABLE closed_chats (
+    -- Tokens, version 2.
+    CREATE TABLE indexed_chats (
         key INTEGER PRIMARY KEY,
         chat_id TEXT NOT NULL UNIQUE,
-        queue TEXT NOT NULL
+        queue TEXT NOT NULL,
+        is_closed INTEGER NOT NULL
     );
-    CREATE INDEX closed_chats_by_queue ON closed_chats (queue, key);
+    CREATE INDEX indexed_chats_by_queue ON indexed_chats (queue, key);
     CREATE VIRTUAL TABLE words USING fts5 (
-        messages, notes, comment, contact, labels,
+        messages, notes, comment, contact, tags, labels,
         content = '', contentless_delete = 1, tokenize = 'ascii'
     );
     -- Wide merges rewrite each word less often. The daily purge leaves one segment anyway.
     INSERT INTO words (words, rank) VALUES ('automerge', 16), ('crisismerge', 64);
 ";
 
-/// A chat's key is the millisecond of its close times this number, plus a part of its own.
+/// A chat's key is its time in milliseconds, multiplied by this number, plus a part of its own.
 const KEYS_PER_MS: i64 = 1_024;
 
-/// The searchable form of a closed chat.
+/// The searchable form of a chat.
 #[derive(Clone, Debug, Default)]
 pub struct ChatDocument {
     /// The chat as a result shows it, without a snippet.
@@ -55,12 +57,12 @@ pub struct ChatDocument {
 }
 
 impl ChatDocument {
-    fn closed_at(&self) -> i64 {
-        self.hit.closed_at.to_millis()
+    fn time_ms(&self) -> i64 {
+        self.hit.closed_at.or(self.hit.arrived_at).to_millis()
     }
 }
 
-/// One message, note, comment or contact detail.
+/// One message, note, comment, contact detail or tag.
 #[derive(Clone, Debug)]
 pub struct ChatText {
     /// The part of the chat.
@@ -81,8 +83,9 @@ pub struct Candidate {
 }
 
 /// A validated search. It has no `Debug` form, because queries must stay out of logs.
-#[derive(Clone)]
 pub struct ChatSearch {
+    /// True if the visitor's rating and comment are neither searched nor shown.
+    pub hides_feedback: bool,
     words: WordQuery,
     filters: Vec<Vec<Label>>,
     keys: Range<i64>,
@@ -113,6 +116,7 @@ impl ChatSearch {
         }
 
         Ok(Self {
+            hides_feedback: false,
             words: WordQuery::parse(&request.query, source)?,
             filters: Label::parse_filters(request)?,
             keys: start..end,
@@ -123,7 +127,18 @@ impl ChatSearch {
     }
 
     /// Returns a candidate with its snippet, or `None` if its current form does not match.
-    pub fn match_chat(&self, chat: ChatDocument) -> Option<api::ChatHit> {
+    pub fn match_chat(&self, mut chat: ChatDocument) -> Option<api::ChatHit> {
+        // An open chat may have moved since it was indexed.
+        if matches!(&self.scope, QueueScope::Only(queues) if !queues.contains(&chat.hit.queue_id)) {
+            return None;
+        }
+        if self.hides_feedback {
+            chat.hit.rating = 0;
+            chat.hit.comment.clear();
+            chat.texts
+                .retain(|text| text.source != api::TextSource::Comment);
+        }
+
         let labels = Label::list_of(&chat.hit);
         let mut filters = self.filters.iter();
         if !filters.all(|any| any.iter().any(|label| labels.contains(label))) {
@@ -139,7 +154,7 @@ impl ChatSearch {
 
     /// Returns the words and filters in FTS5's syntax; empty = none.
     fn format_expression(&self) -> String {
-        let mut terms: Vec<_> = self.words.format_phrases().collect();
+        let mut terms: Vec<_> = self.words.format_terms().collect();
         for any in &self.filters {
             let labels: Vec<_> = any.iter().map(|label| format!("\"{label}\"")).collect();
             terms.push(format!("({})", labels.join(" OR ")));
@@ -156,10 +171,10 @@ impl ChatSearch {
         let mut select = SqlFragment::default();
         let expression = self.format_expression();
         let key = if expression.is_empty() {
-            select.sql += "SELECT key, chat_id FROM closed_chats WHERE true";
+            select.sql += "SELECT key, chat_id FROM indexed_chats WHERE true";
             "key"
         } else {
-            select.sql += "SELECT key, chat_id FROM words CROSS JOIN closed_chats
+            select.sql += "SELECT key, chat_id FROM words CROSS JOIN indexed_chats
                            ON key = words.rowid WHERE words MATCH ?";
             select.values.push(expression.into());
             "words.rowid"
@@ -179,7 +194,7 @@ impl ChatSearch {
         if let Some(selection) = &self.report {
             let chats = report::select_chats(connection, selection, &self.scope, self.now)?;
             select.sql += &format!(
-                " AND {} IN (SELECT key FROM closed_chats WHERE chat_id IN ({}))",
+                " AND {} IN (SELECT key FROM indexed_chats WHERE chat_id IN ({}))",
                 if key == "key" { "key" } else { "+key" },
                 chats.sql
             );
@@ -198,7 +213,7 @@ fn parse_key(field: &'static str, time: Option<Timestamp>) -> Result<Option<i64>
 }
 
 impl Store {
-    /// Returns up to `limit` candidates with keys below `before`, most recently closed first.
+    /// Returns up to `limit` candidates with keys below `before`, newest first.
     ///
     /// # Errors
     /// [`StoreError`].

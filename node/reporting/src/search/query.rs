@@ -5,22 +5,39 @@ use std::ops::Range;
 
 use meridian_proto::livechat::v1::{Snippet, TextSource};
 
+use super::numbers::{NumberQuery, is_numeric};
 use super::tokens::visit_tokens;
 use super::{ChatDocument, ChatText};
 use crate::StoreError;
 
 const QUERY_BYTES_MAX: usize = 256;
 const PHRASES_MAX: usize = 16;
+/// A shorter word must match as a whole, because it begins too many others.
+const PREFIX_CHARS_MIN: usize = 3;
 /// Characters of a snippet before its match.
 const CHARS_BEFORE: usize = 40;
 /// Characters of a snippet after its match.
 const CHARS_AFTER: usize = 100;
 
-/// Phrases that a chat must all contain. A word is a phrase of its tokens.
-#[derive(Clone)]
+/// Terms that a chat must all contain.
 pub(super) struct WordQuery {
-    phrases: Vec<Vec<String>>,
+    terms: Vec<Term>,
     source: TextSource,
+}
+
+/// A word, a quoted phrase, or the groups of a number.
+struct Term {
+    /// The term matches if all of these occur. There is at least one.
+    phrases: Vec<Phrase>,
+    /// The term also matches if this occurs.
+    number: Option<NumberQuery>,
+}
+
+/// Tokens that follow each other. A word such as `AB-1234` has several.
+struct Phrase {
+    tokens: Vec<String>,
+    /// True if the last token also matches the start of a longer one.
+    is_prefix: bool,
 }
 
 impl WordQuery {
@@ -35,87 +52,144 @@ impl WordQuery {
             return Err(StoreError::invalid("query", problem));
         }
 
-        let mut phrases = Vec::new();
+        let mut terms = Vec::new();
         for pair in parts.chunks(2) {
-            phrases.extend(pair[0].split_whitespace().map(collect_tokens));
-            phrases.extend(pair.get(1).copied().map(collect_tokens));
+            let words: Vec<_> = pair[0].split_whitespace().collect();
+            let groups = words.chunk_by(|word, next| is_numeric(word) && is_numeric(next));
+            terms.extend(groups.filter_map(|words| Term::parse(words, false)));
+            terms.extend(Term::parse(&pair[1..], true));
         }
-        phrases.retain(|phrase| !phrase.is_empty());
 
-        if phrases.is_empty() && !query.trim().is_empty() {
+        if terms.is_empty() && !query.trim().is_empty() {
             let problem = "has no letter or digit; search for a word, or leave it empty";
             return Err(StoreError::invalid("query", problem));
         }
-        if phrases.len() > PHRASES_MAX {
-            let problem = format!("has {} words; give at most {PHRASES_MAX}", phrases.len());
+        let count: usize = terms.iter().map(|term| term.phrases.len()).sum();
+        if count > PHRASES_MAX {
+            let problem = format!("has {count} words; give at most {PHRASES_MAX}");
             return Err(StoreError::invalid("query", problem));
         }
-        Ok(Self { phrases, source })
+        Ok(Self { terms, source })
     }
 
-    /// Returns each phrase in FTS5's syntax. Tokens contain no quotes.
-    pub(super) fn format_phrases(&self) -> impl Iterator<Item = String> {
+    /// Returns each term in FTS5's syntax.
+    pub(super) fn format_terms(&self) -> impl Iterator<Item = String> {
         let column = match self.source {
             TextSource::Unspecified => "",
             TextSource::Messages => "messages:",
             TextSource::Notes => "notes:",
             TextSource::Comment => "comment:",
             TextSource::Contact => "contact:",
+            TextSource::Tags => "tags:",
         };
-        self.phrases
+        self.terms
             .iter()
-            .map(move |phrase| format!("{column}\"{}\"", phrase.join(" ")))
+            .map(move |term| format!("{column}({})", term.format_expression()))
     }
 
-    /// Returns the text around the first phrase, or `None` if the chat lacks any phrase.
+    /// Returns the text around the first term, or `None` if the chat lacks any term.
     pub(super) fn find_snippet(&self, chat: &ChatDocument) -> Option<Snippet> {
-        let Some((first, others)) = self.phrases.split_first() else {
+        let Some((first, others)) = self.terms.split_first() else {
             let mut messages = chat.texts.iter();
             let opening = messages.find(|text| text.source == TextSource::Messages);
             return Some(opening.map_or_else(Snippet::default, |text| cut_snippet(text, 0..0)));
         };
 
-        for phrase in others {
-            self.find_in_chat(chat, phrase)?;
+        for term in others {
+            self.find_term(chat, term)?;
         }
-        let (text, span) = self.find_in_chat(chat, first)?;
-        Some(cut_snippet(text, span))
+        self.find_term(chat, first)
     }
 
-    fn find_in_chat<'a>(
+    fn find_term(&self, chat: &ChatDocument, term: &Term) -> Option<Snippet> {
+        if let Some(number) = &term.number
+            && let Some(snippet) = self.find_in_texts(chat, |text| number.find_in(text))
+        {
+            return Some(snippet);
+        }
+
+        for phrase in &term.phrases[1..] {
+            self.find_in_texts(chat, |text| phrase.find_in(text))?;
+        }
+        self.find_in_texts(chat, |text| term.phrases[0].find_in(text))
+    }
+
+    fn find_in_texts(
         &self,
-        chat: &'a ChatDocument,
-        phrase: &[String],
-    ) -> Option<(&'a ChatText, Range<usize>)> {
+        chat: &ChatDocument,
+        find: impl Fn(&str) -> Option<Range<usize>>,
+    ) -> Option<Snippet> {
         chat.texts
             .iter()
             .filter(|text| self.source == TextSource::Unspecified || self.source == text.source)
-            .find_map(|text| Some((text, find_phrase(&text.text, phrase)?)))
+            .find_map(|text| Some(cut_snippet(text, find(&text.text)?)))
     }
 }
 
-fn collect_tokens(text: &str) -> Vec<String> {
-    let mut tokens = Vec::new();
-    visit_tokens(text, |token, _| tokens.push(token.to_owned()));
-    tokens
+impl Term {
+    /// Returns `None` if the words have no letter or digit.
+    fn parse(words: &[&str], is_quoted: bool) -> Option<Self> {
+        let phrases = words
+            .iter()
+            .filter_map(|word| Phrase::parse(word, is_quoted));
+        let phrases: Vec<_> = phrases.collect();
+        let number = NumberQuery::parse(&words.concat());
+
+        (!phrases.is_empty()).then_some(Self { phrases, number })
+    }
+
+    /// Returns the term in FTS5's syntax, in which `AND` binds before `OR`.
+    fn format_expression(&self) -> String {
+        let phrases: Vec<_> = self.phrases.iter().map(Phrase::format_expression).collect();
+        let all = phrases.join(" AND ");
+
+        match &self.number {
+            Some(number) => format!("{all} OR \"{}\"", number.format_token()),
+            None => all,
+        }
+    }
 }
 
-/// Returns the bytes of the phrase's first occurrence.
-fn find_phrase(text: &str, phrase: &[String]) -> Option<Range<usize>> {
-    let mut window = VecDeque::new();
-    let mut found = None;
+impl Phrase {
+    /// Returns `None` if `text` has no letter or digit.
+    fn parse(text: &str, is_quoted: bool) -> Option<Self> {
+        let mut tokens = Vec::new();
+        visit_tokens(text, |token, _| tokens.push(token.to_owned()));
 
-    visit_tokens(text, |token, span| {
-        if window.len() == phrase.len() {
-            window.pop_front();
-        }
-        window.push_back((token.to_owned(), span.start));
+        // Order 123 is not order 1234.
+        let last = tokens.last()?;
+        let is_prefix = !is_quoted
+            && last.chars().count() >= PREFIX_CHARS_MIN
+            && !last.ends_with(char::is_numeric);
+        Some(Self { tokens, is_prefix })
+    }
 
-        if found.is_none() && window.iter().map(|(token, _)| token).eq(phrase) {
-            found = Some(window[0].1..span.end);
-        }
-    });
-    found
+    /// Returns the phrase in FTS5's syntax. Tokens contain no quotes.
+    fn format_expression(&self) -> String {
+        let wildcard = if self.is_prefix { "*" } else { "" };
+        format!("\"{}\"{wildcard}", self.tokens.join(" "))
+    }
+
+    /// Returns the bytes of the phrase's first occurrence.
+    fn find_in(&self, text: &str) -> Option<Range<usize>> {
+        let (last, others) = self.tokens.split_last()?;
+        let mut earlier: VecDeque<(String, usize)> = VecDeque::new();
+        let mut found = None;
+
+        visit_tokens(text, |token, span| {
+            let is_last = token == last || self.is_prefix && token.starts_with(last.as_str());
+            if found.is_none() && is_last && earlier.iter().map(|(token, _)| token).eq(others) {
+                let start = earlier.front().map_or(span.start, |(_, start)| *start);
+                found = Some(start..span.end);
+            }
+
+            earlier.push_back((token.to_owned(), span.start));
+            if earlier.len() > others.len() {
+                earlier.pop_front();
+            }
+        });
+        found
+    }
 }
 
 fn cut_snippet(text: &ChatText, span: Range<usize>) -> Snippet {

@@ -118,8 +118,93 @@ fn finds_words_in_every_script() {
         assert_eq!(snippet.matched, matched);
         assert_eq!([&snippet.before, matched, &snippet.after].concat(), text);
     }
-    for query in ["金返", "カラス", "คนเงน", "refun", "\"arrived never\""] {
+    for query in ["金返", "カラス", "คนเงน", "efund", "\"arrived never\""] {
         assert_eq!(fixture.find_ids(&ask_for(query)), "", "{query}");
+    }
+}
+
+/// Asserts that each query finds the given part of its text. An empty part means no hit.
+fn check_matches(cases: &[(&str, &str, &str)]) {
+    for (text, query, matched) in cases {
+        let fixture = SearchFixture::new(vec![build_chat("a", 0, &[text])]);
+        let search = ChatSearch::parse(&ask_for(query), QueueScope::All, START).unwrap();
+
+        let candidates = fixture.store.find_candidates(&search, i64::MAX, 1).unwrap();
+        let hit = search.match_chat(fixture.chats[0].clone());
+        assert!(hit.is_none() || !candidates.is_empty(), "{query}");
+
+        let snippet = hit.and_then(|hit| hit.snippet).unwrap_or_default();
+        assert_eq!(snippet.matched, *matched, "{query} in {text}");
+    }
+}
+
+#[test]
+fn a_word_finds_longer_ones_unless_it_is_short_quoted_or_a_number() {
+    check_matches(&[
+        ("It was refunded", "refund", "refunded"),
+        ("Die Rechnungsadresse", "rechnung", "Rechnungsadresse"),
+        ("Возврата не было", "возврат", "Возврата"),
+        ("From ana@example.com", "ana@exam", "ana@example"),
+        ("It was refunded", "re", ""),
+        ("It was refunded", "\"refund\"", ""),
+        ("Order AB-12345", "AB-1234", ""),
+    ]);
+}
+
+#[test]
+fn a_long_number_is_found_in_any_grouping() {
+    check_matches(&[
+        ("+4915177700123", "+49 151 77700123", "4915177700123"),
+        (
+            "Ring +49 151 777 00 123.",
+            "+4915177700123",
+            "49 151 777 00 123",
+        ),
+        ("+4915177700123", "\"0151/777-00123\"", "4915177700123"),
+        ("+49 (0)30 123456 10 am", "004930123456", "49 (0)30 123456"),
+        ("Call (415) 555-0199", "call +1 415 555 0199", "Call"),
+        ("هاتف ٠٥٠ ١٢٣ ٤٥٦٧", "+971501234567", "٠٥٠ ١٢٣ ٤٥٦٧"),
+        ("Orders 4711 and 20261125", "4711 20261125", "4711"),
+        ("Order 12345678 2 times", "12345678", "12345678"),
+        ("+4915177700123", "+49 151 77700124", ""),
+        ("Order 1043-20261125", "1042-20261125", ""),
+        ("Rooms 1234, 5678", "12345678", ""),
+    ]);
+}
+
+#[test]
+fn an_open_chat_sorts_by_its_arrival_and_outlasts_the_retention() {
+    let mut chats = [("old", 1), ("open", 2), ("new", 3)]
+        .map(|(id, second)| build_chat(id, second, &["hello"]));
+    chats[1].hit.arrived_at = chats[1].hit.closed_at.take();
+    let fixture = SearchFixture::new(chats.into());
+
+    for (closed, found) in [
+        (None, "new open old"),
+        (Some(true), "new old"),
+        (Some(false), "open"),
+    ] {
+        let mut request = ask_for("");
+        request.closed = closed;
+        assert_eq!(fixture.find_ids(&request), found);
+    }
+
+    fixture.purge(&Cutoffs {
+        chats: vec![("support".to_owned(), START + 9_000)],
+        facts: 0,
+    });
+    assert_eq!(fixture.find_ids(&ask_for("hello")), "open");
+}
+
+#[test]
+fn a_candidate_that_has_left_the_scope_does_not_match() {
+    for (queue, matches) in [("support", true), ("bank", false)] {
+        let scope = QueueScope::Only(vec![queue.to_owned()]);
+        let search = ChatSearch::parse(&ask_for(""), scope, START).unwrap();
+        assert_eq!(
+            search.match_chat(build_chat("a", 0, &[])).is_some(),
+            matches
+        );
     }
 }
 

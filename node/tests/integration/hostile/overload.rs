@@ -63,7 +63,11 @@ async fn slow_rejects_a_flood_of_new_chats_unread_and_serves_open_ones() {
     let mut history = HistoryServiceClient::new(gateway[0].clone());
     let search = async {
         loop {
-            let page = history.search_chats(SearchChatsRequest::default()).await;
+            let request = SearchChatsRequest {
+                closed: Some(true),
+                ..Default::default()
+            };
+            let page = history.search_chats(request).await;
             if page.is_ok_and(|page| !page.into_inner().chats.is_empty()) {
                 break;
             }

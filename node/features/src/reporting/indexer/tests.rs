@@ -3,6 +3,7 @@
 use futures::FutureExt as _;
 use futures::future::try_join_all;
 use meridian_engine::test_util::{TestNode, put_queue, start_chat};
+use meridian_reporting::{ChatSearch, QueueScope};
 
 use super::*;
 
@@ -62,6 +63,38 @@ async fn a_patient_view_does_not_end_the_pause() {
 
     reporting.open_view().await.unwrap();
     assert!(reporting.wake.notified().now_or_never().is_some());
+    node.stop().await;
+}
+
+fn count_indexed(reporting: &Reporting) -> usize {
+    let search = ChatSearch::parse(&Default::default(), QueueScope::All, 0).unwrap();
+    let found = reporting.store.find_candidates(&search, i64::MAX, 9);
+    found.unwrap().len()
+}
+
+#[tokio::test]
+async fn indexes_open_chats_only_up_to_the_requested_change() {
+    let node = TestNode::start().await;
+    let driver = &node.context.driver;
+    driver.write_as_node(put_queue("q")).await.unwrap();
+    let reporting = Reporting::new(&node.context);
+    reporting.open_store().await.unwrap();
+    reporting.scan_chats().await.unwrap();
+
+    driver.write_as_node(start_chat("quiet")).await.unwrap();
+    let quiet = driver.state().meta().index;
+    driver.write_as_node(start_chat("busy")).await.unwrap();
+    let busy = driver.state().meta().index;
+
+    for (index, count) in [(0, 0), (quiet, 1), (busy, 2)] {
+        reporting.request_open_chats(index);
+        reporting.catch_up().await.unwrap();
+        assert_eq!(count_indexed(&reporting), count);
+    }
+
+    // A restart does not index them again.
+    reporting.open_store().await.unwrap();
+    assert_eq!(reporting.read_cursor().open_through, busy);
     node.stop().await;
 }
 

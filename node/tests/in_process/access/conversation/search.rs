@@ -63,7 +63,7 @@ async fn a_search_shows_only_own_queues_and_is_audited_without_its_query() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_agent_lists_only_their_own_chats_without_feedback() {
+async fn an_agent_lists_their_own_chats_without_feedback() {
     let fixture = AuthFixture::with_bank(&[]).await;
     let foreign = fixture.open_chat(json!({})).await;
     close_chat(&foreign).await;
@@ -83,7 +83,7 @@ async fn an_agent_lists_only_their_own_chats_without_feedback() {
     let rating = json!({"requestId": "rate", "rating": 1, "comment": "rude"});
     own.call_ok("VisitorService/RateChat", rating).await;
 
-    let of_anna = json!({"agentId": "anna"});
+    let of_anna = json!({"agentId": "anna", "closed": true});
     let desk = fixture.json_caller("of-anna", json!({}));
     let page = desk.call_ok(SEARCH, of_anna.clone()).await;
     let chats = page["chats"].as_array().unwrap();
@@ -98,12 +98,72 @@ async fn an_agent_lists_only_their_own_chats_without_feedback() {
     assert_eq!(all["chats"][0]["comment"], "rude");
     assert_eq!(all["chats"][1]["chatId"], banked.chat_id());
 
-    assert_eq!(desk.call_rejected(SEARCH, json!({})).await, "INVALID_FIELD");
+    let commented = desk.call_ok(SEARCH, json!({"query": "rude"})).await;
+    assert!(commented["chats"].is_null(), "{commented}");
     for request in [
-        json!({"agentId": "bruno"}),
-        json!({"agentId": "anna", "maxRating": 1}),
+        json!({"agentId": "bruno", "closed": true}),
+        json!({"maxRating": 1}),
+        json!({"report": {}}),
     ] {
         assert_eq!(desk.call_rejected(SEARCH, request).await, DENIED);
     }
+    fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_agent_finds_and_reads_open_chats_of_their_queues_with_an_audit_record() {
+    let fixture = AuthFixture::with_bank(&[]).await;
+    let served = fixture.open_chat(json!({})).await;
+    let banked = fixture.open_chat(json!({"queueId": "bank"})).await;
+    let order = json!({"query": "AB-1234"});
+    let nothing = (Vec::new(), false);
+    assert_eq!(
+        find_chats(&fixture, "of-anna", order.clone()).await,
+        nothing
+    );
+
+    for chat in [&served, &banked] {
+        chat.call_ok(SEND, message_body(1, &["order AB-1234"]))
+            .await;
+    }
+    let found = find_chats(&fixture, "of-anna", order.clone()).await;
+    assert_eq!(found.0, [served.chat_id()]);
+    let gateway = fixture.json_caller("agent", json!({}));
+    assert_eq!(gateway.call_rejected(SEARCH, order.clone()).await, DENIED);
+
+    // She may read what she has found, but neither pass it on nor change it.
+    let as_anna = json!({"agentId": "anna"});
+    let reader = fixture.chat_caller("of-anna", &served, as_anna.clone());
+    let transcript = reader.call_ok("FileService/GetTranscript", json!({})).await;
+    assert!(transcript.to_string().contains("AB-1234"));
+    for (method, body) in [
+        ("FileService/CreateTranscriptLink", json!({})),
+        (
+            "ContactService/UpdateContact",
+            json!({"requestId": "u", "name": "Eve"}),
+        ),
+    ] {
+        assert_eq!(reader.call_rejected(method, body).await, DENIED);
+    }
+    let stranger = fixture.chat_caller("of-anna", &banked, as_anna);
+    let foreign = stranger.call_rejected("FileService/GetTranscript", json!({}));
+    assert_eq!(foreign.await, DENIED);
+
+    let auditor = fixture.json_caller("auditor", json!({}));
+    let audit = auditor.call_ok("AccessService/ListAuditRecords", json!({}));
+    let audit = audit.await;
+    let records = audit["records"].as_array().unwrap().iter();
+    let of_anna = records.filter(|record| record["actor"] == "agent:anna");
+    let id = served.chat_id();
+    assert_eq!(
+        Vec::from_iter(of_anna.map(|record| &record["action"])),
+        [
+            &format!("read excerpts of chats '{id}'"),
+            &format!("read chat '{id}'")
+        ]
+    );
+
+    served.call_ok(REMOVE, json!({"number": 2})).await;
+    assert_eq!(find_chats(&fixture, "of-anna", order).await, nothing);
     fixture.node.stop().await;
 }
