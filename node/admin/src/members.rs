@@ -71,7 +71,7 @@ pub(super) async fn bootstrap_cluster(
             };
             if known.is_empty() {
                 return Err(conflict(format!(
-                    "{why}; add this node with `meridian cluster invite`"
+                    "{why}; add this node with `meridian cluster join-token`"
                 )));
             }
             if known != voters && group.status().last_log == 0 {

@@ -1,4 +1,4 @@
-//! Handles requests to invite, join and drain nodes.
+//! Handles requests for join tokens, joins and drains.
 
 use std::collections::BTreeSet;
 
@@ -31,8 +31,8 @@ const DEFAULT_DRAIN_MS: u32 = 300_000;
 ///
 /// # Errors
 /// INVALID_FIELD if the node is already a voter, or the node it replaces is not one.
-pub(super) fn invite_command(
-    request: &InviteNodeRequest,
+pub(super) fn build_join_token_command(
+    request: &CreateJoinTokenRequest,
     status: &RaftStatus,
     is_retry: bool,
 ) -> Result<Command, Status> {
@@ -60,7 +60,7 @@ pub(super) fn invite_command(
         by: String::new(),
         at: 0,
     };
-    Ok(Command::InviteNode { node, join_token })
+    Ok(Command::CreateJoinToken { node, join_token })
 }
 
 /// Validates a join request and returns the node to add.
@@ -101,8 +101,8 @@ pub(super) fn validate_join(
         // A voter only asks to join if it has lost its data.
         return Err(conflict(format!(
             "node {id} is a voter but has lost its Raft state; run `meridian cluster rebuild {id}`, \
-             or start it with a new id, invited by \
-             `meridian cluster invite NUMBER --replaces {id}`"
+             or start it with a new id and a token from \
+             `meridian cluster join-token NUMBER --replaces {id}`"
         )));
     }
     if let Some(member) = status.members.get(&id)

@@ -482,10 +482,10 @@ impl AdminService for AdminHandler {
         response.await.map(Response::new)
     }
 
-    async fn invite_node(
+    async fn create_join_token(
         &self,
-        request: Request<InviteNodeRequest>,
-    ) -> Result<Response<InviteNodeResponse>, Status> {
+        request: Request<CreateJoinTokenRequest>,
+    ) -> Result<Response<CreateJoinTokenResponse>, Status> {
         let (origin, principal) = (origin_of(&request), principal_of(&request));
         let request = request.into_inner();
         let id = request_key(&request.request_id, &request)?;
@@ -497,9 +497,9 @@ impl AdminService for AdminHandler {
             .requests()
             .find(&actor, &id.id)
             .is_some();
-        let command = nodes::invite_command(&request, &status, is_retry)?;
+        let command = nodes::build_join_token_command(&request, &status, is_retry)?;
         let log_index = self.driver.write(id, actor, origin, command).await?.index;
-        Ok(Response::new(InviteNodeResponse { log_index }))
+        Ok(Response::new(CreateJoinTokenResponse { log_index }))
     }
 
     async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinResponse>, Status> {

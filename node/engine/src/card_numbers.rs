@@ -178,7 +178,7 @@ pub fn mask_command<S: Deref<Target = State>>(
         | Command::Record { .. }
         | Command::DrainNodes { .. }
         | Command::SetNodeUrl { .. }
-        | Command::InviteNode { .. }
+        | Command::CreateJoinToken { .. }
         | Command::SetTime { .. } => return None,
     };
     let changes: Vec<_> = texts

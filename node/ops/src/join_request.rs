@@ -135,7 +135,7 @@ impl JoinClient {
             }
             if !invited {
                 return tracing::info!(
-                    "this node is a learner and is not invited to become a voter"
+                    "this node is a learner and needs a join token to become a voter"
                 );
             }
             match driver.fetch_promotion_blocker(id).await {

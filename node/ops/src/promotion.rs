@@ -1,7 +1,7 @@
 //! Adds new nodes to the cluster.
 //!
 //! A node started with `--join` sends a join request ([`crate::join_request`]) and catches up as a
-//! learner. If it is invited ([`meridian_routing::model::nodes`]), the leader promotes it when
+//! learner. If it has a token ([`meridian_routing::model::nodes`]), the leader promotes it when
 //! [`meridian_engine::membership`] allows.
 
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use meridian_routing::model::nodes::JoinToken;
 /// Interval at which the leader checks join tokens and joining nodes poll their status.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Promotes invited nodes while this node is the leader. Runs until the node stops.
+/// Promotes joining nodes while this node is the leader. Runs until the node stops.
 pub async fn run_promotions(driver: Arc<Driver>) {
     while driver.lifecycle().pause(CHECK_INTERVAL).await {
         let Ok(group) = driver.group() else { continue };
@@ -61,9 +61,9 @@ async fn reconcile_members(driver: &Driver, group: &RaftGroup, status: &RaftStat
     let Some(step) = step else { return };
     let (votes, instead_of) = (&step.ids, step.replaces);
     match group.promote_voters(votes, instead_of).await {
-        Ok(()) => tracing::info!(?votes, instead_of, "promoted invited nodes to voters"),
+        Ok(()) => tracing::info!(?votes, instead_of, "promoted joining nodes to voters"),
         // The next check retries.
-        Err(error) => tracing::debug!(?votes, %error, "cannot promote invited nodes yet"),
+        Err(error) => tracing::debug!(?votes, %error, "cannot promote joining nodes yet"),
     }
 }
 

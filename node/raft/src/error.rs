@@ -211,7 +211,7 @@ pub enum MemberError {
     /// An initial voter of a new cluster does not respond.
     #[error(
         "an initial voter does not answer, so nothing was changed: start it, correct its address, \
-         or leave it out and invite it later ({0})"
+         or leave it out and add it later ({0})"
     )]
     InitialVoterUnreachable(String),
     /// Too few reachable voters would remain.

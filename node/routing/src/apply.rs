@@ -298,7 +298,7 @@ impl State {
                 self.meta.node_urls.set(*node, url.as_deref())?;
                 Ok(Answer::Done)
             }
-            Command::InviteNode { node, join_token } => {
+            Command::CreateJoinToken { node, join_token } => {
                 self.meta
                     .join_tokens
                     .invite(*node, join_token, actor, now)?;

@@ -660,7 +660,7 @@ async fn join_token_allows_only_joining() {
     let fixture = AuthFixture::new(&[]).await;
     let driver = fixture.node.driver();
     let mut admin = AdminServiceClient::new(fixture.channel.clone());
-    let invite = InviteNodeRequest {
+    let invite = CreateJoinTokenRequest {
         request_id: "invite".into(),
         node_id: 4,
         expires_at: to_timestamp(driver.now() + 60_000),
@@ -668,7 +668,7 @@ async fn join_token_allows_only_joining() {
         ..Default::default()
     };
     admin
-        .invite_node(with_token(invite, Some("operator")))
+        .create_join_token(with_token(invite, Some("operator")))
         .await
         .expect("invited");
     let join = |node_id, ahead_ms| JoinRequest {

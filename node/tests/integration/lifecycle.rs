@@ -20,7 +20,7 @@ use crate::cluster::{Process, retry_on_nodes, spawn_node, start_cluster, wait_un
 
 /// Invites a node to replace another. The secret is not checked, because authentication is off.
 async fn invite(channels: &[Channel], node_id: u64, replaces_node_id: u64) {
-    let request = InviteNodeRequest {
+    let request = CreateJoinTokenRequest {
         request_id: format!("invite-{node_id}"),
         actor: "ann".into(),
         node_id,
@@ -31,7 +31,7 @@ async fn invite(channels: &[Channel], node_id: u64, replaces_node_id: u64) {
     };
     let invited = retry_on_nodes(channels, 0, async |channel| {
         AdminServiceClient::new(channel)
-            .invite_node(request.clone())
+            .create_join_token(request.clone())
             .await
     });
     invited.await.expect("it is invited");
@@ -95,7 +95,7 @@ async fn slow_chats_survive_node_replacement_and_drain() {
     let mut nodes = start_cluster(dir.path()).await;
     apply_anna_config(&nodes).await;
 
-    // One node is lost permanently, and an invited node replaces it automatically.
+    // One node is lost permanently, and a joining node replaces it automatically.
     nodes[2].kill();
     let channels = [nodes[0].channel.clone(), nodes[1].channel.clone()];
     invite(&channels, 4, 3).await;
@@ -233,7 +233,7 @@ async fn invited_node_keeps_its_id_until_removed() {
     let joining = join_arguments(&nodes);
     let joining: Vec<&str> = joining.iter().map(String::as_str).collect();
     let invited = spawn_node(dir.path(), 4, ports[0], ports[1], &joining);
-    wait_until("the invited node is ready", async || {
+    wait_until("the joining node is ready", async || {
         let status = invited.status().await;
         status.is_some_and(|status| !status.cluster_uuid.is_empty() && status.not_ready.is_empty())
     })

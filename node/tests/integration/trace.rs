@@ -255,14 +255,14 @@ async fn no_secret_is_logged_or_sent_to_a_collector() {
     let followed = curl(&["-G", "--data-urlencode", &message, &address]).await;
     assert_eq!(followed.status, 200, "{followed:?}");
     let clock_ms = jiff::Timestamp::now().as_millisecond();
-    let invite = InviteNodeRequest {
+    let invite = CreateJoinTokenRequest {
         request_id: "invite".into(),
         node_id: 4,
         expires_at: to_timestamp(clock_ms + 600_000),
         secret_sha256: Sha256::digest(JOIN_TOKEN).to_vec(),
         ..Default::default()
     };
-    let invited = admin.invite_node(with_token(invite, &site)).await;
+    let invited = admin.create_join_token(with_token(invite, &site)).await;
     invited.expect("invited");
     let join = JoinRequest {
         member: Some(member(4, "127.0.0.1:4".into())),

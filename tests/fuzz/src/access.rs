@@ -78,7 +78,7 @@ fn token_fixture() -> (State, [(String, Credential); 4]) {
             replace: true,
         },
         Command::PutApiKey(key),
-        Command::InviteNode {
+        Command::CreateJoinToken {
             node: 4,
             join_token,
         },

@@ -413,7 +413,7 @@ impl ApplyFuzzer {
                     nodes: source.vec_of(3, gen_node_id),
                     within_ms: source.once_in(2).then(|| source.choose(&TIMES)),
                 },
-                4 => Command::InviteNode {
+                4 => Command::CreateJoinToken {
                     node: gen_node_id(source),
                     join_token: JoinToken {
                         secret: [source.below(3) as u8; 32],

@@ -164,7 +164,7 @@ impl AdminService for MockServices {
         Ok(Response::new(InitializeClusterResponse { leader_id: 1 }))
     }
 
-    async fn invite_node(&self, _: Request<InviteNodeRequest>) -> MockResult<InviteNodeResponse> {
+    async fn create_join_token(&self, _: Request<CreateJoinTokenRequest>) -> MockResult<CreateJoinTokenResponse> {
         not_mocked()
     }
 

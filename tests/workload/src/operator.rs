@@ -16,7 +16,7 @@ use tonic::{Code, Response, Status};
 use crate::fixture::{RunCalendar, test_configuration};
 use crate::harness::{ClientHost, ClusterChannels, WorkloadHarness, await_response};
 
-/// Interval between checks that an invited node has become a voter.
+/// Interval between checks that a joining node has become a voter.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The operator's client.
@@ -133,7 +133,7 @@ pub async fn invite_replacement(
 ) -> Result<(), String> {
     let trace = harness.trace.clone();
     let mut retrying = RetryingAdmin::new(harness, seed);
-    let ask = InviteNodeRequest {
+    let ask = CreateJoinTokenRequest {
         request_id: format!("invite {new}"),
         node_id: new,
         replaces_node_id: old,
@@ -144,7 +144,7 @@ pub async fn invite_replacement(
     };
     let invited = retrying.retry_request(&[Code::InvalidArgument], |mut admin| {
         let ask = ask.clone();
-        async move { admin.invite_node(ask).await }
+        async move { admin.create_join_token(ask).await }
     });
     let refused = |status: Status| format!("node {new} is not invited in place of {old}: {status}");
     let invited = invited.await.map_err(refused)?;

@@ -34,7 +34,7 @@ impl ClusterReport {
             .filter_map(|(endpoint, answer)| Some((endpoint.as_str(), answer.as_ref().ok()?)))
             .collect();
         let mut status = newest_status(&answers)?.clone();
-        // Only the leader knows what an invited node is waiting for.
+        // Only the leader knows what a joining node is waiting for.
         if let Some((_, leader)) = responses
             .iter()
             .find(|(_, s)| s.node_id == status.leader_id)
@@ -134,7 +134,7 @@ fn describe_join_token(join_token: &api::JoinToken) -> String {
     };
 
     format!(
-        "node {} is invited to vote{place} by {}: {}",
+        "node {} has a join token{place} from {}: {}",
         join_token.node_id,
         printable(&join_token.by),
         printable(reason)
@@ -340,7 +340,7 @@ mod tests {
         let words: Vec<_> = status.join_tokens.iter().map(describe_join_token).collect();
         assert_eq!(
             words,
-            ["node 4 is invited to vote in place of node 3 by operator:ann: it lags"]
+            ["node 4 has a join token in place of node 3 from operator:ann: it lags"]
         );
     }
 

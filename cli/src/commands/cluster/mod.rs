@@ -20,7 +20,7 @@ use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::time::{ToMillis as _, to_nonzero_duration};
 use meridian_tls::address::parse_address;
 
-use self::nodes::{DrainArgs, InviteArgs, RebuildArgs};
+use self::nodes::{DrainArgs, JoinTokenArgs, RebuildArgs};
 use self::restore::RecoverArgs;
 use self::set_time::SetTimeArgs;
 use self::upgrade::UpgradeArgs;
@@ -45,15 +45,14 @@ pub enum ClusterCommand {
         #[arg(long = "member", value_name = "MEMBER", required = true, value_parser = parse_member)]
         members: Vec<api::Member>,
     },
-    /// Invite a node to join the cluster, or to replace a member
+    /// Create a token that lets a node join the cluster, or replace a member
     ///
-    /// Prints the token to pass to the node as --join-token. An existing learner can be invited
-    /// too.
+    /// Prints the token to pass to the node as --join-token. An existing learner can get one too.
     ///
     /// The node becomes a voter once it has caught up and can communicate with all voters. A second
     /// or fourth voter waits for one more. A node also waits if its vote would make one region
     /// indispensable. `meridian cluster status` shows why a node is waiting.
-    Invite(InviteArgs),
+    JoinToken(JoinTokenArgs),
     /// Drain a node or a region for maintenance, and wait until it can be stopped
     ///
     /// A drained node accepts no new clients and gives up leadership. Agents and visitors move to
@@ -220,7 +219,7 @@ pub async fn run(context: &Context, command: ClusterCommand) -> Result<(), CliEr
             run_members(context, verb.unwrap_or(MembersSubcommand::List(watch))).await
         }
         ClusterCommand::Init { members } => init_cluster(context, members).await,
-        ClusterCommand::Invite(command) => nodes::invite_node(context, command).await,
+        ClusterCommand::JoinToken(command) => nodes::run_join_token(context, command).await,
         ClusterCommand::Drain(command) => nodes::drain_nodes(context, command).await,
         ClusterCommand::Rebuild(command) => nodes::rebuild_node(context, command).await,
         ClusterCommand::Leader(command) => run_leader(context, command).await,

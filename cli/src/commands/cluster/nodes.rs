@@ -1,4 +1,4 @@
-//! `meridian cluster invite`, `drain` and `rebuild`.
+//! `meridian cluster join-token`, `drain` and `rebuild`.
 
 use std::time::{Duration, Instant};
 
@@ -23,9 +23,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Extra time after the drain deadline for the last disconnects to become visible.
 const DRAIN_MARGIN: Duration = Duration::from_secs(30);
 
-/// Arguments of `meridian cluster invite`.
+/// Arguments of `meridian cluster join-token`.
 #[derive(Debug, Args)]
-pub struct InviteArgs {
+pub struct JoinTokenArgs {
     /// Node id; a new node needs an id that this cluster has never used
     node_id: u64,
     /// Lost or retiring voter to replace in a single membership change
@@ -76,7 +76,7 @@ pub struct RebuildArgs {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct InviteOutput {
+struct JoinTokenOutput {
     #[serde(serialize_with = "json::serialize_u64")]
     node_id: u64,
     token: String,
@@ -86,9 +86,9 @@ struct InviteOutput {
 ///
 /// # Errors
 /// Fails if the cluster is unreachable or rejects the request.
-pub async fn invite_node(context: &Context, command: InviteArgs) -> Result<(), CliError> {
+pub async fn run_join_token(context: &Context, command: JoinTokenArgs) -> Result<(), CliError> {
     let node_id = command.node_id;
-    let request = api::InviteNodeRequest {
+    let request = api::CreateJoinTokenRequest {
         actor: command.actor.name,
         node_id,
         replaces_node_id: command.replaces.unwrap_or(0),
@@ -102,10 +102,10 @@ pub async fn invite_node(context: &Context, command: InviteArgs) -> Result<(), C
         output.print_note(&format!("Revoked the join token of node {node_id}."));
         return Ok(());
     }
-    let invited = InviteOutput { node_id, token };
+    let output = JoinTokenOutput { node_id, token };
     context
         .output
-        .print_document(&invited, || format!("{}\n", invited.token))?;
+        .print_document(&output, || format!("{}\n", output.token))?;
     context.output.print_note(&format!(
         "Start node {node_id} within {} with this token as --join-token, and --join HOST:PORT of \
          any member. The token is shown only once.",
@@ -114,25 +114,25 @@ pub async fn invite_node(context: &Context, command: InviteArgs) -> Result<(), C
     Ok(())
 }
 
-/// Invites a node with a new secret that is valid for `valid_ms`. Returns the join token.
+/// Creates a join token that is valid for `valid_ms`.
 ///
 /// # Errors
 /// Fails if the cluster is unreachable or rejects the request.
 pub(super) async fn create_join_token(
     context: &Context,
-    invite: api::InviteNodeRequest,
+    terms: api::CreateJoinTokenRequest,
     valid_ms: u64,
 ) -> Result<String, CliError> {
     let (secret, secret_sha256) = generate_secret();
-    let token = format!("mjoin.{}.{secret}", invite.node_id);
-    let request = api::InviteNodeRequest {
+    let token = format!("mjoin.{}.{secret}", terms.node_id);
+    let request = api::CreateJoinTokenRequest {
         request_id: new_request_id(),
         expires_at: to_timestamp(now_ms().saturating_add_unsigned(valid_ms)),
         secret_sha256,
-        ..invite
+        ..terms
     };
 
-    let call = context.call(request, AdminServiceClient::invite_node);
+    let call = context.call(request, AdminServiceClient::create_join_token);
     call.await?;
     Ok(token)
 }

@@ -228,13 +228,13 @@ fn check_unjoined_nodes(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>)
                 format!(
                     "new node: allow the other nodes to reach that address, or correct it with \
                      `meridian cluster members add-learner {id}={}@HOST:PORT`. Emptied disk: \
-                     `meridian cluster invite NUMBER --replaces {id}`, with an unused node id",
+                     `meridian cluster join-token NUMBER --replaces {id}`, with an unused node id",
                     member.region_id
                 ),
             ),
             None => (
                 "it is not a member of the cluster".to_owned(),
-                format!("`meridian cluster invite {id}`, and start it with --join"),
+                format!("`meridian cluster join-token {id}`, and start it with --join"),
             ),
         };
         found.push(DoctorFinding {
@@ -375,7 +375,7 @@ fn check_membership(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
         1 => report(
             Severity::Warning,
             "only one voter: losing it loses all data since the last backup".to_owned(),
-            "add two more (`meridian cluster invite`)",
+            "add two more (`meridian cluster join-token`)",
         ),
         count if count % 2 == 0 => report(
             Severity::Notice,
@@ -410,7 +410,7 @@ fn check_membership(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
             Severity::Notice,
             format!("node {} was not checked", member.node_id),
             "make sure that it runs and that you pass its endpoint; if it is permanently lost, \
-             replace it (`meridian cluster invite`, `--replaces`)",
+             replace it (`meridian cluster join-token`, `--replaces`)",
         );
     }
     for learner in members.iter().filter(|m| !m.voter) {

@@ -269,7 +269,7 @@ async fn one_node_answers_the_simultaneous_challenges_of_the_others() {
     }
 
     // A node that joins asks only once the cluster knows it.
-    let invite = ["cluster", "invite", "4", "-q"];
+    let invite = ["cluster", "join-token", "4", "-q"];
     let token = out(&world.certs.run_cli(&first.url(), &invite).await);
     let join = format!("--join={}", first.client);
     let fourth = world.start_node(4, &[&shared_url, &join, "--join-token", token.trim()]);

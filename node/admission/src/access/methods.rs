@@ -18,7 +18,7 @@ const VISITORS: &[AccessRole] = &[Visitor];
 const AGENTS: &[AccessRole] = &[Agent, Supervisor];
 const PARTICIPANTS: &[AccessRole] = &[Visitor, Agent, Supervisor];
 const STAFF_AND_WALLBOARDS: &[AccessRole] = &[Wallboard, Agent, Auditor, Supervisor];
-const INVITED_NODES: &[AccessRole] = &[Node];
+const JOINING_NODES: &[AccessRole] = &[Node];
 const OPERATORS_ONLY: &[AccessRole] = &[];
 
 const SERVICES: &[(&str, Methods)] = &[
@@ -163,8 +163,8 @@ const SERVICES: &[(&str, Methods)] = &[
             ("Diagnose", AUDITORS),
             ("Apply", OPERATORS_ONLY),
             ("InitializeCluster", OPERATORS_ONLY),
-            ("InviteNode", OPERATORS_ONLY),
-            ("Join", INVITED_NODES),
+            ("CreateJoinToken", OPERATORS_ONLY),
+            ("Join", JOINING_NODES),
             ("DrainNodes", OPERATORS_ONLY),
             ("RebuildNode", OPERATORS_ONLY),
             ("AddLearner", OPERATORS_ONLY),

@@ -11,7 +11,7 @@ pub mod widget_tokens;
 /// The role of a principal, ordered from least to most privileged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AccessRole {
-    /// An invited node that is joining the cluster.
+    /// A node that is joining the cluster.
     Node,
     /// Starts and watches chats.
     Visitor,

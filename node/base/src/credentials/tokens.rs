@@ -285,7 +285,7 @@ mod tests {
             by: String::new(),
             at: 0,
         };
-        let state = state_after(vec![Command::InviteNode {
+        let state = state_after(vec![Command::CreateJoinToken {
             node: 4,
             join_token,
         }]);

@@ -21,7 +21,7 @@ pub struct JoinSettings {
         value_parser = parse_address
     )]
     pub join: Vec<String>,
-    /// Join token from `meridian cluster invite`, or a file that contains it.
+    /// Join token from `meridian cluster join-token`, or a file that contains it.
     #[arg(
         long,
         env = "MERIDIAN_JOIN_TOKEN",
@@ -57,7 +57,7 @@ impl FromStr for JoinTokenSecret {
         let wrong = || {
             format!(
                 "not a join token, which starts with `{JOIN_TOKEN_PREFIX}`; create one \
-                 with `meridian cluster invite`"
+                 with `meridian cluster join-token`"
             )
         };
         if !token.starts_with(JOIN_TOKEN_PREFIX) {

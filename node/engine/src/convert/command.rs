@@ -353,7 +353,7 @@ fn write_command(command: &Command) -> Wire {
         Command::Record { what } => Wire::RecordAudit(log::RecordAudit {
             action: what.clone(),
         }),
-        Command::InviteNode { node, join_token } => Wire::InviteNode(log::InviteNode {
+        Command::CreateJoinToken { node, join_token } => Wire::CreateJoinToken(log::CreateJoinToken {
             node: *node,
             join_token: Some(join_token.to_stored()),
         }),

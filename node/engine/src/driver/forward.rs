@@ -42,7 +42,7 @@ impl Driver {
         }
     }
 
-    /// Asks the leader why an invited node is not promoted yet. Empty if nothing blocks it.
+    /// Asks the leader why a joining node is not promoted yet. Empty if nothing blocks it.
     ///
     /// # Errors
     /// As for a write.

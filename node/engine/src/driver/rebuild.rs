@@ -58,7 +58,7 @@ impl Driver {
         };
         Err(AttemptError::Rejected(format!(
             "node {id} did not confirm the order ({why}): start it and retry. If it cannot start, \
-             replace it with `meridian cluster invite NUMBER --replaces {id}`"
+             replace it with `meridian cluster join-token NUMBER --replaces {id}`"
         )))
     }
 }

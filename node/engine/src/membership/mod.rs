@@ -1,4 +1,4 @@
-//! Plans the promotion of invited nodes. `meridian_ops::promotion` executes the plan.
+//! Plans the promotion of joining nodes. `meridian_ops::promotion` executes the plan.
 
 mod policy;
 
@@ -10,7 +10,7 @@ use parking_lot::RwLockReadGuard;
 
 use self::policy::{MemberView, MembershipView};
 
-/// Returns the reason why each invited node is not promoted yet. Empty unless this node is the
+/// Returns the reason why each joining node is not promoted yet. Empty unless this node is the
 /// leader.
 pub fn promotion_blockers(
     state: RwLockReadGuard<'_, State>,

@@ -1,4 +1,4 @@
-//! Decides which invited nodes to promote. Pure: uses no clock or network.
+//! Decides which joining nodes to promote. Pure: uses no clock or network.
 //!
 //! An even number of voters tolerates no more failures than one voter fewer. A region with half the
 //! voters or more is a single point of failure. Promotions must not introduce either problem.
@@ -23,7 +23,7 @@ pub struct MemberView {
 pub struct MembershipView {
     /// Every member.
     pub members: BTreeMap<NodeId, MemberView>,
-    /// The invited nodes, each with the member that it replaces, if any.
+    /// The joining nodes, each with the member that it replaces, if any.
     pub join_tokens: BTreeMap<NodeId, Option<NodeId>>,
 }
 
@@ -49,7 +49,7 @@ impl MembershipView {
         all.filter(|id| self.is_voter(*id)).collect()
     }
 
-    /// Returns the next promotion, if any, and the blockers of the other invited nodes.
+    /// Returns the next promotion, if any, and the blockers of the other joining nodes.
     pub fn plan_promotion(&self) -> (Option<Promotion>, PromotionBlockers) {
         let (mut eligible, mut blockers) = (Vec::new(), PromotionBlockers::new());
         for (id, replaces) in &self.join_tokens {
@@ -89,7 +89,7 @@ impl MembershipView {
                 blockers.insert(
                     *id,
                     format!(
-                        "{then} voters survive no more losses than {now}: invite one more node, or \
+                        "{then} voters survive no more losses than {now}: add one more node, or \
                      replace a voter (--replaces)"
                     ),
                 );
@@ -103,7 +103,7 @@ impl MembershipView {
         {
             let why = format!(
                 "region '{region}' would have {count} of {} voters, so losing it would stop the \
-                 cluster: invite a node in another region",
+                 cluster: add a node in another region",
                 after.len()
             );
             blockers.extend(step.ids.into_iter().map(|id| (id, why.clone())));

@@ -77,9 +77,9 @@ pub(crate) fn describe_command(
             Some(_) => format!("drained {}", describe_nodes(nodes)),
             None => format!("ended the drain of {}", describe_nodes(nodes)),
         },
-        Command::InviteNode { node, join_token } => match join_token.replaces {
-            Some(old) => format!("invited node {node} in place of node {old}"),
-            None => format!("invited node {node}"),
+        Command::CreateJoinToken { node, join_token } => match join_token.replaces {
+            Some(old) => format!("let node {node} join in place of node {old}"),
+            None => format!("let node {node} join"),
         },
         Command::DeleteJoinToken { node, why } => {
             format!("deleted the join token of node {node}: {why}")

@@ -521,8 +521,8 @@ pub enum Command {
         /// The origin; `None` = the node has none.
         url: Option<String>,
     },
-    /// An operator invites a node.
-    InviteNode {
+    /// An operator lets a node join.
+    CreateJoinToken {
         /// The new node. It must not reuse the id of a lost node.
         node: NodeId,
         /// The join token. `by` and `at` are ignored.
@@ -530,7 +530,7 @@ pub enum Command {
     },
     /// Deletes a join token.
     DeleteJoinToken {
-        /// The invited node.
+        /// The joining node.
         node: NodeId,
         /// The reason, 1..=`limits::REASON_BYTES_MAX` bytes.
         why: String,

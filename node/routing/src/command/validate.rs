@@ -272,7 +272,7 @@ impl Command {
                 url.iter()
                     .try_for_each(|url| check_length("url", url, 1, ORIGIN_BYTES_MAX))
             }
-            Self::InviteNode { node, join_token } => {
+            Self::CreateJoinToken { node, join_token } => {
                 node_id(*node)?;
                 join_token.replaces.map_or(Ok(()), node_id)
             }

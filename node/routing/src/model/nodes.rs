@@ -121,7 +121,7 @@ impl Drains {
     }
 }
 
-/// The join tokens of invited nodes.
+/// The join tokens of joining nodes.
 pub type JoinTokens = NodeMap<JoinToken>;
 
 impl JoinTokens {
@@ -256,7 +256,7 @@ mod tests {
     #[test]
     fn a_join_token_is_replaced_by_the_next_and_ends_once() {
         let mut state = State::default();
-        let invite = |secret, until, replaces| Command::InviteNode {
+        let invite = |secret, until, replaces| Command::CreateJoinToken {
             node: 4,
             join_token: JoinToken {
                 secret: [secret; 32],
@@ -272,7 +272,7 @@ mod tests {
         let audit_text = apply(&mut state, invite(2, 5_000, Some(3)));
         assert_eq!(
             audit_text,
-            Ok(Some("invited node 4 in place of node 3".into()))
+            Ok(Some("let node 4 join in place of node 3".into()))
         );
         let kept = &state.meta().join_tokens[&4];
         assert_eq!((kept.secret, kept.at), ([2; 32], 1_000));

@@ -442,7 +442,7 @@ impl Play {
                     within_ms: (verb == "drain").then(|| args.ms("within", 300_000)),
                 }
             }
-            "invite" => Command::InviteNode {
+            "invite" => Command::CreateJoinToken {
                 node: args.word(1).parse().expect("a node"),
                 join_token: JoinToken {
                     secret: [7; 32],

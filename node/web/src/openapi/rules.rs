@@ -55,7 +55,7 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
         "EraseVisitorRequest" | "ExportVisitorRequest" => {
             json!({"oneOf": [set("visitor_id"), set("email"), set("chat_id")]})
         }
-        "InviteNodeRequest" => {
+        "CreateJoinTokenRequest" => {
             json!({"anyOf": [set("undo"), {"allOf": [set("secret_sha256"), set("expires_at")]}]})
         }
         "Member" => {

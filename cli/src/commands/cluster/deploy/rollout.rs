@@ -233,7 +233,7 @@ impl<'a> Rollout<'a> {
             }
         }
 
-        let request = api::InviteNodeRequest {
+        let request = api::CreateJoinTokenRequest {
             node_id: server.node_id,
             replaces_node_id: replaces,
             ..Default::default()

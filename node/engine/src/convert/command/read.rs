@@ -126,9 +126,9 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
         Wire::ChangeAccount(change) => account::read_change(change)?,
         Wire::CountInvitations(counts) => read_counts(counts),
         Wire::RecordAudit(r) => Command::Record { what: r.action },
-        Wire::InviteNode(i) => Command::InviteNode {
+        Wire::CreateJoinToken(i) => Command::CreateJoinToken {
             node: i.node,
-            join_token: read_required(i.join_token, "invite_node.join_token")?,
+            join_token: read_required(i.join_token, "create_join_token.join_token")?,
         },
         Wire::DeleteJoinToken(e) => Command::DeleteJoinToken {
             node: e.node,
