@@ -9,7 +9,7 @@ use crate::commands::cluster::{
 };
 use crate::commands::command_line::{completion, context, man};
 use crate::commands::configuration::{apply, config, coverage, plan, schedules};
-use crate::commands::security::{audit, certs, keys, visitors};
+use crate::commands::security::{accounts, audit, certs, keys, visitors};
 use crate::commands::testing::{demo, drill, load, trial};
 use crate::commands::troubleshooting::{doctor, support};
 use crate::error::CliError;
@@ -116,6 +116,9 @@ pub enum CliCommand {
     /// Create a private CA and issue node and client certificates
     #[command(subcommand)]
     Certs(certs::CertsCommand),
+    /// Give the staff sign-in links, and end their access
+    #[command(subcommand)]
+    Accounts(accounts::AccountsCommand),
     /// Manage API keys
     #[command(subcommand)]
     Keys(keys::KeysCommand),
@@ -226,6 +229,7 @@ pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
         CliCommand::Coverage(command) => coverage::run(&connect()?, &command).await,
         CliCommand::Config(command) => config::run(&connect()?, command).await,
         CliCommand::Load(command) => load::run(&connect()?, command).await,
+        CliCommand::Accounts(command) => accounts::run(&connect()?, command).await,
         CliCommand::Keys(command) => keys::run(&connect()?, command).await,
         CliCommand::Visitors(command) => visitors::run(&connect()?, command).await,
         CliCommand::Audit(command) => audit::run(&connect()?, &command).await,

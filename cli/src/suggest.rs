@@ -7,6 +7,8 @@ use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
 const SYNONYMS: &[(&str, &str)] = &[
     ("closures", "emergency close"),
     ("health", "doctor"),
+    ("invite", "accounts link"),
+    ("invite", "cluster join-token"),
     ("log", "cluster log-level"),
     ("logs", "cluster log-level"),
     ("logs", "audit list"),

@@ -11,7 +11,7 @@ describe("signing in by link", () => {
   it("works once, lasts 30 days, and can be asked for again", async (test) => {
     const [id] = await office.hire("links", ["Ana"]);
     const address = "ana@acme.example";
-    await office.cluster.run("agents", "invite", id, `--email=${address}`);
+    await office.cluster.run("accounts", "link", id, `--email=${address}`);
     const findLink = async () =>
       (await mail.waitForEmail(address, /#link=/)).text.match(/http\S+/)[0];
     const link = await findLink();

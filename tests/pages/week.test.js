@@ -432,11 +432,11 @@ describe("the week", () => {
     });
 
     let maria;
-    await step("Thursday: the manager invites a colleague and records a sick day", async (test) => {
+    await step("Thursday: the manager adds a colleague and records a sick day", async (test) => {
       const email = "maria@acme.example";
       await office.cluster.run(
-        "agents",
-        "invite",
+        "accounts",
+        "link",
         "maria",
         "--role=supervisor",
         `--email=${email}`,

@@ -1,4 +1,4 @@
-//! The account service: invites people to the desk with one-time links.
+//! The account service: gives people one-time links to the desk.
 
 use std::sync::Arc;
 
@@ -41,12 +41,12 @@ pub struct AccountHandler {
 }
 
 impl AccountHandler {
-    /// Returns the change that `InvitePerson` makes, given the rights of the caller.
+    /// Returns the change that `CreateSignInLink` makes, given the rights of the caller.
     fn plan_link(
         &self,
         principal: &Principal,
         actor: &str,
-        request: &InvitePersonRequest,
+        request: &CreateSignInLinkRequest,
     ) -> Result<AccountChange, Status> {
         let role = parse_role(&request.role)?;
         let email = parse_email(&request.email)?;
@@ -57,17 +57,17 @@ impl AccountHandler {
         let state = self.driver.state();
         if !by_operator && role == Some(AccountRole::Supervisor) {
             return Err(permission_denied(
-                "only an operator may invite a supervisor",
+                "only an operator may give a supervisor a link",
             ));
         }
         if !by_operator && !list_managed_agents(principal, &state).contains(name) {
             return Err(permission_denied(format!(
-                "'{name}' is not an agent within your queues; ask an operator to invite them"
+                "'{name}' is not an agent within your queues; ask an operator for their link"
             )));
         }
 
         if by_operator || is_newcomer_of(actor, &state, name, now) {
-            return Ok(AccountChange::Invite {
+            return Ok(AccountChange::CreateLink {
                 role,
                 email,
                 by_operator,
@@ -77,13 +77,13 @@ impl AccountHandler {
         if !email.is_empty() || account.is_none_or(|account| account.role.is_none()) {
             return Err(permission_denied(format!(
                 "'{name}' is not a new person whom you have just added, so only an operator may \
-                 set their address or see their link; ask one to run `meridian agents invite`"
+                 set their address or see their link; ask one to run `meridian accounts link`"
             )));
         }
         Ok(AccountChange::EmailLink)
     }
 
-    /// Reads the result of `InvitePerson`.
+    /// Reads the result of `CreateSignInLink`.
     ///
     /// It checks the right to the link again, because a late retry would find a newer link.
     fn describe_link(
@@ -91,7 +91,7 @@ impl AccountHandler {
         principal: &Principal,
         actor: &str,
         name: &str,
-    ) -> InvitePersonResponse {
+    ) -> CreateSignInLinkResponse {
         let now = self.driver.now();
         let state = self.driver.state();
         let account = state.accounts().get(name);
@@ -101,7 +101,7 @@ impl AccountHandler {
         let link = format_link(&self.public_url, name, &state, now).filter(|_| may_see);
         let open = account.and_then(|account| account.open_link(now));
 
-        InvitePersonResponse {
+        CreateSignInLinkResponse {
             account: account.and_then(|account| account_to_api(name, account, now)),
             link: link.unwrap_or_default(),
             emailed: open.is_some_and(|link| link.emails > 0),
@@ -137,7 +137,7 @@ fn is_newcomer_of(actor: &str, state: &State, name: &str, now: Millis) -> bool {
         && !supervisors.any(|supervisor| supervisor == name)
 }
 
-/// Returns `None` for a person who is not invited.
+/// Returns `None` for a person without an account.
 fn account_to_api(name: &str, account: &account::Account, now: Millis) -> Option<Account> {
     let link = account.open_link(now);
     Some(Account {
@@ -150,10 +150,10 @@ fn account_to_api(name: &str, account: &account::Account, now: Millis) -> Option
 }
 
 impl AccountService for AccountHandler {
-    async fn invite_person(
+    async fn create_sign_in_link(
         &self,
-        request: Request<InvitePersonRequest>,
-    ) -> Result<Response<InvitePersonResponse>, Status> {
+        request: Request<CreateSignInLinkRequest>,
+    ) -> Result<Response<CreateSignInLinkResponse>, Status> {
         let origin = origin_of(&request);
         let principal = principal_of(&request);
         let request = request.into_inner();

@@ -33,7 +33,7 @@ async fn write(browser: &Browser, method: &str, mut request: Value) -> Value {
 }
 
 async fn invite(browser: &Browser, request: Value) -> Value {
-    write(browser, "AccountService/InvitePerson", request).await
+    write(browser, "AccountService/CreateSignInLink", request).await
 }
 
 async fn identify(browser: &Browser) -> Value {

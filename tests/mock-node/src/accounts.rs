@@ -16,12 +16,12 @@ fn build_account(name: &str, email: &str) -> Account {
 }
 
 impl AccountService for MockServices {
-    async fn invite_person(
+    async fn create_sign_in_link(
         &self,
-        request: Request<InvitePersonRequest>,
-    ) -> Result<Response<InvitePersonResponse>, Status> {
-        let InvitePersonRequest { name, email, .. } = request.into_inner();
-        Ok(Response::new(InvitePersonResponse {
+        request: Request<CreateSignInLinkRequest>,
+    ) -> Result<Response<CreateSignInLinkResponse>, Status> {
+        let CreateSignInLinkRequest { name, email, .. } = request.into_inner();
+        Ok(Response::new(CreateSignInLinkResponse {
             account: Some(build_account(&name, &email)),
             link: format!("https://chat.example.com/desk#link=msignin.{name}.secret"),
             emailed: !email.is_empty(),

@@ -5,7 +5,7 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use tonic::Streaming;
 
-use super::{accounts, agent_work, what_if};
+use super::{agent_work, what_if};
 use crate::args::{ConsistencyArgs, WatchArgs};
 use crate::client::NodeResponse;
 use crate::commands::{Context, pagination, watch};
@@ -33,15 +33,6 @@ enum AgentsSubcommand {
     List(ListAgentsArgs),
     /// Show one agent
     Show(ShowAgentArgs),
-    /// Give a person a one-time link that signs them in at the desk
-    ///
-    /// The link works once, within a day. The person then stays signed in for 30 days. A new link
-    /// replaces the previous one.
-    Invite(accounts::InviteArgs),
-    /// List the people who sign in by link
-    Invited,
-    /// End a person's link and the sessions from links, and forget their address
-    Uninvite(accounts::UninviteArgs),
     /// Show the chats an agent would be offered after signing on now
     WhatIf(what_if::WhatIfArgs),
     /// Sign on as an agent and handle chats, for manual testing
@@ -103,13 +94,6 @@ pub async fn run(context: &Context, command: AgentsCommand) -> Result<(), CliErr
     let list = match command.verb {
         Some(AgentsSubcommand::List(list)) => list,
         Some(AgentsSubcommand::Show(show)) => return show_agent(context, show).await,
-        Some(AgentsSubcommand::Invite(args)) => {
-            return accounts::invite_person(context, args).await;
-        }
-        Some(AgentsSubcommand::Invited) => return accounts::list_invited(context).await,
-        Some(AgentsSubcommand::Uninvite(args)) => {
-            return accounts::uninvite_person(context, args).await;
-        }
         Some(AgentsSubcommand::WhatIf(args)) => return what_if::show_what_if(context, args).await,
         Some(AgentsSubcommand::Work(args)) => return agent_work::run(context, args).await,
         None => command.list,

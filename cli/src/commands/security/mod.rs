@@ -1,5 +1,6 @@
 //! Commands under "Security" in the help.
 
+pub mod accounts;
 pub mod audit;
 pub mod certs;
 pub mod keys;

@@ -216,7 +216,7 @@ const SERVICES: &[(&str, Methods)] = &[
     (
         "livechat.v1.AccountService",
         &[
-            ("InvitePerson", SUPERVISORS),
+            ("CreateSignInLink", SUPERVISORS),
             ("ListAccounts", READERS),
             ("DeleteAccount", OPERATORS_ONLY),
         ],

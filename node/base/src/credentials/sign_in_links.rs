@@ -84,7 +84,7 @@ mod tests {
     fn invite_supervisor() -> (State, String) {
         let mut state = State::default();
         replace_secret(&mut state, 1);
-        let invite = AccountChange::Invite {
+        let invite = AccountChange::CreateLink {
             role: Some(AccountRole::Supervisor),
             email: String::new(),
             by_operator: true,

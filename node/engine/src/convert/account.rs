@@ -1,7 +1,7 @@
 //! Converts accounts and their changes to and from the storage format.
 
 use meridian_proto::log::v1 as log;
-use meridian_proto::log::v1::change_account::{Change, Empty, Invite, SignIn};
+use meridian_proto::log::v1::change_account::{Change, Empty, CreateLink, SignIn};
 use meridian_routing::command::Command;
 use meridian_routing::model::account::{Account, AccountChange, SignInLink, Sponsor};
 
@@ -21,11 +21,11 @@ convert_record! {
 
 pub(super) fn write_change(name: &str, change: &AccountChange) -> log::ChangeAccount {
     let change = match change.clone() {
-        AccountChange::Invite {
+        AccountChange::CreateLink {
             role,
             email,
             by_operator,
-        } => Change::Invite(Invite {
+        } => Change::CreateLink(CreateLink {
             role: role.to_stored(),
             email,
             by_operator,
@@ -44,10 +44,10 @@ pub(super) fn write_change(name: &str, change: &AccountChange) -> log::ChangeAcc
 pub(super) fn read_change(stored: log::ChangeAccount) -> CodecResult<Command> {
     let missing = CodecError::Missing("change_account.change");
     let change = match stored.change.ok_or(missing)? {
-        Change::Invite(invite) => AccountChange::Invite {
-            role: Stored::from_stored(invite.role, "account.role")?,
-            email: invite.email,
-            by_operator: invite.by_operator,
+        Change::CreateLink(link) => AccountChange::CreateLink {
+            role: Stored::from_stored(link.role, "account.role")?,
+            email: link.email,
+            by_operator: link.by_operator,
         },
         Change::EmailLink(_) => AccountChange::EmailLink,
         Change::SignIn(SignIn { link, session }) => AccountChange::SignIn { link, session },

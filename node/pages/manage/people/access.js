@@ -55,7 +55,7 @@ const copyText = (text) => navigator.clipboard.writeText(text).then(() => announ
 /** Gives a person a link, and shows it. @param {PeopleView} view @param {Person} person */
 async function createLink(view, { id, name = "" }, { email = "", role = "" } = {}) {
   const { link, emailed } = await sendCommand((requestId) =>
-    call("AccountService/InvitePerson", { requestId, name: id, email, role }),
+    call("AccountService/CreateSignInLink", { requestId, name: id, email, role }),
   );
   view.reload();
 

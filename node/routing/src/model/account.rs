@@ -9,7 +9,7 @@ use crate::model::contact::EMAIL_BYTES_MAX;
 use crate::model::shift_time;
 use crate::model::validate::{CheckResult, check_id, check_length};
 
-/// Lifetime of a link, and of a supervisor's right to invite a person whom they added.
+/// Lifetime of a link, and of a supervisor's right to see the link of a person whom they added.
 pub const LINK_MS: Millis = DAY_MS as Millis;
 /// Maximum sessions per account. A further sign-in ends the oldest.
 pub const ACCOUNT_SESSIONS_MAX: usize = 10;
@@ -44,7 +44,7 @@ impl AccountRole {
 /// A person who signs in by link. An empty account marks the name of a removed person as used.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Account {
-    /// The role of the person's sessions; `None` = not invited.
+    /// The role of the person's sessions; `None` = no account.
     pub role: Option<AccountRole>,
     /// The address that gets the links; empty = none.
     pub email: String,
@@ -120,7 +120,7 @@ impl Account {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AccountChange {
     /// Issues a new link, and emails it if possible.
-    Invite {
+    CreateLink {
         /// The new role; `None` = unchanged, or agent for a new account.
         role: Option<AccountRole>,
         /// The new address; empty = unchanged.
@@ -146,7 +146,7 @@ impl AccountChange {
         check_id("name", name)?;
 
         match self {
-            Self::Invite { email, .. } => check_length("email", email, 0, EMAIL_BYTES_MAX),
+            Self::CreateLink { email, .. } => check_length("email", email, 0, EMAIL_BYTES_MAX),
             Self::SignIn { session, .. } => check_id("session", session),
             Self::EmailLink | Self::Delete => Ok(()),
         }
@@ -155,11 +155,11 @@ impl AccountChange {
     /// Describes the change for the audit log. Omits the address, which would stay for good.
     pub(crate) fn describe(&self, name: &str) -> Option<String> {
         Some(match self {
-            Self::Invite { role, email, .. } => {
+            Self::CreateLink { role, email, .. } => {
                 let role = role.map(|role| format!(" as {}", role.as_str()));
                 let address = (!email.is_empty()).then_some(", and set the address");
                 let address = address.unwrap_or_default();
-                format!("invited '{name}'{}{address}", role.unwrap_or_default())
+                format!("gave '{name}' a sign-in link{}{address}", role.unwrap_or_default())
             }
             Self::SignIn { .. } => format!("signed '{name}' in by link"),
             Self::Delete => format!("deleted the account of '{name}'"),

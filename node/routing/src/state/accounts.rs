@@ -36,26 +36,26 @@ impl Accounts {
         mut context: AccountContext<'_>,
     ) -> Result<Answer, Reject> {
         let account = match change {
-            AccountChange::Invite {
+            AccountChange::CreateLink {
                 role,
                 email,
                 by_operator,
             } => {
-                let account = self.admit_invitee(name, *role, actor, *by_operator, &context)?;
-                context.invite_person(name, account, *role, email)?
+                let account = self.check_link_rights(name, *role, actor, *by_operator, &context)?;
+                context.create_sign_in_link(name, account, *role, email)?
             }
-            AccountChange::EmailLink => context.email_link(name, self.invited_account(name)?)?,
+            AccountChange::EmailLink => context.email_link(name, self.find_account(name)?)?,
             AccountChange::SignIn { link, session } => {
                 self.sign_in(name, *link, session, context.meta.now)?
             }
-            AccountChange::Delete => self.invited_account(name).map(|_| Account::default())?,
+            AccountChange::Delete => self.find_account(name).map(|_| Account::default())?,
         };
 
         self.put(name, account, context.dirty);
         Ok(Answer::Done)
     }
 
-    fn invited_account(&self, name: &str) -> Result<Account, Reject> {
+    fn find_account(&self, name: &str) -> Result<Account, Reject> {
         let account = self.by_name.get(name).filter(|known| known.role.is_some());
         account
             .cloned()
@@ -67,8 +67,8 @@ impl Accounts {
         dirty.push(EntityKey::Account(name.to_owned()));
     }
 
-    /// Checks that the actor may invite the person, and returns the account to change.
-    fn admit_invitee(
+    /// Checks that the actor may give the person a link, and returns the account to change.
+    fn check_link_rights(
         &self,
         name: &str,
         role: Option<AccountRole>,
@@ -86,7 +86,7 @@ impl Accounts {
             account.sponsor = None;
         } else if is_supervisor || !account.is_sponsored_by(actor, context.meta.now) {
             return Err(Reject::Conflict(format!(
-                "only an operator may invite '{name}'; ask one to run `meridian agents invite`"
+                "only an operator may give '{name}' a link; ask one to run `meridian accounts link`"
             )));
         }
         Ok(account)
@@ -99,7 +99,7 @@ impl Accounts {
         session: &str,
         now: Millis,
     ) -> Result<Account, Reject> {
-        let mut account = self.invited_account(name)?;
+        let mut account = self.find_account(name)?;
         if account.open_link(now).is_none_or(|open| open.index != link) {
             let problem = "the link is used or has expired; ask for a new one";
             return Err(Reject::Conflict(problem.into()));
@@ -191,7 +191,7 @@ impl Accounts {
 }
 
 impl AccountContext<'_> {
-    fn invite_person(
+    fn create_sign_in_link(
         &mut self,
         name: &str,
         mut account: Account,
@@ -222,7 +222,7 @@ impl AccountContext<'_> {
         if !self.meta.outbox.sends_email() || account.email.is_empty() {
             return Err(Reject::Conflict(format!(
                 "'{name}' has no address, or no node sends email; ask an operator to run \
-                 `meridian agents invite`"
+                 `meridian accounts link`"
             )));
         }
         if !account.may_email_link(now) {

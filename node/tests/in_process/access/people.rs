@@ -84,7 +84,7 @@ async fn create_link(
     name: &str,
     role: &str,
 ) -> Result<String, Code> {
-    let request = InvitePersonRequest {
+    let request = CreateSignInLinkRequest {
         request_id: fixture.node.driver().new_id(),
         name: name.into(),
         email: format!("{name}@example.com"),
@@ -94,7 +94,7 @@ async fn create_link(
     };
 
     let mut client = AccountServiceClient::new(fixture.channel.clone());
-    let response = client.invite_person(with_token(request, key)).await;
+    let response = client.create_sign_in_link(with_token(request, key)).await;
     let response = response.map_err(|status| status.code())?;
     Ok(response.into_inner().link)
 }

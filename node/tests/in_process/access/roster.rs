@@ -233,7 +233,7 @@ async fn check_reads(fixture: &AuthFixture) {
 }
 
 async fn check_escalations(fixture: &AuthFixture) {
-    let invite = InvitePersonRequest {
+    let invite = CreateSignInLinkRequest {
         request_id: "chief".into(),
         name: "chief".into(),
         role: "supervisor".into(),
@@ -241,7 +241,7 @@ async fn check_escalations(fixture: &AuthFixture) {
     };
     let mut accounts = AccountServiceClient::new(fixture.channel.clone());
     accounts
-        .invite_person(with_token(invite, OPERATOR))
+        .create_sign_in_link(with_token(invite, OPERATOR))
         .await
         .unwrap();
 

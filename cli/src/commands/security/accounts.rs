@@ -1,6 +1,6 @@
-//! `meridian agents invite`, `invited` and `uninvite`.
+//! `meridian accounts`: gives the staff sign-in links.
 
-use clap::{Args, ValueEnum};
+use clap::{Args, Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::account_service_client::AccountServiceClient;
 
@@ -9,9 +9,23 @@ use crate::commands::{Context, new_request_id};
 use crate::completers;
 use crate::error::CliError;
 
-/// Arguments of `meridian agents invite`.
+/// Subcommands of `meridian accounts`.
+#[derive(Debug, Subcommand)]
+pub enum AccountsCommand {
+    /// Give a person a one-time link that signs them in at the desk
+    ///
+    /// The link works once, within a day. The person then stays signed in for 30 days. A new link
+    /// replaces the previous one.
+    Link(CreateLinkArgs),
+    /// List the people who sign in by link
+    List,
+    /// End a person's link and the sessions from links, and forget their address
+    Delete(DeleteAccountArgs),
+}
+
+/// Arguments of `meridian accounts link`.
 #[derive(Debug, Args)]
-pub struct InviteArgs {
+pub struct CreateLinkArgs {
     /// The agent's id or the supervisor's name
     #[arg(add = completers::agent_ids())]
     name: String,
@@ -20,22 +34,22 @@ pub struct InviteArgs {
     email: Option<String>,
     /// The person's role; a new person is an agent by default
     #[arg(long, value_enum)]
-    role: Option<InvitedRole>,
+    role: Option<AccountRoleArg>,
     #[command(flatten)]
     actor: ActorArgs,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
-enum InvitedRole {
+enum AccountRoleArg {
     /// Answers chats
     Agent,
     /// Also manages agents and queues
     Supervisor,
 }
 
-/// Arguments of `meridian agents uninvite`.
+/// Arguments of `meridian accounts delete`.
 #[derive(Debug, Args)]
-pub struct UninviteArgs {
+pub struct DeleteAccountArgs {
     /// The agent's id or the supervisor's name
     #[arg(add = completers::agent_ids())]
     name: String,
@@ -43,14 +57,26 @@ pub struct UninviteArgs {
     actor: ActorArgs,
 }
 
+/// Runs the command.
+///
+/// # Errors
+/// Fails if the cluster is unreachable or rejects the request.
+pub async fn run(context: &Context, command: AccountsCommand) -> Result<(), CliError> {
+    match command {
+        AccountsCommand::Link(args) => create_link(context, args).await,
+        AccountsCommand::List => list_accounts(context).await,
+        AccountsCommand::Delete(args) => delete_account(context, args).await,
+    }
+}
+
 /// Prints a person's new link, and notes where it was emailed.
-pub(super) async fn invite_person(context: &Context, args: InviteArgs) -> Result<(), CliError> {
+async fn create_link(context: &Context, args: CreateLinkArgs) -> Result<(), CliError> {
     let role = match args.role {
         None => "",
-        Some(InvitedRole::Agent) => "agent",
-        Some(InvitedRole::Supervisor) => "supervisor",
+        Some(AccountRoleArg::Agent) => "agent",
+        Some(AccountRoleArg::Supervisor) => "supervisor",
     };
-    let request = api::InvitePersonRequest {
+    let request = api::CreateSignInLinkRequest {
         request_id: new_request_id(),
         name: args.name,
         email: args.email.unwrap_or_default(),
@@ -59,41 +85,41 @@ pub(super) async fn invite_person(context: &Context, args: InviteArgs) -> Result
     };
     let call = context
         .cluster
-        .call(request, AccountServiceClient::invite_person);
+        .call(request, AccountServiceClient::create_sign_in_link);
     let response = call.await?;
 
-    let mut invited = response.value;
-    if invited.link.starts_with('/') {
-        invited
+    let mut created = response.value;
+    if created.link.starts_with('/') {
+        created
             .link
             .insert_str(0, response.endpoint.trim_end_matches('/'));
     }
 
-    context.output.print_note(&describe_link(&invited));
-    let format_link = || match invited.link.as_str() {
+    context.output.print_note(&describe_link(&created));
+    let format_link = || match created.link.as_str() {
         "" => String::new(),
         link => format!("{link}\n"),
     };
-    context.output.print_document(&invited, format_link)
+    context.output.print_document(&created, format_link)
 }
 
-fn describe_link(invited: &api::InvitePersonResponse) -> String {
+fn describe_link(created: &api::CreateSignInLinkResponse) -> String {
     let api::Account {
         name, role, email, ..
-    } = invited.account.clone().unwrap_or_default();
+    } = created.account.clone().unwrap_or_default();
 
-    let delivery = if invited.emailed {
+    let delivery = if created.emailed {
         format!("An email takes it to {email}.")
     } else if email.is_empty() {
         "Send it to them yourself. With --email, they can ask for new links.".to_owned()
     } else {
         "No node sends email, so send it to them yourself.".to_owned()
     };
-    format!("Invited the {role} '{name}'. The link works once, within a day.\n{delivery}")
+    format!("Created a link for the {role} '{name}'. It works once, within a day.\n{delivery}")
 }
 
 /// Lists the people who sign in by link.
-pub(super) async fn list_invited(context: &Context) -> Result<(), CliError> {
+async fn list_accounts(context: &Context) -> Result<(), CliError> {
     let request = api::ListAccountsRequest {};
     let call = context.call(request, AccountServiceClient::list_accounts);
 
@@ -101,7 +127,7 @@ pub(super) async fn list_invited(context: &Context) -> Result<(), CliError> {
 }
 
 /// Ends a person's link and sessions.
-pub(super) async fn uninvite_person(context: &Context, args: UninviteArgs) -> Result<(), CliError> {
+async fn delete_account(context: &Context, args: DeleteAccountArgs) -> Result<(), CliError> {
     let request = api::DeleteAccountRequest {
         request_id: new_request_id(),
         name: args.name.clone(),
