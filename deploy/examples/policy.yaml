@@ -97,7 +97,7 @@ queues:
     name: Sales
     schedule: day
     steps:
-      - {after: 0s, language_level: fluent, nearest_regions: 0, rank_max: 1, skip_if_unstaffed: true}
+      - {after: 0s, language_level: fluent, nearest_regions: 0, max_rank: 1, skip_if_unstaffed: true}
       - after: 20s
         language_level: working
         language_match: far
@@ -126,7 +126,7 @@ queues:
     sticky: 1h
     preferred_agent_timeout: 30s
     preferred_team_timeout: 1m
-    staff_min: 1
+    min_staff: 1
     retention_days: 365
     idle_warning: 3m
     idle_close: 6m
@@ -138,7 +138,7 @@ queues:
     languages: [en, de]
     overflow:
       - {after: 40s, queue: support}
-      - {after: 0s, queue: support, waiting_min: 5, no_agent: true, service_level_below: 70%}
+      - {after: 0s, queue: support, min_waiting: 5, no_agent: true, service_level_below: 70%}
   - {id: support, name: Support, auto_accept: true}
 
 teams:
@@ -149,7 +149,7 @@ teams:
     schedule: day
     languages: [{language: en, level: fluent}]
     skills: [{skill: tax, level: 2}]
-    queues: [support, {queue: sales, rank: 3, chats_max: 5}]
+    queues: [support, {queue: sales, rank: 3, max_chats: 5}]
     capacity: 20
     interrupt_capacity: 1
     ramp_up: [{ends_at: 2026-12-01T09:00:00Z, capacity: 5}]
@@ -166,7 +166,7 @@ agents:
     schedule: rota
     languages: [{language: en, level: native}]
     skills: [{skill: tax, level: 7}]
-    queues: [{queue: sales, rank: 2, chats_max: 1}, support]
+    queues: [{queue: sales, rank: 2, max_chats: 1}, support]
     capacity: 3
     interrupt_capacity: 1
     ramp_up: [{ends_at: 2026-12-01T09:00:00Z, capacity: 1}]

@@ -77,7 +77,7 @@ const RESERVED_FILES: usize = 1_024;
 /// `OPEN_MAX` of macOS, which reports an unlimited maximum but may reject more than this.
 const MACOS_FILES_MAX: u64 = 10_240;
 
-/// Raises the open file limit to its maximum, and lowers `connections_max` to fit.
+/// Raises the open file limit to its maximum, and lowers `max_connections` to fit.
 fn raise_file_limit(settings: &mut NodeSettings) -> anyhow::Result<()> {
     let limit = rustix::process::getrlimit(Resource::Nofile);
     let wanted = match limit.maximum {
@@ -103,13 +103,13 @@ fn raise_file_limit(settings: &mut NodeSettings) -> anyhow::Result<()> {
         ));
     }
 
-    if settings.connections_max > fit {
+    if settings.max_connections > fit {
         eprintln!(
             "note: allowing {fit} connections instead of {}, because the open file limit is \
              {files} (ulimit -n, LimitNOFILE)",
-            settings.connections_max
+            settings.max_connections
         );
-        settings.connections_max = fit;
+        settings.max_connections = fit;
     }
     Ok(())
 }

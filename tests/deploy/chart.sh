@@ -20,7 +20,7 @@ done
 # Values files turn numbers into floats, and YAML reads a bare `no` as false.
 helm template meridian helm/meridian --values - >"$made" <<'END'
 regions: [{name: "no", first: 10000000, nodes: 1}]
-settings: {MERIDIAN_ATTACHMENT_BYTES_MAX: 10000000, MERIDIAN_LOG_JSON: true}
+settings: {MERIDIAN_MAX_ATTACHMENT_BYTES: 10000000, MERIDIAN_LOG_JSON: true}
 END
 valid
 for line in 'value: "10000000"' 'start: 10000000' 'value: "true"' 'meridian/region: "no"'; do

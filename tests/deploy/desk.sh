@@ -223,7 +223,7 @@ test_single() {
 
   # The node keeps its old settings if it rejects new ones.
   assert_rejected "is not a setting" meridian deploy --set MERIDIAN_LOG_JASON=true
-  assert_rejected "invalid value 'many'" meridian deploy --set MERIDIAN_CALLS_MAX=many
+  assert_rejected "invalid value 'many'" meridian deploy --set MERIDIAN_MAX_CALLS=many
   outside continueChat one
   assert_rejected "list it too" meridian deploy us.chat.example.com
   assert_rejected "did not install" "${deploy[@]}" --name staging

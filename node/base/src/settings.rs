@@ -141,12 +141,12 @@ pub struct NodeSettings {
     pub leadership: LeadershipMode,
     /// Maximum client connections. One address may use half. Further connections are closed
     /// immediately.
-    #[arg(long, env = "MERIDIAN_CONNECTIONS_MAX", default_value_t = 20_000, value_parser = parse_limit)]
-    pub connections_max: usize,
+    #[arg(long, env = "MERIDIAN_MAX_CONNECTIONS", default_value_t = 20_000, value_parser = parse_limit)]
+    pub max_connections: usize,
     /// Maximum concurrent client calls, including streams. One address may use half. Further calls
     /// are rejected.
-    #[arg(long, env = "MERIDIAN_CALLS_MAX", default_value_t = 50_000, value_parser = parse_limit)]
-    pub calls_max: usize,
+    #[arg(long, env = "MERIDIAN_MAX_CALLS", default_value_t = 50_000, value_parser = parse_limit)]
+    pub max_calls: usize,
     /// Free disk space, in MiB, below which visitors can store nothing. Answered chats go on until
     /// half of it is left. By default 5% of the disk, and at most 2048.
     #[arg(long, env = "MERIDIAN_DISK_RESERVE_MIB", value_name = "MIB")]

@@ -54,7 +54,7 @@ impl SourceLimits {
         let daily_max = per_minute.saturating_mul(MINUTES_PER_DAY);
 
         Self {
-            waiting_max: settings.access.anonymous_waiting_max,
+            waiting_max: settings.access.max_anonymous_waiting,
             trusts_proxies: !settings.trusted_proxies.is_empty(),
             started: RateLimiter::per_period(daily_max, DAY),
             proxied: RateLimiter::per_period(daily_max.saturating_mul(PROXY_FACTOR), DAY),
@@ -152,7 +152,7 @@ fn reject_waiting(retry_ms: u32) -> Status {
     metrics::observe_rejection("call", "waiting_limit");
     rate_limited(
         "too many chats from your address are waiting; retry when one is answered \
-         (--anonymous-waiting-max)",
+         (--max-anonymous-waiting)",
         Duration::from_millis(retry_ms.into()),
     )
 }

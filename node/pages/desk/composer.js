@@ -69,7 +69,7 @@ export function listComposerCommands(chat) {
   return [
     ...(directory.value.savedReplies ? [replies] : []),
     ...(chat.mayReply ? [{ ...note, pressed: chat.draftIsNote.value }] : []),
-    ...(fileOptions.value.attachmentBytesMax ? [file] : []),
+    ...(fileOptions.value.maxAttachmentBytes ? [file] : []),
   ];
 }
 

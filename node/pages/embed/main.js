@@ -118,7 +118,7 @@ function Composer() {
   return footer(
     {},
     renderDraftStatus(draft),
-    !!fileOptions.value.attachmentBytesMax &&
+    !!fileOptions.value.maxAttachmentBytes &&
       drawTool("attach", "M17 7v9a5 5 0 0 1-10 0V6a3 3 0 0 1 6 0v10", () => draft.chooseFiles()),
     renderMessageField(draft, { onSend: send, onType: reportTyping }, props),
     drawTool("send", "M5 12h14m-6-6 6 6-6 6", send, "primary"),

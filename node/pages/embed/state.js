@@ -229,7 +229,7 @@ export async function refresh() {
   await identify();
   if (!open.value) return;
 
-  if (!fileOptions.value.attachmentBytesMax) {
+  if (!fileOptions.value.maxAttachmentBytes) {
     callPatiently("FileService/GetFileOptions", {}).then(
       (found) => (fileOptions.value = found),
       () => {},

@@ -89,12 +89,12 @@ export class Draft {
    * @param {string} reason As in `ApiError.reason`.
    */
   explainRefusal(fileName, reason) {
-    const { attachmentBytesMax = 0, attachmentExtensions = [] } = this.getFileOptions();
+    const { maxAttachmentBytes = 0, attachmentExtensions = [] } = this.getFileOptions();
     const name = stripDirection(fileName);
     switch (reason) {
       case "FILE_TOO_LARGE":
-        if (!attachmentBytesMax) return this.t("filesOff");
-        return this.t("fileTooLarge", { name, size: formatSize(attachmentBytesMax) });
+        if (!maxAttachmentBytes) return this.t("filesOff");
+        return this.t("fileTooLarge", { name, size: formatSize(maxAttachmentBytes) });
       case "FILE_TYPE_NOT_ALLOWED":
         return this.t("fileTypeNotAllowed", { name, types: attachmentExtensions.join(" ") });
       case "FILE_BLOCKED":
@@ -106,8 +106,8 @@ export class Draft {
 
   /** Returns the reason for which the node would refuse a file, or "". @param {File} file */
   #findRefusal({ name, size, type }) {
-    const { attachmentBytesMax = 0, attachmentExtensions: endings } = this.getFileOptions();
-    if (!attachmentBytesMax || size > attachmentBytesMax) return "FILE_TOO_LARGE";
+    const { maxAttachmentBytes = 0, attachmentExtensions: endings } = this.getFileOptions();
+    if (!maxAttachmentBytes || size > maxAttachmentBytes) return "FILE_TOO_LARGE";
 
     const isAllowed = !endings || endings.some((ending) => name.toLowerCase().endsWith(ending));
     // The node judges a photo by its content. Browsers know only the types of common endings.

@@ -49,7 +49,7 @@ pub fn serve_clients(
 
     let admission = Admission {
         driver: driver.clone(),
-        limits: CallLimits::new(settings.calls_max),
+        limits: CallLimits::new(settings.max_calls),
         transcode: transcode_request,
         access: port.access,
         routes: port.routes,
@@ -64,11 +64,11 @@ pub fn serve_clients(
 
     let connections = accept_clients(
         port.connections,
-        settings.connections_max,
+        settings.max_connections,
         TrustedProxies::new(&settings.trusted_proxies),
         (ListenerKind::Clients, context.tls.clone()),
     );
-    let response_limit = PerAddressLimit::new(settings.calls_max.saturating_add(EXTRA_RESPONSES));
+    let response_limit = PerAddressLimit::new(settings.max_calls.saturating_add(EXTRA_RESPONSES));
     let stopped = async move { driver.lifecycle().stopped().await };
     serve_http(service, connections, response_limit, Some(writes), stopped).boxed()
 }

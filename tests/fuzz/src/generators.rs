@@ -389,7 +389,7 @@ pub fn gen_step(source: &mut FuzzInput<'_>) -> RelaxationStep {
         nearest_regions: source.choose(&[None, None, Some(0), Some(1), Some(u32::MAX)]),
         prefer_regions: source.vec_of(1, |s| s.choose(&REGIONS).into()),
         prefer_skills: source.vec_of(1, gen_skill),
-        rank_max: gen_number(source, &[9, 1, 2]),
+        max_rank: gen_number(source, &[9, 1, 2]),
         skip_if_unstaffed: source.once_in(2),
     }
 }
@@ -435,7 +435,7 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
         overflow: source.vec_of(2, |s| Overflow {
             after_ms: gen_number(s, &TIMES),
             queue: s.choose(&QUEUES).into(),
-            waiting_min: gen_number(s, &[0, 0, 1, 3]),
+            min_waiting: gen_number(s, &[0, 0, 1, 3]),
             no_agent: s.once_in(4),
             service_level_below: gen_number(s, &[0, 0, 50, 100]),
         }),
@@ -449,7 +449,7 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
         sticky_ms: gen_number(source, &TIMES),
         preferred_agent_timeout_ms: gen_number(source, &TIMES[..9]),
         preferred_team_timeout_ms: gen_number(source, &TIMES[..9]),
-        staff_min: gen_number(source, &[0, 0, 1, 2]),
+        min_staff: gen_number(source, &[0, 0, 1, 2]),
         retention_days: 1,
         languages: source.vec_of(2, |s| s.choose(&["en", "pt-BR", "x"]).into()),
     }
@@ -479,7 +479,7 @@ pub fn gen_agent(source: &mut FuzzInput<'_>) -> Agent {
             .vec_of(2, |s| QueueAssignment {
                 queue: s.choose(&QUEUES).into(),
                 rank: gen_number(s, &[1, 2, 9]),
-                chats_max: gen_number(s, &[0, 0, 1]),
+                max_chats: gen_number(s, &[0, 0, 1]),
             })
             .into_iter()
             .collect(),

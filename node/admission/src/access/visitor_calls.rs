@@ -33,7 +33,7 @@ impl VisitorCallLimits {
 
         Self {
             anonymous_rate: RateLimiter::per_period(rate, Duration::from_secs(1)),
-            open_calls: PerAddressLimit::without_total(settings.visitor_calls_max as usize),
+            open_calls: PerAddressLimit::without_total(settings.max_visitor_calls as usize),
         }
     }
 
@@ -56,7 +56,7 @@ impl VisitorCallLimits {
         self.open_calls.try_acquire(address).map(Some).map_err(|_| {
             metrics::observe_rejection("call", "address");
             overloaded(
-                "too many calls are open from your address; close some (--visitor-calls-max)",
+                "too many calls are open from your address; close some (--max-visitor-calls)",
             )
         })
     }

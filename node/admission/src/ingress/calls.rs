@@ -54,10 +54,10 @@ pub struct CallLimits {
 }
 
 impl CallLimits {
-    /// Creates limits that allow `calls_max` concurrent calls.
-    pub fn new(calls_max: usize) -> Self {
+    /// Creates limits that allow `max_calls` concurrent calls.
+    pub fn new(max_calls: usize) -> Self {
         Self {
-            limit: PerAddressLimit::new(calls_max),
+            limit: PerAddressLimit::new(max_calls),
             unfinished: Arc::default(),
         }
     }

@@ -44,17 +44,17 @@ pub struct ClientConnection {
     _permit: Permit,
 }
 
-/// Accepts up to `connections_max` concurrent connections, including those in a TLS handshake.
+/// Accepts up to `max_connections` concurrent connections, including those in a TLS handshake.
 ///
 /// Closes others immediately, because no error can be sent yet. Requests from `proxies` carry the
 /// client's address.
 pub fn accept_clients(
     connections: Connections,
-    connections_max: usize,
+    max_connections: usize,
     proxies: TrustedProxies,
     (listener, tls): (ListenerKind, Option<Arc<Tls>>),
 ) -> BoxStream<'static, ClientConnection> {
-    let limit = PerAddressLimit::new(connections_max);
+    let limit = PerAddressLimit::new(max_connections);
     let mut number = 0;
     let clients = skip_accept_errors(connections).filter_map(move |connection| {
         number += 1;

@@ -22,8 +22,8 @@ pub struct AccessSettings {
     pub calls_per_second: u32,
     /// Maximum open calls and streams of the visitors' browsers at one address. An open chat has
     /// two. Behind a proxy, also set --trusted-proxies.
-    #[arg(long, env = "MERIDIAN_VISITOR_CALLS_MAX", default_value_t = 2_000, value_parser = clap::value_parser!(u32).range(2..=1_000_000))]
-    pub visitor_calls_max: u32,
+    #[arg(long, env = "MERIDIAN_MAX_VISITOR_CALLS", default_value_t = 2_000, value_parser = clap::value_parser!(u32).range(2..=1_000_000))]
+    pub max_visitor_calls: u32,
     /// Maximum messages per second that one person may send to one chat through this node. A burst
     /// may be four times as large.
     #[arg(long, env = "MERIDIAN_MESSAGES_PER_SECOND", default_value_t = 5, value_parser = clap::value_parser!(u32).range(5..=1_000_000))]
@@ -34,8 +34,8 @@ pub struct AccessSettings {
     pub anonymous_chats_per_minute: u32,
     /// Maximum places in a queue's line that visitors from one address may hold in the cluster.
     /// Five times as many may wait in all lines and backlogs. A whole office may share one address.
-    #[arg(long, env = "MERIDIAN_ANONYMOUS_WAITING_MAX", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
-    pub anonymous_waiting_max: u32,
+    #[arg(long, env = "MERIDIAN_MAX_ANONYMOUS_WAITING", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    pub max_anonymous_waiting: u32,
     /// Maximum units per day that this node spends at language-model bots, and again at
     /// translators. A unit is one call with up to 20,000 bytes of prompt, or 250 to translate.
     #[arg(long, env = "MERIDIAN_SPENDING_UNITS_PER_DAY", default_value_t = 50_000, value_parser = clap::value_parser!(u32).range(1..=1_000_000_000))]

@@ -19,8 +19,8 @@ pub struct AttachmentSettings {
     #[arg(long, env = "MERIDIAN_ATTACHMENTS", value_name = "LOCATION")]
     pub attachments: Option<PathBuf>,
     /// Maximum size of an attachment. The default is also the upper limit.
-    #[arg(long, env = "MERIDIAN_ATTACHMENT_BYTES_MAX", default_value_t = ATTACHMENT_BYTES_MAX, value_parser = value_parser!(u32).range(1..=i64::from(ATTACHMENT_BYTES_MAX)))]
-    pub attachment_bytes_max: u32,
+    #[arg(long, env = "MERIDIAN_MAX_ATTACHMENT_BYTES", default_value_t = ATTACHMENT_BYTES_MAX, value_parser = value_parser!(u32).range(1..=i64::from(ATTACHMENT_BYTES_MAX)))]
+    pub max_attachment_bytes: u32,
     /// Maximum stored files per chat, for the visitor and for the staff each.
     #[arg(long, env = "MERIDIAN_ATTACHMENTS_PER_CHAT", default_value_t = 20)]
     pub attachments_per_chat: usize,

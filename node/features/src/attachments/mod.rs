@@ -143,7 +143,7 @@ impl AttachmentStore {
         length: u64,
         body: BodyDataStream,
     ) -> Result<Attachment, Status> {
-        let max = self.settings.attachment_bytes_max;
+        let max = self.settings.max_attachment_bytes;
         if length > u64::from(max) {
             return Err(file_too_large(length, max));
         }

@@ -371,7 +371,7 @@ impl ChannelGateway {
         };
 
         let _permit = self.downloads.acquire().await;
-        let bytes_max = store.settings().attachment_bytes_max as usize;
+        let bytes_max = store.settings().max_attachment_bytes as usize;
         let download = webhook.adapter.download_file(id, bytes_max);
         let content = match limit_time(DOWNLOAD_TIMEOUT, download).await {
             Ok(content) => content,

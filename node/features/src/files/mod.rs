@@ -109,7 +109,7 @@ impl FileService for FileHandler {
     ) -> Result<Response<GetFileOptionsResponse>, Status> {
         let limits = self.store.as_ref().map(|store| store.settings());
         Ok(Response::new(GetFileOptionsResponse {
-            attachment_bytes_max: limits.map_or(0, |l| l.attachment_bytes_max),
+            max_attachment_bytes: limits.map_or(0, |l| l.max_attachment_bytes),
             attachment_extensions: limits.map_or(Vec::new(), |l| l.attachment_types.clone()),
             email: self.sends_email,
         }))

@@ -57,13 +57,13 @@ impl State {
         }
         let queues = agent.config.queues.iter();
         let queues = queues.filter_map(|s| self.queues.get(&s.queue));
-        let mut needed = queues.filter(|q| q.staff_min > 0 && self.queue_open(q));
-        let short = needed.find(|q| self.index.queue_at_work(&q.id) <= q.staff_min as usize);
+        let mut needed = queues.filter(|q| q.min_staff > 0 && self.queue_open(q));
+        let short = needed.find(|q| self.index.queue_at_work(&q.id) <= q.min_staff as usize);
         match short {
             None => Ok(()),
             Some(queue) => Err(Reject::Conflict(format!(
                 "queue '{}' needs {} at work; take the break when another is back",
-                queue.id, queue.staff_min
+                queue.id, queue.min_staff
             ))),
         }
     }

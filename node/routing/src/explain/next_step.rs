@@ -145,8 +145,8 @@ fn describe_differences(now: &RelaxationStep, next: &RelaxationStep) -> Vec<Stri
     let before = (now.nearest_regions, &now.regions);
     add(before != (next.nearest_regions, &next.regions), regions);
     add(
-        now.rank_max != next.rank_max,
-        format!("agents up to rank {}", next.rank_max),
+        now.max_rank != next.max_rank,
+        format!("agents up to rank {}", next.max_rank),
     );
     changes
 }

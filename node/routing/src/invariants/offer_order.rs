@@ -78,7 +78,7 @@ fn could_have_taken(state: &State, chat: &Chat, agent: &AgentId, at: Millis) -> 
     let steps = &state.index.chat_groups[chat_group].steps;
     let then = steps.iter().rposition(|s| s.after <= at - chat.since);
     let declined = |(who, until): &(AgentId, Millis)| who == agent && *until > at;
-    let bounded = |a: &crate::state::AgentState| a.config.queues.iter().any(|q| q.chats_max > 0);
+    let bounded = |a: &crate::state::AgentState| a.config.queues.iter().any(|q| q.max_chats > 0);
     then.unwrap_or(0) == step
         // The slot may have been kept for another source.
         && !chat.visit.crowded

@@ -258,12 +258,12 @@ impl State {
                 .entry(condition.queue.clone())
                 .or_default();
             watched.insert(id);
-            if condition.waiting_min > 0 {
+            if condition.min_waiting > 0 {
                 let sizes = index
                     .overflow_thresholds
                     .entry(condition.queue.clone())
                     .or_default();
-                sizes.insert(condition.waiting_min);
+                sizes.insert(condition.min_waiting);
             }
         }
         if let Some(HoldTarget::Agent(agent)) = &key.held {

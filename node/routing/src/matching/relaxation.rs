@@ -174,7 +174,7 @@ impl State {
                 let mut conditions = from.conditions.clone();
                 let condition = OverflowCondition {
                     queue: at.id.clone(),
-                    waiting_min: overflow.waiting_min,
+                    min_waiting: overflow.min_waiting,
                     no_agent: overflow.no_agent,
                     service_level_below: overflow.service_level_below,
                 };
@@ -229,8 +229,8 @@ impl State {
             let level = self.recent_stats(&condition.queue).service_level();
             level.is_some_and(|level| level < below)
         };
-        (condition.waiting_min == 0
-            || self.index.line_length(&condition.queue) >= condition.waiting_min)
+        (condition.min_waiting == 0
+            || self.index.line_length(&condition.queue) >= condition.min_waiting)
             && (!condition.no_agent || self.index.queue_at_work(&condition.queue) == 0)
             && (condition.service_level_below == 0 || level(condition.service_level_below))
     }
@@ -289,7 +289,7 @@ impl ResolvedStep {
 impl OverflowCondition {
     /// Returns true if the condition can ever fail.
     fn can_block(&self) -> bool {
-        self.waiting_min > 0 || self.no_agent || self.service_level_below > 0
+        self.min_waiting > 0 || self.no_agent || self.service_level_below > 0
     }
 }
 

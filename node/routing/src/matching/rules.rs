@@ -126,7 +126,7 @@ impl State {
         let served = agent_group
             .queue_assignment(&reach.queue)
             .ok_or(Ineligibility::Queue)?;
-        if served.rank > step.rank_max {
+        if served.rank > step.max_rank {
             return Err(Ineligibility::Rank);
         }
         if !self.allows_region(step, chat_group, &agent_group.region) {

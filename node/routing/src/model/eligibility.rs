@@ -114,7 +114,7 @@ pub(crate) struct ReachableQueue {
 pub(crate) struct OverflowCondition {
     /// The queue that overflows.
     pub queue: QueueId,
-    pub waiting_min: u32,
+    pub min_waiting: u32,
     pub no_agent: bool,
     pub service_level_below: u32,
 }

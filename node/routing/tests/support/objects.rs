@@ -119,7 +119,7 @@ fn parse_step(text: &str) -> RelaxationStep {
             _ if let Some(near) = after("nearest").and_then(number) => {
                 step.nearest_regions = Some(near)
             }
-            _ if let Some(rank) = after("rank").and_then(number) => step.rank_max = rank,
+            _ if let Some(rank) = after("rank").and_then(number) => step.max_rank = rank,
             _ if let Some(skills) = after("drop:") => step.drop_skills = split_plus(skills),
             _ if let Some(regions) = after("first:") => step.prefer_regions = split_plus(regions),
             _ if let Some(skills) = after("want:") => {
@@ -149,7 +149,7 @@ fn overflow(text: &&str) -> Overflow {
         let number = |digits: &str| digits.parse().expect("a number");
         match part {
             "nobody" => overflow.no_agent = true,
-            _ if let Some(n) = part.strip_prefix("size") => overflow.waiting_min = number(n),
+            _ if let Some(n) = part.strip_prefix("size") => overflow.min_waiting = number(n),
             _ if let Some(n) = part.strip_prefix("level") => {
                 overflow.service_level_below = number(n)
             }
@@ -187,7 +187,7 @@ fn parse_queue_assignment(text: &str) -> QueueAssignment {
             .map_or(default, |n| n.parse().expect("a number"))
     };
     served.rank = number(1);
-    served.chats_max = number(0);
+    served.max_chats = number(0);
     served
 }
 
@@ -325,7 +325,7 @@ pub fn parse_queue(args: &Args<'_>) -> Command {
         sticky_ms: args.ms("sticky", 0),
         preferred_agent_timeout_ms: args.ms("preferred_agent_timeout", 0),
         preferred_team_timeout_ms: args.ms("preferred_team_timeout", 0),
-        staff_min: number("staff", 0),
+        min_staff: number("staff", 0),
         retention_days: number("retention", 0),
         languages: args.list("promises").into_iter().map(Into::into).collect(),
     })])

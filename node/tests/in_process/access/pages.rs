@@ -212,7 +212,7 @@ async fn widget_finds_its_chat_by_a_cookie() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn website_token_gives_an_identity_and_no_privileges() {
-    let fixture = AuthFixture::new(&["--anonymous-waiting-max=2"]).await;
+    let fixture = AuthFixture::new(&["--max-anonymous-waiting=2"]).await;
     let mut browser = Browser::new(fixture.node.listen);
     let [old, key, foreign] = [(); 3].map(|()| WebsiteKey::generate());
     apply_widget(

@@ -57,7 +57,7 @@ async fn reused_request_id_does_not_expose_a_chat() {
 #[tokio::test(flavor = "multi_thread")]
 async fn ignores_unknown_preferences_and_limits_waiting_chats() {
     let fixture =
-        AuthFixture::new(&["--allow-anonymous-visitors", "--anonymous-waiting-max=2"]).await;
+        AuthFixture::new(&["--allow-anonymous-visitors", "--max-anonymous-waiting=2"]).await;
     let mut visitor = fixture.visitor();
     let outdated = StartChatRequest {
         preferred_agent_id: "left-last-year".into(),
@@ -121,7 +121,7 @@ async fn ignores_unknown_preferences_and_limits_waiting_chats() {
         .await
         .expect_err("no place");
     assert_eq!(full.code(), Code::ResourceExhausted);
-    assert!(full.message().contains("--anonymous-waiting-max"), "{full}");
+    assert!(full.message().contains("--max-anonymous-waiting"), "{full}");
     visitor
         .start_chat(chat_request("b"))
         .await

@@ -195,7 +195,7 @@ async fn slow_idle_streams_and_slow_readers_cost_little() {
     const CHANGES: usize = 6;
     let dir = tempfile::tempdir().expect("a directory");
     // One address gets half the limit: enough for the streams, but not for twice as many.
-    let nodes = start_cluster_with(dir.path(), &["--calls-max", "9000"]).await;
+    let nodes = start_cluster_with(dir.path(), &["--max-calls", "9000"]).await;
     apply_anna_config(&nodes).await;
     let others = connect_from(3, &nodes[0], 1).await;
     let mut ahead = Vec::new();
@@ -371,7 +371,7 @@ async fn request_unknown_path(client: &SendRequest<Bytes>) -> Response<RecvStrea
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slow_unread_responses_count_until_dropped() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = start_cluster_with(dir.path(), &["--calls-max", "20"]).await;
+    let nodes = start_cluster_with(dir.path(), &["--max-calls", "20"]).await;
     apply_anna_config(&nodes).await;
     let before = nodes[0].memory_kib();
     // With a zero window, the server can only send response headers.
@@ -407,7 +407,7 @@ async fn slow_unread_responses_count_until_dropped() {
 #[tokio::test]
 async fn one_address_gets_half_of_the_connections_and_of_the_calls() {
     let dir = tempfile::tempdir().expect("a directory");
-    let limits = ["--connections-max", "40", "--calls-max", "20"];
+    let limits = ["--max-connections", "40", "--max-calls", "20"];
     let nodes = start_cluster_with(dir.path(), &limits).await;
     apply_anna_config(&nodes).await;
     let to = nodes[0].listen;
@@ -499,7 +499,7 @@ async fn accepts_connection(node: &Process) -> bool {
 async fn slow_dead_connections_release_their_resources() {
     let dir = tempfile::tempdir().expect("a directory");
     // This address gets six calls and two connections, including the test's own.
-    let limits = ["--connections-max", "4", "--calls-max", "12"];
+    let limits = ["--max-connections", "4", "--max-calls", "12"];
     let nodes = start_cluster_with(dir.path(), &limits).await;
     apply_anna_config(&nodes).await;
     let snapshots = dir.path().join("1/snapshots");

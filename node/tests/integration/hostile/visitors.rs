@@ -188,7 +188,7 @@ async fn slow_stalled_transfers_block_only_their_own_chat() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn anonymous_calls_are_bounded_in_size_rate_and_number() {
     let dir = tempfile::tempdir().expect("a directory");
-    let flags = ["--calls-per-second=5", "--visitor-calls-max=3"];
+    let flags = ["--calls-per-second=5", "--max-visitor-calls=3"];
     let cluster = PublicCluster::start(dir.path(), &flags).await;
     let visitor = cluster.start_chat(2).await;
     let mut client = VisitorServiceClient::new(visitor.channel.clone());

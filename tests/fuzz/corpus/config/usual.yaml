@@ -23,7 +23,7 @@ schedules:
 queues:
   - id: sales
     steps:
-      - {after: 0s, language_level: fluent, nearest_regions: 0, rank_max: 1, skip_if_unstaffed: true}
+      - {after: 0s, language_level: fluent, nearest_regions: 0, max_rank: 1, skip_if_unstaffed: true}
       - after: 20s
         language_level: working
         drop_skills: [billing]
@@ -40,17 +40,17 @@ queues:
     sticky: 1h
     preferred_agent_timeout: 30s
     preferred_team_timeout: 1m
-    staff_min: 1
+    min_staff: 1
     overflow:
       - {after: 40s, queue: support}
-      - {after: 0s, queue: support, waiting_min: 5, no_agent: true, service_level_below: 70%}
+      - {after: 0s, queue: support, min_waiting: 5, no_agent: true, service_level_below: 70%}
   - {id: support, auto_accept: true}
 agents:
   - id: ana
     name: Ana
     region: eu
     languages: [{language: en, level: native}]
-    queues: [{queue: sales, rank: 2, chats_max: 1}, support]
+    queues: [{queue: sales, rank: 2, max_chats: 1}, support]
     capacity: 3
     interrupt_capacity: 1
     ramp_up: [{ends_at: 2026-12-01T09:00:00Z, capacity: 1}]

@@ -53,7 +53,7 @@ pub(crate) fn install(
         from: settings.email.email_from.clone().map(|from| from.email),
         reply_to: settings.email.email_reply_to.clone(),
         limits: EmailLimits::new(),
-        source_waiting_max: settings.access.anonymous_waiting_max,
+        source_waiting_max: settings.access.max_anonymous_waiting,
         receiving: Semaphore::new(RECEIVING_MAX),
     });
     registry.add_service(EmailServiceServer::from_arc(handler.clone()));

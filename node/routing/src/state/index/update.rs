@@ -195,12 +195,12 @@ impl State {
 
     /// Returns the queues in which the agent has reached their chat limit.
     pub(crate) fn full_queues(&self, agent: &crate::state::AgentState) -> Vec<QueueId> {
-        let bounded = agent.config.queues.iter().filter(|s| s.chats_max > 0);
+        let bounded = agent.config.queues.iter().filter(|s| s.max_chats > 0);
         let held = |queue: &QueueId| {
             let held = self.held_chats(&agent.config.id);
             held.filter(|c| c.via == *queue).count()
         };
-        let full = bounded.filter(|s| held(&s.queue) >= s.chats_max as usize);
+        let full = bounded.filter(|s| held(&s.queue) >= s.max_chats as usize);
         let mut full: Vec<QueueId> = full.map(|s| s.queue.clone()).collect();
         full.sort();
         full

@@ -156,7 +156,7 @@ impl State {
                 let length = self.index.line_length(&queue);
                 self.recheck_reservations(|step| {
                     step.conditions()
-                        .any(|c| c.waiting_min == length + 1 && c.queue == queue)
+                        .any(|c| c.min_waiting == length + 1 && c.queue == queue)
                 });
             }
         }

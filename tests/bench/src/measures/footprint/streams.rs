@@ -82,7 +82,7 @@ async fn measure_growth(
     shared: usize,
 ) -> anyhow::Result<(f64, f64)> {
     // All clients share one address, which may use half of each limit.
-    let limits = ["--calls-max", "200000", "--connections-max", "100000"];
+    let limits = ["--max-calls", "200000", "--max-connections", "100000"];
     let cluster = BenchCluster::start_local(bench, 1, &limits.map(str::to_owned)).await?;
     cluster.add_agents(WARM_UP_STREAMS + streams, 3).await?;
     let pid = cluster.nodes.pid(0).context("the node is not running")?;

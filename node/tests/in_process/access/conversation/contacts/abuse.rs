@@ -160,7 +160,7 @@ async fn a_block_spares_the_address_of_an_unnamed_proxy() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_forged_header_escapes_neither_the_waiting_limit_nor_a_block() {
-    let site = Website::start(&["--anonymous-waiting-max=1"]).await;
+    let site = Website::start(&["--max-anonymous-waiting=1"]).await;
     let chat = start_chat(&mut site.open_browser(), json!({})).await;
     for host in 1..=4 {
         start_chat(&mut site.open_browser_at(host), json!({})).await;

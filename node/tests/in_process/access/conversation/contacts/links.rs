@@ -131,7 +131,7 @@ async fn a_link_neither_renews_itself_nor_renames_its_contact() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_a_link_opens_the_running_chat_that_a_link_began() {
-    let site = Website::start(&["--anonymous-waiting-max=99"]).await;
+    let site = Website::start(&["--max-anonymous-waiting=99"]).await;
     for (is_signed, is_second) in [(true, false), (true, true), (false, false), (false, true)] {
         let mut kim = site.open_browser();
         if is_signed {
